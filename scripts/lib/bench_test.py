@@ -1,24 +1,38 @@
-"""scripts/bench --self-test: tries what computes, against what was reckoned by hand and seen in logs."""
+"""scripts/bench --self-test: tests the log parsers, the statistics, the table, and the recording of figures."""
 
+import concurrent.futures
+import contextlib
+import io
 import pathlib
 import sys
+import tempfile
+from collections.abc import Sequence
 
 import costs
 import figures
 import peers
+import record
 
-problems = []
+problems: list[str] = []
 
 
-def same(what, found, expected):
+def same(what: str, found: object, expected: object) -> None:
     if found != expected:
         problems.append(f"{what}: {found!r}, not {expected!r}")
 
 
-def logs():
+def timed(samples: Sequence[float | None]) -> figures.Figure:
+    figure = figures.of_samples(samples, 30)
+    assert figure
+    return figure
+
+
+def logs() -> None:
     said = peers.Picored.said
     line = "2026-01-01T00:00:00.000Z"
-    same("started", said(f"{line} INFO event=started node=n1 addr=10.77.1.1:7946 apps=1: picored runs"), ("n1", "ready"))
+    same(
+        "started", said(f"{line} INFO event=started node=n1 addr=10.77.1.1:7946 apps=1: picored runs"), ("n1", "ready")
+    )
     same("joined", said(f"{line} INFO event=node-joined node=n12 addr=10.77.1.2: n12 joined"), ("n12", "alive"))
     same("failed", said(f"{line} WARN event=node-failed node=n2 from=n3: n2 failed"), ("n2", "failed"))
     same("suspected", said(f"{line} INFO event=node-suspect node=n2 from=n3: suspected"), None)
@@ -31,14 +45,16 @@ def logs():
     same("memberlist, else", said('{"event":"done","command":"join","node":"n1"}'), None)
 
 
-def reckoning():
+def reckoning() -> None:
     same("percentile", [figures.percentile(list(range(1, 21)), p) for p in (50, 95, 100)], [10, 19, 20])
     same("of one", figures.percentile([7], 95), 7)
-    times = figures.of_samples([5.0, 7.0, None, 6.0, 4.0], 30)
+    times = timed([5.0, 7.0, None, 6.0, 4.0])
     same("never is more than any", (times["value"], times["p95"], times["repeats"]), (6.0, None, 5))
-    same("mostly never", figures.of_samples([5.0, None, None], 30)["value"], None)
+    same("mostly never", timed([5.0, None, None])["value"], None)
     same("no samples", figures.of_samples([]), None)
-    same("ratios", [figures.ratio(value, 4) for value in (5, 10, 100, 0)], [" · 1.25×", " · 2.5×", " · 25×", " · 0.00×"])
+    same(
+        "ratios", [figures.ratio(value, 4) for value in (5, 10, 100, 0)], [" · 1.25×", " · 2.5×", " · 25×", " · 0.00×"]
+    )
     same("no ratio", [figures.ratio(5, 0), figures.ratio(None, 4), figures.ratio(5, None)], ["", "", ""])
     used = costs.Used
     before, after = [used(100, 10, 10, 5), used(0, 0, 0, 0)], [used(300, 40, 20, 65), used(100, 0, 0, 60)]
@@ -49,33 +65,35 @@ def reckoning():
     same("strace, errors", costs.counted_by_strace("100.00    0.000465          11        40         3 total\n"), 40)
 
 
-RESULT = {
-    "kinds": ["picored", "serf"], "titles": {"picored": "picored", "serf": "Serf"},
+RESULT: figures.Comparison = {
+    "kinds": ["picored", "serf"],
+    "titles": {"picored": "picored", "serf": "Serf"},
     "figures": {
         "rss_kib": {"picored": figures.figure(880), "serf": figures.figure(22000)},
-        "join_s": {"picored": figures.of_samples([0.5, 0.25, 0.75], 30), "serf": figures.of_samples([None, None], 30)},
-        "handler_sync_s": {"picored": figures.of_samples([17], 30)},
+        "join_s": {"picored": timed([0.5, 0.25, 0.75]), "serf": timed([None, None])},
+        "handler_sync_s": {"picored": timed([17])},
         "wrong_loss_10": {"picored": figures.figure(0), "serf": figures.figure(3)},
     },
 }
 TABLE = """\
 | | picored | Serf |
 | --- | ---: | ---: |
-| resident, KiB | 880 | 22,000 · 25× |
-| a new one: all see it after, s | 0.500 (0.750) | > 30 |
-| kill -9: the handler that keeps addresses has run after, s | 17.00 (17.00) | - |
-| 10 % loss: false "failed" | 0 | 3 |"""
+| Resident memory, KiB | 880 | 22,000 · 25× |
+| All nodes see a new node, s | 0.500 (0.750) | > 30 |
+| kill -9: sync handler has run, s | 17.00 (17.00) | - |
+| False failures at 10 % packet loss | 0 | 3 |"""
 
 
-def tables():
+def tables() -> None:
     same("table", figures.table(RESULT), TABLE)
     text = f"before\n{figures.BEGIN}\n{TABLE}\n{figures.END}\nafter"
     same("check", figures.check(text), [])
     for what, changed in {
         "another ratio": text.replace("25×", "26×"),
-        "another row": text.replace("resident, KiB", "resident, MiB"),
-        "another order": text.replace("| resident, KiB | 880 | 22,000 · 25× |\n", "").replace(
-            '| 0 | 3 |', '| 0 | 3 |\n| resident, KiB | 880 | 22,000 · 25× |'),
+        "another row": text.replace("Resident memory, KiB", "Resident memory, MiB"),
+        "another order": text.replace("| Resident memory, KiB | 880 | 22,000 · 25× |\n", "").replace(
+            "| 0 | 3 |", "| 0 | 3 |\n| Resident memory, KiB | 880 | 22,000 · 25× |"
+        ),
         "another first": text.replace("| picored | Serf |", "| Serf | picored |"),
         "a cell less": text.replace(" | > 30 |", " |"),
         "no markers": TABLE,
@@ -84,10 +102,28 @@ def tables():
             problems.append(f"a table with {what} passes")
 
 
-def run(paths):
-    for part in (logs, reckoning, tables):
+def recording() -> None:
+    form = "<!-- a -->\n{}\n<!-- /a -->\ntext\n<!-- b -->\n{}\n<!-- /b -->\n"
+    with tempfile.TemporaryDirectory() as folder, contextlib.redirect_stderr(io.StringIO()):
+        page = pathlib.Path(folder, "tests/FIGURES.md")
+        page.parent.mkdir()
+        page.write_text(form.format("old figures", 0))
+        record.put(record.page(f"{folder}/README.md"), "a", "0")
+        same("README.md stands for the page", page.read_text(), form.format(0, 0))
+        record.put(page, "a", "1", complete=False)
+        with contextlib.suppress(SystemExit):
+            record.put(page, "c", "1")
+            problems.append("a block without markers is accepted")
+        same("refused writes change nothing", page.read_text(), form.format(0, 0))
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            list(pool.map(lambda block: record.update(page, block, lambda old: str(int(old) + 1)), "ab" * 100))
+        same("concurrent writers lose nothing", page.read_text(), form.format(100, 100))
+
+
+def run(paths: list[str]) -> None:
+    for part in (logs, reckoning, tables, recording):
         part()
     for path in paths:
-        problems.extend(f"{path}: {why}" for why in figures.check(pathlib.Path(path).read_text()))
+        problems.extend(f"{path}: {why}" for why in figures.check(record.locate(path).read_text()))
     if problems:
         sys.exit("\n".join(f"bench: {problem}" for problem in problems))

@@ -1,22 +1,29 @@
-"""What processes use, from the kernel's own books: memory, processor time, wake-ups, system calls."""
+"""Reads the kernel's counters for a process: memory, CPU time, wake-ups and system calls."""
 
 import collections
 import os
 import pathlib
 import re
 import subprocess
+from collections.abc import Sequence
+from typing import NamedTuple
 
 TICKS = os.sysconf("SC_CLK_TCK")
 
-Used = collections.namedtuple("Used", "cpu_ms user_ms system_ms woken")
+
+class Used(NamedTuple):
+    cpu_ms: float
+    user_ms: float
+    system_ms: float
+    woken: float
 
 
-def stat(pid):
+def stat(pid: int | str) -> list[str]:
     """The fields of /proc/PID/stat from the state on; the name before may hold anything."""
     return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
 
 
-def family(pid):
+def family(pid: int) -> list[int]:
     """The process and its descendants."""
     parents = collections.defaultdict(list)
     for entry in filter(str.isdigit, os.listdir("/proc")):
@@ -30,19 +37,19 @@ def family(pid):
     return found
 
 
-def memory(pid):
+def memory(pid: int) -> tuple[int, int, int]:
     """(resident, its share of that, anonymous) in KiB, of a process with its descendants."""
-    sums = collections.Counter()
+    sums: collections.Counter[str] = collections.Counter()
     for one in family(pid):
         for line in pathlib.Path(f"/proc/{one}/smaps_rollup").read_text().splitlines()[1:]:
             sums[line.split(":")[0]] += int(line.split()[1])
     return sums["Rss"], sums["Pss"], sums["Anonymous"]
 
 
-def used(pid):
+def used(pid: int) -> Used:
     """Since its start, of a process with its descendants, those that ended as well. The sum is the scheduler's, all
     threads added; how it splits into user and system the kernel finds by samples, one each tick."""
-    cpu = user = system = woken = 0
+    cpu = user = system = woken = 0.0
     for one in family(pid):
         fields = stat(one)
         user += int(fields[11]) + int(fields[13])
@@ -51,11 +58,11 @@ def used(pid):
         for task in pathlib.Path(f"/proc/{one}/task").iterdir():
             cpu += int((task / "schedstat").read_text().split()[0]) / 1e6
             text = (task / "status").read_text()
-            woken += int(re.search(r"^voluntary_ctxt_switches:\s*(\d+)", text, re.MULTILINE).group(1))
+            woken += int(re.findall(r"^voluntary_ctxt_switches:\s*(\d+)", text, re.MULTILINE)[0])
     return Used(cpu, user * 1000 / TICKS, system * 1000 / TICKS, woken)
 
 
-def rates(before, after, seconds):
+def rates(before: Sequence[Used], after: Sequence[Used], seconds: float) -> tuple[float, float, float, float]:
     """Per process: (ms a minute, of it user, of it system, wake-ups a second); lists of `Used`."""
     total = [sum(used[i] for used in after) - sum(used[i] for used in before) for i in range(4)]
     cpu, user, system, woken = (figure / len(after) / seconds for figure in total)
@@ -63,7 +70,7 @@ def rates(before, after, seconds):
     return cpu * 60, cpu * 60 * share, cpu * 60 * (1 - share), woken
 
 
-def calls(pids, seconds):
+def calls(pids: Sequence[int], seconds: float) -> tuple[float | None, str]:
     """(system calls a second per process, the program that counted them), or (None, what it takes)."""
     listed = ",".join(map(str, pids))
     for program, count in (("perf", perf), ("strace", strace)):
@@ -75,24 +82,28 @@ def calls(pids, seconds):
     return None, "needs perf or strace"
 
 
-def perf(pids, seconds):
-    done = subprocess.run(["perf", "stat", "-x,", "-e", "raw_syscalls:sys_enter", "-p", pids, "--", "sleep", str(seconds)],
-                          capture_output=True, text=True)
+def perf(pids: str, seconds: float) -> int | None:
+    done = subprocess.run(
+        ["perf", "stat", "-x,", "-e", "raw_syscalls:sys_enter", "-p", pids, "--", "sleep", str(seconds)],
+        capture_output=True,
+        text=True,
+    )
     return counted_by_perf(done.stderr)
 
 
-def counted_by_perf(said):
+def counted_by_perf(said: str) -> int | None:
     found = re.search(r"^(\d+),[^,]*,raw_syscalls:sys_enter", said, re.MULTILINE)
     return int(found.group(1)) if found else None
 
 
-def strace(pids, seconds):
+def strace(pids: str, seconds: float) -> int | None:
     """It slows what it watches, which makes no other calls because of that."""
-    done = subprocess.run(["timeout", "--signal=INT", str(seconds), "strace", "-f", "-c", "-p", pids],
-                          capture_output=True, text=True)
+    done = subprocess.run(
+        ["timeout", "--signal=INT", str(seconds), "strace", "-f", "-c", "-p", pids], capture_output=True, text=True
+    )
     return counted_by_strace(done.stderr)
 
 
-def counted_by_strace(said):
+def counted_by_strace(said: str) -> int | None:
     found = re.search(r"^100\.00\s+[\d.]+\s+(?:\d+\s+)?(\d+)\s+(?:\d+\s+)?total$", said, re.MULTILINE)
     return int(found.group(1)) if found else None

@@ -1,12 +1,20 @@
-"""What the demo knows of picored: its configuration, and the JSON that its commands print."""
+"""Configures the demo's picored nodes and reads the JSON that their commands print."""
 
 import json
+import pathlib
 import queue
 import subprocess
 import threading
+from collections.abc import Iterator, Mapping
+from typing import IO
+
+from places import Place
+
+# For each node: its member state, and the state of its app "web".
+Members = dict[str, tuple[str, str]]
 
 
-def configuration(node, place, files, handler):
+def configuration(node: str, place: Place, files: pathlib.Path, handler: Mapping[str, object]) -> dict[str, object]:
     """A node's configuration. Faster than the defaults, so that a person can watch: the app is checked
     every second and memberlist's profile for local networks finds a dead node within a few seconds."""
     address, port = place.addresses[node], place.gossip_port
@@ -20,14 +28,18 @@ def configuration(node, place, files, handler):
         "profile": "local",
         "apps": {
             "web": {
-                "interval": "1s", "timeout": "1s", "rise": 2, "fall": 3, "grace": "2s", "hold_up": "2s",
+                "interval": "1s",
+                "timeout": "1s",
+                "rise": 2,
+                "fall": 3,
+                "grace": "2s",
+                "hold_up": "2s",
                 "checks": [{"http": f"http://{address}:{place.web_port}/health", "body_contains": "OK"}],
-                "min_up": 1, "all_down": "keep",
+                "min_up": 1,
+                "all_down": "keep",
             }
         },
-        "handlers": {
-            "dns": dict(handler, mode="sync", apps=["web"], timeout="20s", debounce="3s", min_interval="1s")
-        },
+        "handlers": {"dns": dict(handler, mode="sync", apps=["web"], timeout="20s", debounce="3s", min_interval="1s")},
         "safety": {"settle": "3s", "node_down_after": "1s", "half_delay": "3s"},
         "state": f"{files}/{node}/state.json",
         "control": f"{files}/{node}/picored.sock",
@@ -38,13 +50,13 @@ def configuration(node, place, files, handler):
 class Daemon:
     """One node's picored, asked through its own command line."""
 
-    def __init__(self, program, config):
+    def __init__(self, program: str, config: str) -> None:
         self.program, self.config = program, config
 
-    def argv(self, *words):
+    def argv(self, *words: str) -> list[str]:
         return [self.program, "-c", self.config, *words]
 
-    def ask(self, *words):
+    def ask(self, *words: str) -> tuple[int, str]:
         """(exit code, what it printed). A command that hangs is a failure like any other."""
         try:
             done = subprocess.run(self.argv(*words), capture_output=True, text=True, timeout=5)
@@ -52,19 +64,19 @@ class Daemon:
             return 124, f"picored {' '.join(words)}: no answer within 5 s"
         return done.returncode, done.stdout + done.stderr
 
-    def members(self):
+    def members(self) -> Members:
         """{node: (member state, state of the app "web")}, empty if there is no answer."""
         code, text = self.ask("members", "--json")
         try:
             members = json.loads(text)["members"] if code == 0 else []
-            return {member["name"]: (member["state"], app_state(member)) for member in members}
+            return {member["name"]: (member["state"], app_state(member["apps"])) for member in members}
         except (ValueError, KeyError, TypeError):
             return {}
 
 
-def app_state(member):
-    """The state of the app "web" on this member, `none` where it has no such app."""
-    return next((app["state"] for app in member["apps"] if app["name"] == "web"), "none")
+def app_state(apps: list[dict[str, str]]) -> str:
+    """The state of the app "web" among a member's apps, or `none`."""
+    return next((app["state"] for app in apps if app["name"] == "web"), "none")
 
 
 # Events that every node has of its own, at about the same time: not news after the first.
@@ -74,21 +86,25 @@ OWN_BUSINESS = {"config", "started", "settled", "join", "join-failed", "publish"
 class Events:
     """Follows `picored events -f --json` of any number of nodes."""
 
-    def __init__(self):
-        self.queue, self.seen, self.followers, self.step = queue.SimpleQueue(), set(), [], 0
-        self.running = set()  # nodes whose handler runs
+    def __init__(self) -> None:
+        self.queue: queue.SimpleQueue[tuple[str, str]] = queue.SimpleQueue()
+        self.seen: set[tuple[object, ...]] = set()
+        self.followers: list[subprocess.Popen[str]] = []
+        self.step = 0
+        self.running: set[str] = set()  # nodes whose handler runs
 
-    def follow(self, node, argv):
-        process = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True,
-                                   start_new_session=True)
+    def follow(self, node: str, argv: list[str]) -> None:
+        process = subprocess.Popen(
+            argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, start_new_session=True
+        )
         self.followers.append(process)
-        threading.Thread(target=self._read, args=(node, process), daemon=True).start()
+        threading.Thread(target=self._read, args=(node, process.stdout), daemon=True).start()
 
-    def _read(self, node, process):
-        for line in process.stdout:
+    def _read(self, node: str, output: IO[str]) -> None:
+        for line in output:
             self.queue.put((node, line))
 
-    def new(self):
+    def new(self) -> Iterator[tuple[str, str]]:
         """(node that says it, the sentence). Gossip tells all nodes the same about members and apps: that is
         taken from whom it is about and from fra1, whoever says it first in this step. What each node makes
         of it for itself is left out, but for a gate that holds something and for what the runner does."""
@@ -104,7 +120,11 @@ class Events:
             elif name in ("handler-done", "handler-failed", "handler-timeout"):
                 self.running.discard(sayer)
             shared = name.startswith(("app-", "node-"))
-            if name in OWN_BUSINESS or (shared and sayer not in (about, "fra1")) or (name == "guard" and sayer != "fra1"):
+            if (
+                name in OWN_BUSINESS
+                or (shared and sayer not in (about, "fra1"))
+                or (name == "guard" and sayer != "fra1")
+            ):
                 continue
             key = (self.step, name, about, app) if shared else (sayer, line)
             if key in self.seen:
@@ -112,7 +132,7 @@ class Events:
             self.seen.add(key)
             yield sayer, event.get("message", name)
 
-    def close(self):
+    def close(self) -> None:
         for process in self.followers:
             process.kill()
             process.wait()

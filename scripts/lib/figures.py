@@ -1,70 +1,102 @@
-"""What scripts/bench makes of its figures: medians, ratios, the table, and the table's place in the README."""
+"""Statistics for scripts/bench: medians, ratios, the comparison table, and a check of that table."""
 
 import json
 import math
 import pathlib
 import re
 import statistics
+from collections.abc import Mapping, Sequence
+from typing import NotRequired, TypedDict
+
+import origin
+import record
 
 BEGIN, END = "<!-- bench -->", "<!-- /bench -->"
 OWN = "picored"
 
 # Name in the file, words in the table, digits after the point. In the table's order.
 ROWS = [
-    ("program_kb", "program, KB", 0),
-    ("rss_kib", "resident, KiB", 0),
-    ("pss_kib", "of it its share (PSS), KiB", 0),
-    ("anonymous_kib", "of it anonymous, KiB", 0),
-    ("cpu_ms_per_minute", "processor time, ms a minute", 1),
-    ("user_ms_per_minute", "of it user", 1),
-    ("system_ms_per_minute", "of it system", 1),
-    ("wakeups_per_second", "wake-ups a second", 2),
-    ("calls_per_second", "system calls a second", 1),
-    ("sent_bytes_per_second", "sent, bytes a second", 0),
-    ("sent_packets_per_second", "sent, packets a second", 2),
-    ("join_s", "a new one: all see it after, s", 3),
-    ("rejoin_s", "one that was killed is started again: all see it after, s", 3),
-    ("kill_first_s", "kill -9: the first says failed after, s", 2),
-    ("kill_last_s", "kill -9: the last says failed after, s", 2),
-    ("cut_first_s", "cut off: the first says failed after, s", 2),
-    ("cut_last_s", "cut off: the last says failed after, s", 2),
-    ("handler_event_s", "kill -9: an event handler has run after, s", 2),
-    ("handler_sync_s", "kill -9: the handler that keeps addresses has run after, s", 2),
-    ("heal_s", "a cut ends: all see all after, s", 2),
-    ("wrong_loss_10", "10 % loss: false \"failed\"", 0),
-    ("wrong_loss_30", "30 % loss: false \"failed\"", 0),
-    ("wrong_never_stopped", "others are stopped for 0.5 to 8 s: false \"failed\" of those that never are", 0),
-    ("wrong_stopped", "of those that are stopped", 0),
+    ("program_kb", "Binary size, KB", 0),
+    ("rss_kib", "Resident memory, KiB", 0),
+    ("pss_kib", "Proportional memory (PSS), KiB", 0),
+    ("anonymous_kib", "Anonymous memory, KiB", 0),
+    ("cpu_ms_per_minute", "CPU time, ms per minute", 1),
+    ("user_ms_per_minute", "User CPU time, ms per minute", 1),
+    ("system_ms_per_minute", "System CPU time, ms per minute", 1),
+    ("wakeups_per_second", "Wake-ups per second", 2),
+    ("calls_per_second", "System calls per second", 1),
+    ("sent_bytes_per_second", "Bytes sent per second", 0),
+    ("sent_packets_per_second", "Packets sent per second", 2),
+    ("join_s", "All nodes see a new node, s", 3),
+    ("rejoin_s", "All nodes see a restarted node, s", 3),
+    ("kill_first_s", "kill -9: first node detects it, s", 2),
+    ("kill_last_s", "kill -9: last node detects it, s", 2),
+    ("cut_first_s", "Link cut: first node detects it, s", 2),
+    ("cut_last_s", "Link cut: last node detects it, s", 2),
+    ("handler_event_s", "kill -9: event handler has run, s", 2),
+    ("handler_sync_s", "kill -9: sync handler has run, s", 2),
+    ("heal_s", "Link restored: all nodes see each other, s", 2),
+    ("wrong_loss_10", "False failures at 10 % packet loss", 0),
+    ("wrong_loss_30", "False failures at 30 % packet loss", 0),
+    ("wrong_never_stopped", "Suspensions: healthy nodes reported failed", 0),
+    ("wrong_stopped", "Suspensions: suspended nodes reported failed", 0),
 ]
 
 
-def figure(value):
+class Figure(TypedDict):
+    """A single value, or the median of several samples. None means "not within `limit` seconds"."""
+
+    value: float | None
+    p95: NotRequired[float | None]
+    repeats: NotRequired[int]
+    limit: NotRequired[int | None]
+    samples: NotRequired[Sequence[float | None]]
+
+
+class Comparison(TypedDict):
+    kinds: list[str]
+    titles: dict[str, str]
+    figures: dict[str, dict[str, Figure]]  # by row, then by kind
+
+
+class Result(Comparison):
+    """The contents of target/bench/result.json."""
+
+    commit: str
+    date: str
+    took_s: int
+    quick: bool
+    machine: origin.Machine
+    versions: dict[str, str]
+    settings: dict[str, int | str | None]
+    remarks: list[str]
+
+
+def figure(value: float) -> Figure:
     return {"value": value}
 
 
-def of_samples(samples, limit=None):
-    """Median and 95th percentile. None among the samples: it did not happen within `limit` seconds, which counts as more
-    than any number."""
+def of_samples(samples: Sequence[float | None], limit: int | None = None) -> Figure | None:
+    """Median and 95th percentile. A sample of None did not happen within `limit` seconds and counts as infinite."""
     if not samples:
         return None
     values = sorted(math.inf if sample is None else sample for sample in samples)
     # The mean of a number and never is never.
-    middle = statistics.median(values)
-    middle, high = (None if math.isinf(value) else value for value in (middle, percentile(values, 95)))
-    return {"value": middle, "p95": high, "repeats": len(values), "limit": limit,
-            "samples": samples}
+    median = statistics.median(values)
+    middle, high = (None if math.isinf(value) else value for value in (median, percentile(values, 95)))
+    return {"value": middle, "p95": high, "repeats": len(values), "limit": limit, "samples": samples}
 
 
-def percentile(values, percent):
+def percentile(values: Sequence[float], percent: int) -> float:
     """The least of the values that so many of a hundred do not exceed."""
     return values[max(0, math.ceil(len(values) * percent / 100) - 1)]
 
 
-def number(value, digits):
+def number(value: float, digits: int) -> str:
     return f"{value:,.{digits}f}"
 
 
-def ratio(value, own):
+def ratio(value: float | None, own: float | None) -> str:
     """How many times picored's, or nothing where that says nothing."""
     if not own or value is None:
         return ""
@@ -72,21 +104,21 @@ def ratio(value, own):
     return f" · {times:.0f}×" if times >= 10 else f" · {times:.1f}×" if times >= 2 else f" · {times:.2f}×"
 
 
-def cell(kind, figures, digits):
+def cell(kind: str, figures: Mapping[str, Figure], digits: int) -> str:
     mine, own = figures.get(kind), figures.get(OWN)
     if mine is None:
         return "-"
+    if mine["value"] is None:
+        return f"> {mine['limit']}"
     if "limit" not in mine:
         text = number(mine["value"], digits)
-    elif mine["value"] is None:
-        return f"> {mine['limit']}"
     else:
         p95 = f"> {mine['limit']}" if mine["p95"] is None else number(mine["p95"], digits)
         text = f"{number(mine['value'], digits)} ({p95})"
-    return text if kind == OWN else text + ratio(mine["value"], own and own["value"])
+    return text if kind == OWN else text + ratio(mine["value"], own["value"] if own else None)
 
 
-def table(result):
+def table(result: Comparison) -> str:
     kinds, figures = result["kinds"], result["figures"]
     titles = [result["titles"][kind] for kind in kinds]
     lines = ["| | " + " | ".join(titles) + " |", "| --- |" + " ---: |" * len(kinds)]
@@ -96,34 +128,31 @@ def table(result):
     return "\n".join(lines)
 
 
-def section(result):
+def section(result: Result) -> str:
     """What stands between the markers: of which run, and the table."""
     machine, repeats = result["machine"], result["settings"]
-    versions = "; ".join(f"{result['titles'][kind]} {version}" for kind, version in result["versions"].items() if kind != OWN)
-    about = (f"{result['settings']['nodes']} of a kind, commit {result['commit']}, {machine['processor']}, "
-             f"{machine['cores']} cores, Linux {machine['kernel']}. {versions}. Times: median and, in brackets, 95th "
-             f"percentile of {repeats['kills']} failures (of the last ten where addresses are kept) and {repeats['heals']} cuts "
-             f"of {repeats['cut_s']} s; false alarms: those that anybody said in {repeats['adverse_s']} s of "
-             f"{repeats['lossy']} clusters each with loss and {repeats['starved']} with two of their nodes stopped in turn.")
-    return about + "\n\n" + table(result)
+    versions = "; ".join(
+        f"{result['titles'][kind]} {version}" for kind, version in result["versions"].items() if kind != OWN
+    )
+    about = (
+        f"Measured with `make bench{' QUICK=1' if result['quick'] else ''}`. Commit {result['commit']}, "
+        f"{machine['processor']}, {machine['cores']} cores, Linux {machine['kernel']}. Versions: {versions}. "
+        f"Each cluster has {repeats['nodes']} nodes. The times come from {repeats['kills']} failures (the last ten for "
+        f"the sync handler) and {repeats['heals']} link cuts of {repeats['cut_s']} s. False failures were counted for "
+        f"{repeats['adverse_s']} s, in {repeats['lossy']} clusters per loss rate and {repeats['starved']} clusters "
+        "with suspensions."
+    )
+    return record.paragraph(about) + table(result)
 
 
-def put(path, text, name="bench"):
-    """What stands between the markers `<!-- name -->` and `<!-- /name -->` of the file; `text` may make it of what was there."""
-    path, marks = pathlib.Path(path), (f"<!-- {name} -->", f"<!-- /{name} -->")
-    before, begin, rest = path.read_text().partition(marks[0])
-    old, end, after = rest.partition(marks[1])
-    if not (begin and end):
-        raise SystemExit(f"{path} has no {marks[0]} … {marks[1]}")
-    path.write_text(f"{before}{begin}\n{text(old.strip()) if callable(text) else text}\n{end}{after}")
-
-
-def check(text):
-    """What is wrong with the table between the markers: rows that are not written so, ratios that are not those of the
-    figures beside them."""
+def check(text: str) -> list[str]:
+    """Lists the problems of the table between the markers: unknown rows, and ratios that do not match the figures."""
     found = text.partition(BEGIN)[2].partition(END)[0]
-    rows = [[part.strip() for part in line.strip().strip("|").split("|")] for line in found.splitlines()
-            if line.startswith("|")]
+    rows = [
+        [part.strip() for part in line.strip().strip("|").split("|")]
+        for line in found.splitlines()
+        if line.startswith("|")
+    ]
     if len(rows) < 3:
         return ["there is no table"]
     problems, kinds, rows = [], rows[0][1:], rows[2:]
@@ -142,12 +171,12 @@ def check(text):
     return problems
 
 
-def wrong_ratio(own, shown, digits):
-    value, _, times = shown.partition(" · ")
-    own, value = (re.match(r"[\d,.]+", text) for text in (own, value))
-    if not (times and own and value):
+def wrong_ratio(own_cell: str, shown: str, digits: int) -> list[str]:
+    times = shown.partition(" · ")[2]
+    own_match, value_match = (re.match(r"[\d,.]+", text) for text in (own_cell, shown))
+    if not (times and own_match and value_match):
         return []
-    own, value = (float(text[0].replace(",", "")) for text in (own, value))
+    own, value = (float(match[0].replace(",", "")) for match in (own_match, value_match))
     half = 0.5 / 10**digits
     least, most = (value - half) / (own + half), (value + half) / max(own - half, half / 100)
     said = float(times.rstrip("×"))
@@ -155,5 +184,6 @@ def wrong_ratio(own, shown, digits):
     return [] if least - step <= said <= most + step else [f"{shown} is not so many times {own}"]
 
 
-def load(path):
-    return json.loads(pathlib.Path(path).read_text())
+def load(path: str) -> Result:
+    result: Result = json.loads(pathlib.Path(path).read_text())
+    return result

@@ -1,5 +1,4 @@
-"""One picored or some on addresses of 127.0.0.0/8, and members that tests/crowd plays for them: for scripts/rss and
-scripts/scale."""
+"""Runs picored nodes on 127.0.0.0/8, and the fake members of tests/crowd. Used by scripts/rss and scripts/scale."""
 
 import http.server
 import json
@@ -9,6 +8,8 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable
+from typing import IO, Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 PROFILE = os.environ.get("PROFILE") or "lan"
@@ -19,7 +20,7 @@ KEY = "cGljb3JlZCBtZWFzdXJlcyBpdHMgb3duIG1lbW9yeSE="  # tests/crowd has it, too
 REST = 75
 
 
-def address(i):
+def address(i: int) -> str:
     return f"127.0.77.{i + 1}"
 
 
@@ -28,23 +29,23 @@ class Web(http.server.BaseHTTPRequestHandler):
 
     healthy = True
 
-    def do_GET(self):
+    def do_GET(self) -> None:
         self.send_response(200 if Web.healthy else 503)
         self.end_headers()
         self.wfile.write(b"OK\n")
 
-    def log_message(self, *_):
+    def log_message(self, *_: object) -> None:
         pass
 
 
 class Daemon:
-    def __init__(self, program, folder, i, web_port, **extra):
+    def __init__(self, program: str, folder: pathlib.Path, i: int, web_port: int, **extra: object) -> None:
         self.program, self.folder = program, folder / f"n{i}"
         self.folder.mkdir()
         handler = self.folder / "handler"
         handler.write_text(f"#!/bin/sh\necho run >{self.folder}/runs\n")
         handler.chmod(0o755)
-        config = {
+        config: dict[str, object] = {
             "node": f"n{i}",
             "bind": f"{address(i)}:{PORT}",
             "advertise": f"{address(i)}:{PORT}",
@@ -63,34 +64,34 @@ class Daemon:
         self.process = subprocess.Popen([program, "-c", self.config, "run"], stdin=subprocess.DEVNULL)
         self.pid = self.process.pid
 
-    def ask(self, *words):
-        argv = [self.program, "-c", self.config, *words, "--json"]
+    def ask(self, *words: str) -> dict[str, Any]:
+        argv = [self.program, "-c", str(self.config), *words, "--json"]
         done = subprocess.run(argv, capture_output=True, text=True)
         try:
-            return json.loads(done.stdout)
+            return dict(json.loads(done.stdout))
         except ValueError:
             return {}
 
-    def members(self):
+    def members(self) -> int:
         return [member["state"] for member in self.ask("members").get("members", [])].count("alive")
 
-    def has_run(self):
+    def has_run(self) -> bool:
         return (self.folder / "runs").exists()
 
-    def status(self, field):
+    def status(self, field: str) -> int:
         lines = pathlib.Path(f"/proc/{self.pid}/status").read_text().splitlines()
         return next(int(line.split()[1]) for line in lines if line.startswith(field + ":"))
 
-    def resident(self):
+    def resident(self) -> int:
         return self.status("VmRSS")
 
-    def own(self):
+    def own(self) -> int:
         return self.status("RssAnon")
 
-    def cpu_ms(self):
+    def cpu_ms(self) -> float:
         return int(pathlib.Path(f"/proc/{self.pid}/schedstat").read_text().split()[0]) / 1e6
 
-    def stop(self):
+    def stop(self) -> None:
         self.process.send_signal(signal.SIGTERM)
         try:
             self.process.wait(10)
@@ -99,7 +100,7 @@ class Daemon:
             self.process.wait()
 
 
-def wait_for(what, condition, seconds=90):
+def wait_for(what: str, condition: Callable[[], bool], seconds: float = 90) -> None:
     end = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > end:
@@ -107,17 +108,19 @@ def wait_for(what, condition, seconds=90):
         time.sleep(0.2)
 
 
-def crowd_program():
+def crowd_program() -> str:
     done = subprocess.run(
         ["cargo", "build", "--locked", "--test", "crowd", "--message-format=json"],
-        cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True,
+        cwd=ROOT,
+        stdout=subprocess.PIPE,
+        text=True,
+        check=True,
     )
     found = [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
-    return next(m["executable"] for m in found if m.get("executable") and m["target"]["name"] == "crowd")
+    return next(str(m["executable"]) for m in found if m.get("executable") and m["target"]["name"] == "crowd")
 
 
-def crowd(program, count, rate, **more):
-    """So many members, and what they do so many times as often as real ones would; says how long each exchange of tables
-    took."""
+def crowd(program: str, count: int, rate: int, stdout: int | IO[str]) -> subprocess.Popen[str]:
+    """Starts `count` members, `rate` times as busy as real ones. They print the duration of each push/pull."""
     argv = [program, f"{address(0)}:{PORT}", str(CROWD_PORT), str(count), str(rate)]
-    return subprocess.Popen(argv, stdin=subprocess.PIPE, text=True, **more)
+    return subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=stdout, text=True)

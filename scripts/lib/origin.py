@@ -1,31 +1,43 @@
-"""What a figure is of: the commit that was measured, and the machine."""
+"""Identifies the commit and the machine of a measurement."""
 
 import os
 import pathlib
 import platform
 import re
 import subprocess
+from typing import TypedDict
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 
 
-def git(*words):
+class Machine(TypedDict):
+    processor: str
+    cores: int | None
+    kernel: str
+    load_at_start: float
+
+
+def git(*words: str) -> str:
     done = subprocess.run(["git", "-C", ROOT, *words], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
     return done.stdout.strip()
 
 
-def commit():
+def commit() -> str:
     changed = git("status", "--porcelain", "--untracked-files=no", "--", "src", "Cargo.lock")
     return (git("rev-parse", "--short=12", "HEAD") or "unknown") + (" and changes" if changed else "")
 
 
-def machine():
+def machine() -> Machine:
     text = pathlib.Path("/proc/cpuinfo").read_text()
     found = re.search(r"^model name\s*: (.*)", text, re.MULTILINE)
-    return {"processor": found[1] if found else platform.machine(), "cores": os.cpu_count(), "kernel": platform.release(),
-            "load_at_start": os.getloadavg()[0]}
+    return {
+        "processor": found[1] if found else platform.machine(),
+        "cores": os.cpu_count(),
+        "kernel": platform.release(),
+        "load_at_start": os.getloadavg()[0],
+    }
 
 
-def line():
+def line() -> str:
     about = machine()
     return f"Commit {commit()}, {about['processor']}, {about['cores']} cores, Linux {about['kernel']}."

@@ -1,7 +1,6 @@
-"""Where the demo's servers live: network namespaces joined by a router, or addresses of 127.0.0.0/8.
+"""The demo's network: either network namespaces joined by a router, or addresses in 127.0.0.0/8.
 
-Both know the same few things: each site's address, how to run a command at a site, how to pull its
-network cable, and how to leave nothing behind.
+Both classes can give a site's address, run a command at a site, unplug a site, and clean up.
 """
 
 import itertools
@@ -22,7 +21,7 @@ class Namespaces:
     addresses = {"fra1": "203.0.113.10", "par1": "198.51.100.7", "nyc1": "192.0.2.5", "dns": "198.18.0.53"}
     gossip_port, web_port, dns_port = 7946, 80, 53
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.router = self._name("internet")
         remove_leftovers()
         try:
@@ -35,7 +34,7 @@ class Namespaces:
             self.close()
             raise
 
-    def _add_site(self, site, address, gateway):
+    def _add_site(self, site: str, address: str, gateway: str) -> None:
         space = self._name(site)
         self._ip("netns", "add", space)
         self._ip("-n", self.router, "link", "add", site, "type", "veth", "peer", "name", "eth0", "netns", space)
@@ -46,32 +45,32 @@ class Namespaces:
             self._ip("-n", space, "link", "set", link, "up")
         self._ip("-n", space, "route", "add", "default", "via", gateway)
 
-    def command(self, site, argv):
+    def command(self, site: str, argv: list[str]) -> list[str]:
         """`argv` as it must be called to run at `site`; "internet" is a stranger's place."""
         return ["ip", "netns", "exec", self._name(site), *argv]
 
-    def pids(self, site):
+    def pids(self, site: str) -> list[int]:
         return [int(pid) for pid in self._ip("netns", "pids", self._name(site)).split()]
 
-    def pull_cable(self, site):
+    def pull_cable(self, site: str) -> None:
         self._ip("-n", self.router, "link", "set", site, "down")
 
-    def plug_cable(self, site):
+    def plug_cable(self, site: str) -> None:
         self._ip("-n", self.router, "link", "set", site, "up")
 
-    def close(self):
+    def close(self) -> None:
         for space in namespaces():
             if space.startswith(self._name("")):
                 delete(space)
 
-    def _name(self, site):
+    def _name(self, site: str) -> str:
         return f"{PREFIX}{os.getpid()}-{site}"
 
-    def _run_in(self, space, *argv):
+    def _run_in(self, space: str, *argv: str) -> str:
         return self._ip("netns", "exec", space, *argv)
 
     @staticmethod
-    def _ip(*argv):
+    def _ip(*argv: str) -> str:
         done = subprocess.run(["ip", *argv], capture_output=True, text=True)
         if done.returncode != 0:
             raise OSError(f"ip {' '.join(argv)}: {done.stderr.strip()}")
@@ -85,13 +84,13 @@ class Loopback:
     title = "on 127.0.0.x"
     addresses = {"fra1": "127.0.0.11", "par1": "127.0.0.12", "nyc1": "127.0.0.13", "dns": "127.0.0.1"}
 
-    def __init__(self):
+    def __init__(self) -> None:
         # Free now at all of the addresses, as 7946 and 8080 often are not, and below those that the kernel gives
         # to outgoing connections.
         ports = filter(self._is_free, random.sample(range(10_000, 32_768), 1000))
         self.gossip_port, self.web_port, self.dns_port = itertools.islice(ports, 3)
 
-    def _is_free(self, port):
+    def _is_free(self, port: int) -> bool:
         try:
             for address in self.addresses.values():
                 for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
@@ -101,28 +100,31 @@ class Loopback:
         except OSError:
             return False
 
-    def command(self, _site, argv):
+    def command(self, _site: str, argv: list[str]) -> list[str]:
         return argv
 
-    def pids(self, _site):
+    def pids(self, _site: str) -> list[int]:
         return []
 
-    def pull_cable(self, _site):
+    def pull_cable(self, _site: str) -> None:
         pass
 
-    def plug_cable(self, _site):
+    def plug_cable(self, _site: str) -> None:
         pass
 
-    def close(self):
+    def close(self) -> None:
         pass
 
 
-def namespaces():
+Place = Namespaces | Loopback
+
+
+def namespaces() -> list[str]:
     done = subprocess.run(["ip", "netns", "list"], capture_output=True, text=True)
     return [line.split()[0] for line in done.stdout.splitlines() if line.strip()]
 
 
-def delete(space):
+def delete(space: str) -> None:
     pids = subprocess.run(["ip", "netns", "pids", space], capture_output=True, text=True).stdout
     for pid in pids.split():
         try:
@@ -132,7 +134,7 @@ def delete(space):
     subprocess.run(["ip", "netns", "del", space], capture_output=True)
 
 
-def remove_leftovers():
+def remove_leftovers() -> None:
     """Namespaces of demos that were killed before they could clean up."""
     for space in namespaces():
         owner = re.fullmatch(PREFIX + r"(\d+)-\w+", space)

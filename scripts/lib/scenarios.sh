@@ -1,9 +1,11 @@
 # shellcheck shell=sh
-# scenarios.sh: for scripts that run tests with real processes and make a table of their rows. They source it from the
-# top of the tree: . scripts/lib/scenarios.sh; run_tests TARGET VARIABLE ARGUMENTS, then $results and $listed are files
-# with the rows and with the names of all tests that should have one.
+# scenarios.sh: shared by scripts/acceptance and scripts/interop, which source it from the top of the tree.
+# After run_tests, the file $results holds the rows that the tests wrote, and $listed names the tests that should
+# have written one.
 
-# Of this run alone, another may be under way here.
+. scripts/lib/record.sh
+
+# Each run has its own directory, because several may run at once.
 folder=$(mktemp -d) || exit 1
 trap 'rm -rf "$folder"' EXIT
 trap 'exit 130' HUP INT TERM
@@ -24,7 +26,13 @@ run_tests() { # TARGET VARIABLE ARGUMENTS
     return $code
 }
 
-# What awk programs begin and end with: rows are counted, those that are missing are named.
+# Succeeds if the run had no filter, passed, and skipped no test. A skipped test passes but writes no row.
+is_complete() { # FILTER
+    [ -z "$1" ] && [ "$code" = 0 ] && [ -s "$results" ] &&
+        [ "$(cut -f 1 "$results" | sort -u)" = "$(sort -u "$listed")" ]
+}
+
+# The start and the end of both awk programs: they count the rows and name the missing ones.
 # shellcheck disable=SC2016,SC2034 # awk's own; used by those who source this
 count_begin='BEGIN { FS = "\t"; while ((getline test <listed) > 0) expected[test] } { began[$1] }'
 # shellcheck disable=SC2016,SC2034
@@ -33,6 +41,6 @@ count_end='END {
         count++
         if (!(test in began)) { missing++; names = names " " test }
     }
-    printf "\n%s: %d of %d tests gave their rows, %d failed, %d are missing%s\n", title, NR, count, failed, missing,
+    printf "\n%s: %d of %d tests reported, %d failed, %d are missing%s\n", title, NR, count, failed, missing,
         missing && NR ? ":" names : ""
 }'

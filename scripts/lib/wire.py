@@ -1,7 +1,7 @@
-"""Clusters' networks for scripts/bench: each node a network namespace, and one bridge that joins them.
+"""The networks of scripts/bench: one network namespace per node, joined by a bridge.
 
-All of it lives in a network, mount and process namespace of the measurement's own, see `alone`: when that ends, however
-it ends, the kernel takes namespaces and processes away.
+The benchmark runs in its own network, mount and process namespaces (see `alone`). The kernel therefore removes all
+of its networks and processes when it ends.
 """
 
 import contextlib
@@ -17,13 +17,14 @@ import sys
 import tempfile
 import threading
 import time
+from collections.abc import Iterator
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 NEW_NETWORK = 0x40000000
 INSIDE = "PICORED_BENCH_FOLDER"
 
 
-def alone():
+def alone() -> pathlib.Path:
     """Runs this program again in namespaces of its own, and ends with what that ended with; there, returns the folder
     for its files."""
     if INSIDE in os.environ:
@@ -34,8 +35,18 @@ def alone():
         return pathlib.Path(os.environ[INSIDE])
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     with tempfile.TemporaryDirectory(prefix="picored-bench-") as folder:
-        argv = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--net", "--pid", "--fork", "--kill-child",
-                "--mount-proc"]
+        argv = [
+            "setpriv",
+            "--pdeathsig",
+            "KILL",
+            "unshare",
+            "--mount",
+            "--net",
+            "--pid",
+            "--fork",
+            "--kill-child",
+            "--mount-proc",
+        ]
         child = subprocess.Popen([*argv, sys.executable, *sys.argv], env=dict(os.environ, **{INSIDE: folder}))
         try:
             code = child.wait()
@@ -47,11 +58,11 @@ def alone():
     sys.exit(code)
 
 
-def ip(batch):
+def ip(batch: str) -> None:
     subprocess.run(["ip", "-batch", "-"], input=batch, text=True, check=True)
 
 
-def enter(namespace):
+def enter(namespace: int) -> None:
     if LIBC.setns(namespace, NEW_NETWORK) != 0:
         raise OSError(ctypes.get_errno(), "cannot enter a network namespace")
 
@@ -59,28 +70,35 @@ def enter(namespace):
 class Wire:
     """Nodes 1 to `count` at 10.77.NUMBER.I on one bridge."""
 
-    home = None
+    home = 0  # descriptor of the original network namespace, once it is open
 
-    def __init__(self, number, count):
+    def __init__(self, number: int, count: int) -> None:
         self.number, self.count = number, count
         Wire.home = Wire.home or os.open("/proc/thread-self/ns/net", os.O_RDONLY)
         nodes = range(1, count + 1)
         pathlib.Path("/proc/sys/net/ipv6/conf/default/disable_ipv6").write_text("1")
-        ip("".join([f"link add b{number} type bridge\nlink set b{number} up\n"]
-                   + [f"netns add {number}-{i}\n"
-                      f"link add v{number}-{i} master b{number} type veth peer name eth0 netns {number}-{i}\n"
-                      f"link set v{number}-{i} up\n" for i in nodes]))
+        ip(
+            "".join(
+                [f"link add b{number} type bridge\nlink set b{number} up\n"]
+                + [
+                    f"netns add {number}-{i}\n"
+                    f"link add v{number}-{i} master b{number} type veth peer name eth0 netns {number}-{i}\n"
+                    f"link set v{number}-{i} up\n"
+                    for i in nodes
+                ]
+            )
+        )
         self.spaces = {i: os.open(f"/run/netns/{number}-{i}", os.O_RDONLY) for i in nodes}
         for i in nodes:
             with self.within(i):
                 pathlib.Path("/proc/sys/net/ipv6/conf/all/disable_ipv6").write_text("1")
                 ip(f"link set lo up\nlink set eth0 up\naddr add {self.address(i)}/24 dev eth0\n")
 
-    def address(self, i):
+    def address(self, i: int) -> str:
         return f"10.77.{self.number}.{i}"
 
     @contextlib.contextmanager
-    def within(self, i):
+    def within(self, i: int) -> Iterator[None]:
         """What this thread starts or opens meanwhile is at node `i`."""
         enter(self.spaces[i])
         try:
@@ -88,13 +106,13 @@ class Wire:
         finally:
             enter(self.home)
 
-    def cut(self, i):
+    def cut(self, i: int) -> None:
         ip(f"link set v{self.number}-{i} down\n")
 
-    def mend(self, i):
+    def mend(self, i: int) -> None:
         ip(f"link set v{self.number}-{i} up\n")
 
-    def reaches(self, one, other, port):
+    def reaches(self, one: int, other: int, port: int) -> bool:
         """Whether TCP connects; a link that was set up may drop what is sent for a second."""
         for _ in range(20):
             with self.within(one), contextlib.suppress(OSError):
@@ -103,27 +121,34 @@ class Wire:
             time.sleep(0.1)
         return False
 
-    def lose(self, percent):
+    def lose(self, percent: int) -> None:
         """From now on each node loses so many of a hundred packets that reach it."""
         for i in self.spaces:
             with self.within(i):
-                subprocess.run(["nft", "-f", "-"], text=True, check=True, input="add table ip bench\n"
-                               "add chain ip bench in { type filter hook input priority 0; }\n"
-                               f"add rule ip bench in iif eth0 numgen random mod 100 < {percent} drop\n")
+                subprocess.run(
+                    ["nft", "-f", "-"],
+                    text=True,
+                    check=True,
+                    input="add table ip bench\n"
+                    "add chain ip bench in { type filter hook input priority 0; }\n"
+                    f"add rule ip bench in iif eth0 numgen random mod 100 < {percent} drop\n",
+                )
 
-    def sent(self):
+    def sent(self) -> tuple[int, ...]:
         """Bytes and packets that all nodes sent, by the counters of the bridge's ports."""
         done = subprocess.run(["ip", "-json", "-stats", "link"], capture_output=True, text=True, check=True)
         ports = [link for link in json.loads(done.stdout) if link["ifname"].startswith(f"v{self.number}-")]
         assert len(ports) == self.count
         return tuple(sum(port["stats64"]["rx"][what] for port in ports) for what in ("bytes", "packets"))
 
-    def close(self):
+    def close(self) -> None:
         for space in self.spaces.values():
             os.close(space)
         # The links by name, for a namespace without a name goes when the kernel has time.
-        ip("".join(f"link del v{self.number}-{i}\nnetns del {self.number}-{i}\n" for i in self.spaces)
-           + f"link del b{self.number}\n")
+        ip(
+            "".join(f"link del v{self.number}-{i}\nnetns del {self.number}-{i}\n" for i in self.spaces)
+            + f"link del b{self.number}\n"
+        )
 
 
 class Web:
@@ -131,25 +156,25 @@ class Web:
 
     ANSWER = b"HTTP/1.0 200 OK\r\nContent-Length: 3\r\n\r\nOK\n"
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.selector = selectors.DefaultSelector()
         threading.Thread(target=self._serve, daemon=True).start()
 
-    def serve_at(self, wire, i):
+    def serve_at(self, wire: Wire, i: int) -> socket.socket:
         with wire.within(i):
             listener = socket.create_server(("127.0.0.1", 80), backlog=16)
-        self.selector.register(listener, selectors.EVENT_READ)
+        self.selector.register(listener, selectors.EVENT_READ, listener)
         return listener
 
-    def gone(self, listener):
+    def gone(self, listener: socket.socket) -> None:
         self.selector.unregister(listener)
         listener.close()
 
-    def _serve(self):
+    def _serve(self) -> None:
         while True:
             for key, _ in self.selector.select(0.5):
                 with contextlib.suppress(OSError):
-                    connection, _ = key.fileobj.accept()
+                    connection, _ = key.data.accept()
                     with connection:
                         connection.settimeout(1)
                         connection.recv(4096)

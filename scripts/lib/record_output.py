@@ -1,0 +1,66 @@
+"""Turns the output of the measuring shell scripts into blocks of tests/FIGURES.md.
+
+Usage: record_output.py acceptance|soak|interop|hot|sim complete|incomplete <OUTPUT
+"""
+
+import os
+import re
+import sys
+
+import record
+
+# The interop tests whose figures belong on the page.
+INTEROP = ("failures::kill::", "cuts::", "address::", "adverse::", "blocked::")
+
+
+def scenarios(output: str) -> str:
+    heads = ["Scenario", "Fewest addresses", "No address", "Dead address (limit)", "Zone updates (limit)", "Notes"]
+    rows = []
+    for line in output.splitlines():
+        _test, scenario, _result, fewest, empty, dead, updates, _runs, _overlaps, _last, notes = line.split("\t")
+        rows.append([scenario, fewest, empty, dead, updates, notes])
+    return record.table(heads, sorted(rows))
+
+
+def acceptance(output: str) -> str:
+    return record.caption("make acceptance", "ACCEPT_CUT_SECS", "ACCEPT_CHANGES") + scenarios(output)
+
+
+def soak(output: str) -> str:
+    minutes = int(os.environ.get("ACCEPT_SOAK_SECS", "3600")) / 60
+    return record.caption(f"make soak MINUTES={minutes:g}") + scenarios(output)
+
+
+def interop(output: str) -> str:
+    tests = [line.split("\t") for line in output.splitlines()]
+    rows = [
+        [scenario, setting, figures]
+        for prefix in INTEROP
+        for test, scenario, setting, _result, figures in tests
+        if test.startswith(prefix)
+    ]
+    table = record.table(["Scenario", "Traffic", "Result"], rows)
+    return f"{record.caption('make interop', 'INTEROP_LOSS_SECS')}{table}\n\nAll {len(tests)} interop tests passed."
+
+
+def hot(output: str) -> str:
+    rows = []
+    for traffic in ("plain", "encrypted"):
+        # Below each name, divan prints the fastest, slowest, median and mean rate.
+        rates = re.findall(r"([\d.]+) ([KMG]?)item/s", output.partition(f" {traffic} ")[2])
+        if len(rates) < 4:
+            sys.exit(f"figures: the benchmark printed no rates for {traffic} pings")
+        median, prefix = rates[2]
+        millions = float(median) * {"": 1e-6, "K": 1e-3, "M": 1, "G": 1e3}[prefix]
+        rows.append([traffic, f"{millions:.2f} million"])
+    return record.caption("make hot") + record.table(["Traffic", "Pings answered per second"], rows)
+
+
+def sim(_output: str) -> str:
+    return record.caption("make sim", "FIRST", "SEEDS") + f"All {int(os.environ['SEEDS']):,} simulated clusters passed."
+
+
+if __name__ == "__main__":
+    block, complete = sys.argv[1], sys.argv[2] == "complete"
+    render = {"acceptance": acceptance, "soak": soak, "interop": interop, "hot": hot, "sim": sim}[block]
+    record.put(record.page(), block, render(sys.stdin.read()) if complete else "", complete)
