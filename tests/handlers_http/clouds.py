@@ -34,7 +34,8 @@ plan.json, all optional:
   action    "error": Hetzner's actions fail
   faults    [{"on": "read" | "write" | "any", "nth": 1, "times": 1 (0: for ever), "do": …}], counted from the change
             of the plan:  status (with "status", "headers", "html"), html (HTTP 200), cut, slow ("seconds"), trickle,
-            blind (a list without anything in it), empty (HTTP 200, {}), huge (5 MiB), drop (nothing done), lose (done, but no answer), refuse (HTTP 200, success false), echo (403, repeats the
+            blind (a list without anything in it), empty (HTTP 200, {}), huge (5 MiB), drop (nothing done),
+            lose (done, but no answer), refuse (HTTP 200, success false), echo (403, repeats the
             authorization), rival (done, and somebody else deletes all that is left), answer (400 with "body"), leak
             (repeats the authorization, and then nothing more comes)
 """
@@ -52,7 +53,7 @@ ZONE = "example.test"
 IDN = "b\u00fccher.test"  # has the same records
 ZONE_ID = "023e105f4ecef8ad9ca31a8372d0c353"
 TOKENS = {"client": "cloudflare-token-of-the-tests", "v1": "hetzner-token-of-the-tests"}
-HTML = b"<html><head><title>502 Bad Gateway</title></head>\n<body>{\"success\":true}</body></html>\n"
+HTML = b'<html><head><title>502 Bad Gateway</title></head>\n<body>{"success":true}</body></html>\n'
 FOLDER = sys.argv[2]
 LOCK = threading.Lock()
 
@@ -80,8 +81,16 @@ class World:
         self.requests = 0
 
     def record(self, number):
-        return {"id": "%032x" % number, "ttl": 1, "proxied": False, "proxiable": True, "comment": None, "tags": [],
-                "settings": {}, "meta": {"id": "decoy", "content": "192.0.2.250", "name": "www." + ZONE}}
+        return {
+            "id": f"{number:032x}",
+            "ttl": 1,
+            "proxied": False,
+            "proxiable": True,
+            "comment": None,
+            "tags": [],
+            "settings": {},
+            "meta": {"id": "decoy", "content": "192.0.2.250", "name": "www." + ZONE},
+        }
 
     def look_at_plan(self):
         with open(path("plan.json")) as file:
@@ -111,8 +120,9 @@ class World:
 
     def save(self):
         with open(path("state.new"), "w") as file:
-            json.dump({"published": self.published(), "cloudflare": self.records,
-                       "hetzner": list(self.rrsets.values())}, file)
+            json.dump(
+                {"published": self.published(), "cloudflare": self.records, "hetzner": list(self.rrsets.values())}, file
+            )
         os.rename(path("state.new"), path("state.json"))
 
 
@@ -142,7 +152,7 @@ def cf_error(status, code, message):
 def cf_page(items, query):
     size = min(int(query.get("per_page", ["100"])[0]), WORLD.plan.get("page", 5000000))
     page = int(query.get("page", ["1"])[0])
-    part = items[(page - 1) * size:page * size]
+    part = items[(page - 1) * size : page * size]
     info = {"count": len(part), "page": page, "per_page": size, "total_count": len(items)}
     if not WORLD.plan.get("no_total_pages"):
         info["total_pages"] = -(-len(items) // size)
@@ -161,7 +171,11 @@ def cloudflare(method, parts, query, body):
     if method == "PATCH" and WORLD.plan.get("no_patch"):
         return cf_error(501, 0, "Unsupported method")
     if parts[1] != ZONE_ID:
-        return cf_error(404, 7003, "Could not route to /zones/%s/dns_records, perhaps your object identifier is invalid?" % parts[1])
+        return cf_error(
+            404,
+            7003,
+            f"Could not route to /zones/{parts[1]}/dns_records, perhaps your object identifier is invalid?",
+        )
     if method == "GET":
         name = asked_for("name.exact", query)
         return cf_page([r for r in WORLD.records if name is None or r["name"] == name.lower()], query)
@@ -177,7 +191,7 @@ def cloudflare(method, parts, query, body):
     try:
         content = address(kind, body["content"])
     except ValueError:
-        return cf_error(400, 9005, "Content for %s record must be a valid address." % kind)
+        return cf_error(400, 9005, f"Content for {kind} record must be a valid address.")
     if ttl != 1 and not 60 <= ttl <= 86400:
         return cf_error(400, 9021, "Invalid TTL. Must be between 60 and 86400 seconds, or 1 for Automatic.")
     same = [r for r in WORLD.records if r["name"] == name and r["id"] not in parts[3:]]
@@ -191,8 +205,9 @@ def cloudflare(method, parts, query, body):
     if len(WORLD.records) >= WORLD.plan.get("room", 200):
         return cf_error(400, 81045, "Record quota exceeded.")
     WORLD.next += 1
-    record = dict(WORLD.record(WORLD.next), name=name, type=kind, content=content, ttl=ttl,
-                  proxied=body.get("proxied", False))
+    record = dict(
+        WORLD.record(WORLD.next), name=name, type=kind, content=content, ttl=ttl, proxied=body.get("proxied", False)
+    )
     WORLD.records.append(record)
     return cf(200, record)
 
@@ -206,8 +221,16 @@ def hz_error(status, code, message):
 
 def hz_action(command, change, **more):
     WORLD.next += 1
-    action = {"id": WORLD.next, "command": command, "status": "running", "progress": 0, "error": None,
-              "started": "2026-01-30T23:50:00Z", "finished": None, "resources": [{"id": 42, "type": "zone"}]}
+    action = {
+        "id": WORLD.next,
+        "command": command,
+        "status": "running",
+        "progress": 0,
+        "error": None,
+        "started": "2026-01-30T23:50:00Z",
+        "finished": None,
+        "resources": [{"id": 42, "type": "zone"}],
+    }
     WORLD.actions[action["id"]] = [WORLD.plan.get("polls", 0), change, action]
     return 201, dict({"action": hz_step(action["id"])}, **more)
 
@@ -230,7 +253,7 @@ def hz_records(kind, records):
     values = [address(kind, r["value"]) for r in records]
     if not values or len(set(values)) != len(values):
         raise ValueError
-    return [{"value": v, "comment": r.get("comment", "")} for v, r in zip(values, records)]
+    return [{"value": v, "comment": r.get("comment", "")} for v, r in zip(values, records, strict=False)]
 
 
 def hetzner(method, parts, query, body):
@@ -243,13 +266,20 @@ def hetzner(method, parts, query, body):
     try:
         if len(parts) == 3 and method == "GET":
             kinds, name = query.get("type"), asked_for("name", query)
-            items = [r for r in WORLD.rrsets.values()
-                     if (not kinds or r["type"] in kinds) and name in (None, r["name"])]
+            items = [
+                r for r in WORLD.rrsets.values() if (not kinds or r["type"] in kinds) and name in (None, r["name"])
+            ]
             size = min(int(query.get("per_page", ["25"])[0]), 50, WORLD.plan.get("page", 50))
             page, last = int(query.get("page", ["1"])[0]), max(1, -(-len(items) // size))
-            meta = {"page": page, "per_page": size, "previous_page": page - 1 or None,
-                    "next_page": page + 1 if page < last else None, "last_page": last, "total_entries": len(items)}
-            return 200, {"rrsets": items[(page - 1) * size:page * size], "meta": {"pagination": meta}}
+            meta = {
+                "page": page,
+                "per_page": size,
+                "previous_page": page - 1 or None,
+                "next_page": page + 1 if page < last else None,
+                "last_page": last,
+                "total_entries": len(items),
+            }
+            return 200, {"rrsets": items[(page - 1) * size : page * size], "meta": {"pagination": meta}}
         if len(parts) == 3 and method == "POST":
             key = (body["name"], body["type"])
             if key in WORLD.rrsets:
@@ -259,8 +289,16 @@ def hetzner(method, parts, query, body):
             ttl = body.get("ttl")
             if ttl is not None and ttl < 60:
                 raise ValueError
-            rrset = {"id": "/".join(key), "name": key[0], "type": key[1], "ttl": ttl, "labels": {},
-                     "protection": {"change": False}, "records": hz_records(key[1], body["records"]), "zone": 42}
+            rrset = {
+                "id": "/".join(key),
+                "name": key[0],
+                "type": key[1],
+                "ttl": ttl,
+                "labels": {},
+                "protection": {"change": False},
+                "records": hz_records(key[1], body["records"]),
+                "zone": 42,
+            }
             return hz_action("create_rrset", lambda: WORLD.rrsets.update({key: rrset}), rrset=rrset)
         key = (parts[3], parts[4])
         if key not in WORLD.rrsets:
@@ -292,7 +330,11 @@ def weird(value):
         return "[ " + ",\r\n".join(map(weird, value)) + "\n]"
     if isinstance(value, str):
         plain = [json.dumps(c)[1:-1] for c in value]
-        return '"' + "".join("\\u%04X" % ord(c) if i % 2 else p for i, (c, p) in enumerate(zip(value, plain))) + '"'
+        return (
+            '"'
+            + "".join(f"\\u{ord(c):04X}" if i % 2 else p for i, (c, p) in enumerate(zip(value, plain, strict=False)))
+            + '"'
+        )
     return json.dumps(value)
 
 
@@ -345,9 +387,23 @@ class Handler(BaseHTTPRequestHandler):
             else:
                 status, result = fault.get("status", 200), {}
             with open(path("log.jsonl"), "a") as log:
-                log.write(json.dumps({"method": self.command, "path": self.path, "authorized": right, "status": status,
-                                      "fault": does, "body": sent.decode(), "published": WORLD.published()}) + "\n")
-        said = (weird(result) if WORLD.plan.get("style") == "weird" else json.dumps(result, ensure_ascii=False)).encode()
+                log.write(
+                    json.dumps(
+                        {
+                            "method": self.command,
+                            "path": self.path,
+                            "authorized": right,
+                            "status": status,
+                            "fault": does,
+                            "body": sent.decode(),
+                            "published": WORLD.published(),
+                        }
+                    )
+                    + "\n"
+                )
+        said = (
+            weird(result) if WORLD.plan.get("style") == "weird" else json.dumps(result, ensure_ascii=False)
+        ).encode()
         headers = list(fault.get("headers", {}).items())
         if does in ("drop", "lose"):
             return self.drop()
@@ -358,14 +414,16 @@ class Handler(BaseHTTPRequestHandler):
         if does == "html" or fault.get("html"):
             return self.reply(status, HTML, headers, html=True)
         if does == "cut":
-            return self.reply(status, said[:len(said) // 2])
+            return self.reply(status, said[: len(said) // 2])
         if does == "answer":
             return self.reply(400, json.dumps(fault["body"]).encode())
         if does == "refuse":
             return self.reply(200, json.dumps(cf_error(200, 1004, "DNS Validation Error")[1]).encode())
         if does == "echo":
             told = "no access for " + self.headers.get("Authorization", "")
-            return self.reply(403, json.dumps({"error": {"message": told}, "errors": [{"code": 1, "message": told}]}).encode())
+            return self.reply(
+                403, json.dumps({"error": {"message": told}, "errors": [{"code": 1, "message": told}]}).encode()
+            )
         if does == "status" and cloud == "client":
             said = json.dumps(cf_error(status, 10100 if status == 429 else 10001, "as planned")[1]).encode()
         elif does == "status":
