@@ -22,12 +22,12 @@ pub struct Table {
 }
 
 pub const TABLES: [Table; 6] = [
-    Table { heading: "The file", name: "", keys: FILE },
-    Table { heading: "An application (apps.NAME)", name: "app", keys: APP },
-    Table { heading: "A check (apps.NAME.checks)", name: "check", keys: CHECK },
-    Table { heading: "A handler (handlers.NAME)", name: "handler", keys: HANDLER },
-    Table { heading: "safety", name: "safety", keys: SAFETY },
-    Table { heading: "log", name: "log", keys: LOG },
+    Table { heading: "Top level", name: "", keys: FILE },
+    Table { heading: "Apps (apps.NAME)", name: "app", keys: APP },
+    Table { heading: "Checks (apps.NAME.checks)", name: "check", keys: CHECK },
+    Table { heading: "Handlers (handlers.NAME)", name: "handler", keys: HANDLER },
+    Table { heading: "Safety rules (safety)", name: "safety", keys: SAFETY },
+    Table { heading: "Logging (log)", name: "log", keys: LOG },
 ];
 
 /// What the manual says of a key's type, range and default; `None`: the type is said in words, by hand.

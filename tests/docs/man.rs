@@ -231,7 +231,7 @@ fn is_optional_kind(name: &str) -> bool {
 /// `3s, lan and local 1s, wan 5s`: the value of the profile picored, and of those that differ from it.
 #[test]
 fn the_defaults_of_each_profile_are_those_of_the_code() {
-    let page = part(PAGES[1], "The file");
+    let page = part(PAGES[1], "Top level");
     let shown = |key: &str, profile: &str| {
         let timing = profile::timing(profile);
         match key {
@@ -278,7 +278,8 @@ fn what_a_reload_takes_over_is_said() {
     let at_restart: Vec<&str> = at_restart.lines().flat_map(quoted).chain(["insecure", "$schema"]).collect();
     let keys = TABLES[0].keys.iter().map(|key| key.name).filter(|name| !at_restart.contains(name));
     let text = part(PAGES[1], "RELOAD").text;
-    let names = text.split("takes over").nth(1).and_then(|rest| rest.split(';').next()).expect("a list");
+    let names =
+        text.split("take effect at once:").nth(1).and_then(|rest| rest.split('.').next()).expect("a list");
     let is_of_key = |c: char| c.is_ascii_lowercase() || c == '_';
     let found = names.split(|c| !is_of_key(c)).filter(|word| !word.is_empty() && *word != "and");
     assert_same("reload", &set(found), &set(keys));
@@ -298,7 +299,7 @@ fn the_pages_are_of_this_version() {
 #[test]
 fn every_variable_of_handlers_is_there_and_no_other() {
     let code = code("delivery");
-    let page = part(PAGES[1], "HANDLERS");
+    let page = part(PAGES[1], "HANDLER INTERFACE");
     for prefix in ["PICORED_", "SERF_"] {
         let mut wanted: BTreeSet<String> =
             code.lines().flat_map(quoted).flat_map(|text| variables(text, prefix)).collect();
@@ -328,7 +329,7 @@ fn code_of_guards() -> BTreeSet<String> {
 
 #[test]
 fn events_are_all_named() {
-    let page = part(PAGES[1], "A handler (handlers.NAME)");
+    let page = part(PAGES[1], "Handlers (handlers.NAME)");
     let entry = page.entries.iter().find(|entry| entry.headers[0].starts_with("events ")).expect("events");
     let kinds = picored::delivery::EventKind::ALL.map(|kind| kind.as_str());
     let members = picored::delivery::MemberEvent::ALL.map(|kind| kind.as_str());
@@ -398,35 +399,35 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
     let n = |n: usize| n as u64;
     vec![
         ("MEMBERS_MAX", n(MEMBERS_MAX), "{} members"),
-        ("APPS_MAX", n(APPS_MAX), "{} applications"),
+        ("APPS_MAX", n(APPS_MAX), "{} apps"),
         ("CHECKS_MAX", n(CHECKS_MAX), "{} checks each"),
         ("HANDLERS_MAX", n(HANDLERS_MAX), "{} handlers"),
         ("WITNESSES_MAX", n(WITNESSES_MAX), "{} witnesses"),
         ("ADDRESSES_PER_INSTANCE_MAX", n(ADDRESSES_PER_INSTANCE_MAX), "{} addresses to publish"),
-        ("META_MAX", n(META_MAX), "{} bytes for what a node says"),
+        ("META_MAX", n(META_MAX), "{} bytes of metadata"),
         ("NAME_MAX", n(NAME_MAX), "{} bytes for a node's name"),
-        ("KEYS_MAX", n(KEYS_MAX), "{} keys in a ring"),
-        ("PACKET_OUT_MAX", n(PACKET_OUT_MAX), "{} bytes in a packet that is sent"),
-        ("PACKET_IN_MAX", n(PACKET_IN_MAX), "{} in one that is received"),
+        ("KEYS_MAX", n(KEYS_MAX), "{} gossip keys"),
+        ("PACKET_OUT_MAX", n(PACKET_OUT_MAX), "{} bytes in an outgoing packet"),
+        ("PACKET_IN_MAX", n(PACKET_IN_MAX), "{} bytes in an incoming packet"),
         ("STREAM_MAX", n(STREAM_MAX), "{} bytes in a TCP exchange"),
-        ("STREAMS_MAX", n(STREAMS_MAX), "may be {} at once"),
+        ("STREAMS_MAX", n(STREAMS_MAX), "{} TCP exchanges at once"),
         ("CHILDREN_MAX", n(CHILDREN_MAX), "{} child processes"),
         ("ATTEMPTS_MAX", n(ATTEMPTS_MAX), "{} checks at once"),
-        ("HTTP_HEAD_MAX", n(HTTP_HEAD_MAX), "{} bytes of the head"),
-        ("HTTP_BODY_MAX", n(HTTP_BODY_MAX), "and {} of its body"),
-        ("REASON_MAX", n(REASON_MAX), "{} bytes of what a check says"),
-        ("OUTPUT_MAX", n(OUTPUT_MAX), "{} bytes, the last ones"),
-        ("HANDLER_QUEUE_MAX", n(HANDLER_QUEUE_MAX), "{} events wait"),
+        ("HTTP_HEAD_MAX", n(HTTP_HEAD_MAX), "{} bytes of HTTP response headers"),
+        ("HTTP_BODY_MAX", n(HTTP_BODY_MAX), "{} bytes of an HTTP body"),
+        ("REASON_MAX", n(REASON_MAX), "{} bytes of a check's output"),
+        ("OUTPUT_MAX", n(OUTPUT_MAX), "{} bytes of a handler's output"),
+        ("HANDLER_QUEUE_MAX", n(HANDLER_QUEUE_MAX), "{} events queued"),
         ("HANDLER_QUEUE_AGE_MAX", HANDLER_QUEUE_AGE_MAX.as_secs(), "handler, for {} s"),
-        ("EVENTS_MAX", n(EVENTS_MAX), "{} are shown by events"),
+        ("EVENTS_MAX", n(EVENTS_MAX), "{} events shown by events"),
         ("CLIENTS_MAX", n(CLIENTS_MAX), "{} connections to the control socket"),
         ("JOIN_ONCE_MAX", n(JOIN_ONCE_MAX), "{} addresses in one join"),
         ("PING_TIME_MAX", PING_TIME_MAX.as_secs(), "{} s for a ping"),
         ("JOIN_TIME_MAX", JOIN_TIME_MAX.as_secs(), "{} s for a join"),
-        ("TRYING_TIME_MAX", TRYING_TIME_MAX.as_secs(), "{} s for all that one command"),
+        ("TRYING_TIME_MAX", TRYING_TIME_MAX.as_secs(), "{} s for a whole ping or join command"),
         ("CONFIG_FILE_MAX", n(CONFIG_FILE_MAX), "{} bytes in the configuration"),
-        ("STATE_FILE_MAX", n(STATE_FILE_MAX), "{} in the state"),
-        ("OVERRIDES_MAX", n(OVERRIDES_MAX), "{} things that persons said"),
+        ("STATE_FILE_MAX", n(STATE_FILE_MAX), "{} bytes in the state file"),
+        ("OVERRIDES_MAX", n(OVERRIDES_MAX), "{} forced states and maintenance requests"),
         ("TOMBSTONES_MAX", n(TOMBSTONES_MAX), "{} forgotten names"),
     ]
 }

@@ -283,7 +283,7 @@ pub fn generated() -> String {
         (
             "$comment",
             json!(
-                "Made by tests/docs from src/config/schema.rs and etc/man/picored.json.5: UPDATE=1 cargo test --test docs"
+                "Generated from src/config/schema.rs and etc/man/picored.json.5 by: UPDATE=1 cargo test --test docs"
             ),
         ),
     ]);
