@@ -10,3 +10,4 @@ mod five_minutes;
 mod install;
 mod machines;
 mod package;
+mod recipes;
