@@ -26,7 +26,7 @@ const TOLD: Duration = Duration::from_secs(3 * DEAD_NODE);
 
 #[test]
 fn random_kills_flaps_and_restarts() {
-    scenario("five servers, random kills, flaps and restarts", |row| {
+    scenario("5 servers: random kills, flapping and restarts", |row| {
         let seed = setting("ACCEPT_SEED", (now() * 1e3) as u64);
         let acts = setting("ACCEPT_CHANGES", 200);
         row.remark(&format!("seed {seed}"));
@@ -194,7 +194,7 @@ fn judge(row: &Row, churn: &Churn, counts: &[Count]) {
     let changes: Vec<&Count> = counts.iter().filter(|count| count.change).collect();
     let once = changes.iter().filter(|count| count.runs == 1).count();
     let needless: usize = counts.iter().filter(|count| !count.change).map(|count| count.runs).sum();
-    row.remark(&format!("{} acts, {} changes, {once} with one run", counts.len(), changes.len()));
+    row.remark(&format!("{} events, {} changes, {once} published in one run", counts.len(), changes.len()));
     row.remark(&format!("{needless} runs without a change"));
     let serving: Vec<u8> = churn.serving.iter().copied().collect();
     // Not one change more than is wanted, but for those that are run twice.

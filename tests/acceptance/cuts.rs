@@ -19,7 +19,7 @@ const WRITES: u32 = 4;
 
 #[test]
 fn two_nodes() {
-    scenario("two servers, link cut", |row| {
+    scenario("2 servers: the link between them is cut", |row| {
         let limits = Limits::new(Some(DEAD_HALF), WRITES, &[1, 2]);
         let world = cut_in_two(row, &Setup::picored(2), &limits, BACK);
         row.judge(&world.verdict(), &limits);
@@ -29,7 +29,7 @@ fn two_nodes() {
 /// The same, with what Serf's users write. That the same verdict complains here shows that it can.
 #[test]
 fn two_serf_agents() {
-    scenario("the same with Serf agents and \"remove the other\"", |row| {
+    scenario("2 Serf agents instead of picored: the link is cut", |row| {
         let limits = Limits::new(Some(DEAD_HALF), WRITES, &[1, 2]);
         let setup = Setup { kind: Kind::Serf, ..Setup::picored(2) };
         let world = cut_in_two(row, &setup, &limits, SERF_BACK);
@@ -40,7 +40,7 @@ fn two_serf_agents() {
             complaints.iter().any(|what| what.contains("empty")),
             "no longer the usual way to fail: {complaints:?}"
         );
-        row.remark("fails, as expected");
+        row.remark("loses all records, as expected");
     });
 }
 
@@ -61,7 +61,7 @@ fn cut_in_two(row: &Row, setup: &Setup, limits: &Limits, back: Duration) -> Worl
 
 #[test]
 fn two_nodes_without_witness() {
-    scenario("two servers, link cut, witness down: frozen", |row| {
+    scenario("2 servers: the link is cut and the witness is down", |row| {
         let world = World::start(&Setup::picored(2));
         world.stop_witness();
         world.forward(false);
@@ -76,14 +76,14 @@ fn two_nodes_without_witness() {
 
 #[test]
 fn minority_of_three() {
-    scenario("one of three cut off: the two carry on", |row| {
+    scenario("3 servers: one is cut off, then another's web server stops", |row| {
         let mut world = World::start(&Setup::picored(3));
         // The harder case: the one that ran the handlers is the minority.
         let lone = world.runner();
         let others = world.others(lone);
         world.cut(lone);
         let took = world.wait_for_records(&others, Duration::from_secs(DEAD_NODE));
-        row.remark(&format!("out after {:.0} s", took.as_secs_f64()));
+        row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
         // The majority goes on working.
         let (down, up) = (others[0], others[1]);
         world.node(down).web.kill();
@@ -103,7 +103,7 @@ fn minority_of_three() {
 
 #[test]
 fn one_link_of_three() {
-    scenario("one link among three cut: asked by way of the third", |row| {
+    scenario("3 servers: one link is cut", |row| {
         let world = World::start(&Setup::picored(3));
         world.net.drop_all(1, 2);
         world.look_on(60);
@@ -117,7 +117,7 @@ fn one_link_of_three() {
 /// handlers sends, then what is sent to it.
 #[test]
 fn one_way_of_three() {
-    scenario("one link among three cut one way, then the other", |row| {
+    scenario("3 servers: one link is cut one way, then the other way", |row| {
         let world = World::start(&Setup::picored(3));
         let runner = world.runner();
         let other = world.others(runner)[0];
@@ -145,17 +145,17 @@ fn arrives(from: &UdpSocket, at: &UdpSocket) -> bool {
 
 #[test]
 fn gossip_of_all_blocked() {
-    scenario("three servers, gossip port blocked between all", |row| gossip_blocked(row, 3, false));
+    scenario("3 servers: the gossip port is blocked on all", |row| gossip_blocked(row, 3, false));
 }
 
 #[test]
 fn gossip_of_two_blocked() {
-    scenario("two servers, gossip port blocked", |row| gossip_blocked(row, 2, false));
+    scenario("2 servers: the gossip port is blocked", |row| gossip_blocked(row, 2, false));
 }
 
 #[test]
 fn gossip_of_one_blocked() {
-    scenario("three servers, gossip port of one blocked", |row| gossip_blocked(row, 3, true));
+    scenario("3 servers: the gossip port is blocked on one", |row| gossip_blocked(row, 3, true));
 }
 
 /// The servers still reach each other's web server, so nobody must be taken out.

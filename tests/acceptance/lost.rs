@@ -11,7 +11,7 @@ const AFTER: u64 = 20;
 
 #[test]
 fn one_of_two() {
-    scenario("one of two without Internet", |row| {
+    scenario("2 servers: one goes offline", |row| {
         taken_out(row, 2, DEAD_HALF, true, World::isolate, |world, _| world.heal())
     });
 }
@@ -19,19 +19,21 @@ fn one_of_two() {
 /// Here it is the plug at the server itself: sending fails.
 #[test]
 fn one_of_three() {
-    scenario("one of three unplugged", |row| taken_out(row, 3, DEAD_NODE, true, World::unplug, World::plug));
+    scenario("3 servers: one is unplugged", |row| {
+        taken_out(row, 3, DEAD_NODE, true, World::unplug, World::plug)
+    });
 }
 
 #[test]
 fn one_of_three_without_witness() {
-    scenario("one of three without Internet, witness down", |row| {
+    scenario("3 servers: one goes offline and the witness is down", |row| {
         taken_out(row, 3, DEAD_NODE, false, World::isolate, |world, _| world.heal());
     });
 }
 
 #[test]
 fn one_of_two_without_witness() {
-    scenario("one of two without Internet, witness down: frozen", |row| {
+    scenario("2 servers: one goes offline and the witness is down", |row| {
         let world = World::start(&Setup::picored(2));
         world.stop_witness();
         let gone = world.runner();
@@ -55,7 +57,7 @@ fn taken_out(row: &Row, nodes: u8, limit: u64, witness: bool, gone: fn(&World, u
     let lost = world.runner();
     gone(&world, lost);
     let took = world.wait_for_records(&world.others(lost), Duration::from_secs(limit) + BACK);
-    row.remark(&format!("out after {:.0} s", took.as_secs_f64()));
+    row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
     world.look_on(AFTER);
     let runs = world.runs();
     back(&world, lost);

@@ -11,16 +11,12 @@ const AFTER: u64 = 20;
 
 #[test]
 fn picored_killed_among_three() {
-    scenario("picored killed, its web server lives; then that dies, too (3 nodes)", |row| {
-        picored_killed(row, 3)
-    });
+    scenario("3 servers: one picored is killed, later its web server", |row| picored_killed(row, 3));
 }
 
 #[test]
 fn picored_killed_among_two() {
-    scenario("picored killed, its web server lives; then that dies, too (2 nodes)", |row| {
-        picored_killed(row, 2)
-    });
+    scenario("2 servers: one picored is killed, later its web server", |row| picored_killed(row, 2));
 }
 
 fn picored_killed(row: &Row, nodes: u8) {
@@ -37,14 +33,14 @@ fn picored_killed(row: &Row, nodes: u8) {
     }
     world.node(victim).web.kill();
     let took = world.wait_for_records(&others, Duration::from_secs(DEAD_LATER) + BACK);
-    row.remark(&format!("out after {:.0} s", took.as_secs_f64()));
+    row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
     world.look_on(AFTER);
     row.judge(&world.verdict(), &Limits::new(Some(DEAD_LATER), 1, &others));
 }
 
 #[test]
 fn all_apps_down() {
-    scenario("all web servers down, then one is back", |row| {
+    scenario("All web servers die, then one returns", |row| {
         let mut world = World::start(&Setup::picored(3));
         for n in world.all() {
             world.node(n).web.kill();
@@ -59,7 +55,7 @@ fn all_apps_down() {
         world.begin();
         world.start_web(2);
         let took = world.wait_for_records(&[2], BACK);
-        row.remark(&format!("right after {:.0} s", took.as_secs_f64()));
+        row.remark(&format!("DNS correct after {:.0} s", took.as_secs_f64()));
         world.look_on(AFTER);
         row.judge(&world.verdict(), &Limits::new(Some(DEAD_APP + 3), 1, &[2]));
     });
@@ -67,11 +63,11 @@ fn all_apps_down() {
 
 #[test]
 fn web_server_down() {
-    scenario("one of three web servers down for 30 s", |row| {
+    scenario("3 servers: one web server is down for 30 s", |row| {
         let mut world = World::start(&Setup::picored(3));
         world.node(2).web.kill();
         let took = world.wait_for_records(&[1, 3], BACK);
-        row.remark(&format!("out after {:.0} s", took.as_secs_f64()));
+        row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
         world.look_on(30);
         world.start_web(2);
         world.wait_for_records(&[1, 2, 3], BACK);
@@ -84,14 +80,14 @@ fn web_server_down() {
 /// Its kernel goes on accepting connections; the check's request is never answered, and its picored says so.
 #[test]
 fn web_server_stopped() {
-    scenario("one of three web servers stopped for 30 s, its picored runs", |row| {
+    scenario("3 servers: one web server is suspended for 30 s", |row| {
         let mut world = World::start(&Setup::picored(3));
         // The harder case: who runs the handlers takes itself out.
         let sleeper = world.runner();
         let others = world.others(sleeper);
         world.node(sleeper).web.set_stopped(true);
         let took = world.wait_for_records(&others, Duration::from_secs(DEAD_APP) + BACK);
-        row.remark(&format!("out after {:.0} s", took.as_secs_f64()));
+        row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
         world.look_on(30);
         world.node(sleeper).web.set_stopped(false);
         let took = world.wait_for_records(&[1, 2, 3], BACK);
@@ -109,7 +105,7 @@ const ASLEEP: u64 = 60;
 
 #[test]
 fn picored_stopped() {
-    scenario("picored stopped for a minute, its web server serves", |row| {
+    scenario("One picored is suspended for a minute", |row| {
         let mut world = World::start(&Setup::picored(3));
         let sleeper = world.runner();
         world.node(sleeper).agent.stop();
@@ -125,14 +121,14 @@ fn picored_stopped() {
 /// Its kernel goes on accepting connections: a request finds out.
 #[test]
 fn server_stopped() {
-    scenario("a whole server stopped for a minute", |row| {
+    scenario("A whole server is suspended for a minute", |row| {
         let mut world = World::start(&Setup::picored(3));
         let sleeper = world.runner();
         let others = world.others(sleeper);
         world.node(sleeper).agent.stop();
         world.node(sleeper).web.set_stopped(true);
         let took = world.wait_for_records(&others, Duration::from_secs(DEAD_NODE) + BACK);
-        row.remark(&format!("out after {:.0} s", took.as_secs_f64()));
+        row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
         world.look_on(ASLEEP);
         world.node(sleeper).web.set_stopped(false);
         world.node(sleeper).agent.cont();

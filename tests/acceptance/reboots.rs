@@ -16,7 +16,7 @@ const SETTLED: u64 = 30;
 
 #[test]
 fn in_any_order() {
-    scenario("all servers rebooted, in three orders: nothing changes", |row| {
+    scenario("All servers reboot, in three different orders", |row| {
         // A check that fails while its web server starts does not count.
         let patient = |config: &mut serde_json::Value| config["apps"]["web"]["grace"] = json!("15s");
         let mut world = World::start(&Setup::picored(3).with(patient));

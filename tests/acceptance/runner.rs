@@ -12,7 +12,7 @@ const SUCCEEDED: Duration = Duration::from_secs(20 + 10 + 15);
 
 #[test]
 fn killed_in_mid_run() {
-    scenario("the runner and its handler killed in mid-run", |row| {
+    scenario("The runner is killed while its handler runs", |row| {
         let mut world = World::start(&Setup::picored(3));
         let runner = world.runner();
         let others = world.others(runner);
@@ -25,7 +25,7 @@ fn killed_in_mid_run() {
         let took = world.wait("another to run", SUCCEEDED, || {
             world.runs().iter().any(|run| run.node != runner && run.exit == Some(0))
         });
-        row.remark(&format!("another ran after {:.0} s", took.as_secs_f64()));
+        row.remark(&format!("another node took over after {:.0} s", took.as_secs_f64()));
         let left = [runner, others[1]];
         world.wait_for_records(&left, BACK);
         world.look_on(20);

@@ -36,7 +36,7 @@ const GROWTH_MAX: u64 = 64;
 #[test]
 #[ignore = "an hour long: make soak"]
 fn an_hour_of_all_troubles() {
-    scenario("twenty servers, an hour of all troubles at once", |row| {
+    scenario("20 servers: all kinds of faults at once", |row| {
         let seed = setting("ACCEPT_SEED", (now() * 1e3) as u64);
         let time = Duration::from_secs(setting("ACCEPT_SOAK_SECS", 3600));
         row.remark(&format!("seed {seed}"));
@@ -232,8 +232,8 @@ fn judge(row: &Row, soak: &Soak) {
     let mut took = soak.right_after.clone();
     took.sort_unstable();
     let (median, most) = (took[took.len() / 2], took[took.len() - 1]);
-    row.remark(&format!("{troubles} troubles {:?}", soak.counts));
-    row.remark(&format!("{} quiet moments, right after {median} s, at most {most} s", took.len()));
+    row.remark(&format!("{troubles} faults {:?}", soak.counts));
+    row.remark(&format!("{} pauses, DNS correct after {median} s (median), {most} s at most", took.len()));
     // Of each node, the least of the first and of the second half: what stays. Before that what is bounded fills up.
     let uses = &soak.uses[soak.uses.len() / 4..];
     let (first, second) = uses.split_at(uses.len() / 2);

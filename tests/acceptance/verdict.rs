@@ -79,12 +79,13 @@ impl Verdict {
     /// The columns of the table: smallest set, seconds empty, longest dead, changes, runs, overlaps, last set.
     pub fn columns(&self, limits: &Limits) -> Vec<String> {
         let dead = limits.dead.map_or_else(|| "-".into(), |dead| format!("{dead} s"));
+        let writes = if limits.writes == u32::MAX { "-".into() } else { limits.writes.to_string() };
         let empty = self.first_empty.map_or_else(String::new, |after| format!(" from {after} s"));
         vec![
             self.smallest.to_string(),
             format!("{} s{empty}", self.empty),
             format!("{} s ({dead})", self.dead),
-            format!("{} ({})", self.writes, limits.writes),
+            format!("{} ({writes})", self.writes),
             self.runs.to_string(),
             self.overlaps.to_string(),
             names(&self.last),

@@ -26,7 +26,7 @@ struct Moved {
     serf: Option<Duration>,
 }
 
-cell!(change, "back at another address: Serf, picored, memberlist", super::change_);
+cell!(change, "Serf, picored, memberlist return at new addresses", super::change_);
 fn change_(setting: &Setting) -> String {
     let mut cluster = Cluster::start(&[Picored, Serf, Picored, Memberlist, Serf], &setting.options());
     cluster.wait_for_agreement(EVENTUALLY);
@@ -73,7 +73,7 @@ fn change_(setting: &Setting) -> String {
         let times: Vec<_> = moved.iter().map(|one| seconds(times(one), PATIENCE)).collect();
         times.join(", ")
     };
-    format!("{} (seen by Serf {})", list(|one| one.picored), list(|one| one.serf))
+    format!("picored accepts them after {} (Serf after {})", list(|one| one.picored), list(|one| one.serf))
 }
 
 impl Moved {
@@ -85,7 +85,7 @@ impl Moved {
 }
 
 // A Serf agent that is not told otherwise binds to all addresses and writes its own in 16 bytes, which its peers compare.
-cell!(replace, "picored in the place of a Serf agent", super::replace_);
+cell!(replace, "picored replaces a Serf agent (same name and address)", super::replace_);
 fn replace_(setting: &Setting) -> String {
     let mut cluster = Cluster::start(&[Serf], &setting.options());
     cluster.add(Serf, &Options { args: vec!["-bind=0.0.0.0:7946".into()], ..setting.options() });
@@ -100,5 +100,5 @@ fn replace_(setting: &Setting) -> String {
         n2.state == "alive" && n2.tags.contains_key("v")
     };
     wait_for("the Serf agent to take picored's word", EVENTUALLY, || is_known(cluster.peers[0].as_ref()));
-    format!("believed after {}", crate::cell::seconds(began.elapsed()))
+    format!("accepted after {}", crate::cell::seconds(began.elapsed()))
 }

@@ -11,7 +11,7 @@ use crate::net::Net;
 use crate::peer::Kind::{Picored, Serf};
 use crate::watch::{Watch, cluster_from};
 
-cell!(loss, "5 % loss: false failures by or about picored, in Serf", super::loss_);
+cell!(loss, "5 % packet loss", super::loss_);
 /// Ordered pairs of those who may fail each other: of picored with the three agents, and of these and the four others
 /// among themselves.
 const OURS: usize = 2 * 3;
@@ -43,8 +43,9 @@ fn loss_(setting: &Setting) -> String {
     let theirs = failures.len() - ours + alone_failed.len();
     let doubted = with_picored(&suspicions);
     let figures = format!(
-        "{ours} in {OURS} pairs, {theirs} in {THEIRS}, in {secs} s, {lost} pings lost; suspected {doubted} of {}, Serf {suspected}; \
-         refuted {} of {}, Serf {}",
+        "false failures in {secs} s: {ours} in {OURS} pairs with picored, {theirs} in {THEIRS} pairs without; \
+         {lost} pings lost; {doubted} of {} suspicions involve picored (Serf alone has {suspected}); \
+         {} of {} refutations are picored's (Serf alone has {})",
         suspicions.len(),
         refuted[0],
         refuted[0] + refuted[1],

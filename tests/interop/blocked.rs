@@ -20,17 +20,17 @@ const LONG: Duration = Duration::from_secs(75);
 /// Four probes that get through; each of five others is probed within ten probes, which are a second apart, or two.
 const RESTORED: Duration = Duration::from_secs(80);
 
-cell!(serf, "UDP blocked between picored and Serf: none fail", super::serf_);
+cell!(serf, "UDP blocked between picored and Serf", super::serf_);
 fn serf_(setting: &Setting) -> String {
     blocked(Serf, setting)
 }
 
-cell!(memberlist, "UDP blocked between picored and memberlist: none fail", super::memberlist_);
+cell!(memberlist, "UDP blocked between picored and memberlist", super::memberlist_);
 fn memberlist_(setting: &Setting) -> String {
     blocked(Memberlist, setting)
 }
 
-cell!(picored, "UDP blocked between picored and picored: none fail", super::picored_);
+cell!(picored, "UDP blocked between two picored nodes", super::picored_);
 fn picored_(setting: &Setting) -> String {
     blocked(Picored, setting)
 }
@@ -102,7 +102,7 @@ fn blocked(kind: Kind, setting: &Setting) -> String {
         assert_eq!(lines, 1, "picored's lines about {of} after healing");
     }
     format!(
-        "none in {} s ({suspicions} suspicions); named after {}, restored after {}",
+        "no false failure in {} s ({suspicions} suspicions); reported after {}, cleared after {}",
         LONG.as_secs(),
         range(named.iter().filter_map(|(_, when)| *when)),
         seconds(restored)

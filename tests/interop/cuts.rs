@@ -17,17 +17,21 @@ const WHOLE: Duration = Duration::from_secs(10);
 /// As long as it is watched how long Serf agents need for it.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-cell!(joiner, "cut for 60 s: a picored that joins the others", super::joiner_);
+cell!(joiner, "Recovery after picored was cut off for 60 s", super::joiner_);
 fn joiner_(setting: &Setting) -> String {
     cut(5, &setting.options())
 }
 
-cell!(joined, "cut for 60 s: the picored that all others join", super::joined_);
+cell!(joined, "Recovery after the seed picored was cut off for 60 s", super::joined_);
 fn joined_(setting: &Setting) -> String {
     cut(1, &setting.options())
 }
 
-cell!(default_profile, "cut for 60 s: the joined picored, default profile", super::default_profile_);
+cell!(
+    default_profile,
+    "Recovery after the seed picored was cut off for 60 s, default profile",
+    super::default_profile_
+);
 fn default_profile_(setting: &Setting) -> String {
     let mut options = setting.options();
     options.config["profile"] = "picored".into();

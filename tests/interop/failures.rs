@@ -31,7 +31,7 @@ const ROUNDS: usize = 15;
 
 type Samples = Mutex<Vec<(Kind, f64)>>;
 
-cell!(kill, "killed: all say failed after (median, ratio; slowest)", super::killed);
+cell!(kill, "kill -9: median time until all others detect it", super::killed);
 fn killed(setting: &Setting) -> String {
     let (mixed, real) = (Samples::default(), Samples::default());
     thread::scope(|scope| {
@@ -47,7 +47,7 @@ fn killed(setting: &Setting) -> String {
     let slow = longest_but(real.clone(), real.len() / 10);
     let slowest = longest_but(real.clone(), 0);
     let mut figures =
-        vec![format!("real peers alone {reference:.1} s (nine in ten {slow:.1}, slowest {slowest:.1})")];
+        vec![format!("without picored {reference:.1} s (90th percentile {slow:.1}, slowest {slowest:.1})")];
     let (mut worst, mut tail): (f64, f64) = (0.0, 0.0);
     for kind in [Picored, Serf, Memberlist] {
         let of_kind: Vec<f64> =
@@ -56,7 +56,7 @@ fn killed(setting: &Setting) -> String {
         let slowest = longest_but(of_kind.clone(), 0);
         worst = worst.max(middle / reference);
         tail = tail.max(longest_but(of_kind, SLOW_MAX) / slow);
-        figures.push(format!("{kind} {middle:.1} s ({:.2}; {slowest:.1})", middle / reference));
+        figures.push(format!("{kind} {middle:.1} s (ratio {:.2}, slowest {slowest:.1})", middle / reference));
     }
     let figures = figures.join(", ");
     setting.note(&figures);

@@ -66,7 +66,7 @@ fn tag(peer: &dyn Peer, of: &str, name: &str) -> String {
     peer.members().remove(of).and_then(|mut member| member.tags.remove(name)).unwrap_or_default()
 }
 
-cell!(metadata, "metadata of 512 bytes is whole everywhere", super::metadata_);
+cell!(metadata, "512 bytes of metadata arrive intact", super::metadata_);
 fn metadata_(setting: &Setting) -> String {
     let kinds = [Picored, Serf, Memberlist, Serf, Memberlist, Picored];
     let fills: Vec<(String, String)> =

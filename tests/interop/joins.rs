@@ -46,13 +46,13 @@ fn picored_and_memberlist(setting: &Setting) -> String {
     one_joins_the_other([Picored, Memberlist], &setting.options())
 }
 
-cell!(picored_joins_bare, "picored joins memberlist as it comes", super::bare_and_picored);
+cell!(picored_joins_bare, "picored joins stock memberlist", super::bare_and_picored);
 fn bare_and_picored(setting: &Setting) -> String {
     let options = Options { bare: true, ..setting.options() };
     one_joins_the_other([Memberlist, Picored], &options)
 }
 
-cell!(bare_joins_picored, "memberlist as it comes joins picored", super::picored_and_bare);
+cell!(bare_joins_picored, "stock memberlist joins picored", super::picored_and_bare);
 fn picored_and_bare(setting: &Setting) -> String {
     let options = Options { bare: true, ..setting.options() };
     one_joins_the_other([Picored, Memberlist], &options)
@@ -86,7 +86,7 @@ fn five(setting: &Setting) -> String {
     five_agree([Picored, Serf, Memberlist, Serf, Picored], &setting.options())
 }
 
-cell!(mixed_bare, "2 picored, 3 memberlist as they come agree", super::five_bare);
+cell!(mixed_bare, "2 picored, 3 stock memberlist agree", super::five_bare);
 fn five_bare(setting: &Setting) -> String {
     let options = Options { bare: true, ..setting.options() };
     five_agree([Memberlist, Picored, Memberlist, Picored, Memberlist], &options)

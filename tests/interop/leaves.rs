@@ -73,7 +73,7 @@ fn n3_memberlist(setting: &Setting) -> String {
     format!("{among_themselves}, picored says left")
 }
 
-cell!(bare_leaves, "memberlist as it comes and picored leave each other", super::bare);
+cell!(bare_leaves, "stock memberlist and picored see each other leave", super::bare);
 fn bare(setting: &Setting) -> String {
     let options = Options { bare: true, ..setting.options() };
     let mut cluster = Cluster::start(&[Memberlist, Picored, Memberlist, Picored], &options);
