@@ -1,5 +1,6 @@
 //! scripts/install and scripts/uninstall, run on one machine against sshd on others.
 
+use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -60,6 +61,89 @@ fn alive(machine: &Machine) -> usize {
     states.filter(|member| member["state"] == "alive").count()
 }
 
+/// Checks that the README and every guide are installed below `prefix`, and that their links lead to files.
+pub fn assert_documentation(server: &Machine, prefix: &str) {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let guides = fs::read_dir(source.join("etc/docs")).expect("the guides");
+    let directory = format!("{prefix}/share/doc/picored");
+    for page in guides.map(|entry| entry.expect("a guide").path()).chain([source.join("README.md")]) {
+        let name = page.file_name().expect("a file").display();
+        let installed = server.run(&format!("cat {directory}/{name}"));
+        let original = fs::read_to_string(&page).expect("text");
+        assert_eq!(installed.lines().count(), original.lines().count(), "{name} is another file");
+        for link in installed.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next()) {
+            let works = link.contains(':') || server.try_run(&format!("test -e '{directory}/{link}'"));
+            assert!(works, "{name} links to {link}, which is not installed");
+        }
+    }
+}
+
+/// One server with a writable copy of the sources in /srv/source. Nothing is built there.
+fn server_with_sources() -> Option<Net> {
+    let mut net = Net::new(&["ip", "nsenter", "make", "setpriv"])?;
+    net.add("n1", "192.0.2.11");
+    furnish(net.at("n1"));
+    net.at("n1").run(&format!(
+        "mkdir /srv/source && cd {HOME} && cp -R etc scripts Makefile README.md LICENSE* /srv/source"
+    ));
+    Some(net)
+}
+
+#[test]
+fn make_install_gives_the_same_files_with_and_without_destdir() {
+    let Some(net) = server_with_sources() else { return };
+    let server = net.at("n1");
+    server
+        .run("mkdir -p /srv/source/target/release && ln -s /srv/program /srv/source/target/release/picored");
+    server.write(
+        "/srv/source/etc/docs/sample.md",
+        "[a](etc/docs/dns.md#x) [b](../../README.md) [c](../picored.json) [d](https://example.org/tests/d.md)\n\
+         [two\nlines](../../tests/README.md) [e](tests/FIGURES.md#x) [f](../handlers/mail)\n\
+         PATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /usr/local/bin/picored\n",
+    );
+    server.run("chown -R nobody /srv/source && cd /srv/source && setpriv --reuid=nobody make install DESTDIR='my root' PREFIX=/opt");
+    server.run("make -C /srv/source install PREFIX=/opt");
+    server.run("cd '/srv/source/my root' && diff -r opt /opt && diff -r etc/cron.d/picored /etc/cron.d");
+    server.run("diff -r -x .installed '/srv/source/my root/etc/picored' /etc/picored");
+    assert_eq!(
+        server.run("cat /opt/share/doc/picored/sample.md"),
+        "[a](dns.md#x) [b](README.md) [c](picored.json) [d](https://example.org/tests/d.md)\n\
+         two\nlines e f\nPATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /opt/bin/picored\n"
+    );
+    assert_documentation(server, "/opt");
+    server.run("sh /srv/source/scripts/lib/uninstall-here");
+    assert_eq!(server.run("find /opt -type f -o -name picored"), "");
+}
+
+#[test]
+fn install_handlers_completes_a_program_from_cargo() {
+    let Some(net) = server_with_sources() else { return };
+    let server = net.at("n1");
+    server.run("mv /usr/local/first /usr/local/bin/picored; umask 077; picored init >/root/first.json");
+    let check = "picored -c /root/first.json check-config";
+    assert!(!server.try_run(check), "the handlers are missing");
+    let (code, said) = server.code("setpriv --reuid=nobody /srv/source/scripts/install-handlers");
+    assert!(code == 1 && said.contains("must be root"), "{said}");
+    // This copy of the sources is read-only.
+    server.run(&format!("cd /var && {HOME}/scripts/install-handlers && {check}"));
+    assert_eq!(server.run("find /etc/cron.d /usr/local/share -name '*picored*'"), "");
+    assert_eq!(server.run("find /etc/picored -name '*.md'"), "", "a page would be taken for a handler");
+
+    server.run("echo '# mine' >>/etc/picored/handlers/hosts");
+    server.run("cd /srv/source/etc && echo '# new' | tee -a handlers/hosts checks/https && ../scripts/install-handlers");
+    let ends = server.run("cd /etc/picored && tail -qn 1 handlers/hosts handlers/hosts.new checks/https");
+    assert_eq!(ends, "# mine\n# new\n# new\n");
+
+    configure(server);
+    server.run("picored run --cron");
+    let uninstall = "sh /srv/source/scripts/lib/uninstall-here";
+    assert!(!server.try_run(uninstall), "a running daemon keeps its handlers");
+    server.run("test -x /etc/picored/checks/https && picored stop");
+    wait_for("the daemon to exit", || server.daemon().is_empty().then_some(()));
+    server.run(uninstall);
+    assert_eq!(server.run("find /etc/picored -type f"), "/etc/picored/handlers/hosts\n");
+}
+
 #[test]
 fn an_upgrade_of_all_three_is_seen_by_none() {
     let Some(net) = net(&["n1", "n2", "n3"]) else { return };
@@ -78,7 +162,7 @@ fn an_upgrade_of_all_three_is_seen_by_none() {
     let before = servers.map(|server| server.daemon());
     let (code, said) =
         desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1 n2 n3"));
-    assert_eq!((code, said.matches("which runs").count()), (0, 3), "{said}");
+    assert_eq!((code, said.matches("and restarted").count()), (0, 3), "{said}");
     for (server, before) in servers.into_iter().zip(before) {
         wait_for("three members", || (alive(server) == 3).then_some(()));
         assert_eq!(server.daemon(), before, "the process stays the same");
@@ -89,7 +173,7 @@ fn an_upgrade_of_all_three_is_seen_by_none() {
         assert_eq!(server.run("wc -c </usr/local/bin/picored"), desk.run("wc -c </usr/local/second"));
     }
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1"));
-    assert!(code == 0 && said.contains("runs already"), "{said}");
+    assert!(code == 0 && said.contains("is already running"), "{said}");
 
     // What it looks like if one is gone: so long after, all there was to notice would have been noticed.
     servers[2].run(&format!("kill -9 {}", servers[2].daemon()));
@@ -109,6 +193,7 @@ fn what_an_operator_changed_stays() {
     let (desk, server) = (net.at("desk"), net.at("n1"));
     let (code, said) = install(desk, "n1");
     assert_eq!(code, 0, "{said}");
+    assert_documentation(server, "/usr/local");
     let said =
         server.run("umask 077; picored init >/root/first.json; picored -c /root/first.json check-config");
     assert!(said.contains("first.json: ok"), "what init prints names what is installed: {said}");
@@ -122,12 +207,15 @@ fn what_an_operator_changed_stays() {
 
     // The same again says nothing of it; a new one comes beside it, what was not changed is replaced.
     let (code, said) = install(desk, "n1");
-    assert!(code == 0 && !said.contains("changed here"), "{said}");
+    assert!(code == 0 && !said.contains("local changes"), "{said}");
     desk.run(&format!("mkdir /srv/next && cd {HOME} && cp -R etc scripts README.md LICENSE* /srv/next/"));
     desk.run("cd /srv/next/etc && echo '# new' | tee -a handlers/hosts handlers/mail handlers/hetzner checks/https cron.d/picored");
     let (code, said) = desk.code("/srv/next/scripts/install --program /usr/local/second n1");
-    assert!(code == 0 && said.contains("hosts was changed here") && said.contains("which runs"), "{said}");
-    assert!(said.contains("cron.d/picored was changed here"), "{said}");
+    assert!(
+        code == 0 && said.contains("hosts has local changes") && said.contains("and restarted"),
+        "{said}"
+    );
+    assert!(said.contains("cron.d/picored has local changes"), "{said}");
     assert_eq!(server.run(kept), before);
     assert!(
         server.run("tail -n 1 /etc/picored/handlers/hosts.new /etc/picored/cron.d.new").contains("# new")
@@ -140,7 +228,7 @@ fn what_an_operator_changed_stays() {
 
     // Removed: what is the operator's stays, until it may go.
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/uninstall n1"));
-    assert!(code == 0 && said.contains("handlers/hosts was changed here and stays"), "{said}");
+    assert!(code == 0 && said.contains("handlers/hosts has local changes and was kept"), "{said}");
     let left =
         server.run("ls /etc/picored.json /etc/picored/handlers /var/lib/picored /usr/local/bin /etc/cron.d");
     assert!(
@@ -197,12 +285,15 @@ fn what_cannot_run_there_changes_nothing() {
     // A configuration with which the new one would not start: the one before runs on, and it is said.
     server.run("echo '{ \"nonsense\": 1 }' >/etc/picored.json");
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1 n2"));
-    assert!(code == 1 && said.contains("the one before runs on") && said.contains("nonsense"), "{said}");
+    assert!(
+        code == 1 && said.contains("the old version is still running") && said.contains("nonsense"),
+        "{said}"
+    );
     assert!(server.try_run("pidof picored"));
     // Put right, the same call does it.
     configure(server);
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1 n2"));
-    assert!(code == 0 && said.contains("which runs"), "{said}");
+    assert!(code == 0 && said.contains("and restarted"), "{said}");
     // Nobody there, no key there.
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install -p 23 n1"));
     assert!(code == 1 && said.contains("n1: ssh failed"), "{said}");
@@ -239,7 +330,7 @@ fn it_runs_as_a_user_of_its_own() {
     let before = server.daemon();
     // An upgrade needs not be told again, and it is cron's line that says whose it is.
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1"));
-    assert!(code == 0 && said.contains("which runs"), "{said}");
+    assert!(code == 0 && said.contains("and restarted"), "{said}");
     assert_eq!(server.run("sed -n 's/^\\* \\* \\* \\* \\* picored //p' /etc/cron.d/picored"), line);
     assert_eq!(server.daemon(), before);
     assert_eq!(
@@ -315,19 +406,22 @@ fn a_small_machine_is_enough() {
     server.run("picored run --cron");
     let before = server.daemon();
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1"));
-    assert!(code == 0 && said.contains("which runs"), "{said}");
+    assert!(code == 0 && said.contains("and restarted"), "{said}");
     assert_eq!(server.daemon(), before);
     assert_eq!(server.run("crontab -l | grep -c picored"), "1\n");
     // What was done to the line stays, also where one folder of crontabs is a link to the other (Alpine, OpenWrt).
     server.run("ln -s /var/spool/cron/crontabs /etc/crontabs; crontab -l | sed 's/^/# /' >/tmp/line; crontab /tmp/line");
     let (code, said) = install(desk, "n1");
-    assert!(code == 0 && !said.contains("cron's line was"), "{said}");
+    assert!(code == 0 && !said.contains("replacing the cron line"), "{said}");
     assert!(server.run("crontab -l").starts_with("# * * * * *"));
     server.run("rm /etc/crontabs; sed -i 's/^# //' /tmp/line; crontab /tmp/line");
     // The line follows who it shall be, and comes back.
     for (user, other) in [("nobody", "root"), ("root", "nobody")] {
         let (code, said) = install(desk, &format!("--user {user} n1"));
-        assert!(code == 0 && said.contains(&format!("cron's line was, for {other}: * * * * * [")), "{said}");
+        assert!(
+            code == 0 && said.contains(&format!("replacing the cron line of {other}: * * * * * [")),
+            "{said}"
+        );
         let lines = server
             .run("for user in root nobody; do crontab -u $user -l | sed -n \"s/.*--cron/$user/p\"; done");
         assert_eq!(lines, format!("{user}\n"));
@@ -344,7 +438,7 @@ fn a_small_machine_is_enough() {
         "echo picored:x:998:998::/var/lib/picored:/bin/sh >>/etc/passwd; echo picored:x:998: >>/etc/group",
     );
     let (code, said) = install(desk, "--user picored n1");
-    assert!(code == 0 && said.contains("no cron runs here") && !said.contains("cron starts it"), "{said}");
+    assert!(code == 0 && said.contains("cron is not running") && !said.contains("cron starts it"), "{said}");
     let lines = server.run("crontab -u picored -l; ls /etc/cron.d");
     assert!(lines.ends_with("picored run --cron\n"), "{lines}");
     server.write("/etc/cron.d/picored", "* * * * * root picored run --cron\n");

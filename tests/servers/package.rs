@@ -1,10 +1,12 @@
 //! What `make dist` makes: a package for dpkg, and an archive that installs itself.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::install::assert_documentation;
 use crate::machines::{Net, wait_for};
 
 const DPKG: [&str; 10] =
@@ -113,10 +115,92 @@ fn the_archive_installs_itself_and_is_the_same_each_time() {
     let home = "/srv/picored-1.0.1-linux-x86_64";
     at.run(&format!("cd {home} && sha256sum -c SHA256SUMS"));
     at.run(&format!("{home}/install"));
+    assert_documentation(at, "/usr/local");
+    assert_licences(&at.run("cat /usr/local/share/doc/picored/LICENSE-THIRD-PARTY"));
     at.write("/etc/picored.json", CONFIG);
     at.run("picored check-config && picored run --cron");
     wait_for("it to answer", || at.try_run("picored members").then_some(()));
     at.run(&format!("{home}/uninstall"));
     assert_eq!(at.daemon(), "");
     assert!(at.try_run("test -e /etc/picored.json && ! test -e /usr/local/bin/picored"));
+    assert_eq!(at.run("find /usr/local -type f"), "");
+}
+
+/// Checks for the notices of direct and indirect dependencies, and that crates which are not linked have none.
+fn assert_licences(text: &str) {
+    let (_, manifest) = include_str!("../../Cargo.toml").split_once("[dependencies]\n").expect("a table");
+    let direct = manifest
+        .lines()
+        .take_while(|line| !line.is_empty())
+        .filter_map(|line| Some(line.split_once(" = ")?.0));
+    let section = |name| text.split("\n===== ").find(|section| section.starts_with(&format!("{name} ")));
+    for name in direct.chain(["polyval", "Rust standard library", "musl"]) {
+        assert!(section(name).is_some_and(|text| text.contains("Permission is hereby granted")), "{name}");
+    }
+    assert!(section("mio").is_some_and(|text| text.contains("Carl Lerche")), "each crate has its own notice");
+    for name in ["proptest", "serde_derive", "windows-sys"] {
+        assert_eq!(section(name), None);
+    }
+    assert!(!text.contains(env!("CARGO_MANIFEST_DIR")) && !text.contains("/registry/"));
+}
+
+#[test]
+fn the_package_documents_its_own_paths_licences_and_supervisor() {
+    let Some((net, folder)) = machine("docs") else { return };
+    let at = net.at("docs");
+    dist(&folder.0, &program(), 1, "022");
+    at.show(&folder.0, "/packages");
+    at.run("mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates && : >/var/lib/dpkg/status");
+    // The system under this machine may tell dpkg to leave out documentation.
+    at.run("rm -rf /etc/dpkg/dpkg.cfg.d && /bin/dpkg --force-bad-path -i /packages/*.deb");
+    assert_licences(&at.run("cat /usr/share/doc/picored/copyright"));
+
+    assert_eq!(at.run("/bin/dpkg-deb -f /packages/*.deb Recommends"), "cron | cron-daemon, curl\n");
+    assert_eq!(
+        at.run("find /etc /usr/lib/systemd -name picored.service"),
+        "/usr/lib/systemd/system/picored.service\n"
+    );
+    at.run("grep -q ^PATH=/usr/local/sbin:/usr/local/bin: /etc/cron.d/picored");
+
+    let files = "/usr/share/man /usr/share/doc/picored /usr/lib/systemd /etc/picored /etc/cron.d";
+    let text = at.run(&format!("/bin/gzip -cdf $(find {files} -type f)")).replace("\\-", "-");
+    let words = text.split(|c: char| !c.is_alphanumeric() && !"/._-".contains(c));
+    let paths: BTreeSet<_> =
+        words.filter_map(|word| Some(word[word.find("/usr/")?..].trim_end_matches('.'))).collect();
+    assert!(paths.contains("/usr/bin/picored"), "{paths:?}");
+    for path in paths {
+        // The examples keep the operator's own scripts in /usr/local/lib/picored.
+        if path.contains("picored") && !path.starts_with("/usr/local/lib/picored") {
+            assert!(at.try_run(&format!("test -e {path}")), "{path} is named but not in the package");
+        }
+    }
+    assert_documentation(at, "/usr");
+}
+
+#[test]
+fn the_package_warns_if_there_is_no_cron() {
+    let Some(mut net) = Net::new(&["ip", "nsenter", "crontab"]) else { return };
+    net.add("n1", "");
+    let at = net.at("n1");
+    at.write("/postinst", include_str!("../../scripts/lib/deb-postinst"));
+    assert_eq!(at.code("/bin/sh /postinst configure"), (0, String::new()));
+    let (code, said) = at.code("PATH=/usr/local/bin /bin/sh /postinst configure");
+    assert!(code == 0 && said.contains("nothing will start picored"), "{said}");
+}
+
+/// `cargo install --git URL` searches the whole repository and refuses it if several packages have binaries.
+#[test]
+fn no_test_package_has_a_binary() {
+    let script = "find tests -name Cargo.toml | xargs -n 1 cargo metadata --no-deps --format-version 1 --manifest-path";
+    let output = Command::new("sh")
+        .args(["-c", script])
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .output()
+        .expect("sh starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let packages = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        packages.contains(r#""kind":["example"]"#) && !packages.contains(r#""kind":["bin"]"#),
+        "{packages}"
+    );
 }
