@@ -25,6 +25,8 @@ fn the_heartbeat_stops_when_a_node_is_critical_or_not_running() {
     let received = |token: &str| monitor.try_run(&format!("grep -q '/ping/{token} .* 200 ' /var/log/pings"));
 
     nyc1.write("/etc/cron.d/picored-heartbeat", &crontab.replace("TOKEN", "cron"));
+    // A killed faketime leaves a semaphore behind, which would block a later run with the same process ID.
+    nyc1.run("mount -t tmpfs shm /dev/shm");
     nyc1.run("faketime -f '+0 x20' cron -f >/dev/null 2>&1 &");
     wait_for("a heartbeat from cron", || received("cron").then_some(()));
 
