@@ -101,7 +101,8 @@ fn make_install_gives_the_same_files_with_and_without_destdir() {
          [two\nlines](../../tests/README.md) [e](tests/FIGURES.md#x) [f](../handlers/mail)\n\
          PATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /usr/local/bin/picored\n",
     );
-    server.run("chown -R nobody /srv/source && cd /srv/source && setpriv --reuid=nobody make install DESTDIR='my root' PREFIX=/opt");
+    server.run("chown -R nobody /srv/source");
+    server.run("cd /srv/source && setpriv --reuid=nobody make install DESTDIR='my root' PREFIX=/opt");
     server.run("make -C /srv/source install PREFIX=/opt");
     server.run("cd '/srv/source/my root' && diff -r opt /opt && diff -r etc/cron.d/picored /etc/cron.d");
     server.run("diff -r -x .installed '/srv/source/my root/etc/picored' /etc/picored");
@@ -130,7 +131,8 @@ fn install_handlers_completes_a_program_from_cargo() {
     assert_eq!(server.run("find /etc/picored -name '*.md'"), "", "a page would be taken for a handler");
 
     server.run("echo '# mine' >>/etc/picored/handlers/hosts");
-    server.run("cd /srv/source/etc && echo '# new' | tee -a handlers/hosts checks/https && ../scripts/install-handlers");
+    server.run("cd /srv/source/etc && echo '# new' | tee -a handlers/hosts checks/https");
+    server.run("/srv/source/scripts/install-handlers");
     let ends = server.run("cd /etc/picored && tail -qn 1 handlers/hosts handlers/hosts.new checks/https");
     assert_eq!(ends, "# mine\n# new\n# new\n");
 
