@@ -1,7 +1,7 @@
 """scripts/bench --self-test: tests the log parsers, the statistics, the table, and the recording of figures."""
 
-import concurrent.futures
 import contextlib
+import fcntl
 import io
 import pathlib
 import sys
@@ -115,9 +115,15 @@ def recording() -> None:
             record.put(page, "c", "1")
             problems.append("a block without markers is accepted")
         same("refused writes change nothing", page.read_text(), form.format(0, 0))
-        with concurrent.futures.ThreadPoolExecutor(8) as pool:
-            list(pool.map(lambda block: record.update(page, block, lambda old: str(int(old) + 1)), "ab" * 100))
-        same("concurrent writers lose nothing", page.read_text(), form.format(100, 100))
+
+        def try_to_lock(_old: str) -> str:
+            with page.open() as other, contextlib.suppress(BlockingIOError):
+                fcntl.flock(other, fcntl.LOCK_SH | fcntl.LOCK_NB)
+                return "unlocked"
+            return "locked"
+
+        record.update(page, "b", try_to_lock)
+        same("a writer locks others out", page.read_text(), form.format(0, "locked"))
 
 
 def run(paths: list[str]) -> None:
