@@ -286,7 +286,7 @@ fn records_that_stay_though_the_server_took_their_deletion_end_with_75() {
         handler.env("PATH", format!("{}:{}", folder.display(), shell.path())).env("DNS_ALLOW_EMPTY", "1");
         let output = handler.output().expect("starts");
         assert_eq!(code(&output), 75, "{}", text(&output));
-        assert!(text(&output).contains("answers for www.example.test A: 192.0.2.1"), "{}", text(&output));
+        assert!(text(&output).contains("still returns www.example.test A: 192.0.2.1"), "{}", text(&output));
     });
 }
 
@@ -334,10 +334,10 @@ fn a_run_that_is_ended_says_what_it_changed_or_may_have_changed() {
         for (program, said, set) in [
             (
                 "nsupdate",
-                "if the server took the update: www.example.test: would add A 192.0.2.1",
+                "the server may have applied this: www.example.test: would add A 192.0.2.1",
                 "192.0.2.1",
             ),
-            ("dig", "Changed all the same: www.example.test: added A 192.0.2.2", "192.0.2.1 192.0.2.2"),
+            ("dig", "Changes already made: www.example.test: added A 192.0.2.2", "192.0.2.1 192.0.2.2"),
         ] {
             let folder = bind.folder.0.join(program);
             fs::create_dir_all(&folder).expect("a folder");

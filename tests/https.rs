@@ -109,7 +109,8 @@ fn this_server_is_asked_with_the_name_of_the_site() {
     for shell in shells() {
         let text = ["--body", "www.example.com www.example.com is well", PAGE];
         // 90 only within the second in which it was signed.
-        let said = ["90", "89"].map(|days| (0, format!("HTTP 200, the certificate ends in {days} days\n")));
+        let said =
+            ["90", "89"].map(|days| (0, format!("HTTP 200, the certificate expires in {days} days\n")));
         let its = site.check(&shell, site.good, &text);
         assert!(said.contains(&its), "{its:?}");
         // The port in the URL, and a page that is longer than what is looked at.
@@ -129,7 +130,7 @@ fn status_and_text_decide_and_a_redirect_says_where_to() {
             (&["--status", "200 502", "https://www.example.com/broken"], 0, "HTTP 502"),
             (&["--status", "200", "https://www.example.com/none"], 2, "HTTP 204"),
             (&["https://www.example.com/moved"], 2, "HTTP 301, a redirect to https://example.com/health"),
-            (&["--body", "is ill", PAGE], 2, "does not have the text: is ill"),
+            (&["--body", "is ill", PAGE], 2, "does not contain the text: is ill"),
             (&["https://www.example.com/cut"], 2, "without an answer"),
         ] {
             let (exit, output) = site.check(&shell, site.good, words);

@@ -122,7 +122,7 @@ fn a_mail_server_that_refuses_is_tried_again() {
             let output = handler(&shell, &home, &settings(server.port)).output().expect("the shell starts");
             let said = text(&output);
             assert_eq!(code(&output), 75, "{command} {answer}: {said}");
-            assert!(said.contains("it is tried again"), "{said}");
+            assert!(said.contains("picored will retry"), "{said}");
         }
         let dry = |settings: &str| {
             let mut handler = handler(&shell, &home, settings);

@@ -1,56 +1,72 @@
 #!/bin/sh
-# dns-api-2.sh: what the handlers for HTTP APIs share (powerdns, cloudflare, hetzner); it must lie in their
-# folder. Not a handler itself. Needs curl and ca-certificates; JSON is read by awk, so no jq.
+# dns-api-2.sh: shared code of the powerdns, cloudflare and hetzner handlers. It is not a handler itself, and must be
+# in the same directory as they are.
 #
-# The number in its name goes up when what handlers use of it changes: an upgrade leaves a handler that an operator
-# edited as it is, and the older file beside it.
+# Needs: curl and ca-certificates. It parses JSON with awk, so jq is not needed.
 #
-# Settings that all of them have:
-#   DNS_ZONE      zone                                                         required
-#   DNS_NAME      name or names (separated by spaces) inside the zone          required
-#   DNS_TTL       60; seconds
-#   DNS_TYPES     "A AAAA"; record types that are ours. The others are never touched.
-#   DNS_TIMEOUT   20; seconds for the whole run, all requests together: at the most one more passes, so the
-#                 handler's timeout must be 2 s longer
-#   DNS_ALLOW_EMPTY  1: an empty set deletes the records; otherwise it is refused
-#   DNS_PRIVATE   1: private addresses alone may take the place of public ones; otherwise that is refused
+# Settings:
+#   DNS_ZONE         Zone to update. Required.
+#   DNS_NAME         One or more full names in that zone, separated by spaces. Required.
+#   DNS_TTL          TTL in seconds. Default: 60.
+#   DNS_TYPES        Record types to manage. Other types are never changed. Default: "A AAAA".
+#   DNS_ALLOW_EMPTY  1 deletes the records if no address is published. Default: refuse.
+#   DNS_PRIVATE      1 allows replacing a name's public addresses with private ones only. Default: refuse.
+#   DNS_TIMEOUT      Seconds for the whole run. Default: 20. A run can take one second more, so the handler's
+#                    "timeout" must be at least 2 seconds longer.
 #
-# The last line of output says what changed. With PICORED_DRY_RUN=1 it says what would change, and the handler looks
-# whether the key may write.
+# Behaviour:
+#   - A handler reads the records, writes those that differ, and reads them again to confirm the result.
+#   - If only IPv4 addresses are published, it deletes the AAAA records, and vice versa. See DNS_TYPES.
+#   - The last line of output says what changed.
+#   - With PICORED_DRY_RUN=1 it prints what would change, and tests whether the key may write.
 #
-# All exit with: 0 the records are right; 75 try later (429, 5xx, a conflict, Retry-After, a timeout, no
-# connection, an answer that is no JSON); 1 refused (key, permission, zone, certificate); 65 the set is empty
-# or holds what is no address; 78 settings.
+# Exit codes:
+#   0   The records are correct.
+#   1   The request was refused (key, permission, zone or certificate).
+#   65  There are no addresses, one is invalid, or private addresses would replace public ones.
+#   75  Temporary failure: HTTP 429 or 5xx, a conflict, Retry-After, a timeout, no connection, or an answer is not JSON.
+#   78  A setting is wrong or a program is missing.
 #
-# A handler sets $me, $api (its name for people) and $advice (what to check when the key is refused), calls
-# api_settings and wanted_set, and has read_records, which fills $have with lines of tab-separated
-# NAME TYPE ADDRESS TTL and what else it needs to know again, the names as in $names and $above, and write_records, which makes
-# $changes and keeps $have as it is after each write. What only one record or name cannot have (see pass_over) must not
-# keep dead addresses elsewhere. Where a program could fail (no memory, no processes), its end is looked at: a set that
-# comes out short must never be written.
+# A handler that uses this file must:
+#   - Set $me (its name), $lib (this file's path), $api (the API's name in messages), $auth_header, $auth_prefix and
+#     $advice (what to check if the key is refused).
+#   - Define read_records, which fills the file $have for the names in $names and $above. Each line has NAME, TYPE,
+#     ADDRESS, TTL and any fields of the handler's own, separated by tabs.
+#   - Define write_records, which applies $changes and updates $have after each write. If one record or name is
+#     refused, it must go on with the others (see pass_over).
+#   - Call api_settings, wanted_set and follow.
+#   - Check the exit status of every program. Otherwise a lack of memory could shorten the list of addresses.
+#
+# The number in this file's name goes up when that interface changes. An upgrade keeps a handler that you edited,
+# together with the older file that it needs.
+#
+# shellcheck disable=SC2015 # in "A && B || C", C handles a failure of either A or B
 
-[ "${me-}" ] || { echo "dns-api-2.sh is read by the handlers beside it; it does nothing by itself" >&2; exit 78; }
+[ "${me-}" ] || { echo "dns-api-2.sh is a library for the DNS handlers; it does nothing by itself" >&2; exit 78; }
 set -u -f
 LC_ALL=C
 export LC_ALL
 umask 077
+# shellcheck disable=SC2034 # available to handlers that source this file
 tab=$(printf '\t')
 
-secret= scratch= trouble= later=
+secret='' scratch='' trouble='' later=''
 trap '[ -z "$scratch" ] || rm -rf "$scratch"' EXIT
-trap 'trap "" HUP INT TERM; die 75 "ended by a signal"' HUP INT TERM
+trap 'trap "" HUP INT TERM; die 75 "interrupted by a signal"' HUP INT TERM
 
 # One line, which also says what this run changed before, and no longer than what picored keeps of it.
 die() { # EXIT MESSAGE
     code=$1
     done=$([ "${PICORED_DRY_RUN-}" = 1 ] || [ ! -e "$scratch/have.first" ] || in_words)
-    [ -z "$done" ] || set -- "$1" "$2. Changed all the same: $done"
+    [ -z "$done" ] || set -- "$1" "$2. Changes already made: $done"
     # shellcheck disable=SC2086 # word splitting joins the lines
     set -- $2
     message="$*"
     [ ${#message} -le 3000 ] || message="$(printf '%.1500s' "$message") [...] $(printf '%s' "$message" | tail -c 1000)"
     # Servers and proxies have been seen to repeat what they were sent. A short key may be a word of the message itself.
-    [ ${#secret} -lt 12 ] || case $message in *"$secret"*) message="the message is not shown, it repeats the key" ;; esac
+    [ ${#secret} -lt 12 ] || case $message in *"$secret"*)
+        message="the error message is hidden because it contains the key" ;;
+    esac
     printf '%s handler: %s\n' "$me" "$message" >&2
     exit "$code"
 }
@@ -72,6 +88,7 @@ name_is_sane() {
         [ ${#label} -le 63 ] || return 1
     done
 }
+# shellcheck disable=SC2018,SC2019 # DNS names are ASCII, and busybox's tr can be built without character classes
 lower() { printf '%s\n' "$1" | tr A-Z a-z; }
 # The rest of a second that has begun counts as one. Not the wall clock, which may be set.
 now() { if read -r uptime _ 2>/dev/null </proc/uptime; then echo "${uptime%.*}"; else date +%s; fi; }
@@ -87,24 +104,24 @@ api_settings() { # NAME-OF-URL URL NAME-OF-SECRET SECRET
     '' | /* | *//* | *[!][A-Za-z0-9._:/~%-]*) die 78 "$1 must be the API's address without user, password, query or spaces" ;;
     esac
     [ -n "$4" ] || die 78 "$3 must be set; it belongs in env_file, not in env"
-    case $4 in *[!!-~]*) die 78 "$3 holds a space, a line break or what is not ASCII" ;; esac
+    case $4 in *[!!-~]*) die 78 "$3 contains a space, a line break or a non-ASCII character" ;; esac
     secret=$4
 
-    ttl=${DNS_TTL:-60} timeout=${DNS_TIMEOUT:-20} names= types= deadline=
+    ttl=${DNS_TTL:-60} timeout=${DNS_TIMEOUT:-20} names='' types='' deadline=''
     number_is_within "$ttl" 0 2147483647 || die 78 "DNS_TTL must be whole seconds, not '$ttl'"
     number_is_within "$timeout" 1 600 || die 78 "DNS_TIMEOUT must be 1 to 600 seconds, not '$timeout'"
     name_is_sane "${DNS_ZONE-}" || die 78 "DNS_ZONE must be the zone's name, not '${DNS_ZONE-}'"
     zone=$(lower "${DNS_ZONE%.}") || broken
     for name in ${DNS_NAME-}; do
-        name_is_sane "$name" || die 78 "DNS_NAME: '$name' is not a host name (one with other letters is written xn--...)"
+        name_is_sane "$name" || die 78 "DNS_NAME: '$name' is not a host name (write international names as xn--...)"
         name=$(lower "${name%.}") || broken
         case .$name in
         *".$zone") ;;
-        *) die 78 "DNS_NAME: '$name' is not inside DNS_ZONE '$zone'; write it in full, $name.$zone?" ;;
+        *) die 78 "DNS_NAME: '$name' is not inside DNS_ZONE '$zone'; did you mean $name.$zone?" ;;
         esac
         case " $names " in *" $name "*) ;; *) names="$names $name" ;; esac
     done
-    [ -n "$names" ] || die 78 "DNS_NAME must be the name (or names) that shall point at the servers"
+    [ -n "$names" ] || die 78 "DNS_NAME must list one or more host names"
     # What lies between them and the zone: at one of these another zone may begin.
     above=
     for name in $names; do
@@ -126,6 +143,7 @@ api_settings() { # NAME-OF-URL URL NAME-OF-SECRET SECRET
 
 # A handler that is killed cannot tidy up: the next one removes its folder. An answer may repeat the key, so what answers
 # are kept in is in no folder: it has no name but this process's own, and ends with it.
+# shellcheck disable=SC2154 # the handler sets $lib
 make_scratch() {
     # A disk that is full or read-only must keep no dead address: memory first, then wherever something can be written.
     for place in "${TMPDIR:-/dev/shm}" /dev/shm /tmp /var/tmp; do
@@ -220,7 +238,8 @@ addresses='
 '
 
 wanted_set() {
-    # PICORED_UP_ADDRS holds both families; the other two are there for hands that set only one.
+    # PICORED_UP_ADDRS holds both families; the other two are read for manual runs that set only one.
+    # shellcheck disable=SC2086 # word splitting puts each address on its own line
     wanted=$(printf '%s\n' ${PICORED_UP_ADDRS-} ${PICORED_UP_ADDRS4-} ${PICORED_UP_ADDRS6-} | awk "$addresses"'
         $0 == "" { next }
         { it = canonical($0); if (it == "") { print "not an address: " $0; exit 3 }; print it }')
@@ -230,7 +249,7 @@ wanted_set() {
     *) broken ;;
     esac
     wanted=$(printf '%s\n' "$wanted" | sort -u) || broken
-    wanted_A= wanted_AAAA=
+    wanted_A='' wanted_AAAA=''
     while read -r type address; do
         case "$types " in *" $type "*) ;; *) continue ;; esac
         case $type in
@@ -357,9 +376,10 @@ said() { # PATH
 }
 
 # Without the list that it should hold, an answer is not taken for an empty one.
+# shellcheck disable=SC2154 # the handler sets $api
 needs_list() { # PATH
     said "$1"
-    [ "$it" = "[" ] || die 75 "$api answers $what with HTTP $status, but not with the list $1"
+    [ "$it" = "[" ] || die 75 "$api answers $what with HTTP $status, but the answer lacks the list $1"
 }
 
 # --- requests --------------------------------------------------------------------------------------
@@ -372,6 +392,7 @@ END
 }
 
 # The key is a header and arguments can be read by every user of the machine, so curl gets all on its stdin.
+# shellcheck disable=SC2154 # the handler sets $auth_header and $auth_prefix
 curl_config() { # METHOD PATH SECONDS
     address=$(quoted "$url$2") && header=$(quoted "$auth_header: $auth_prefix$secret") && place=$(quoted "$scratch") || return 1
     cat <<END || return 1
@@ -397,7 +418,7 @@ END
 # a status that the caller knows how to take, a pattern: then 1.
 request() { # METHOD PATH [BODY [STATUS]]
     left=$((deadline - $(now)))
-    [ "$left" -gt 0 ] || die 75 "out of time: DNS_TIMEOUT, $timeout s, is over before $1 of ${2%%\?*}"
+    [ "$left" -gt 0 ] || die 75 "out of time: DNS_TIMEOUT ($timeout s) expired before $1 ${2%%\?*}"
     : >"$scratch/body" && : >"$scratch/head" && : >"$scratch/flat" && printf '%s' "${3-}" >"$scratch/sent" ||
         die 75 "cannot write to $scratch"
     # 4 MiB are the most that an answer may have: busybox takes some seconds to read that. ulimit counts blocks of
@@ -413,7 +434,7 @@ END
     case $code:$status in
     0:2??)
         [ "$1" != GET ] && [ ! -s "$scratch/body" ] || json <"$scratch/body" >"$scratch/flat" ||
-            die 75 "$api answers $what with HTTP $status, but not with JSON; a proxy's or a login page?"
+            die 75 "$api answers $what with HTTP $status, but not with JSON; is a proxy or a login page in the way?"
         return 0
         ;;
     0:${4:-none}) json <"$scratch/body" >"$scratch/flat" || : >"$scratch/flat"; return 1 ;;
@@ -438,12 +459,13 @@ pass_over() {
 }
 # Sets $why to what the last answer says, which is a refusal, $end to the exit code that fits, and $is_key if it is about
 # the key.
+# shellcheck disable=SC2154 # the handler sets $advice
 judge() {
     json <"$scratch/body" >"$scratch/flat" || : >"$scratch/flat"
     after=$(awk 'tolower($1) == "retry-after:" { sub(/^[^:]*: */, ""); sub(/\r$/, ""); print; exit }' "$scratch/head") &&
         why=$(reasons) || broken
-    case $why in *"$secret"*) why=": a text that repeats the key" ;; esac
-    end=1 is_key= kind=$status
+    case $why in *"$secret"*) why=": (hidden because it contains the key)" ;; esac
+    end=1 is_key='' kind=$status
     [ -z "$after" ] || kind=429
     case $kind$why in
     408* | 409* | 423* | 425* | 429* | 5* | *[Tt]hrottl* | *[Rr]ate?limit*) end=75 ;;
@@ -470,9 +492,11 @@ failed() {
     1 | 2 | 3 | 4) die 78 "$error" ;;
     51 | 60) die 1 "$error. Its certificate is not trusted: are ca-certificates installed and is the clock right?" ;;
     77) die 78 "$error. Are ca-certificates installed?" ;;
-    23 | 63 | 153) [ "$1" != large ] || return 1 && die 75 "the answer to $what cannot be kept: it is larger than 4 MiB, or the disk is full" ;;
-    52) die 75 "$api closed the connection at $what without an answer; does it let this node's address in?" ;;
-    *) die 75 "$api cannot be asked ($what): ${error:-curl ended with $code}" ;;
+    23 | 63 | 153)
+        [ "$1" != large ] || return 1
+        die 75 "the answer to $what cannot be stored: it is larger than 4 MiB, or the disk is full" ;;
+    52) die 75 "$api closed the connection at $what without an answer; does it allow this server's address?" ;;
+    *) die 75 "cannot reach $api ($what): ${error:-curl exited with $code}" ;;
     esac
 }
 
@@ -510,13 +534,13 @@ hides_public() { # WANTED THERE
 # Fills $changes with the lines "NAME TYPE" of what is not as it should be, $summary for people, $aliases with the names
 # that can have no addresses, and $apart with why. A TTL that is not DNS_TTL counts if the handler sets TTLs of records that are there.
 compare() { # [ttl]
-    changes= summary= aliases= apart=
+    changes='' summary='' aliases='' apart=''
     for name in $names; do
         was "$name" CNAME
-        why=${was:+"there is a CNAME at $name; addresses cannot stand beside it"} owner=$name
+        why=${was:+"there is a CNAME at $name; a name with a CNAME cannot have A or AAAA records"} owner=$name
         while [ -z "$why" ] && [ "$owner" != "$zone" ]; do
             was "$owner" NS
-            why=${was:+"$name is not in the zone $zone but in $owner, which is one of its own: DNS_ZONE must be that one"}
+            why=${was:+"$name is not in the zone $zone but in $owner, a separate zone: set DNS_ZONE to it"}
             owner=${owner#*.}
         done
         [ -z "$why" ] || { aliases="$aliases $name" apart="$apart${apart:+; }$why"; continue; }
@@ -526,8 +550,9 @@ compare() { # [ttl]
             [ $# = 1 ] && [ -n "$was" ] || was_ttl=$ttl
             [ "$was" != "$want" ] || [ "$was_ttl" != "$ttl" ] || continue
             all=${want:-$wanted_A$wanted_AAAA}
-            ! hides_public "$all" "$was" || die 65 "refused, nothing was sent: $name $type is ${was% }, and ${all% } \
-would be private: say \"publish\" in each server's configuration, or DNS_PRIVATE=1"
+            ! hides_public "$all" "$was" || die 65 "refused, nothing was sent: $name $type is ${was% }, \
+and only private addresses would remain (${all% }). \
+Set \"publish\" in each server's configuration, or set DNS_PRIVATE=1"
             changes="$changes$name $type
 "
             summary="$summary, $name $type: ${was:-none}"
@@ -618,11 +643,11 @@ END
             compare "$@"
         fi
         [ -z "$changes" ] || [ -z "$trouble" ] || die "${later:-1}" "$trouble"
-        [ -z "$changes" ] || die 75 "$api took the changes, but not all is there${summary}"
+        [ -z "$changes" ] || die 75 "$api accepted the changes, but these records still differ${summary}"
         line=$(in_words) || broken
     else
         line=
     fi
     [ -z "$apart" ] || die 1 "$apart${line:+. $line}"
-    printf '%s\n' "${line:-"unchanged:$names already has what it should"}"
+    printf '%s\n' "${line:-"unchanged:$names already up to date"}"
 }

@@ -58,7 +58,11 @@ fn clock_key_and_secret_are_each_refused_by_their_own_name() {
                 1,
                 "does not know the TSIG key stranger",
             );
-            expect(&mut with_tsig(bind, shell, "picored:d3Jvbmcgd3Jvbmcgd3Jvbmc="), 1, "has another secret");
+            expect(
+                &mut with_tsig(bind, shell, "picored:d3Jvbmcgd3Jvbmcgd3Jvbmc="),
+                1,
+                "has a different secret",
+            );
             expect(&mut with_tsig(bind, shell, "picored:SECRET"), 78, "DNS_TSIG");
             expect(&mut with_tsig(bind, shell, &format!("picored:{}", "A".repeat(5000))), 78, "too long");
         }
@@ -77,10 +81,7 @@ fn a_dry_run_tries_the_key_and_changes_nothing() {
             handler.env("PICORED_DRY_RUN", "1").env("DNS_NAME", name);
             handler
         };
-        assert_eq!(
-            end(&mut dry("192.0.2.1", NAME)),
-            (0, format!("unchanged: {NAME} already has what it should"))
-        );
+        assert_eq!(end(&mut dry("192.0.2.1", NAME)), (0, format!("unchanged: {NAME} already up to date")));
         let (exit, said) = end(&mut dry("127.0.0.1", "ns.example.test"));
         assert!(exit == 1 && said.contains("ns.example.test") && said.contains("policy"), "{exit}: {said}");
         // This key may write A there, and no AAAA.

@@ -585,7 +585,7 @@ fn cloudflare_takes_a_record_that_somebody_else_wrote_in_between() {
         assert_eq!(statuses, [400, 400], "identical records");
         // Gone when it comes to delete it.
         stand.plan(&fault("write", 1, &json!({"do": "status", "status": 404})));
-        stand.run(shell, "192.0.2.2 192.0.2.3").ends_with(75).says("not all is there");
+        stand.run(shell, "192.0.2.2 192.0.2.3").ends_with(75).says("these records still differ");
         stand.run(shell, "192.0.2.2 192.0.2.3").ends_with(0);
         // Two halves of a cluster each delete the other's addresses: none may be left.
         stand.plan(&fault("write", 2, &json!({"do": "rival"})));

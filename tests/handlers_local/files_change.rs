@@ -59,7 +59,7 @@ fn lines_of_others_for_the_same_name_are_named() {
         let also = " (outside of the block there is also 192.0.2.9 WWW)";
         let added = format!("{path}: added 192.0.2.1 www.example.com www{also}");
         assert_eq!(last(&mut hosts.handler("192.0.2.1")), (0, added));
-        let unchanged = format!("unchanged: {path} already has what it should{also}");
+        let unchanged = format!("unchanged: {path} already up to date{also}");
         assert_eq!(last(&mut hosts.handler("192.0.2.1")), (0, unchanged));
     });
 }
@@ -129,7 +129,7 @@ fn what_hinders_a_change_is_said_by_a_dry_run_too() {
     with_hosts(OTHERS, |hosts| {
         hosts.folder.write("records", "192.0.2.7\n");
         let itself = r#"for f in "$FOLDER"/*; do mount --bind "$f" "$f" || exit 1; done; "$@""#;
-        tries(hosts, itself, 77, "mounted by itself");
+        tries(hosts, itself, 77, "is a mount point");
         // Also if nothing is to be changed today.
         let mut handler = records(hosts, "192.0.2.7");
         handler.env("PICORED_DRY_RUN", "1").env("FOLDER", &hosts.folder.0);
@@ -165,7 +165,7 @@ fn a_dry_run_finds_a_block_that_is_right_but_cannot_be_replaced() {
         let mut handler = hosts.handler("192.0.2.1");
         assert_eq!(run(handler.env("PICORED_DRY_RUN", "1")).0, 0);
         let (exit, said) = run(&mut wrapped(&["unshare", "-m"], script, &handler));
-        assert!(exit == 77 && said.contains("mounted by itself"), "{exit}: {said}");
+        assert!(exit == 77 && said.contains("is a mount point"), "{exit}: {said}");
         assert_eq!(hosts.names(), ["hosts"]);
     });
 }

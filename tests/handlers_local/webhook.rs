@@ -188,8 +188,8 @@ fn no_chat_takes_a_name_for_its_markup() {
 fn what_passes_is_told_as_what_it_is() {
     with_hook(|hook, shell| {
         for (path, expected, word) in [
-            ("429", 75, "it takes more in 7 s"),
-            ("301", 1, "at https://chat.example.com/..."),
+            ("429", 75, "accepts more in 7 s"),
+            ("301", 1, "to https://chat.example.com/..."),
             ("teams", 75, "HTTP error 429"),
         ] {
             let (exit, said) = run(&mut hook.handler(shell, path, "json"));
