@@ -70,7 +70,7 @@ fn a_configuration_with_thousands_of_tags_says_which_are_too_long_in_one_page() 
     let tags: Vec<String> = (0..30_000).map(|i| format!("\"tag{i}\": \"x\"")).collect();
     let said =
         parse(&file(&format!(", \"tags\": {{ {} }}", tags.join(", ")))).err().expect("they do not fit");
-    assert!(said.len() < 4_000 && said.contains("512 fit") && said.contains("more"), "{said:.300}");
+    assert!(said.len() < 4_000 && said.contains("the limit is 512") && said.contains("more"), "{said:.300}");
 }
 
 #[test]

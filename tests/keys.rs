@@ -296,7 +296,7 @@ fn keys_in_the_configuration_itself_change_until_the_next_start_and_everybody_is
     // To go back to the file's, for whatever reason it is read again, would cut the node off.
     let output = cluster.nodes[0].run(&["reload"]);
     let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && said.contains("the keys stay as `serf keys` made them"), "{said}");
+    assert!(output.status.success() && said.contains("the keys set by `serf keys` stay in use"), "{said}");
     cluster.agents[0].keys("remove", OLD);
     // Nor does an upgrade, which nobody takes for a change of keys.
     let output = cluster.nodes[0].run(&["restart"]);
@@ -346,7 +346,7 @@ fn a_reload_that_finds_something_wrong_says_what_and_changes_nothing() {
     let checked = String::from_utf8_lossy(&node.run(&["check-config"]).stdout).into_owned();
     let problem = checked.lines().nth(1).expect("a problem under the heading");
     assert_eq!(said.lines().nth(1), Some(problem), "{said}{checked}");
-    assert!(said.starts_with("picored: /") && said.contains("1 problem, all stays as it is\n"), "{said}");
+    assert!(said.starts_with("picored: /") && said.contains("1 problem, nothing was changed\n"), "{said}");
     assert!(!said.contains(NEW) && !node.log().contains(NEW));
     assert_eq!(node.log().matches("event=reload result=refused").count(), 1);
     write_keys(&keys, &[OLD]);
@@ -356,7 +356,7 @@ fn a_reload_that_finds_something_wrong_says_what_and_changes_nothing() {
     config["log"] = json!({ "level": "debug", "file": node.folder.file("none/new-log") });
     node.configure(&config);
     let said = String::from_utf8_lossy(&node.run(&["reload"]).stderr).into_owned();
-    assert!(said.contains("none/new-log cannot be opened") && said.contains("all stays as it is"), "{said}");
+    assert!(said.contains("none/new-log cannot be opened") && said.contains("nothing was changed"), "{said}");
     assert_eq!((node.tag("n1", "site"), node.log().matches("result=refused").count()), (String::new(), 2));
     config["log"]["file"] = json!(node.folder.file("new-log"));
     config["apps"] = json!({ "web": { "checks": [{ "tcp": "127.0.0.1:9" }] } });

@@ -118,12 +118,12 @@ impl LeftBehind {
         let Self { addrs, is_known, why } = self;
         let (state, them) = match (is_known, addrs.len()) {
             (_, 0) => return "left the cluster".into(),
-            (false, _) => ("may still be", "what is there"),
+            (false, _) => ("may still be", "any that remain"),
             (true, 1) => ("is still", "it"),
             (true, _) => ("are still", "them"),
         };
         let addrs = addrs.join(", ");
-        format!("left the cluster, but {addrs} {state} published {why}; take {them} out by hand")
+        format!("left the cluster, but {addrs} {state} published {why}; remove {them} by hand")
     }
 }
 
@@ -137,7 +137,7 @@ impl Agent {
     pub(super) fn can_start_runs(&self) -> Result<(), String> {
         match self.ending {
             Ending::Not => Ok(()),
-            _ => Err(format!("this node is {}; it starts no handler", self.ending.as_str())),
+            _ => Err(format!("this node is {} and starts no more handlers", self.ending.as_str())),
         }
     }
 
@@ -163,7 +163,7 @@ impl Agent {
             _ => {
                 let what = self.ending.as_str();
                 return Err(format!(
-                    "it is {what} already, so it does not restart; start it when it has ended"
+                    "cannot restart: picored is already {what}; start it again after it has exited"
                 ));
             }
         }
@@ -184,7 +184,7 @@ impl Agent {
             Ending::Stopping { .. } => {
                 let what = self.ending.as_str();
                 return Err(format!(
-                    "it is {what} already, so it does not leave; the others will see it fail"
+                    "cannot leave: picored is already {what}; the other nodes will see it as failed"
                 ));
             }
             _ => return Ok(()),
@@ -260,7 +260,7 @@ impl Agent {
             for (handler, addr) in self.delivery.shown_by(&app.name, &self.identity.node, is_alone) {
                 let by = format!("by {handler} for {}", app.name);
                 left.why = match &app.verdict.guard {
-                    _ if is_alone => format!("{by}, and no other node is left that could take it away"),
+                    _ if is_alone => format!("{by}, and no other node is left to remove it"),
                     Some(guard) if self.keeps_own(app) => format!("{by}: {guard}"),
                     _ => format!("{by}: no other node could run the handler; see `picored status` there"),
                 };
@@ -271,7 +271,7 @@ impl Agent {
             if is_alone && left.addrs.is_empty() && self.delivery.learns(&app.name) {
                 let its = app.instances.iter().filter(|instance| instance.node == self.identity.node);
                 left.addrs.extend(its.flat_map(|instance| &instance.addrs).map(ToString::to_string));
-                left.why = format!("for {}, and no other node is left that could take it away", app.name);
+                left.why = format!("for {}, and no other node is left to remove it", app.name);
             }
         }
         left.addrs.sort_unstable();

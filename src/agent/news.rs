@@ -56,15 +56,16 @@ pub fn of_membership(now: Instant, event: &membership::Event) -> Told {
     let new = |level, kind, text: String| Event::new(now, level, kind, text);
     Told::Event(match event {
         Happened::Joined { node, returned } => {
-            let text = if *returned { format!("{node} is back") } else { format!("{node} is a member") };
+            let text =
+                if *returned { format!("{node} is back") } else { format!("{node} joined the cluster") };
             new(Level::Info, "node-joined", text).with("node", node)
         }
         Happened::Suspected { node, from } => {
-            let text = format!("{node} does not answer {from}; it is suspected");
+            let text = format!("{node} does not answer {from} and may have failed");
             new(Level::Info, "node-suspect", text).with("node", node).with("from", from)
         }
         Happened::Recovered { node } => {
-            new(Level::Info, "node-recovered", format!("{node} answers after all")).with("node", node)
+            new(Level::Info, "node-recovered", format!("{node} answers again")).with("node", node)
         }
         Happened::Failed { node, from } => {
             new(Level::Warn, "node-failed", format!("{node} failed")).with("node", node).with("from", from)
@@ -77,27 +78,29 @@ pub fn of_membership(now: Instant, event: &membership::Event) -> Told {
             new(Level::Info, "node-left", format!("{node} left the cluster")).with("node", node)
         }
         Happened::Moved { node, from, to } => {
-            let text = format!("{node} came back at another address");
+            let text = format!("{node} moved from {from} to {to}");
             new(Level::Info, "node-address", text)
                 .with("node", node)
                 .with("from", &from.to_string())
                 .with("to", &to.to_string())
         }
         Happened::Forgotten { node } => {
-            new(Level::Info, "node-forgotten", format!("{node} is forgotten")).with("node", node)
+            new(Level::Info, "node-forgotten", format!("{node} was removed from the member list"))
+                .with("node", node)
         }
         Happened::Refuted { incarnation } => {
-            let text = "others took this node for failed, or for its former self; told them better";
+            let text = "other nodes had this node listed as failed or out of date; corrected that";
             new(Level::Info, "refuted", text.into()).with("incarnation", &incarnation.to_string())
         }
         Happened::Synced { addr, join: true, error: None } => {
-            new(Level::Info, "join", format!("joined by way of {addr}")).with("addr", &addr.to_string())
+            new(Level::Info, "join", format!("joined the cluster through {addr}"))
+                .with("addr", &addr.to_string())
         }
         Happened::UdpBlocked { node, addr } => {
             let port = addr.port();
             let text = format!(
-                "UDP to or from {node} is blocked, only TCP or other members reach it: let UDP port {port} through, \
-                 both ways; `picored ping {node}` shows what gets through"
+                "UDP to or from {node} is blocked; open UDP port {port} in both directions, and test with \
+                 `picored ping {node}`"
             );
             new(Level::Warn, "udp-blocked", text).with("node", node).with("addr", &addr.to_string())
         }
@@ -121,8 +124,9 @@ pub fn of_membership(now: Instant, event: &membership::Event) -> Told {
 fn noise_of(event: &membership::Event) -> Told {
     use membership::Event as Happened;
     let target = |kind, name: String, error: &str, what: &str| {
-        let text =
-            format!("{name} could not be {what}: {error}; it is tried again, which is not logged each time");
+        let text = format!(
+            "{name} could not be {what}: {error}; picored keeps trying, without logging each attempt"
+        );
         Told::Target(kind, name, error.into(), text)
     };
     let (kind, text) = match event {
@@ -133,20 +137,19 @@ fn noise_of(event: &membership::Event) -> Told {
             return target(Kind::NotResolved, host.to_string(), error, "looked up");
         }
         Happened::Synced { addr, join: false, error: Some(error) } => {
-            (Kind::SyncFailed, format!("no exchange of states with {addr}: {error}"))
+            (Kind::SyncFailed, format!("cannot exchange member lists with {addr}: {error}"))
         }
         Happened::Conflict { node, addr } => (Kind::Conflict, conflict(node, *addr)),
         Happened::ForeignCluster { node, cluster, addr } => (
             Kind::ForeignCluster,
-            format!("{node} at {addr} belongs to the cluster {cluster}; it is refused"),
+            format!("refused {node} at {addr}, which belongs to the cluster {cluster}"),
         ),
         Happened::TableFull { node } => {
-            (Kind::TableFull, format!("the table of members is full; {node} is refused"))
+            (Kind::TableFull, format!("the member list is full; {node} is refused"))
         }
-        Happened::KeysRefused { change, from, error } => (
-            Kind::KeysRefused,
-            format!("{} of a key, which {from} asked for, is refused: {error}", change.as_str()),
-        ),
+        Happened::KeysRefused { change, from, error } => {
+            (Kind::KeysRefused, format!("refused a key change ({}) from {from}: {error}", change.as_str()))
+        }
         _ => return Told::Nothing,
     };
     Told::Noise(kind, text)
@@ -154,9 +157,7 @@ fn noise_of(event: &membership::Event) -> Told {
 
 /// It may only have moved, which shows within seconds.
 pub fn conflict(node: &str, addr: SocketAddr) -> String {
-    format!(
-        "{addr} claims the name {node} too: unless that server moved there, give one of the two another name"
-    )
+    format!("{addr} claims the name {node} too; unless that server has moved there, rename one of the two")
 }
 
 /// A transition of an app, or what was learned of it.
@@ -170,7 +171,7 @@ pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, wh
         text = format!("{text}: {why}");
     }
     if change == Change::Learned {
-        text.push_str(" (first verdict seen)");
+        text.push_str(" (first result)");
     }
     let level = if event.state == AppState::Down { Level::Warn } else { Level::Info };
     Event::new(now, level, event.kind.as_str(), text)
@@ -183,18 +184,21 @@ pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, wh
 pub fn of_guard(now: Instant, app: &str, guard: Option<&Reason>) -> Event {
     match guard {
         Some(reason) => Event::new(now, Level::Warn, "guard", format!("{app}: {reason}")).with("app", app),
-        None => {
-            Event::new(now, Level::Info, "guard-over", format!("{app}: no gate holds it")).with("app", app)
-        }
+        None => Event::new(
+            now,
+            Level::Info,
+            "guard-over",
+            format!("{app}: the published addresses follow the checks again"),
+        )
+        .with("app", app),
     }
 }
 
 pub fn published(now: Instant, app: &str, publish: &[Address]) -> Event {
     let addrs = list(publish.iter().map(|address| &address.addr));
     let text = match publish.len() {
-        0 => format!("{app}: no address is to be published"),
-        1 => format!("{app}: 1 address is to be published"),
-        n => format!("{app}: {n} addresses are to be published"),
+        0 => format!("{app} should have no address"),
+        _ => format!("{app} should point to {}", addrs.replace(',', ", ")),
     };
     Event::new(now, Level::Info, "publish", text).with("app", app).with("addrs", &addrs)
 }
@@ -207,7 +211,7 @@ pub fn of_report(now: Instant, report: &Report) -> Event {
     let new = |level, kind, text: String| Event::new(now, level, kind, text);
     let event = match &report.what {
         ReportKind::Started { reason, attempt, publish } => {
-            new(Level::Info, "handler-started", format!("{name} runs ({reason}, attempt {attempt})"))
+            new(Level::Info, "handler-started", format!("{name} started ({reason}, attempt {attempt})"))
                 .with("reason", reason)
                 .with("attempt", &attempt.to_string())
                 .with("addrs", &list(publish.iter()))
@@ -218,40 +222,41 @@ pub fn of_report(now: Instant, report: &Report) -> Event {
         }
         ReportKind::Failed { exit, output, retry_in } => {
             let next = match retry_in {
-                Some(wait) => format!("tried again in {}", duration(*wait)),
-                None => "not tried again here".into(),
+                Some(wait) => format!("retrying in {}", duration(*wait)),
+                None => "no retry on this node".into(),
             };
             let exit = exit_text(exit);
             let text = quoting(format!("{name} failed with {exit}, {next}"), last_line(output));
             new(Level::Warn, "handler-failed", text).with("exit", &exit)
         }
         ReportKind::TimedOut { after } => {
-            let text = format!("{name} still ran after {}; its group was told to end", duration(*after));
+            let text = format!("{name} timed out after {}; terminating its process group", duration(*after));
             new(Level::Warn, "handler-timeout", text)
         }
         ReportKind::StandsBack { until } => {
             let text = match until {
-                Some(until) => format!("{name} stands back here for {}", duration(until.since(now))),
-                None => format!("{name} stands back here until the configuration is loaded again"),
+                Some(until) => format!("{name} is paused on this node for {}", duration(until.since(now))),
+                None => format!("{name} is disabled on this node until `picored reload`"),
             };
             new(Level::Warn, "handler-stands-back", text)
         }
         ReportKind::Failing => {
-            let text = format!("{name} goes on failing: what it keeps right may be wrong from now on");
+            let text = format!("{name} keeps failing; whatever it updates may be out of date");
             new(Level::Error, "handler-failing", text)
         }
         ReportKind::Dropped { count } => {
-            new(Level::Warn, "handler-dropped", format!("{name} was not told of {count} events"))
+            new(Level::Warn, "handler-dropped", format!("{name} missed {count} events"))
                 .with("count", &count.to_string())
         }
         ReportKind::Waits(waiting) => new(Level::Info, "handler-waits", format!("{name}: {waiting}")),
         ReportKind::Overlapped { with } => {
-            let text = format!("{name}: {with} ran without knowing of the last run; one more follows");
+            let text = format!("{name}: a run on {with} overlapped with another run; it will run once more");
             new(Level::Warn, "handler-overlap", text).with("node", with)
         }
         ReportKind::Differs { with } => {
             let text = format!(
-                "{name}: {with} told another set than this node would: compare the two files, and `picored why` on both"
+                "{name}: {with} published different addresses than this node would; compare the \
+                 configuration and `picored why` on both"
             );
             new(Level::Warn, "handler-differs", text).with("node", with)
         }
@@ -309,7 +314,7 @@ pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, 
         Level::Info,
         "started",
         format!(
-            "picored {VERSION} runs as {node} in the cluster {cluster}, {}",
+            "picored {VERSION} started as {node} in the cluster {cluster}, {}",
             if keys == 0 { "not encrypted" } else { "encrypted" }
         ),
     )
@@ -323,11 +328,11 @@ pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, 
 /// `joined`: by reaching its peers, not only because `settle` is over. `first`: since the start.
 pub fn gates_open(now: Instant, joined: bool, first: bool) -> Event {
     let text = match (first, joined) {
-        (true, true) => "peers and own checks are known; this node may act",
+        (true, true) => "peers reached and local checks done; this node may run handlers",
         (true, false) => {
-            "`settle` is over and peers are missing, or there are none; this node acts on what it knows"
+            "\"settle\" has passed with peers missing or none configured; this node may run handlers"
         }
-        (false, _) => "no gate stops this node any more; it may act",
+        (false, _) => "this node may run handlers again",
     };
     let level = if joined || !first { Level::Info } else { Level::Warn };
     Event::new(now, level, if first { "settled" } else { "may-act" }, text)
@@ -336,8 +341,10 @@ pub fn gates_open(now: Instant, joined: bool, first: bool) -> Event {
 /// Gates 3 and 4.
 pub fn of_quorum(now: Instant, quorum: &Result<(), Reason>) -> Event {
     match quorum {
-        Ok(()) => Event::new(now, Level::Info, "quorum", "there is a quorum again"),
-        Err(reason) => Event::new(now, Level::Warn, "no-quorum", format!("this node does not act: {reason}")),
+        Ok(()) => Event::new(now, Level::Info, "quorum", "this node has a quorum again"),
+        Err(reason) => {
+            Event::new(now, Level::Warn, "no-quorum", format!("this node makes no changes: {reason}"))
+        }
     }
 }
 
@@ -352,29 +359,29 @@ pub fn of_witnesses(now: Instant, problem: Option<String>) -> Event {
 /// Gate 5.
 pub fn still_serves(now: Instant, app: &str, node: &str) -> Event {
     let text = format!(
-        "{node} failed, but {app} answers at its address and stays published: look at picored there and at the \
-         gossip port between"
+        "{node} failed, but {app} still answers there and stays published; check picored and the gossip \
+         port on {node}"
     );
     Event::new(now, Level::Warn, "unreachable-but-serving", text).with("app", app).with("node", node)
 }
 
 pub fn gates_closed(now: Instant, reason: &Reason) -> Event {
-    Event::new(now, Level::Warn, "waiting", format!("this node does not act: {reason}"))
+    Event::new(now, Level::Warn, "waiting", format!("this node makes no changes: {reason}"))
 }
 
 pub fn stopping(now: Instant, is_running: bool) -> Event {
-    let text = if is_running { "stops as soon as the handler that runs has ended" } else { "stops" };
+    let text = if is_running { "stopping after the running handler has finished" } else { "stopping" };
     Event::new(now, Level::Info, "stopping", text)
 }
 
 pub fn restarting(now: Instant, is_running: bool) -> Event {
-    let text = if is_running { "restarts as soon as the handler that runs has ended" } else { "restarts" };
+    let text = if is_running { "restarting after the running handler has finished" } else { "restarting" };
     Event::new(now, Level::Info, "restarting", text)
 }
 
 /// What the state file told.
 pub fn restored(now: Instant, from: &str, members: usize) -> Event {
-    let text = format!("took up the state that {from} saved, with {members} other members");
+    let text = format!("loaded the state saved by {from}, with {members} other members");
     Event::new(now, Level::Info, "state-restored", text).with("from", from)
 }
 
@@ -383,15 +390,15 @@ pub fn state_not_stored(now: Instant, problem: &str) -> Event {
 }
 
 pub fn log_not_written(now: Instant, why: &str) -> Event {
-    Event::new(now, Level::Error, "log-failed", format!("the log is not written: {why}"))
+    Event::new(now, Level::Error, "log-failed", format!("cannot write the log: {why}"))
 }
 
 pub fn state_stored(now: Instant) -> Event {
-    Event::new(now, Level::Info, "state-stored", "the state is stored again")
+    Event::new(now, Level::Info, "state-stored", "the state file can be written again")
 }
 
 pub fn leaving(now: Instant) -> Event {
-    Event::new(now, Level::Info, "leaving", "withdraws its apps and leaves the cluster")
+    Event::new(now, Level::Info, "leaving", "withdrawing this node's apps and leaving the cluster")
 }
 
 /// `is_well`: there is nothing left for a person to do.
@@ -402,9 +409,9 @@ pub fn ended(now: Instant, how: &str, is_well: bool) -> Event {
 pub fn forced(now: Instant, app: &str, to: &str, until: Option<core::time::Duration>, by: &str) -> Event {
     let who = who(by);
     let text = match (to, until) {
-        ("auto", _) => format!("{app} is as its checks say, {who} said"),
-        (_, Some(time)) => format!("{app} is {to} for {}, {who} said", duration(time)),
-        (_, None) => format!("{app} is {to} until further notice, {who} said"),
+        ("auto", _) => format!("{app} follows its checks again, set by {who}"),
+        (_, Some(time)) => format!("{app} is forced {to} for {}, set by {who}", duration(time)),
+        (_, None) => format!("{app} is forced {to} until further notice, set by {who}"),
     };
     Event::new(now, Level::Info, "app-forced", text).with("app", app).with("to", to).with("by", by)
 }
@@ -415,7 +422,7 @@ pub fn maint_on(now: Instant, word: &Override, own: &str) -> Event {
     let time = word.until.map_or(String::new(), |(_, time)| format!(" for {}", duration(time)));
     let reason = if word.reason.is_empty() { String::new() } else { format!(": {}", word.reason) };
     let text = format!(
-        "{} in maintenance{time}, {} said{reason}",
+        "{} in maintenance{time}, set by {}{reason}",
         apps_of(node, word.app.as_deref()),
         who(&word.by)
     );
@@ -423,7 +430,7 @@ pub fn maint_on(now: Instant, word: &Override, own: &str) -> Event {
 }
 
 pub fn maint_off(now: Instant, node: &str, app: Option<&str>, by: &str) -> Event {
-    let text = format!("{} not in maintenance any more, {} said", apps_of(node, app), who(by));
+    let text = format!("{} no longer in maintenance, ended by {}", apps_of(node, app), who(by));
     about_apps(Event::new(now, Level::Info, "maint-over", text), node, app).with("by", by)
 }
 
@@ -432,8 +439,8 @@ pub fn word_over(now: Instant, word: &Override, own: &str) -> Event {
     let node = word.node.as_deref().unwrap_or(own);
     let what = apps_of(node, word.app.as_deref());
     let (kind, text) = match word.state {
-        AppState::Maint => ("maint-over", format!("{what} not in maintenance any more: its time is over")),
-        state => ("app-forced", format!("{what} not forced {} any more: its time is over", state.as_str())),
+        AppState::Maint => ("maint-over", format!("{what} no longer in maintenance: the time has expired")),
+        state => ("app-forced", format!("{what} no longer forced {}: the time has expired", state.as_str())),
     };
     about_apps(Event::new(now, Level::Info, kind, text), node, word.app.as_deref())
 }
@@ -446,7 +453,7 @@ pub fn word_lost(now: Instant, word: &Override, own: &str) -> Event {
         _ => ("app-forced", "forced down"),
     };
     let what = apps_of(own, word.app.as_deref());
-    let text = format!("{what} not {said} any more: the configuration has no instance of it");
+    let text = format!("{what} no longer {said}: this node does not serve the app any more");
     about_apps(Event::new(now, Level::Warn, kind, text), own, word.app.as_deref())
 }
 
@@ -462,11 +469,11 @@ fn apps_of(node: &str, app: Option<&str>) -> String {
 }
 
 fn who(by: &str) -> &str {
-    if by.is_empty() { "a person" } else { by }
+    if by.is_empty() { "an operator" } else { by }
 }
 
 pub fn rehearsing(now: Instant, handler: &str) -> Event {
-    Event::new(now, Level::Info, "handler-test", format!("{handler} runs with PICORED_DRY_RUN=1"))
+    Event::new(now, Level::Info, "handler-test", format!("testing {handler} with PICORED_DRY_RUN=1"))
         .with("handler", handler)
 }
 
@@ -479,15 +486,20 @@ pub fn rehearsed(now: Instant, handler: &str, exit: &Exit) -> Event {
 
 pub fn log_level(now: Instant, level: log::LevelFilter) -> Event {
     let word = level.as_str().to_ascii_lowercase();
-    Event::new(now, Level::Info, "log-level", format!("logs {word} until the next restart or reload"))
-        .with("to", &word)
+    Event::new(
+        now,
+        Level::Info,
+        "log-level",
+        format!("the log level is {word} until the next restart or reload"),
+    )
+    .with("to", &word)
 }
 
 /// The configuration was read anew.
 pub fn reloaded(now: Instant, reloaded: &Reloaded) -> Event {
     let Reloaded { changed, at_restart, notes } = reloaded;
     let level = if notes.is_empty() { Level::Info } else { Level::Warn };
-    let text = format!("the configuration was read anew: {}", reloaded.sentences().join("; "));
+    let text = format!("configuration reloaded: {}", reloaded.sentences().join("; "));
     let parts =
         [("changed", changed), ("at_restart", at_restart)].into_iter().filter(|part| !part.1.is_empty());
     let event = Event::new(now, level, "reload", text).with("result", "done");
@@ -496,20 +508,20 @@ pub fn reloaded(now: Instant, reloaded: &Reloaded) -> Event {
 
 pub fn not_reloaded(now: Instant, error: &str) -> Event {
     let text =
-        format!("all stays as it is (`picored check-config` shows it all): {}", error.replace('\n', ";"));
+        format!("reload refused (`picored check-config` lists all problems): {}", error.replace('\n', ";"));
     Event::new(now, Level::Error, "reload", text).with("result", "refused")
 }
 
 /// Never a key itself: its fingerprint.
 pub fn keys_reloaded(now: Instant, before: &KeyRing, after: &KeyRing) -> Event {
-    let text = format!("keys of the configuration taken over: {}", key_changes(before, after));
+    let text = format!("gossip keys reloaded: {}", key_changes(before, after));
     Event::new(now, Level::Info, "keys-reload", text).with("keys", &after.keys.len().to_string())
 }
 
 pub fn keys_not_stored(now: Instant, why: &str) -> Event {
     let text = format!(
-        "the keys hold in memory only, and a restart would cut this node off: {why}; put right what keeps them from \
-         being stored and repeat the last `serf keys`, or write them there by hand, the one in use first"
+        "the keys are in memory only, and a restart would cut this node off: {why}; fix that and repeat \
+         the last `serf keys`, or store the keys by hand, the one in use first"
     );
     Event::new(now, Level::Error, "keys-not-stored", text)
 }
@@ -566,14 +578,14 @@ mod tests {
         assert_eq!(
             event.log_line(),
             "event=handler-failed exit=\"exit 2\" handler=dns app=web: \
-             dns for web failed with exit 2, not tried again here: b: refused"
+             dns for web failed with exit 2, no retry on this node: b: refused"
         );
         assert_eq!(output_of(&report, &event), Some((Level::Warn, "a\nb: refused\n")));
     }
 
     #[test]
     fn a_run_that_succeeded_in_part_shows_what_it_changed_however_much_it_says_of_its_failure() {
-        let changed = "Changed all the same: www.example.com: added A 203.0.113.10";
+        let changed = "Changes already made: www.example.com: added A 203.0.113.10";
         let output =
             format!("b.example.com: {}. {changed}", "its policy does not let this key write. ".repeat(20));
         let what = ReportKind::Failed { exit: Exit::Code(1), output: output.clone().into(), retry_in: None };

@@ -130,9 +130,9 @@ impl Agent {
         self.tell(news::forced(now, name, to.as_str(), time, by));
         self.apply_overrides(now);
         let mut message = match (to, time) {
-            (ForceTo::Auto, _) => format!("{name} is as its checks say"),
+            (ForceTo::Auto, _) => format!("{name} follows its checks again"),
             (_, Some(time)) => format!("{name} is forced {} for {}", to.as_str(), duration(time)),
-            (_, None) => format!("{name} is forced {} until `app {name} auto`", to.as_str()),
+            (_, None) => format!("{name} is forced {} until `picored app {name} auto`", to.as_str()),
         };
         let own = self.persons.overrides.of_own(name);
         if own.is_some_and(|word| word.state == AppState::Maint) {
@@ -161,7 +161,7 @@ impl Agent {
         match (whose.node, whose.app) {
             (None, Some(app)) => self.own_instance(app)?,
             (None, None) if !self.apps.iter().any(|own| own.app.has_instance()) => {
-                return Err("this node has no app that could be withdrawn".into());
+                return Err("this node serves no app, so there is nothing to put into maintenance".into());
             }
             (Some(node), app) => self.can_withdraw(node, app)?,
             (None, None) => {}
@@ -177,15 +177,13 @@ impl Agent {
         let mut message =
             format!("{what} in maintenance for {}, or until `picored maint off{options}`", duration(time));
         if whose.node.is_some() {
-            message.push_str(
-                ". This node holds it: it counts as long as this one runs, and wherever the others see it run",
-            );
+            message.push_str(". It applies only while this node is running and the others can reach it");
         }
         if let (Some(node), Some(app)) = (whose.node, whose.app)
             && let Some(member) = self.membership.member(node)
             && serf::tag(&member.meta, &format!("a.{app}")).is_none()
         {
-            message.push_str(&format!(". But {node} shows no app {app}: is that its name?"));
+            message.push_str(&format!(". But {node} has no app {app}: check the name"));
         }
         Ok(message)
     }
@@ -201,14 +199,14 @@ impl Agent {
         }
         self.tell(news::maint_off(now, whose.node.unwrap_or(&self.identity.node), whose.app, asked.by));
         self.apply_overrides(now);
-        let ended = || format!("{} not in maintenance any more", subject(whose.node, whose.app));
+        let ended = || format!("{} no longer in maintenance", subject(whose.node, whose.app));
         Ok(self
             .still_in_maint(whose)
-            .map_or_else(ended, |text| format!("this word is taken back, but {text}")))
+            .map_or_else(ended, |text| format!("this maintenance has ended, but {text}")))
     }
 
     fn no_maint(&self, whose: Whose<'_>) -> String {
-        let none = || format!("{} not in maintenance by a word said here", subject(whose.node, whose.app));
+        let none = || format!("{} not in any maintenance that was set here", subject(whose.node, whose.app));
         self.still_in_maint(whose).unwrap_or_else(none)
     }
 
@@ -231,7 +229,7 @@ impl Agent {
             tags.any(|(app, value)| whose.app.is_none_or(|own| own == app) && value.starts_with("maint"))
         };
         if let Some(member) = whose.node.and_then(|node| self.membership.member(node)).filter(says_so) {
-            return Some(format!("{what} in maintenance by a word said there: end it at {}", member.name));
+            return Some(format!("{what} in maintenance, set on that node: end it at {}", member.name));
         }
         // The own tags may still be those of before.
         let is_meant = |held: &&control::MaintElsewhere| {
@@ -244,7 +242,7 @@ impl Agent {
             apps if whose.app.is_none() && apps != "*" => format!("{} at {node} is", visible(apps)),
             _ => what,
         };
-        Some(format!("{what} in maintenance by a word said at {}: end it there", visible(&held.held_by)))
+        Some(format!("{what} in maintenance, set on {}: end it there", visible(&held.held_by)))
     }
 
     /// What other running members' `m.NODE` tags say of `node`.
@@ -266,7 +264,7 @@ impl Agent {
         let plain = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_');
         match app {
             Some(app) if app.is_empty() || app.len() > NAME_MAX || !app.bytes().all(plain) => {
-                Err(format!("{}: names of apps are letters, digits, - and _", typed(app)))
+                Err(format!("{}: an app name may contain only letters, digits, - and _", typed(app)))
             }
             _ => Ok(()),
         }
@@ -276,13 +274,13 @@ impl Agent {
         let Some(own) = self.apps.iter().find(|own| &*own.app.config().name == name) else {
             let known: Vec<&str> = self.apps.iter().map(|own| &*own.app.config().name).collect();
             let known = if known.is_empty() { "none".into() } else { known.join(", ") };
-            return Err(format!("no app {} here; apps of the configuration: {known}", typed(name)));
+            return Err(format!("no app {} here; configured apps: {known}", typed(name)));
         };
         match own.app.has_instance() {
             true => Ok(()),
-            false => {
-                Err(format!("{name} has no checks here, so no instance; say it on a node that serves it"))
-            }
+            false => Err(format!(
+                "this node does not serve {name} (it has no checks); run the command on a node that does"
+            )),
         }
     }
 
@@ -308,7 +306,7 @@ impl Agent {
     fn say(&mut self, word: Override) -> Result<(), String> {
         let mut overrides = self.persons.overrides.clone();
         if !overrides.say(word) {
-            return Err(format!("{OVERRIDES_MAX} such words are in force already; take one back first"));
+            return Err(format!("{OVERRIDES_MAX} overrides (`maint`, `app`) are already set; end one first"));
         }
         let configs: Vec<_> = self.delivery.configs().cloned().collect();
         fits(&tags::longest(&self.identity, &self.apps, &configs, &overrides))?;
@@ -379,8 +377,8 @@ fn fits(tags: &[(String, String)]) -> Result<(), String> {
     let parts: Vec<String> =
         words.iter().zip(ours).map(|((name, _), size)| format!("{} {size}", visible(name))).collect();
     Err(format!(
-        "what this node says of itself could become {total} bytes long, and {META_MAX} fit (of these {}): end other \
-         maintenance here, or say it on another node",
-        if parts.is_empty() { "none is of maintenance".into() } else { parts.join(", ") }
+        "this node's gossip metadata could reach {total} bytes, and the limit is {META_MAX} (maintenance \
+         takes: {}); end another maintenance here, or run the command on another node",
+        if parts.is_empty() { "nothing".into() } else { parts.join(", ") }
     ))
 }

@@ -90,8 +90,8 @@ impl Agent {
         self.delivery.reconfigure(handlers, now);
         let waits = |config: &delivery::Config| {
             format!(
-                "handlers.{name}: its new settings count from the next change on, or in {} at the latest; `picored sync {name}` \
-                 runs it now. What it wrote with the old ones stays",
+                "handlers.{name}: the new settings apply at the next change, or in {} at the latest; \
+                 `picored sync {name}` runs it now. Anything written with the old settings stays",
                 duration(config.resync),
                 name = config.name
             )
@@ -206,7 +206,10 @@ impl Agent {
             self.actions.push_back(Action::WriteKeys { id, path, keys: keys.clone(), known });
             return;
         }
-        self.tell(news::keys_not_stored(now, "the configuration itself holds them, and is not written"));
+        self.tell(news::keys_not_stored(
+            now,
+            "they are in the configuration file, which picored never writes",
+        ));
         self.membership.handle_keys_stored(
             now,
             id,
@@ -247,8 +250,8 @@ impl Agent {
         }
         let todo = match file {
             Some(path) => format!(
-                "put right what keeps {path} from being written (event=keys-not-stored in the log) and repeat the \
-                 last `serf keys`, or write them there and run `picored reload`"
+                "make {path} writable (see event=keys-not-stored in the log) and repeat the last `serf \
+                 keys`, or write them there and run `picored reload`"
             ),
             None => "write them into \"keys\" of the configuration and run `picored reload`".into(),
         };
@@ -268,9 +271,10 @@ fn replace_secrets(config: &mut delivery::Config, variables: &Variables) -> bool
 }
 
 /// See [`Agent::take_over_keys`].
-const KEYS_NOT_STORED: &str = "the keys stay as `serf keys` made them: they could not be stored, and those of the \
-    configuration are older; write them there, or make the key file writable and repeat the last `serf keys`";
-const FIRST_OR_LAST_KEY: &str = "to begin with keys, or to do without them, takes a restart of all nodes: neither side would hear the other";
+const KEYS_NOT_STORED: &str = "the keys set by `serf keys` stay in use: they could not be stored, and the configured keys are older; \
+     write them into the configuration, or make the key file writable and repeat the last `serf keys`";
+const FIRST_OR_LAST_KEY: &str = "turning encryption on or off takes a restart of all nodes: nodes with and without keys cannot talk to \
+     each other";
 
 /// What changed from one ring to the next, in words and without the keys: `1a2b3c4d encrypts, …`.
 pub fn key_changes(before: &KeyRing, after: &KeyRing) -> String {
@@ -280,5 +284,5 @@ pub fn key_changes(before: &KeyRing, after: &KeyRing) -> String {
     let mut parts: Vec<String> = new.map(|key| format!("{} is new", key.fingerprint())).collect();
     parts.extend(first.map(|key| format!("{} encrypts", key.fingerprint())));
     parts.extend(gone.map(|key| format!("{} is removed", key.fingerprint())));
-    if parts.is_empty() { "the order of those that decrypt".into() } else { parts.join(", ") }
+    if parts.is_empty() { "the order of the secondary keys changed".into() } else { parts.join(", ") }
 }

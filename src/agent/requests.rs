@@ -64,8 +64,9 @@ impl Agent {
                     *config.name == *handler && program.is_some() && runs != program.as_deref()
                 };
                 if self.delivery.configs().any(is_another) {
-                    let error =
-                        format!("the file names another program for {handler} by now: say `picored reload`");
+                    let error = format!(
+                        "the configuration now names another program for {handler}: run `picored reload`"
+                    );
                     return self.reply(client, error_line(&error));
                 }
                 let wanted = Wanted { handler: &handler, event, app: app.as_deref(), node: node.as_deref() };
@@ -103,11 +104,11 @@ impl Agent {
     /// Says what is going on; the last line comes when it is over.
     fn reply_ending(&mut self, client: ClientId) {
         if matches!(self.ending, Ending::Ended) {
-            return self.reply(client, reply_line(&Done { message: "it has ended already".into() }));
+            return self.reply(client, reply_line(&Done { message: "picored has already stopped".into() }));
         }
         let mut message = self.ending.as_str().to_owned();
         if self.delivery.is_running() {
-            message.push_str("; waits for the handler that runs, for its timeout at most");
+            message.push_str("; waiting for the running handler to finish or time out");
         }
         let line = reply_line(&Done { message });
         self.actions.push_back(Action::Reply { client, line, last: false });
@@ -116,7 +117,7 @@ impl Agent {
 
     fn reply_events(&mut self, client: ClientId, n: usize, follow: bool) {
         if follow && self.followers.len() >= CLIENTS_MAX {
-            let error = format!("{CLIENTS_MAX} clients follow the events already; end one of them");
+            let error = format!("{CLIENTS_MAX} clients already follow the events; stop one of them");
             return self.reply(client, error_line(&error));
         }
         let wall = self.wall;
@@ -140,7 +141,7 @@ impl Agent {
         self.tell(news::log_level(now, level));
         self.actions.push_back(Action::LogLevel { level });
         let word = level.as_str().to_ascii_lowercase();
-        let message = format!("logs {word} until the next restart or reload");
+        let message = format!("the log level is {word} until the next restart or reload");
         self.reply(client, reply_line(&Done { message }));
     }
 
@@ -152,12 +153,11 @@ impl Agent {
                 self.take_up_membership(now);
                 let here = match named {
                     false => "",
-                    true => {
-                        "\"members\" or \"join\" names it: until the next start it is not asked for any more. "
-                    }
+                    true => "Remove it from \"members\" and \"join\", or the next start expects it again. ",
                 };
                 Ok(format!(
-                    "{name} is forgotten here. {here}Other nodes remember it: say the same on each that runs handlers"
+                    "{name} is forgotten here. {here}Other nodes remember it: run the same command on each \
+                     node that has handlers"
                 ))
             }
             Err(NotForgotten::Unknown) => Err(self.no_such_member(node)),
@@ -165,7 +165,7 @@ impl Agent {
                 Err(format!("{name} is this node itself; `picored leave` takes it out of the cluster"))
             }
             Err(NotForgotten::Running(state)) => Err(format!(
-                "{name} is {}: say `picored leave` there first, or stop it and wait until it is failed",
+                "{name} is {}: run `picored leave` there first, or stop it and wait until it is listed as failed",
                 state.as_str()
             )),
         }

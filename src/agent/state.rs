@@ -59,7 +59,7 @@ impl Saved {
         match Part(&value).count("v").map_err(damaged)? {
             VERSION => Self::read(Part(&value)).map_err(damaged),
             other => {
-                Err(format!("it has the format {other}, and this picored ({}) knows {VERSION}", version()))
+                Err(format!("it has format {other}, but this picored ({}) reads format {VERSION}", version()))
             }
         }
     }
@@ -216,7 +216,8 @@ impl Agent {
         let waiting = self.store.waiting.pop_front().flatten();
         if let Some((client, mut message)) = waiting {
             if let Err(why) = &result {
-                message.push_str(&format!(". It holds in memory only, until the next restart: {why}"));
+                message
+                    .push_str(&format!(". This could not be saved and is lost at the next restart: {why}"));
             }
             self.reply(client, reply_line(&Done { message }));
         }
@@ -242,7 +243,7 @@ impl Agent {
     /// Why the state on disk is not what it should be, for people.
     pub(super) fn state_problem(&self) -> Option<String> {
         let why = self.store.problem.as_ref()?;
-        Some(format!("the state is not stored, a restart forgets what changed since: {why}"))
+        Some(format!("cannot save the state, so a restart would lose recent changes: {why}"))
     }
 
     /// What the disk with the log does.
@@ -255,7 +256,7 @@ impl Agent {
 
     /// Why a person finds nothing in the log.
     pub fn log_problem(&self) -> Option<String> {
-        self.store.log_problem.as_ref().map(|why| format!("the log is not written: {why}"))
+        self.store.log_problem.as_ref().map(|why| format!("cannot write the log: {why}"))
     }
 
     /// Who is published must not be forgotten for having failed long ago.

@@ -188,7 +188,7 @@ impl Agent {
     /// What is not well with the node and the cluster.
     fn problems(&self, now: Instant, members: &[&Member], waiting: Option<&str>) -> Vec<(u8, String)> {
         let mut problems = Vec::new();
-        problems.extend(waiting.map(|reason| (DEGRADED, format!("does not act: {reason}"))));
+        problems.extend(waiting.map(|reason| (DEGRADED, format!("this node makes no changes: {reason}"))));
         for member in members.iter().filter(|member| member.state == State::Dead) {
             let age = crate::control::text::duration(now.since(member.since));
             problems.push((DEGRADED, format!("{} failed {age} ago", member.name)));
@@ -208,7 +208,7 @@ impl Agent {
             let failed = failed.filter(silent);
             let why = |entry: JoinEntry<'_>| Some(format!("{}: {}", target_text(entry.target), entry.error?));
             let why = some(failed.filter_map(why).collect(), "; ");
-            let text = "not all of \"join\" was reached since the start";
+            let text = "some servers in \"join\" have not been reached since the start";
             problems.push((DEGRADED, if why.is_empty() { text.into() } else { format!("{text} ({why})") }));
         }
         problems.extend(self.gates.witnesses().problem().map(|text| (DEGRADED, text)));
@@ -318,7 +318,10 @@ impl Agent {
                 };
                 let (addr, owner) = i.addrs.iter().filter(|addr| **addr != its).find_map(owner_of)?;
                 let node = &i.node;
-                Some(format!("{node} publishes {addr}, which is {owner}'s: \"publish\" is for each server's own addresses"))
+                Some(format!(
+                    "{node} publishes {addr}, which belongs to {owner}: \"publish\" must list only a \
+                     server's own addresses"
+                ))
             })
         })
     }
@@ -345,7 +348,7 @@ fn judge(status: &mut control::Status, mut problems: Vec<(u8, String)>) {
     let what = match status.problems.split_first() {
         None => well(),
         Some((first, [])) => first.clone(),
-        Some((first, rest)) => format!("{first} (and {} more)", rest.len()),
+        Some((first, rest)) => format!("{} problems, first: {first}", rest.len() + 1),
     };
     status.summary = format!("PICORED {word} - {what}");
 }
@@ -375,7 +378,7 @@ fn problems_of_apps(apps: &[control::App], node: &str) -> Vec<(u8, String)> {
         for there in app.instances.iter().filter(|there| is_running(&there.member)) {
             let text = format!("{} is in maintenance at {}", app.name, there.node);
             match &there.withdrawn_by {
-                Some(by) => problems.push((DEGRADED, format!("{text}, by a word said at {by}"))),
+                Some(by) => problems.push((DEGRADED, format!("{text}, set on {by}"))),
                 // Own maintenance is told with its end and its reason.
                 None if there.state == maint && there.node != node => problems.push((DEGRADED, text)),
                 None => {}
@@ -388,14 +391,14 @@ fn problems_of_apps(apps: &[control::App], node: &str) -> Vec<(u8, String)> {
 /// That an app is forced down is told where apps are told that are down.
 fn problem_of_override(said: &control::Override) -> Option<(u8, String)> {
     let what = said.app.as_deref().unwrap_or("all apps");
-    let by = if said.by.is_empty() { String::new() } else { format!(", said {}", said.by) };
+    let by = if said.by.is_empty() { String::new() } else { format!(", set by {}", said.by) };
     let left = said.for_secs.map_or(String::new(), |secs| {
-        format!(" for {} more", crate::control::text::duration(Duration::from_secs(secs)))
+        format!(" for another {}", crate::control::text::duration(Duration::from_secs(secs)))
     });
     let reason = if said.reason.is_empty() { String::new() } else { format!(": {}", said.reason) };
     let state = match said.state.as_str() {
         "maint" => "in maintenance",
-        "up" => "forced up, whatever the checks say,",
+        "up" => "forced up, ignoring the checks,",
         _ => return None,
     };
     Some((DEGRADED, format!("{what} at {}: {state}{left}{by}{reason}", said.node)))
@@ -410,9 +413,15 @@ fn problems_of_handlers(handlers: &[control::Handler]) -> Vec<(u8, String)> {
             None => handler.name.clone(),
         };
         if handler.gave_up {
-            problems.push((CRITICAL, format!("handler {name} gave up here: {exit}")));
+            problems.push((
+                CRITICAL,
+                format!(
+                    "handler {name} gave up here: {exit}; fix the cause (`picored status -v`), then run \
+                 `picored reload`"
+                ),
+            ));
         } else if handler.phase == "stuck" {
-            problems.push((DEGRADED, format!("handler {name} does not end, not even by KILL")));
+            problems.push((DEGRADED, format!("handler {name} is stuck and cannot be killed")));
         } else if handler.failures_in_a_row > 0 {
             let times = match handler.failures_in_a_row {
                 1 => "once".to_owned(),
@@ -426,8 +435,8 @@ fn problems_of_handlers(handlers: &[control::Handler]) -> Vec<(u8, String)> {
             problems.push((
                 DEGRADED,
                 format!(
-                    "handler {name}: for {age}, {runner} tells another set than this node would; compare the files, \
-                     and `picored why` on both"
+                    "handler {name}: for {age}, {runner} has published different addresses than this node \
+                     would; compare the configuration and `picored why` on both"
                 ),
             ));
         }
@@ -513,7 +522,7 @@ mod tests {
     #[test]
     fn the_summary_names_the_worst_problem() {
         let status = judged(vec![app("web", "down")], vec![]);
-        assert_eq!(status.summary, "PICORED CRITICAL - all apps of this node are down (and 1 more)");
+        assert_eq!(status.summary, "PICORED CRITICAL - 2 problems, first: all apps of this node are down");
         assert_eq!(judged(vec![], vec![]).summary, "PICORED OK - fra1: 0 of 0 members alive, 0 apps");
     }
 }

@@ -43,7 +43,7 @@ impl Agent {
         let Some(name) = handler else {
             return match configs.next() {
                 Some(_) => Ok(()),
-                None => Err("no handler of the configuration has the mode sync or picored1".into()),
+                None => Err("no configured handler has the mode sync or picored1".into()),
             };
         };
         if configs.any(|config| *config.name == *name) {
@@ -51,7 +51,7 @@ impl Agent {
         }
         match self.delivery.configs().find(|config| *config.name == *name) {
             Some(config) => Err(format!(
-                "{name} has the mode {}: it is told what happens, and there is nothing to tell anew",
+                "{name} has the mode {}: it handles events, so there is nothing to sync",
                 config.mode.as_str()
             )),
             None => {
@@ -106,7 +106,7 @@ impl Agent {
         };
         let is_said = matches!(job.waiting, Some(Waiting::Unseen(_)));
         if told.is_none() && publish.is_some() && !is_said {
-            text.push_str(" (it is not known what is published, so all of the set counts as added)");
+            text.push_str(" (the published addresses are unknown, so all count as added)");
         }
         Some(SyncJob {
             handler: job.config.name.to_string(),
@@ -135,15 +135,15 @@ impl Agent {
         was: &Before,
         dry_run: bool,
     ) -> Result<String, String> {
-        self.can_start_runs().map_err(|reason| format!("runs nothing: {reason}"))?;
+        self.can_start_runs().map_err(|reason| format!("does not run: {reason}"))?;
         if matches!(job.waiting, Some(Waiting::GaveUp)) {
             return Err(GAVE_UP.into());
         }
         // The word holds for a while.
-        let later = if dry_run { "" } else { " (if that is over within 10 min, it runs then)" };
-        self.may_act.as_ref().map_err(|reason| format!("runs nothing: {reason}{later}"))?;
+        let later = if dry_run { "" } else { " (it will run if this clears within 10 min)" };
+        self.may_act.as_ref().map_err(|reason| format!("does not run: {reason}{later}"))?;
         if !has_set {
-            return Err(format!("runs nothing: no set is known to be right{later}"));
+            return Err(format!("does not run: it is not yet known which addresses to publish{later}"));
         }
         // Without a wait a person's word makes each job run, but for one that is never to be tried here.
         if !dry_run && job.phase == "idle" && job.waiting.is_none() {
@@ -152,18 +152,18 @@ impl Agent {
         let is_one = job.config.place == Place::One;
         let other = was.runner.as_deref().filter(|runner| is_one && **runner != *self.identity.node);
         match (dry_run, job.waiting) {
-            _ if job.phase == "stuck" => Ok("runs here when the run is over that not even KILL ends".into()),
-            _ if was.is_running => Ok("runs already; once more after that".into()),
+            _ if job.phase == "stuck" => Ok("runs here after the stuck run has ended".into()),
+            _ if was.is_running => Ok("is already running, and will run once more".into()),
             (true, _) if let Some(runner) = other => {
                 let name = &job.config.name;
                 Err(format!("{runner} is the runner; `picored sync {name}` here would run it here"))
             }
-            (true, Some(Waiting::Unseen(unseen))) => Ok(format!("would run here all the same: {unseen}")),
+            (true, Some(Waiting::Unseen(unseen))) => Ok(format!("would run here despite this: {unseen}")),
             (true, Some(waiting)) if !waiting.is_skipped_by_a_person() => {
-                Ok(format!("would run here when this is over: {waiting}"))
+                Ok(format!("would run here after a wait: {waiting}"))
             }
             (true, _) => Ok("would run here".into()),
-            (false, Some(waiting)) => Ok(format!("runs here when this is over: {waiting}")),
+            (false, Some(waiting)) => Ok(format!("runs here after a wait: {waiting}")),
             (false, None) if job.phase != "running" => Ok("runs here next".into()),
             (false, None) => match other {
                 Some(runner) => Ok(format!("runs here now, though {runner} was the runner")),
@@ -173,7 +173,7 @@ impl Agent {
     }
 }
 
-const GAVE_UP: &str = "runs nothing: it gave up here, until the configuration is reloaded";
+const GAVE_UP: &str = "does not run: it gave up here; fix the cause, then run `picored reload`";
 
 /// What was so of a job before a person's word.
 struct Before {

@@ -70,13 +70,13 @@ pub fn untold(left_out: &[String]) -> Option<String> {
     let words = match nodes.is_empty() {
         true => String::new(),
         false => format!(
-            "maintenance of {} said here does not hold: say it on another node and end it here (`picored maint off \
-             --node`), or ",
+            "the maintenance of {} set here has no effect: set it on another node and end it here \
+             (`picored maint off --node`), or ",
             listed(&nodes)
         ),
     };
     Some(format!(
-        "what this node says of itself does not fit into {META_MAX} bytes, and the others do not see its tags {}: \
+        "this node's gossip metadata exceeds {META_MAX} bytes, so the other nodes do not see its tags {}: \
          {words}use shorter or fewer tags, apps or handlers",
         listed(&names)
     ))

@@ -224,9 +224,7 @@ fn the_first_verdict_after_a_start_is_no_event_and_a_forced_one_is() {
 #[test]
 fn stop_answers_and_exits_and_a_refusal_changes_nothing() {
     let mut world = World::new(Vec::new());
-    assert!(
-        world.ask(r#"{"cmd":"app","app":"nope","to":"up"}"#)[0].contains("apps of the configuration: web")
-    );
+    assert!(world.ask(r#"{"cmd":"app","app":"nope","to":"up"}"#)[0].contains("configured apps: web"));
     let replies = world.ask(r#"{"cmd":"stop"}"#);
     assert!(replies.iter().any(|line| line.contains("stopped")), "{replies:?}");
     assert_eq!(world.done.last(), Some(&Action::Exit { code: 0 }));

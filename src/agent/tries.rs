@@ -76,7 +76,7 @@ impl Agent {
     }
 
     fn refuse_join(&mut self, client: ClientId) {
-        let error = format!("this node is {}; it joins nobody", self.ending.as_str());
+        let error = format!("this node is {} and cannot join others", self.ending.as_str());
         self.reply(client, error_line(&error));
     }
 
@@ -91,7 +91,7 @@ impl Agent {
     fn begin_trying(&mut self, now: Instant, client: ClientId, left: VecDeque<Task>) {
         let same = self.tries.jobs.iter().any(|job| job.client == client);
         if same || self.tries.jobs.len() >= TRYING_CLIENTS_MAX {
-            let error = "others ping or join already; try again when they are done";
+            let error = "too many `ping` or `join` commands are running; try again when they are done";
             return self.reply(client, error_line(error));
         }
         let head = reply_line(&Trying { count: left.len() });
@@ -108,7 +108,7 @@ impl Agent {
             let Some(client) = self.tries.jobs.get(at).map(|job| job.client) else { return };
             let left = self.stop_trying(client);
             let secs = TRYING_TIME_MAX.as_secs();
-            self.reply(client, error_line(&format!("{secs} s are over; {left} were not tried to the end")));
+            self.reply(client, error_line(&format!("timed out after {secs} s, with {left} not finished")));
         }
         while let Some(at) = self.next_job()
             && let Some(mut job) = self.tries.jobs.remove(at)
@@ -221,21 +221,21 @@ fn problem(pinged: &Pinged, own: u16) -> Option<String> {
     Some(match (&pinged.udp, &pinged.tcp) {
         (Answer::Took(_), Answer::Took(_)) => return None,
         (Answer::Missing(why), Answer::Took(_)) => format!(
-            "UDP to or from {node} is blocked ({why}): let UDP {port} through the firewalls of both servers and \
-             between them, both ways"
+            "UDP to or from {node} is blocked ({why}): open UDP {port} in all firewalls between the two \
+             servers, in both directions"
         ),
         (Answer::Took(_), Answer::Missing(why)) => format!(
-            "TCP to {node} does not work ({why}): let TCP {port} through the firewalls of both servers and \
-             between them, both ways; without it they cannot join and compare what they know"
+            "TCP to {node} does not work ({why}): open TCP {port} in all firewalls between the two \
+             servers, in both directions; nodes need it to join and to exchange member lists"
         ),
         (Answer::Missing(_), Answer::Missing(why)) => match &pinged.via {
             Some(via) => format!(
-                "{node} is well, {via} reaches it; this node does not ({why}): look at the route and the firewalls \
-                 between the two, UDP and TCP {port}, both ways"
+                "{via} reaches {node}, but this node does not ({why}): check the route and the firewalls \
+                 between the two, UDP and TCP {port}, in both directions"
             ),
             None => format!(
-                "nothing of {node} answers ({why}): is the server up, does picored run there, is {port} let \
-                 through by UDP and TCP, both ways?"
+                "{node} does not answer at all ({why}): check that the server is up, that picored runs \
+                 there, and that UDP and TCP are open in both directions on {port}"
             ),
         },
     })
@@ -247,7 +247,7 @@ fn not_tried(task: &Task) -> control::Pinged {
         Task::Ping(node) => node.to_string(),
         Task::Join(target) => target_text(target),
     };
-    let problem = Some(format!("{node} is no member any more"));
+    let problem = Some(format!("{node} is no longer a member"));
     control::Pinged { node, state: "forgotten".into(), problem, ..control::Pinged::default() }
 }
 

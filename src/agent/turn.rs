@@ -29,7 +29,10 @@ impl Agent {
             self.dirty = true;
             let late = text::duration(late);
             let event = self.noise.hit(now, Kind::Late, 1, || {
-                format!("the loop came round {late} late: suspended or starved; nothing is concluded from the silence")
+                format!(
+                    "picored stalled for {late} (suspended or overloaded); answers missed in that time do \
+                     not count as failures"
+                )
             });
             self.log_noise(event);
         }
@@ -395,7 +398,7 @@ impl Agent {
         });
         let refusal = self.membership.last_refusal().to_string();
         let others = [
-            (Kind::NotAllowed, counted.not_allowed, before.not_allowed, "\"allow\" does not name the source"),
+            (Kind::NotAllowed, counted.not_allowed, before.not_allowed, "the source is not in \"allow\""),
             (Kind::Refused, counted.refused, before.refused, &*refusal),
             (Kind::SendError, counted.send_errors, before.send_errors, "a datagram could not be sent"),
         ];

@@ -98,7 +98,7 @@ impl Agent {
             let late = told.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
             let late: Vec<&str> = late.map(|(name, _)| *name).collect();
             if !late.is_empty() {
-                why.push_str(&format!("; not told yet by {}", late.join(", ")));
+                why.push_str(&format!("; not yet applied by {}", late.join(", ")));
             }
             let (address, node) = (entry.addr.to_string(), entry.node.to_string());
             WhyAddress { address, node, publish, shown, why }
@@ -118,7 +118,7 @@ impl Agent {
         let Some(instance) = at.ok().and_then(|at| situation.instances.get(at)) else {
             return match entry.node.is_empty() {
                 true => "a fallback address of `all_down`".into(),
-                false => format!("{} shows no such app any more", entry.node),
+                false => format!("{} no longer has this app", entry.node),
             };
         };
         let state = self.why_state(now, own, situation, instance);
@@ -138,7 +138,7 @@ impl Agent {
         }
         match (wanted, publish) {
             _ if !instance.member.is_running() && is_others() => {
-                format!("{state}; a running node has this address, and is judged instead")
+                format!("{state}; a running node now has this address, so its checks decide")
             }
             (Some(wanted), Some(publish)) if wanted != publish => match &situation.verdict.guard {
                 Some(guard) => format!("{state}, but {guard}"),
@@ -159,7 +159,7 @@ impl Agent {
             return format!("left the cluster {age} ago");
         }
         if let Some(by) = &instance.withdrawn_by {
-            return format!("in maintenance, said at {by}");
+            return format!("in maintenance, set on {by}");
         }
         let said = self.persons.overrides.of_own(&situation.name).filter(|_| is_own);
         let by = said.map(|word| &*word.by).filter(|by| !by.is_empty());
@@ -167,16 +167,16 @@ impl Agent {
         let app = match instance.app {
             AppState::Maint => format!("in maintenance{by}"),
             state if instance.forced => format!("forced {}{by}", state.as_str()),
-            AppState::Unknown => "no verdict yet".into(),
+            AppState::Unknown => "no check result yet".into(),
             AppState::Up => "up".into(),
             AppState::Down if is_own => format!("down: {}", own.app.summary(now)),
-            AppState::Down => "its checks say down".into(),
+            AppState::Down => "down: its checks fail".into(),
         };
         match instance.member {
             State::Dead => {
                 let tried = situation.verified.iter().find(|tried| tried.node == instance.node);
                 format!(
-                    "failed {age} ago, its last word: {app}{}",
+                    "failed {age} ago, last known state: {app}{}",
                     tried.map_or_else(String::new, |tried| verify_text(now, tried))
                 )
             }
@@ -201,7 +201,7 @@ impl Agent {
     /// What a handler waits for; `None`: for nothing.
     pub(super) fn waits_for(&self, job: &HandlerStatus<'_>) -> Option<String> {
         match job.phase {
-            "stuck" => Some("for a run that does not end, not even by KILL".into()),
+            "stuck" => Some("a run is stuck and cannot be killed".into()),
             _ => job.waiting.map(ToString::to_string),
         }
     }
@@ -238,19 +238,19 @@ fn shorten(why: &mut Why) {
         app.addresses.truncate(most);
     }
     why.short = Some(format!(
-        "too much to be shown whole: no records, and of each app at most {most} addresses, first those that are not as \
-         they shall be; `picored why APP` may show more of one app, `picored status` all instances"
+        "output shortened: no runs, and at most {most} addresses per app, pending changes first; try \
+         `picored why APP` for one app, or `picored status -v` for all servers"
     ));
 }
 
 /// Gate 5: what came of this node's tries.
 fn verify_text(now: Instant, tried: &Verified) -> String {
     match tried.last {
-        None => "; its endpoint is being tried".into(),
+        None => "; its public address is being tested".into(),
         Some((_, ended)) => {
             let age = duration(now.since(ended));
             let what = if tried.answered { "answers" } else { "does not answer" };
-            format!("; its endpoint {what} (tried {age} ago)")
+            format!("; its public address {what} (tested {age} ago)")
         }
     }
 }

@@ -51,8 +51,8 @@ impl Witnesses {
         let text = || {
             let (answered, needed) = (&self.counted, self.needed);
             format!(
-                "{answered} witnesses answer, and {needed} must, or this node cannot act for half of the cluster; look at \
-                 \"safety.witness\" and this server's way out"
+                "{answered} witnesses answer, but {needed} must, or this node can change nothing when half \
+                 of the cluster is lost; check \"safety.witness\" and this server's outgoing connections"
             )
         };
         self.is_short.then(text)

@@ -22,7 +22,7 @@ pub fn notes(config: &Config) -> Vec<Problem> {
     apps(config, &mut note);
     for handler in &config.agent.handlers {
         if never_hears(handler) {
-            let text = "wants events of apps only, and has no app, so it never runs";
+            let text = "handles only app events but has no app, so it never runs";
             note(format!("handlers.{}", handler.name), text.into());
         }
         variables(handler, &mut note);
@@ -40,8 +40,8 @@ fn cluster(config: &Config, note: Note<'_>) {
     let own = own(config);
     let is_alone = member.join.is_empty() && member.members.iter().all(|name| **name == *member.node);
     if is_alone && agent.handlers.iter().any(|handler| handler.mode.tells_sets()) {
-        let text = "names nobody: this server takes itself for the only one, and its handlers take the addresses of all others \
-                    out of DNS; name all servers";
+        let text = "is empty: this server assumes it is the only one, and its handlers remove all other addresses \
+             from DNS; list all servers";
         note("join".into(), text.into());
     }
     let is_server = |ip: IpAddr| {
@@ -53,8 +53,8 @@ fn cluster(config: &Config, note: Note<'_>) {
     for (index, witness) in agent.safety.witness.iter().enumerate() {
         if let Some(addr) = addr_of(witness).filter(|addr| is_server(addr.ip())) {
             let text = format!(
-                "{} is a server of the cluster itself, which hears it also when it is cut off, and then takes the others out \
-                 of DNS; name an endpoint outside of the cluster",
+                "{} is a server of this cluster. It reaches itself even when it is cut off, and would then \
+                 remove the others from DNS; use an endpoint outside the cluster",
                 addr.ip()
             );
             note(format!("safety.witness[{index}]"), text);
@@ -75,8 +75,8 @@ fn cluster(config: &Config, note: Note<'_>) {
         };
         if is_all {
             let text = format!(
-                "asks for all of the {servers} servers that this file names: as soon as one fails there are too few, and its \
-                 address stays; ask for fewer"
+                "requires all {servers} servers in this file, so a failed server would never be removed; \
+                 use a lower value"
             );
             note(format!("apps.{}.min_up", app.check.name), text);
         }
@@ -108,28 +108,28 @@ fn apps(config: &Config, note: Note<'_>) {
         let is_told =
             |handler: &delivery::Config| handler.mode == delivery::Mode::Serf || handler.apps.contains(name);
         if !handlers.iter().any(is_told) {
-            let text =
-                "no handler is told of it, so nothing happens when it fails: name it in a handler's \"apps\"";
+            let text = "has no handler, so nothing happens when it fails; add it to a handler's \"apps\"";
             note(format!("apps.{name}"), text.into());
         }
         for (index, check) in app.check.checks.iter().enumerate() {
             if let Some(addr) = addr_of(&check.target).filter(|addr| is_another(*addr)) {
                 let text = format!(
-                    "asks {}, another server: when that one fails, all do; each asks itself, at 127.0.0.1",
+                    "checks {}, another server: if that one fails, the app is down everywhere; check \
+                     127.0.0.1 instead",
                     addr.ip()
                 );
                 note(format!("apps.{name}.checks[{index}]"), text);
             }
             if matches!(&check.target, Target::Http(http) if http.addr.port() == 443) {
-                let text = "asks port 443 without TLS, which web servers refuse there; use \"exec\": \
-                            [\"/etc/picored/checks/https\", \"https://…\"]";
+                let text = "uses port 443 without TLS, which web servers refuse; use \"exec\": \
+                     [\"/etc/picored/checks/https\", \"https://…\"]";
                 note(format!("apps.{name}.checks[{index}].http"), text.into());
             }
         }
         // One that the file does not set asks as the check does, of which that was said.
         let asks_as_check = |port| app.check.checks.iter().any(|check| port_of(&check.target) == Some(port));
         if matches!(app.policy.verify, Some(Verify::Http { port: 443, .. })) && !asks_as_check(443) {
-            let text = "asks port 443 without TLS, which web servers refuse there; say \"tcp://{addr}:443\"";
+            let text = "uses port 443 without TLS, which web servers refuse; use \"tcp://{addr}:443\"";
             note(format!("apps.{name}.verify"), text.into());
         }
     }
@@ -165,7 +165,7 @@ fn variables(handler: &delivery::Config, note: Note<'_>) {
         let near = words.iter().filter(is_variable).map(String::as_str);
         if let Some(near) = is_searched.then(|| units::nearest(name, near)).flatten() {
             let part = if handler.secrets.contains(name) { "env_file" } else { "env" };
-            let text = format!("{program} does not know {name}; did you mean {near}?");
+            let text = format!("{program} does not use {name}; did you mean {near}?");
             note(format!("handlers.{}.{part}", handler.name), text);
         }
     }
@@ -175,10 +175,11 @@ fn variables(handler: &delivery::Config, note: Note<'_>) {
 fn no_log(file: &Path) -> Option<String> {
     let folder = file.parent().filter(|folder| !folder.is_dir());
     match folder {
-        Some(folder) => {
-            Some(format!("there is no folder {}: make it, or nothing is logged", folder.display()))
-        }
-        None => file.is_dir().then(|| format!("{} is a folder; name a file in it", file.display())),
+        Some(folder) => Some(format!(
+            "the directory {} does not exist; create it, or nothing is logged",
+            folder.display()
+        )),
+        None => file.is_dir().then(|| format!("{} is a directory; name a file in it", file.display())),
     }
 }
 
@@ -216,23 +217,23 @@ mod tests {
         let tls = APP.replace("\"tcp\": \"127.0.0.1:80\"", "\"http\": \"http://127.0.0.1:443/\"");
         let event = r#""handlers": { "mail": { "run": ["/x"], "mode": "event", "events": ["app-down"], "apps": [], "quorum": "off" } }"#;
         for (parts, noted) in [
-            ([APP, HANDLER, r#""join": []"#], "join: names nobody"),
-            ([APP, HANDLER, r#""members": ["fra1"]"#], "join: names nobody"),
-            ([JOIN, APP, r#""handlers": {}"#], "apps.web: no handler is told of it"),
-            ([JOIN, &tls, HANDLER], "apps.web.checks[0].http: asks port 443"),
+            ([APP, HANDLER, r#""join": []"#], "join: is empty"),
+            ([APP, HANDLER, r#""members": ["fra1"]"#], "join: is empty"),
+            ([JOIN, APP, r#""handlers": {}"#], "apps.web: has no handler"),
+            ([JOIN, &tls, HANDLER], "apps.web.checks[0].http: uses port 443"),
             (
                 [JOIN, &APP.replace("127.0.0.1", "192.0.2.5"), HANDLER],
-                "apps.web.checks[0]: asks 192.0.2.5, another",
+                "apps.web.checks[0]: checks 192.0.2.5, another",
             ),
-            ([JOIN, &app(r#""verify": "http://{addr}:443/""#), HANDLER], "apps.web.verify: asks port 443"),
-            ([JOIN, &app(r#""min_up": 3"#), HANDLER], "apps.web.min_up: asks for all of the 3"),
-            ([JOIN, &app(r#""min_up": "67%""#), HANDLER], "apps.web.min_up: asks for all of the 3"),
-            ([JOIN, APP, event], "handlers.mail: wants events of apps only"),
+            ([JOIN, &app(r#""verify": "http://{addr}:443/""#), HANDLER], "apps.web.verify: uses port 443"),
+            ([JOIN, &app(r#""min_up": 3"#), HANDLER], "apps.web.min_up: requires all 3"),
+            ([JOIN, &app(r#""min_up": "67%""#), HANDLER], "apps.web.min_up: requires all 3"),
+            ([JOIN, APP, event], "handlers.mail: handles only app events"),
             (
                 [JOIN, APP, r#""log": { "file": "/nonexistent/log" }"#],
-                "log.file: there is no folder /nonexistent",
+                "log.file: the directory /nonexistent does not exist",
             ),
-            ([JOIN, APP, r#""log": { "file": "/tmp" }"#], "log.file: /tmp is a folder"),
+            ([JOIN, APP, r#""log": { "file": "/tmp" }"#], "log.file: /tmp is a directory"),
         ] {
             let notes = notes(&parts.join(", "));
             assert!(notes.contains(noted), "{parts:?}: {notes}");

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::cli::screen::{gates, indented, labelled, padded, say};
+use crate::cli::screen::{indented, labelled, padded, safety, say};
 use crate::cli::table::{Table, Tone};
 use crate::control::Reloaded;
 use crate::control::fields::Fields;
@@ -11,9 +11,9 @@ use crate::control::text::{duration, visible};
 /// Each app: its addresses, the gate that looks at all of them, and its handlers.
 pub fn why(why: Fields<'_>, colour: bool) -> String {
     let mut out = String::new();
-    gates(&mut out, why);
+    safety(&mut out, why);
     if let Some(short) = why.maybe("short") {
-        labelled(&mut out, "short", short);
+        labelled(&mut out, "note", short);
     }
     for app in why.list("apps") {
         why_app(&mut out, app, colour);
@@ -27,7 +27,7 @@ pub fn why(why: Fields<'_>, colour: bool) -> String {
 fn why_app(out: &mut String, app: Fields<'_>, colour: bool) {
     say(out, "");
     say(out, &visible(app.text("name")));
-    let mut table = Table::new(&["ADDRESS", "NODE", "PUBLISH", "SHOWN", "WHY"]);
+    let mut table = Table::new(&["ADDRESS", "NODE", "WANTED", "PUBLISHED", "WHY"]);
     for address in app.list("addresses") {
         table.cell(address.text("address"));
         table.cell(address.or_dash("node"));
@@ -36,12 +36,12 @@ fn why_app(out: &mut String, app: Fields<'_>, colour: bool) {
         table.cell(address.text("why"));
     }
     if app.values("addresses").is_empty() {
-        say(out, "no member shows this app");
+        say(out, "no member serves this app");
     } else {
         out.push_str(&table.render(colour));
     }
     if let Some(guard) = app.maybe("guard") {
-        labelled(out, "  guard", guard);
+        labelled(out, "  safety", guard);
     }
     for job in app.list("jobs") {
         why_job(out, job);
@@ -59,7 +59,7 @@ fn why_job(out: &mut String, job: Fields<'_>) {
         records.extend([comma, node, " ", record]);
     }
     if !records.is_empty() {
-        labelled(out, "  records", &records);
+        labelled(out, "  runs", &records);
     }
 }
 
@@ -79,11 +79,11 @@ pub fn synced(synced: Fields<'_>, colour: bool) -> String {
         let [handler, app, text] = ["handler", "app", "text"].map(|key| visible(job.text(key)));
         say(&mut out, &tone.paint(&[&handler, " for ", &app, ": ", &*text].concat(), colour));
         let set = if job.has("publish") { listed(job, "publish") } else { "none".into() };
-        labelled(&mut out, "  set", &set);
+        labelled(&mut out, "  wanted", &set);
         labelled(&mut out, "  add", &listed(job, "add"));
         labelled(&mut out, "  remove", &listed(job, "remove"));
         if let Some(guard) = job.maybe("guard") {
-            labelled(&mut out, "  guard", guard);
+            labelled(&mut out, "  safety", guard);
         }
         if let Some(records) = job.maybe("records") {
             labelled(&mut out, "  records", records);
@@ -187,12 +187,20 @@ mod tests {
     fn why_fits_the_screen_and_says_all() {
         let text = shown(long_why(), why);
         fits(&text);
-        for part in ["gates", "open", "guard", "handler   dns, runner fra1, debouncing", "i:41:00c0ffee"] {
+        for part in [
+            "safety    this node may make changes",
+            "\n  safety",
+            "handler   dns, runner fra1, debouncing",
+            "i:41:00c0ffee",
+        ] {
             let found = text.contains(part) || text.contains(&part.replacen("   ", " ", 1));
             assert!(found, "{part}\n{text}");
         }
         let none = shown(Why { waiting: Some("still settling".into()), ..Why::default() }, why);
-        assert_eq!(none, "gates     closed: still settling\nthere is no app in the configuration\n");
+        assert_eq!(
+            none,
+            "safety    this node makes no changes: still settling\nthere is no app in the configuration\n"
+        );
     }
 
     #[test]
@@ -207,7 +215,7 @@ mod tests {
         };
         let text = shown(Synced { dry_run: true, jobs: vec![job.clone(), job] }, synced);
         fits(&text);
-        let one = "dns for web: par1 is the runner: say `picored sync dns` there\n  set     192.0.2.1 192.0.2.2\n  \
+        let one = "dns for web: par1 is the runner: say `picored sync dns` there\n  wanted  192.0.2.1 192.0.2.2\n  \
                    add     192.0.2.2\n  remove  nothing\n";
         assert_eq!(text, format!("{one}{one}"));
     }

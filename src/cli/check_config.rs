@@ -83,8 +83,8 @@ fn check_as_owner(socket: &Path, path: &Path) -> Option<(String, u8)> {
 
 /// Not a note of the file itself: a daemon in the foreground has somebody who reads its standard error.
 fn logs_nowhere(config: &Config) -> Option<Problem> {
-    let text = "not set: the log goes to standard error, which nobody reads once `run --cron` has started \
-                the daemon; for cron, set it to \"/var/log/picored.log\"";
+    let text = "not set: the log goes to standard error, which is discarded under `run --cron`; for cron, set it \
+         to \"/var/log/picored.log\"";
     let note = Problem { line: 0, column: 0, path: "log.file".into(), text: text.into() };
     config.log.file.is_none().then_some(note)
 }
@@ -109,7 +109,7 @@ fn say(out: &mut String, line: core::fmt::Arguments<'_>) {
 
 fn tell_notes(out: &mut String, notes: &[Problem]) {
     if !notes.is_empty() {
-        say(out, format_args!("to note:"));
+        say(out, format_args!("warnings:"));
     }
     notes.iter().for_each(|note| say(out, format_args!("{note}")));
 }
@@ -125,12 +125,12 @@ fn summary(path: &Path, config: &Config) -> String {
     };
     say(&mut out, format_args!("  node      {} in cluster {}", member.node, member.cluster));
     say(&mut out, format_args!("  bind      {} ({keys})", bind.join(", else ")));
-    let advertise = config.advertise.as_ref().map_or("found out at the start".into(), show_addr);
+    let advertise = config.advertise.as_ref().map_or("detected at startup".into(), show_addr);
     say(&mut out, format_args!("  advertise {advertise}"));
     let join: Vec<String> = member.join.iter().map(show_target).collect();
     say(
         &mut out,
-        format_args!("  join      {}", if join.is_empty() { "nobody".into() } else { join.join(", ") }),
+        format_args!("  join      {}", if join.is_empty() { "none".into() } else { join.join(", ") }),
     );
     for app in &config.agent.apps {
         let (name, checks) = (&app.check.name, app.check.checks.len());
@@ -524,7 +524,7 @@ mod tests {
         assert_eq!(code, DONE);
         assert!(said.contains(": ok\n  node      a in cluster default\n"), "{said}");
         assert!(
-            said.contains("to note:\n  1:1 safety.witness: is not set: a node that is left alone"),
+            said.contains("warnings:\n  1:1 safety.witness: is not set: the last running node"),
             "{said}"
         );
     }
@@ -534,7 +534,10 @@ mod tests {
         let said = |name, text| check_config(&File::new(name, text).0, false);
         let (without, code) = said("nowhere", r#"{ "insecure": true, "node": "a" }"#);
         assert_eq!(code, DONE);
-        assert!(without.contains("to note:\n  log.file: not set") && without.contains("--cron"), "{without}");
+        assert!(
+            without.contains("warnings:\n  log.file: not set") && without.contains("--cron"),
+            "{without}"
+        );
         let (with, _) = said("somewhere", r#"{ "insecure": true, "node": "a", "log": { "file": "/l" } }"#);
         assert!(!with.contains("log.file"), "{with}");
     }

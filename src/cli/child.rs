@@ -130,7 +130,7 @@ fn explain(program: &Path, error: &io::Error) -> Failure {
     match error.kind() {
         io::ErrorKind::NotFound if is_away => Failure {
             code: NOT_NOW,
-            text: format!("cannot run {program} now: its folder is empty; is its disk mounted?"),
+            text: format!("cannot run {program} now: its directory is empty; is its disk mounted?"),
         },
         io::ErrorKind::NotFound => Failure {
             code: NOT_FOUND,

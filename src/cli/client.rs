@@ -70,7 +70,7 @@ pub fn look_at(config: &Path) -> Result<(), String> {
     };
     let metadata = std::fs::metadata(config).map_err(reason)?;
     if !metadata.is_file() {
-        return Err(if metadata.is_dir() { "is a folder" } else { "is not a regular file" }.into());
+        return Err(if metadata.is_dir() { "is a directory" } else { "is not a regular file" }.into());
     }
     let mut head = Vec::new();
     let file = std::fs::File::open(config).map_err(reason)?;
@@ -79,10 +79,10 @@ pub fn look_at(config: &Path) -> Result<(), String> {
     match text {
         [b'{', ..] => Ok(()),
         [b'#', ..] | [b'/', b'/' | b'*', ..] => Err(
-            "is no configuration: that begins with {, and has no comments (`picored check-config` says more)"
+            "is not a configuration: it must begin with {, and JSON has no comments (see `picored check-config`)"
                 .into(),
         ),
-        _ => Err("is no configuration: that begins with {".into()),
+        _ => Err("is not a configuration: it must begin with {".into()),
     }
 }
 
@@ -165,17 +165,18 @@ impl Failure {
                 Self::new(exit::NO_DAEMON, format!("no daemon answers at {place}: is picored running?"))
             }
             Kind::WouldBlock | Kind::TimedOut if waited.is_zero() => {
-                Self::new(exit::NO_DAEMON, format!("the daemon at {place} takes no connection: it hangs"))
+                Self::new(exit::NO_DAEMON, format!("the daemon at {place} accepts no connections: it hangs"))
             }
             Kind::WouldBlock | Kind::TimedOut => {
                 let secs = waited.as_secs();
                 Self::new(exit::NO_DAEMON, format!("the daemon at {place} gave no answer within {secs} s"))
             }
-            Kind::PermissionDenied => {
-                Self::new(exit::SYSTEM, format!("not allowed to {doing} {place}: ask as its owner (root)"))
-            }
+            Kind::PermissionDenied => Self::new(
+                exit::SYSTEM,
+                format!("not allowed to {doing} {place}: run the command as root or as the socket's owner"),
+            ),
             Kind::ConnectionReset | Kind::BrokenPipe | Kind::UnexpectedEof => {
-                let text = format!("the daemon at {place} went away");
+                let text = format!("the daemon at {place} closed the connection");
                 Self { is_gone: true, ..Self::new(exit::NO_DAEMON, text) }
             }
             _ => Self::new(exit::SYSTEM, format!("cannot {doing} {place}: {}", without_number(error))),
@@ -224,7 +225,7 @@ impl<'a> Connection<'a> {
         // The daemon would hang up in the middle of it.
         if line.len() >= REQUEST_MAX {
             let text = format!(
-                "what you typed is too long: the request has {} bytes, and less than {REQUEST_MAX} fit",
+                "the command is too long: the request has {} bytes and must be under {REQUEST_MAX}",
                 line.len()
             );
             return Err(Failure::new(exit::USAGE, text));
@@ -317,7 +318,7 @@ impl Reply {
 
 #[cold]
 fn no_sense(error: &str) -> Failure {
-    Failure::new(exit::SYSTEM, format!("the daemon's answer makes no sense: {error}"))
+    Failure::new(exit::SYSTEM, format!("invalid answer from the daemon: {error}"))
 }
 
 /// How a reply is shown, in colour or not.
@@ -352,7 +353,7 @@ fn status(socket: &Path, request: &Request, verbose: bool, json: bool) -> u8 {
         let reply = reply_to(socket, request)?;
         let status = reply.fields(&["code"])?;
         let code = status.count("code").and_then(|code| u8::try_from(code).ok());
-        let code = code.ok_or_else(|| no_sense("its code is none"))?;
+        let code = code.ok_or_else(|| no_sense("bad status code"))?;
         let text = if json { reply.into_line() } else { screen::status(status, verbose, has_colour()) };
         Ok((text, code))
     };
@@ -394,7 +395,11 @@ fn events(socket: &Path, request: &Request, follow: bool, json: bool) -> Result<
             true => line + "\n",
             false => {
                 let event = Reply::of(line);
-                screen::event(event.fields(&["time", "level", "event", "message"])?, colour)
+                screen::event(
+                    event.fields(&["time", "level", "event", "message"])?,
+                    out.is_terminal(),
+                    colour,
+                )
             }
         };
         if let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -453,7 +458,7 @@ fn join(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> 
     }
     let file = config.to_string_lossy();
     let file = visible(&file);
-    Ok(print(&format!("The next start does not remember this: to keep it, add it to \"join\" in {file}\n")))
+    Ok(print(&format!("To keep this address after a restart, add it to \"join\" in {file}\n")))
 }
 
 /// Says what the daemon says, until it is gone.
@@ -485,7 +490,7 @@ fn restart(socket: &Path, request: &Request, patience: Duration) -> Result<u8, F
     let start = std::time::Instant::now();
     loop {
         match reply_to(socket, &Request::Ping) {
-            Ok(_) => return Ok(print("runs again\n")),
+            Ok(_) => return Ok(print("restarted\n")),
             Err(failure) if failure.code == exit::NO_DAEMON && start.elapsed() < patience => {
                 std::thread::sleep(RESTART_POLL);
             }
@@ -493,8 +498,7 @@ fn restart(socket: &Path, request: &Request, patience: Duration) -> Result<u8, F
             Err(failure) if failure.code == exit::REFUSED => return Err(failure),
             Err(Failure { text, .. }) => {
                 let secs = patience.as_secs();
-                let text =
-                    format!("the daemon has ended, and none answers after {secs} s: {text} Its log says why");
+                let text = format!("the daemon stopped and is not back after {secs} s: {text} See its log");
                 return Err(Failure::new(exit::SYSTEM, text));
             }
         }

@@ -33,9 +33,9 @@ pub fn stop(named: &Named) -> u8 {
     let Some(Ok(Lock::Held { pid: Some(holder) })) = held else { return exit::NO_DAEMON };
     if let Some(pid) = hanging(named, Some(holder)) {
         return match end_hanging(named, pid) {
-            true => print(&format!("{}; it was ended\n", silent(pid))),
+            true => print(&format!("{}; it was killed\n", silent(pid))),
             false => {
-                complain(&format!("{}, and it cannot be ended", silent(pid)));
+                complain(&format!("{}, and it cannot be killed", silent(pid)));
                 exit::SYSTEM
             }
         };
@@ -45,16 +45,12 @@ pub fn stop(named: &Named) -> u8 {
     };
     let secs = END_MAX.as_secs();
     if end(named, pid, Signal::TERM, END_MAX) {
-        return print(&format!("process {holder}, whose control socket is gone, was told to end, and has\n"));
+        return print(&format!("process {holder} had lost its control socket; stopped it with SIGTERM\n"));
     }
     if end_hanging(named, pid) {
-        return print(&format!(
-            "process {holder} did not end for {secs} s when it was told to; it was killed\n"
-        ));
+        return print(&format!("process {holder} ignored SIGTERM for {secs} s; it was killed\n"));
     }
-    complain(&format!(
-        "process {holder} did not end for {secs} s when it was told to, and it cannot be killed"
-    ));
+    complain(&format!("process {holder} ignored SIGTERM for {secs} s, and it cannot be killed"));
     exit::SYSTEM
 }
 

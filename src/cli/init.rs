@@ -1,5 +1,6 @@
 //! `init`: a starter configuration. `keygen`: a gossip key.
 
+use crate::driver::files::INSTALL_HANDLERS;
 use crate::wire::base64;
 
 /// A commented configuration with a fresh key, for this node (default: the host name) and these peers.
@@ -15,31 +16,35 @@ pub fn init(node: Option<&str>, join: &[String]) -> String {
     };
     let join: Vec<String> = join.iter().map(|peer| quote(peer)).collect();
     let key = keygen(None).expect("the kernel gives random bytes");
-    TEMPLATE.replace("@NODE@", &node).replace("@JOIN@", &join.join(", ")).replace("@KEY@", &quote(&key))
+    TEMPLATE
+        .replace("@INSTALL@", INSTALL_HANDLERS)
+        .replace("@NODE@", &node)
+        .replace("@JOIN@", &join.join(", "))
+        .replace("@KEY@", &quote(&key))
 }
 
 const TEMPLATE: &str = r#"{
-  "// picored": "Keys that begin with // are comments. `picored check-config` says what is wrong. This file holds a key: chmod 600.",
+  "// picored": "Keys that begin with // are comments. Test this file with `picored check-config`. It contains a secret key: chmod 600.",
 
-  "// node": "This server's name in the cluster; without it, the host name.",
+  "// node": "This server's name in the cluster. Default: the host name.",
   @NODE@
 
-  "// join": "Addresses or names of all servers, this one may be among them; they are tried for ever. Who is not named may be taken out of DNS before picored runs there.",
+  "// join": "The addresses or host names of all servers, including this one. A server missing from this list can lose its DNS record.",
   "join": [@JOIN@],
 
-  "// keys": "The same on all servers. The first one encrypts, all of them decrypt.",
+  "// keys": "Gossip keys, the same on all servers. The first one encrypts; all of them decrypt.",
   "keys": [@KEY@],
 
-  "// publish": "This server's addresses in DNS; without it, the one that the others reach it at. DNS handlers delete AAAA records where no server has an IPv6 address here, unless their env says \"DNS_TYPES\": \"A\".",
+  "// publish": "This server's addresses in DNS. Default: the address at which the other servers reach it. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
   "//publish": ["203.0.113.10", "2001:db8::10"],
 
   "apps": {
     "web": {
-      "// checks": "All must pass. This one asks the web server here, by HTTPS and with your site's name, for a page that answers itself: a redirect is a failure. Others: {\"tcp\": \"127.0.0.1:5432\"}, {\"unix\": \"/run/app.sock\"}, {\"exec\": [\"/path/program\", \"argument\"]}",
+      "// checks": "All must pass. This one requests the page from the local web server, whatever DNS says. A redirect counts as a failure. Other kinds: {\"tcp\": \"127.0.0.1:5432\"}, {\"unix\": \"/run/app.sock\"}, {\"exec\": [\"/path/program\", \"argument\"]}",
       "checks": [{ "exec": ["/etc/picored/checks/https", "https://www.example.com/"] }],
-      "// verify": "Where the others try this server before they take the addresses of one that failed out of DNS.",
+      "// verify": "If picored stops answering on a server, the others test this endpoint. The server stays in DNS as long as it answers.",
       "verify": "tcp://{addr}:443",
-      "// without HTTPS": "Then take these two lines, without //, instead of the two above.",
+      "// without HTTPS": "Remove checks and verify above, and remove the // from the next two lines.",
       "//checks": [{ "http": "http://127.0.0.1:80/", "host": "www.example.com" }],
       "//verify": "tcp://{addr}:80",
       "interval": "10s",
@@ -50,13 +55,14 @@ const TEMPLATE: &str = r#"{
   },
 
   "safety": {
-    "// witness": "Two servers need it: if one does not see the other, it acts only if one of these answers, for else it may itself be cut off. Take two that you trust, outside of the cluster, such as your provider's gateways or public resolvers. Of three servers the majority acts without, but the last one needs it, too.",
+    "// witness": "Endpoints outside the cluster, such as public resolvers. A server that is left alone changes DNS only if it can reach one, because otherwise it may be cut off itself. Two servers need a witness, and so does the last of three.",
     "//witness": ["tcp://1.1.1.1:53", "tcp://9.9.9.9:53"]
   },
 
+  "// handlers": "If /etc/picored/handlers is missing: @INSTALL@.",
   "handlers": {
     "dns": {
-      "// run": "Told the addresses that shall be published whenever they change; runs on one node of the cluster.",
+      "// run": "One node runs this with the addresses to publish whenever they change. Also shipped: cloudflare, hetzner, powerdns.",
       "run": ["/etc/picored/handlers/nsupdate"],
       "mode": "sync",
       "apps": ["web"],
@@ -72,7 +78,7 @@ const TEMPLATE: &str = r#"{
     }
   },
 
-  "// log": "Without a file: stderr, which nobody reads of a daemon that cron started. One old file is kept.",
+  "// log": "Without a file the log goes to stderr, which is discarded under cron. One old file is kept.",
   "log": { "file": "/var/log/picored.log", "level": "info", "max_size": "1MiB" }
 }
 "#;

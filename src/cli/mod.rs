@@ -143,7 +143,7 @@ fn perform(invocation: Invocation) -> u8 {
                 && reason.len() > REASON_MAX
             {
                 *reason = cut(reason, REASON_MAX).into();
-                complain(&format!("the reason is cut: {REASON_MAX} bytes of it are kept"));
+                complain(&format!("the reason was shortened to {REASON_MAX} bytes"));
             }
             // The daemon is to become what is on disk, which is this program: if it refuses the file, it would end.
             let is_its_file = socket.is_none() || config.exists();
@@ -153,7 +153,7 @@ fn perform(invocation: Invocation) -> u8 {
                     check_config::check_for(socket.as_ref().unwrap_or(&named.control), &config);
                 if code != exit::DONE {
                     let said = text.trim_start_matches("picored: ").trim_end();
-                    complain(&format!("{said}\nnothing was done, the daemon goes on as it is"));
+                    complain(&format!("{said}\nnothing was done; the daemon keeps running unchanged"));
                     return code;
                 }
             }
@@ -167,8 +167,8 @@ fn perform(invocation: Invocation) -> u8 {
             let is_silent = matches!(code, exit::NO_DAEMON | exit::STATUS_NO_DAEMON) && is_own;
             if is_silent && let Some((pid, place)) = hanging::elsewhere(&named) {
                 complain(&format!(
-                    "process {pid}, which holds the state, listens at {place}: was \"control\" changed since it started? \
-                     With --socket {place} it hears stop, and the next one starts with the file as it is"
+                    "the daemon (process {pid}) listens at {place}: was \"control\" changed since it started? \
+                     Run `picored stop --socket {place}`; the next start uses the new path"
                 ));
             }
             code
@@ -379,7 +379,7 @@ fn app(words: &[String], time: Option<String>) -> Result<Command, String> {
     };
     let to = ForceTo::parse(to).ok_or_else(|| format!("{}: must be up, down or auto", typed(to)))?;
     if time.is_some() && to == ForceTo::Auto {
-        return Err("auto has no --for: it is for ever".into());
+        return Err("--for cannot be used with auto".into());
     }
     let for_secs = for_secs(time.as_deref())?;
     Ok(Command::Ask(Request::App { app: app.clone(), to, for_secs, by: None }))
@@ -389,8 +389,8 @@ fn for_secs(time: Option<&str>) -> Result<Option<u64>, String> {
     let Some(text) = time else { return Ok(None) };
     match parse_duration(text).map(|time| time.as_secs()) {
         Some(secs) if (1..=FOR_MAX_SECS).contains(&secs) => Ok(Some(secs)),
-        Some(_) => Err("--for: from 1 s to a year".into()),
-        None => Err(format!("--for {}: a time is like 90s, 15m, 2h or 1d", typed(text))),
+        Some(_) => Err("--for: must be from 1 s to a year".into()),
+        None => Err(format!("--for {}: expected a duration such as 90s, 15m, 2h or 1d", typed(text))),
     }
 }
 
@@ -406,7 +406,7 @@ fn maint(words: &[String], value: &dyn Fn(&str) -> Option<String>) -> Result<Com
     };
     let (for_secs, reason) = (for_secs(value("for").as_deref())?, value("reason"));
     if !on && (for_secs.is_some() || reason.is_some()) {
-        return Err("off has no --for and no --reason".into());
+        return Err("--for and --reason cannot be used with off".into());
     }
     let (app, node) = (value("app"), value("node"));
     Ok(Command::Ask(Request::Maint { on, exact: false, app, node, for_secs, reason, by: None }))
@@ -451,7 +451,10 @@ fn about_members(name: &str, words: &[String]) -> Result<Command, String> {
         }
         (_, words) if words.iter().any(|word| word.len() > 2 * HOST_MAX) => {
             let long = words.iter().find(|word| word.len() > 2 * HOST_MAX).map(|word| typed(word));
-            return Err(format!("{}: a host name has at most {HOST_MAX} letters", long.unwrap_or_default()));
+            return Err(format!(
+                "{}: a host name has at most {HOST_MAX} characters",
+                long.unwrap_or_default()
+            ));
         }
         (_, words) => {
             for (word, how) in words.iter().filter_map(|word| Some((word, unclear_port(word)?))) {
@@ -576,7 +579,7 @@ mod tests {
         assert!(error("staus").contains("did you mean status?"));
         assert!(error("maint").starts_with("usage: "));
         assert!(error("maint sideways").starts_with("usage: "));
-        assert!(error("maint off --for 1h").contains("off has no --for"));
+        assert!(error("maint off --for 1h").contains("cannot be used with off"));
         assert!(error("maint on --for soon").contains("15m"));
         assert!(error("why a b").starts_with("usage: "));
         assert!(error("sync a b").starts_with("usage: "));

@@ -32,9 +32,9 @@ pub fn show(socket: &Path, request: &Request, json: bool, config: &Path) -> Resu
         let fields = Fields(job);
         let said = match fields.has("publish") {
             true => rehearsed(socket, config, fields.text("handler"), fields.text("app")),
-            false => Err("there is no set that it could be told".into()),
+            false => Err("it is not yet known which addresses to publish".into()),
         };
-        let said = said.unwrap_or_else(|why| format!("not asked: {why}"));
+        let said = said.unwrap_or_else(|why| format!("no dry run: {why}"));
         if let Some(job) = job.as_object_mut() {
             job.insert("records".into(), said.into());
         }
@@ -55,7 +55,7 @@ fn rehearsed(socket: &Path, config: &Path, handler: &str, app: &str) -> Result<S
     let program = program_of(config, handler)?;
     if !knows_dry_run(&program) {
         let program = program.display();
-        return Err(format!("{program} does not look at PICORED_DRY_RUN, so it would act in earnest"));
+        return Err(format!("{program} ignores PICORED_DRY_RUN and would make real changes"));
     }
     let request = Request::TestHandler {
         handler: handler.into(),
@@ -69,8 +69,10 @@ fn rehearsed(socket: &Path, config: &Path, handler: &str, app: &str) -> Result<S
     let last = said.text("output").lines().map(str::trim).rfind(|line| !line.is_empty());
     Ok(match (said.is("succeeded"), last) {
         (true, Some(last)) => last.into(),
-        (true, None) => "the handler said nothing".into(),
-        (false, last) => format!("the handler failed ({}): {}", said.text("exit"), last.unwrap_or("no word")),
+        (true, None) => "the handler printed nothing".into(),
+        (false, last) => {
+            format!("the handler failed ({}): {}", said.text("exit"), last.unwrap_or("no output"))
+        }
     })
 }
 

@@ -87,7 +87,7 @@ fn serve(config_path: &Path, mut config: Config) -> u8 {
     if log_hangs {
         log::turn_to(&config.log);
         complain(&format!(
-            "log.file {}: the disk hangs; what happens is logged when it answers",
+            "log.file {}: the disk hangs; logging resumes when it responds",
             log_file.display()
         ));
     } else if let Err(error) = log::init(&config.log) {
@@ -96,12 +96,12 @@ fn serve(config_path: &Path, mut config: Config) -> u8 {
         let file = config.log.file.take().unwrap_or_default();
         config.log.max_size = 0;
         ::log::warn!("event=log-failed file={file} {error}; logging to standard error");
-        complain(&format!("log.file {file}: {error}; until that is put right nothing is logged there"));
+        complain(&format!("log.file {file}: {error}; nothing is logged there until you fix this"));
     }
     if std::process::id() == 1 {
         ::log::warn!(
-            "event=no-init picored is process 1, and reaps nothing that checks and handlers leave behind; run it below an \
-             init, such as by docker run --init"
+            "event=no-init picored is process 1 and does not reap orphaned processes; run it under an \
+             init, for example with docker run --init"
         );
     }
     // Held until all is over.
@@ -182,13 +182,13 @@ fn open(config_path: &Path, mut config: Config, state_hangs: bool) -> Result<Beg
                 return Ok(Begun::Ended(Ended { how: Ok(End::Exit(exit::DONE)), clients }));
             }
             Opened::Restart(clients) => {
-                ::log::info!("event=restart the configuration was read anew while it waited");
+                ::log::info!("event=restart the configuration was reloaded during startup");
                 return Ok(Begun::Ended(Ended { how: Ok(End::Restart), clients }));
             }
         };
     // Often it comes with the address, and the state is kept for a node by its name.
     if files::host_name() != host_name {
-        ::log::info!("event=restart this machine got another name while it waited for its address");
+        ::log::info!("event=restart the host name changed while picored waited for its address");
         return Ok(Begun::Ended(Ended { how: Ok(End::Restart), clients: Vec::new() }));
     }
     config.agent.membership.advertise = advertise;
@@ -216,13 +216,13 @@ fn checker(config_path: PathBuf) -> impl Fn() -> Result<(), String> {
 fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
     Box::new(move |(mut disk, words)| {
         let new = files::load_from(&config_path, &mut disk)
-            .map_err(|failure| failure.without_name(", all stays as it is"))?;
+            .map_err(|failure| failure.without_name(", nothing was changed"))?;
         // Before anything is taken over: all or nothing.
         if let Some(problem) = running.reload_problem(&new, words) {
-            return Err(format!("{}: {problem}; all stays as it is", config_path.display()));
+            return Err(format!("{}: {problem}; nothing was changed", config_path.display()));
         }
         log::try_file(new.log.file.as_deref(), "", &mut disk)
-            .map_err(|why| format!("{}: log.file: {why}; all stays as it is", config_path.display()))?;
+            .map_err(|why| format!("{}: log.file: {why}; nothing was changed", config_path.display()))?;
         let log = (new.log != running.log).then(|| new.log.clone());
         let reload = running.reload(new);
         if let Some(log) = log {
@@ -288,7 +288,7 @@ fn run_for_cron(config_path: &Path) -> u8 {
         Ok(config) => config,
         Err(code) => {
             if let Some(pid) = hangs {
-                complain(&format!("{}; it is left alone: none could start in its place", silent(pid)));
+                complain(&format!("{}; it was left running, because a new one could not start", silent(pid)));
             }
             return code;
         }
@@ -299,9 +299,9 @@ fn run_for_cron(config_path: &Path) -> u8 {
             return exit::DONE;
         }
         if !end_hanging(&named, pid) {
-            return fail(exit::SYSTEM, &format!("{}, and it cannot be ended", silent(pid)));
+            return fail(exit::SYSTEM, &format!("{}, and it cannot be killed", silent(pid)));
         }
-        complain(&format!("{}; it was ended, another one is started", silent(pid)));
+        complain(&format!("{}; it was killed, and a new one is starting", silent(pid)));
     }
     let named =
         Named { control: Path::new(&*config.control).into(), state: Path::new(&*config.state).into() };

@@ -38,8 +38,8 @@ pub fn members(members: Fields<'_>, colour: bool) -> String {
     let mut out = table.render(colour);
     if !blocked.is_empty() {
         let text = format!(
-            "UDP to or from {} is blocked: only TCP or other members get through. Let that UDP port through the \
-             firewalls of both servers and between them, both ways; `picored ping` shows what gets through.",
+            "UDP to or from {} is blocked. Open that UDP port in all firewalls between the two servers, in \
+             both directions, and test with `picored ping`.",
             blocked.join(", ")
         );
         paragraph(&mut out, &text);
@@ -54,7 +54,7 @@ pub fn pinged(all: &[Fields<'_>], colour: bool) -> String {
     }
     let mut table = Table::new(&["NAME", "STATE", "UDP", "INDIRECT", "TCP"]);
     for pinged in all {
-        let via = pinged.maybe("via").map_or(String::new(), |via| [" by ", via].concat());
+        let via = pinged.maybe("via").map_or(String::new(), |via| [" via ", via].concat());
         table.cell(pinged.text("node"));
         table.word(pinged.text("state"), pinged.text("state"));
         answer(&mut table, pinged.fraction("udp_ms"), "");
@@ -98,8 +98,8 @@ pub fn joined(tried: Fields<'_>) -> String {
     }
 }
 
-/// One line.
-pub fn event(event: Fields<'_>, colour: bool) -> String {
+/// One line for programs such as grep; on a terminal, wrapped between words.
+pub fn event(event: Fields<'_>, is_terminal: bool, colour: bool) -> String {
     let tone = match event.text("level") {
         "error" => Tone::Bad,
         "warn" => Tone::Doubtful,
@@ -107,10 +107,17 @@ pub fn event(event: Fields<'_>, colour: bool) -> String {
     };
     let (time, name) = (visible(event.or_dash("time")), visible(event.text("event")));
     let level = tone.paint(&padded(&visible(event.text("level")), 5), colour);
-    [&time, " ", &level, " ", &padded(&name, 16), " ", &visible(event.text("message")), "\n"].concat()
+    let message = visible(event.text("message"));
+    if !is_terminal {
+        return [&time, " ", &level, " ", &padded(&name, 16), " ", &message, "\n"].concat();
+    }
+    let time = time.split_once('.').map_or(time.to_string(), |(seconds, _)| [seconds, "Z"].concat());
+    let indent = columns(&time) + " error ".len();
+    let lines = wrap(&[&name, ": ", &*message].concat(), WIDTH.saturating_sub(indent));
+    [&time, " ", &level, " ", &lines.join(&["\n", &" ".repeat(indent)].concat()), "\n"].concat()
 }
 
-/// One screen. The first line is the summary, as Nagios wants it.
+/// One screen, the most urgent first. The first line is the summary, as Nagios wants it.
 pub fn status(status: Fields<'_>, verbose: bool, colour: bool) -> String {
     let mut out = String::new();
     let tone = match status.number("code") {
@@ -123,14 +130,14 @@ pub fn status(status: Fields<'_>, verbose: bool, colour: bool) -> String {
     if problems.len() > 1 {
         problems.iter().for_each(|problem| labelled(&mut out, "  !", problem));
     }
-    out.push('\n');
-    node(&mut out, status);
     apps(&mut out, status, verbose, colour);
     overrides(&mut out, status, colour);
     handlers(&mut out, status, verbose, colour);
+    cluster(&mut out, status);
     if verbose && status.has("counters") {
         traffic(&mut out, status.object("counters"));
     }
+    process(&mut out, status);
     out
 }
 
@@ -139,11 +146,10 @@ pub fn first_line(text: &str) -> String {
     visible(text).replace('|', "¦")
 }
 
-fn node(out: &mut String, status: Fields<'_>) {
-    let (text, number) = (|key| status.text(key), |key| status.number(key));
+fn cluster(out: &mut String, status: Fields<'_>) {
+    let text = |key| status.text(key);
+    say(out, "");
     labelled(out, "node", &[text("node"), " at ", text("address"), ", cluster ", text("cluster")].concat());
-    let uptime = secs(number("uptime_secs"));
-    labelled(out, "picored", &[text("version"), ", ", text("phase"), " for ", &uptime].concat());
     let members = status.object("members");
     let mut counts = Vec::new();
     for name in ["alive", "suspect", "failed", "left"] {
@@ -153,10 +159,9 @@ fn node(out: &mut String, status: Fields<'_>) {
         }
     }
     labelled(out, "members", &format!("{} known: {}", members.number("known"), counts.join(", ")));
-    gates(out, status);
     let quorum = status.object("quorum");
     let quorum = match quorum.flag("has") {
-        None => "not looked at".into(),
+        None => "not checked".into(),
         Some(has) => {
             let has = if has { "yes" } else { "no" };
             format!("{has}: {} of {} alive", quorum.number("alive"), quorum.number("electorate"))
@@ -166,6 +171,14 @@ fn node(out: &mut String, status: Fields<'_>) {
     if let Some(witness) = status.maybe("witness") {
         labelled(out, "witness", &[witness, " answer"].concat());
     }
+    safety(out, status);
+}
+
+fn process(out: &mut String, status: Fields<'_>) {
+    let (text, number) = (|key| status.text(key), |key| status.number(key));
+    say(out, "");
+    let uptime = secs(number("uptime_secs"));
+    labelled(out, "picored", &[text("version"), ", ", text("phase"), " for ", &uptime].concat());
     let rss = match number("rss_kib") {
         0 => "RSS not known".into(),
         rss => format!("RSS {rss} KiB"),
@@ -177,18 +190,18 @@ fn node(out: &mut String, status: Fields<'_>) {
         count => format!("; {count} times more than 2 s"),
     };
     let (recent, most) = (late.number("recent_max_ms"), late.number("max_ms"));
-    let late = format!("at most {recent} ms late in the last minutes, {most} ms since the start{often}");
+    let late = format!("longest delay {recent} ms in the last minutes, {most} ms since the start{often}");
     labelled(out, "loop", &late);
     if number("health_score") > 0 {
-        labelled(out, "health", &format!("{} of 7 (0 is well)", number("health_score")));
+        labelled(out, "health", &format!("{} of 7 (0 is best)", number("health_score")));
     }
 }
 
-/// Whether gates 1 to 4 let this node act.
-pub fn gates(out: &mut String, fields: Fields<'_>) {
+/// Whether the safety rules let this node make changes.
+pub fn safety(out: &mut String, fields: Fields<'_>) {
     match fields.maybe("waiting") {
-        Some(why) => labelled(out, "gates", &["closed: ", why].concat()),
-        None => labelled(out, "gates", "open: this node may act"),
+        Some(why) => labelled(out, "safety", &["this node makes no changes: ", why].concat()),
+        None => labelled(out, "safety", "this node may make changes"),
     }
 }
 
@@ -202,7 +215,7 @@ fn apps(out: &mut String, status: Fields<'_>, verbose: bool, colour: bool) {
     if apps().next().is_none() {
         return;
     }
-    let mut table = Table::new(&["APP", "HERE", "FOR", "CHECKS", "TO PUBLISH"]);
+    let mut table = Table::new(&["APP", "HERE", "FOR", "CHECKS", "WANTED ADDRESSES"]);
     for app in apps() {
         table.cell(app.text("name"));
         table.word(&forced(app), app.text("state"));
@@ -219,7 +232,7 @@ fn apps(out: &mut String, status: Fields<'_>, verbose: bool, colour: bool) {
     add(out, &table, colour);
     for app in apps() {
         if let Some(guard) = app.maybe("guard") {
-            labelled(out, "  guard", &[app.text("name"), ": ", guard].concat());
+            labelled(out, "  safety", &[app.text("name"), ": ", guard].concat());
         }
     }
     if verbose {
@@ -229,12 +242,12 @@ fn apps(out: &mut String, status: Fields<'_>, verbose: bool, colour: bool) {
 }
 
 fn overrides(out: &mut String, status: Fields<'_>, colour: bool) {
-    let mut table = Table::new(&["SAID OF", "NODE", "STATE", "FOR", "BY", "REASON"]);
+    let mut table = Table::new(&["OVERRIDE", "NODE", "STATE", "ENDS IN", "SET BY", "REASON"]);
     for said in status.list("overrides") {
         table.cell(said.maybe("app").unwrap_or("all apps"));
         table.cell(said.text("node"));
         table.word(said.text("state"), said.text("state"));
-        table.cell(&said.count("for_secs").map_or("ever".into(), secs));
+        table.cell(&said.count("for_secs").map_or("never".into(), secs));
         table.cell(&[said.or_dash("by"), ", ", &secs(said.number("since_secs")), " ago"].concat());
         table.cell(said.text("reason"));
     }
@@ -244,7 +257,7 @@ fn overrides(out: &mut String, status: Fields<'_>, colour: bool) {
 }
 
 fn instances(out: &mut String, status: Fields<'_>, colour: bool) {
-    let mut table = Table::new(&["APP", "NODE", "MEMBER", "STATE", "PUBLISHED", "ADDRESSES"]);
+    let mut table = Table::new(&["APP", "NODE", "MEMBER", "STATE", "WANTED", "ADDRESSES"]);
     for (app, there) in of_apps(status, "instances") {
         let mut state = forced(there);
         if let Some(by) = there.maybe("withdrawn_by") {
@@ -307,14 +320,14 @@ fn handlers(out: &mut String, status: Fields<'_>, verbose: bool, colour: bool) {
     for handler in handlers() {
         if let Some(waits) = handler.maybe("waits") {
             let (of, app) = handler.maybe("app").map_or(("", ""), |app| (" for ", app));
-            labelled(out, "  waits", &[handler.text("name"), of, app, ": ", waits].concat());
+            labelled(out, "  note", &[handler.text("name"), of, app, ": ", waits].concat());
         }
     }
     for handler in handlers().filter(|_| verbose) {
         let output = handler.object("last_run").text("output");
         if !output.is_empty() {
             say(out, "");
-            say(out, &[&visible(handler.text("name")), " said:"].concat());
+            say(out, &[&visible(handler.text("name")), " printed:"].concat());
             output.lines().for_each(|line| indented(out, line));
         }
     }
@@ -497,9 +510,9 @@ mod tests {
         let text = pinged(&[well, ill]);
         assert_eq!(
             text,
-            "NAME  STATE   UDP        INDIRECT         TCP\n\
-             par1  alive   0.41 ms    23.5 ms by nyc1  250 ms\n\
-             ber1  failed  no answer  -                no answer\n\
+            "NAME  STATE   UDP        INDIRECT          TCP\n\
+             par1  alive   0.41 ms    23.5 ms via nyc1  250 ms\n\
+             ber1  failed  no answer  -                 no answer\n\
              \n\
              ber1 does not answer \\u{1b}\n"
         );
@@ -552,7 +565,7 @@ mod tests {
         };
         Status {
             code: 2,
-            summary: "PICORED CRITICAL - all apps of this node are down (and 1 more)".into(),
+            summary: "PICORED CRITICAL - 2 problems, first: all apps of this node are down".into(),
             problems: vec!["all apps of this node are down".into(), "web: fewer than min_up".into()],
             node: "fra1".into(),
             members: MemberCounts { known: 3, alive: 2, failed: 1, ..MemberCounts::default() },
@@ -568,7 +581,9 @@ mod tests {
         for verbose in [false, true] {
             let text = shown(full(), |status| super::status(status, verbose, false));
             fits(&text);
-            assert!(text.starts_with("PICORED CRITICAL - all apps of this node are down (and 1 more)\n"));
+            assert!(
+                text.starts_with("PICORED CRITICAL - 2 problems, first: all apps of this node are down\n")
+            );
             assert!(!text.contains(['\x1b', '\x07']), "{text}");
         }
     }
@@ -577,21 +592,45 @@ mod tests {
     fn the_verbose_status_adds_checks_output_and_counters() {
         let [short, long] =
             [false, true].map(|verbose| shown(full(), |status| super::status(status, verbose, false)));
-        for what in ["dns said:", "packets", "ADDRESSES", "IN A ROW"] {
+        for what in ["dns printed:", "packets", "MEMBER", "IN A ROW"] {
             assert!(!short.contains(what) && long.contains(what), "{what}\n{long}");
         }
         assert!(short.contains("2 in a row"), "{short}");
     }
 
     #[test]
-    fn an_event_is_one_line_whatever_it_says() {
+    fn a_status_shows_problems_first_and_the_process_last() {
+        let text = shown(full(), |status| super::status(status, true, false));
+        let parts = ["\n  !", "\nAPP", "\nHANDLER", "\nmembers", "\npackets", "\nprocess", "\nloop"];
+        assert!(parts.map(|part| text.find(part).unwrap()).is_sorted(), "{text}");
+    }
+
+    #[test]
+    fn on_a_terminal_an_event_is_wrapped_between_words() {
+        let line = EventLine {
+            time: "2026-11-23T00:50:00.042Z".into(),
+            level: "info".into(),
+            event: "publish".into(),
+            message: "web should point to 192.0.2.5, 2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".into(),
+        };
+        assert_eq!(
+            shown(line, |line| event(line, true, false)).lines().collect::<Vec<_>>(),
+            [
+                "2026-11-23T00:50:00Z info  publish: web should point to 192.0.2.5,",
+                "                           2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff"
+            ]
+        );
+    }
+
+    #[test]
+    fn in_a_pipe_an_event_is_one_line_whatever_it_says() {
         let line = EventLine {
             time: "2026-11-23T00:50:00.042Z".into(),
             level: "warn".into(),
             event: "node-failed".into(),
             message: "x\ny failed".into(),
         };
-        let text = shown(line, |line| event(line, false));
+        let text = shown(line, |line| event(line, false, false));
         assert_eq!(text, "2026-11-23T00:50:00.042Z warn  node-failed      x\\ny failed\n");
     }
 }

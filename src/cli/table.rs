@@ -93,19 +93,24 @@ impl Table {
         out
     }
 
-    /// The widest cells, the widest columns narrowed until all fits.
+    /// Narrows the widest columns until the table fits. Words, such as addresses, are broken only as a last resort.
     fn widths(&self) -> Vec<usize> {
-        let mut widths = vec![0; self.columns];
+        let (mut widths, mut words) = (vec![0; self.columns], vec![COLUMN_MIN; self.columns]);
         for row in self.cells.chunks(self.columns) {
-            for (width, cell) in widths.iter_mut().zip(row) {
+            for ((width, word), cell) in widths.iter_mut().zip(&mut words).zip(row) {
                 *width = columns(&cell.text).max(*width);
+                *word = cell.text.split(' ').map(columns).fold(*word, usize::max);
             }
         }
         let room = WIDTH.saturating_sub(GAP * (self.columns - 1));
+        let words_fit = widths.iter().zip(&words).map(|(width, word)| width.min(word)).sum::<usize>() <= room;
+        if !words_fit {
+            words.fill(COLUMN_MIN);
+        }
         while widths.iter().sum::<usize>() > room {
-            match widths.iter_mut().max() {
-                Some(width) if *width > COLUMN_MIN => *width -= 1,
-                _ => break,
+            match widths.iter_mut().zip(&words).filter(|(width, word)| **width > **word).max() {
+                Some((width, _)) => *width -= 1,
+                None => break,
             }
         }
         widths
@@ -191,6 +196,13 @@ mod tests {
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
         assert_eq!(text.matches('n').count(), 128 + why.matches('n').count());
         assert_eq!(text.matches("refused,").count(), 6, "{text}");
+    }
+
+    #[test]
+    fn a_long_sentence_does_not_break_the_address_beside_it() {
+        let address = "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff";
+        let text = table(&[[address, "failed", &"connection refused ".repeat(6)]]);
+        assert!(text.contains(address) && text.lines().all(|line| line.len() <= WIDTH), "{text}");
     }
 
     #[test]

@@ -14,13 +14,12 @@ pub const COMMANDS: [Help; 20] = [
     Help {
         name: "run",
         arguments: "[--cron]",
-        summary: "the daemon, in the foreground",
-        text: "\
-TERM and INT stop it without leaving the cluster: back within the suspicion
-time, nobody noticed.
+        summary: "run the daemon",
+        text: "Runs in the foreground. SIGTERM and SIGINT stop it without leaving the cluster.
+If it is back within a few seconds, the other nodes do not mark it as failed.
 
-  --cron  detach; do nothing if a healthy one runs already; replace a hung one.
-          For a line in /etc/crontab:
+  --cron  run in the background. Does nothing if picored is already running,
+          and replaces a daemon that hangs. For a line in /etc/crontab:
           * * * * * root /usr/local/bin/picored run --cron
 
 Exit codes: 0 stopped, 71 system error, 75 already running, 78 configuration.",
@@ -28,231 +27,217 @@ Exit codes: 0 stopped, 71 system error, 75 already running, 78 configuration.",
     Help {
         name: "init",
         arguments: "[--node NAME] [--join ADDR,...]",
-        summary: "prints a commented starter configuration with a fresh key",
+        summary: "print a starter configuration with a new gossip key",
         text: "  --node NAME      this node's name (default: the host name)
-  --join ADDR,...  other nodes to join; may be given more than once
+  --join ADDR,...  the addresses of all servers; may be repeated
 
-Other nodes need the same key: copy the file and change the node's own values.
-  (umask 077; picored init --join 198.51.100.7 > picored.json)
-Edit that first, then move it to /etc: cron starts picored with what is there.
+Run it once and copy the file, because all servers need the same key:
+  (umask 077; picored init --join 203.0.113.10,198.51.100.7 > picored.json)
+Edit the file before you move it to /etc: cron starts picored once it is there.
 
 Exit codes: 0 printed.",
     },
     Help {
         name: "check-config",
         arguments: "[--show]",
-        summary: "says everything that is wrong with the configuration",
-        text: "\
-Reads the file, checks values, permissions and programs, and prints every
-problem at once, with its place. What is allowed but rarely meant is noted.
+        summary: "check the configuration and list all problems",
+        text: "Checks values, file permissions and programs, and prints every problem with its
+position. Warns of settings that are valid but probably a mistake.
 
-  --show  print the effective values, too
+  --show  print the effective configuration, including defaults
 
 Exit codes: 0 no problem, 78 problems.",
     },
     Help {
         name: "status",
         arguments: "[-v] [--json]",
-        summary: "one screen: this node, its apps and handlers",
-        text: "\
-Works as a Nagios plugin: the first line is the summary.
+        summary: "show the state of this node, its apps and its handlers",
+        text: "Works as a Nagios plugin: the first line is the summary. A state marked with !
+was forced by `picored app`. RUNNER is the node that currently runs a handler.
 
-  -v      checks, instances, counters, the output of failed handlers
-  --json  one line of JSON
+  -v      also show each server, each check, counters and failed runs' output
+  --json  print one line of JSON
 
-Exit codes: 0 well; 1 degraded (an app down or in maintenance, a gate active, a
-handler failing, a member failed); 2 critical (no quorum, all own apps down, a
-handler gave up); 3 no daemon.",
+Exit codes: 0 OK; 1 warning (an app is down or in maintenance, a safety rule
+blocks a change, a handler fails, a member failed); 2 critical (no quorum, all
+local apps are down, a handler gave up); 3 no daemon.",
     },
     Help {
         name: "members",
         arguments: "[--json]",
-        summary: "name, address, state, since, apps and version of each member",
-        text: "\
-The node that answers is marked with *. Members that do not run picored have
-no version. (no UDP): of several probes in a row only TCP or other members got
-through; `picored ping` shows more.
+        summary: "list the members of the cluster",
+        text: "This node is marked with *. Members that do not run picored have no version.
+(no UDP) means that the member is reachable only by TCP or through other
+members; `picored ping` shows details.
 
 Exit codes: 0 shown, 69 no daemon, 71 system error.",
     },
     Help {
         name: "events",
         arguments: "[-f] [-n N] [--json]",
-        summary: "the last 256 events",
-        text: "  -f      follow: go on with those to come, until interrupted
-  -n N    the newest N only
-  --json  one line of JSON for each event
+        summary: "show the last 256 events",
+        text: "On a terminal, long messages are wrapped. In a pipe, each event is one line.
 
-Exit codes: 0 shown, 69 no daemon (or it ended while it was followed),
-71 system error.",
+  -f      keep printing new events until interrupted
+  -n N    show only the newest N
+  --json  print one line of JSON for each event
+
+Exit codes: 0 shown, 69 no daemon (or it stopped during -f), 71 system error.",
     },
     Help {
         name: "ping",
         arguments: "[NODE] [--json]",
-        summary: "what gets through to one member or all, and how fast",
-        text: "\
-Pings by UDP, by way of up to three other members (that whose answer came first
-is named), and by TCP, where the time includes connecting. Without NODE all
-members that have not left are pinged, four at a time. An answer is waited for
-3 s, all of them 2 min. Whether a member counts as failed does not depend on it.
+        summary: "test the connection to one member, or to all",
+        text: "Pings in three ways: by UDP, through up to three other members (the fastest is
+shown), and by TCP (including the time to connect). Without NODE it pings all
+members that have not left, four at a time. It waits 3 s for each answer and
+2 min in total. The result does not affect a member's state.
 
-  --json  one line of JSON for each member, as soon as it is known
+  --json  print one line of JSON for each member
 
-Exit codes: 0 all that were asked answer by UDP and TCP, 1 one does not,
-64 usage, 69 no daemon, 71 system error.",
+Exit codes: 0 all answer by UDP and TCP, 1 at least one does not, 64 usage,
+69 no daemon, 71 system error.",
     },
     Help {
         name: "join",
         arguments: "ADDR...",
-        summary: "tries once to join the nodes at these addresses",
-        text: "\
-ADDR is an address or a host name, with or without a port (default: 7946). At
-most 16, and 20 s for each. The next start does not remember them: what is to be
-tried for ever belongs into \"join\" of the configuration.
+        summary: "try once to join the nodes at the given addresses",
+        text: "ADDR is an address or a host name, with an optional port (default: 7946). You
+can give up to 16, and each is tried for 20 s. To make an address permanent,
+add it to \"join\" in the configuration.
 
-Exit codes: 0 one at least was joined, 1 none was, 64 usage, 69 no daemon,
+Exit codes: 0 at least one was joined, 1 none was, 64 usage, 69 no daemon,
 71 system error.",
     },
     Help {
         name: "forget",
         arguments: "NODE",
-        summary: "removes a failed or left member at once",
-        text: "\
-For servers that are gone for good, or renamed. Without it, members that failed
-are remembered for `forget_after`, and those in \"members\" or \"join\" for ever.
-Its addresses are withdrawn as those of a node that left. It comes back only by
-being alive again. Other nodes remember it: say the same on each that runs
-handlers.
+        summary: "remove a member that has failed or left",
+        text: "Use it for a server that is gone for good or was renamed, and run it on each
+node that has handlers. The server's addresses are withdrawn. If it comes back
+to life, it joins again.
+
+Otherwise picored remembers a failed member for \"forget_after\", or for ever if
+it is listed in \"members\" or \"join\".
 
 Exit codes: 0 forgotten, 1 refused, 64 usage, 69 no daemon, 71 system error.",
     },
     Help {
         name: "why",
         arguments: "[APP] [--json]",
-        summary: "of each address whether it is published, and what decided that",
-        text: "\
-PUBLISH: whether it is to be published, after the gates. SHOWN: whether the
-outside shows it, as far as this node knows. Below: the gate that looks at all
-of them, and of each handler the runner, what it waits for, and the records
-that the nodes show (state:run:hash of what was told).
+        summary: "explain why each address is published or not",
+        text: "  WANTED     whether the address should be published
+  PUBLISHED  whether the handlers have published it, as far as this node knows
+  safety     a safety rule that holds back a change
+  handler    the node that runs the handler, and what it is waiting for
+  runs       each node's last run, as state:number:hash of the addresses
 
-  --json  one line of JSON
+  --json  print one line of JSON
 
 Exit codes: 0 shown, 1 no such app, 64 usage, 69 no daemon, 71 system error.",
     },
     Help {
         name: "app",
         arguments: "APP up|down|auto [--for TIME]",
-        summary: "forces the state of the app on this node",
-        text: "\
-auto: the checks decide again.
+        summary: "force an app up or down on this node",
+        text: "up and down override the checks. auto lets the checks decide again.
 
-  --for TIME  ends by itself after TIME: 90s, 15m, 2h, 1d (default: never)
+  --for TIME  return to auto after TIME: 90s, 15m, 2h, 1d (default: never)
 
 Exit codes: 0 done, 1 refused, 64 usage, 69 no daemon, 71 system error.",
     },
     Help {
         name: "maint",
         arguments: "on|off [--app A] [--node N] [--for T] [...]",
-        summary: "withdraws apps, of this node or of another one",
-        text: "\
-For work on a server: its addresses go as if its checks said down, which is no
-alarm, and it waits until they are gone (20 s at most). It ends by itself. For
-another node (a failed one, too) it counts as long as this one runs.
-Where too few other servers are left to serve, it is refused and taken back.
-off: ends what was said here.
+        summary: "take a server out for maintenance, or put it back",
+        text: "`maint on` withdraws the server's addresses without an app-down alert, and waits
+up to 20 s until they are gone. It is refused if too few other servers are up.
+Maintenance lasts until it expires or you run `maint off` on the same node.
 
-  --app A        this app only (default: all)
-  --node N       of this node (default: the one that is asked)
+  --app A        only this app (default: all)
+  --node N       another node, even a failed one; applies while this node runs
   --for TIME     90s, 15m, 2h, 1d (default: 24h)
   --reason TEXT  shown by `picored status`
 
-Exit codes: 0 done, 1 refused, or still published, 64 usage, 69 no daemon,
+Exit codes: 0 done, 1 refused or still published, 64 usage, 69 no daemon,
 71 system error.",
     },
     Help {
         name: "sync",
         arguments: "[HANDLER] [--dry-run] [--force] [--json]",
-        summary: "tells the outside anew, now, through the gates",
-        text: "\
-Runs the handlers of the modes sync and picored1 without debounce and backoff,
-and here, even where another node is the runner.
-Where nothing was ever told and nodes are missing, this is also the word that
-lets the first run happen.
+        summary: "publish the current addresses now",
+        text: "Runs the handlers of mode sync or picored1 on this node, without debounce or
+backoff. The safety rules still apply. If a new cluster is waiting for a missing
+server, this starts the first run without that server.
 
-  --dry-run  only say what would be told, and where
-             (and what that changes, of handlers that know PICORED_DRY_RUN)
-  --force    once without `max_remove`; no other gate is skipped
-  --json     one line of JSON
+  --dry-run  only show what would be published, and by which node. Handlers
+             that support PICORED_DRY_RUN also show what they would change
+  --force    ignore \"max_remove\" once; all other safety rules apply
+  --json     print one line of JSON
 
-Exit codes: 0 at least one runs here (with --dry-run: always), 1 refused, or
+Exit codes: 0 at least one runs here (with --dry-run: always), 1 refused or
 none runs here, 64 usage, 69 no daemon, 71 system error.",
     },
     Help {
         name: "test-handler",
         arguments: "NAME [--event E] [--app A] [--node N]",
-        summary: "runs a handler with PICORED_DRY_RUN=1 and shows all of it",
-        text: "\
-It is told what a run at this moment would be told. Shows environment (values
-of env_file are masked), standard input, output, exit and time, and changes no
-record. A handler that does not look at PICORED_DRY_RUN acts in earnest.
+        summary: "run a handler as a dry run and show the details",
+        text: "Runs the handler with the current addresses and PICORED_DRY_RUN=1. Shows its
+environment (with env_file values masked), input, output, exit code and time.
+A handler of your own that ignores PICORED_DRY_RUN makes real changes.
 
   --event E  app-up, app-down, node-failed, ... (default: test)
   --app A    the app (default: the handler's first)
-  --node N   the node concerned (default: this one)
-  --json     one line of JSON
+  --node N   the node that the event is about (default: this one)
+  --json     print one line of JSON
 
-Exit codes: 0 the handler succeeded, 1 it failed, or refused, 64 usage,
+Exit codes: 0 the handler succeeded, 1 it failed or was refused, 64 usage,
 69 no daemon, 71 system error.",
     },
     Help {
         name: "leave",
         arguments: "",
-        summary: "withdraws this node's apps, leaves the cluster and ends",
-        text: "\
-Returns when the daemon has ended. Cron or another supervisor starts it again,
-if it is told to.
+        summary: "withdraw this server's addresses, leave the cluster and stop",
+        text: "Returns when the daemon has exited. Disable the cron line or other supervisor
+first, or it starts picored again.
 
-Exit codes: 0 left, 1 refused, or left and still published, 69 no daemon,
+Exit codes: 0 left, 1 refused, or left but still published, 69 no daemon,
 71 system error.",
     },
     Help {
         name: "stop",
         arguments: "",
-        summary: "ends the daemon without leaving the cluster",
-        text: "\
-Starts no more handlers and waits for one that runs, for its timeout at most.
-Returns when the daemon has ended. One that does not answer for 30 s is killed.
+        summary: "stop the daemon without leaving the cluster",
+        text: "Waits for a running handler to finish or time out, and returns when the daemon
+has exited. A daemon that does not answer for 30 s is killed.
 
 Exit codes: 0 stopped, 1 refused, 69 no daemon, 71 system error.",
     },
     Help {
         name: "restart",
         arguments: "",
-        summary: "ends like stop, and starts the program that is now on disk",
-        text: "\
-For upgrades: the process stays the same, and the other nodes notice nothing.
-Waits for a handler that runs, for its timeout at most. Keeps the state. Does
-nothing where check-config finds a problem, with which it would not start.
+        summary: "restart the daemon with the program that is now on disk",
+        text: "Use it after an upgrade. The process ID and the state are kept, and the other
+nodes notice nothing. Waits for a running handler to finish or time out.
+It is refused if `picored check-config` finds a problem.
 
 Exit codes: 0 done, 1 refused, 69 no daemon, 71 system error, 78 problems.",
     },
     Help {
         name: "reload",
         arguments: "",
-        summary: "reads the configuration anew, as HUP does",
-        text: "\
-With an error everything stays as it is. Otherwise apps, handlers, safety,
-publish, keys, join, members, allow, forget_after, tags and log are in effect at
-once; what else differs is named, and takes effect at a restart. No handler runs
-because of it; one that gave up here may try again.
+        summary: "reload the configuration (same as SIGHUP)",
+        text: "If the file has an error, nothing changes. These keys take effect at once: apps,
+handlers, safety, publish, keys, join, members, allow, forget_after, tags, log.
+Other changes are listed and need a restart. A handler runs only if it is new,
+its addresses have changed, or it had given up on this node.
 
 Exit codes: 0 done, 1 refused, 69 no daemon, 71 system error.",
     },
     Help {
         name: "log-level",
         arguments: "LEVEL",
-        summary: "what is logged, until the next restart or reload",
+        summary: "set the log level until the next restart or reload",
         text: "\
 LEVEL is off, error, warn, info, debug or trace.
 
@@ -261,20 +246,19 @@ Exit codes: 0 done, 64 usage, 69 no daemon, 71 system error.",
     Help {
         name: "keygen",
         arguments: "[--from-raw TEXT]",
-        summary: "prints a fresh gossip key",
-        text: "  --from-raw TEXT  the key that the original PicoRed used as plain text, of
-                   16, 24 or 32 characters, as this one wants it
+        summary: "print a new gossip key",
+        text: "  --from-raw TEXT  convert a plain-text key of the original PicoRed
+                   (16, 24 or 32 characters)
 
 Exit codes: 0 printed, 1 no random bytes or not a key, 64 usage.",
     },
 ];
 
-const GLOBAL: &str = "\
-Options of every command:
+const GLOBAL: &str = "Options of every command:
   -c, --config FILE  the configuration (default: /etc/picored.json)
-      --socket PATH  the control socket (default: what the configuration says)
-  -h, --help         of the command, if one is given
-      --version
+      --socket PATH  the control socket (default: from the configuration)
+  -h, --help         show help
+      --version      show the version
 ";
 
 /// Of the program, or of one command.
@@ -286,13 +270,13 @@ pub fn help(command: Option<&Help>) -> String {
         }
         None => {
             let mut out = String::from(
-                "picored watches servers and their applications and keeps the outside in step.\n\n\
-                 usage: picored [-c FILE] COMMAND\n\n",
+                "picored keeps DNS records pointing at the servers that are up.\n\nusage: picored [-c \
+                 FILE] COMMAND\n\n",
             );
             for Help { name, summary, .. } in &COMMANDS {
                 out.push_str(&format!("  {name:<13} {summary}\n"));
             }
-            out.push_str("\n`picored COMMAND --help` says more.\n\n");
+            out.push_str("\nRun `picored COMMAND --help` for details.\n\n");
             out.push_str(GLOBAL);
             out
         }

@@ -50,8 +50,8 @@ pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result
             }
             if !is_told_here && !address.is("publish") {
                 return refused(
-                    "this node has no handler for it, so it cannot tell when the address is published no more: look at \
-                     `picored why` where the handler is",
+                    "this node has no handler for the app, so it cannot confirm that the address was \
+                     removed: run `picored why` on a node that has the handler",
                 );
             }
             // One that stays decides.
@@ -60,7 +60,7 @@ pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result
             }
         }
         let Some((app, left)) = left else {
-            return Ok(if waited { print("not published any more\n") } else { exit::DONE });
+            return Ok(if waited { print("no longer published\n") } else { exit::DONE });
         };
         let there = Instances::of(socket, app)?;
         let is_needed = left.is("publish") && !there.another_gives_way(whose);
@@ -69,7 +69,7 @@ pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result
         if is_over || needed_since.is_some_and(|since| since.elapsed() >= HEARD_AFTER) {
             let (address, reason) = (left.text("address"), why.maybe("waiting").unwrap_or(left.text("why")));
             let state = if left.is("shown") { "is" } else { "may be" };
-            let text = format!("{address} {state} still published: {reason} (`picored why` says more)");
+            let text = format!("{address} {state} still published: {reason} (see `picored why`)");
             // What only waits for a handler goes as soon as that is through, and so does a failed node. Who is alone with an
             // app leaves nobody without it.
             let cannot_go = left.is("publish") || (why.has("waiting") && there.runs(whose));
@@ -77,7 +77,7 @@ pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result
                 return refused(&text);
             }
             take_back(socket, what)?;
-            return refused(&format!("{text}. So this maintenance was taken back; it can be said again"));
+            return refused(&format!("{text}. The maintenance was cancelled; try again later"));
         }
         waited = true;
         std::thread::sleep(POLL);

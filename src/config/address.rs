@@ -75,7 +75,7 @@ pub fn unclear_port(text: &str) -> Option<String> {
 pub fn lacks_zone(text: &str) -> Option<String> {
     let Ok((Host::Ip(IpAddr::V6(ip)), _)) = host_port(text) else { return None };
     ip.is_unicast_link_local()
-        .then(|| format!("{ip} leads nowhere: it is an address on one cable alone; take one that all reach"))
+        .then(|| format!("{ip} is a link-local address; use one that all servers can reach"))
 }
 
 fn read_host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
@@ -85,7 +85,8 @@ fn read_host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
     if let Some((_, zone)) = text.split_once('%') {
         let zone = zone.split(']').next().unwrap_or_default();
         return Err(format!(
-            "{} has a zone (%{zone}): only its neighbours on one cable reach it; take an address that all reach",
+            "{} has a zone (%{zone}), so it works on the local link only; use an address that all servers \
+             can reach",
             quoted(text)
         ));
     }
@@ -147,7 +148,7 @@ pub fn join_target(text: &str) -> Result<Target, String> {
     let (host, port) = host_port(text)?;
     let port = port.unwrap_or(GOSSIP_PORT);
     match host {
-        Host::Ip(ip) if ip.is_unspecified() => Err(format!("{ip} is nobody's address")),
+        Host::Ip(ip) if ip.is_unspecified() => Err(format!("{ip} is not the address of a host")),
         Host::Ip(ip) => Ok(Target::Addr(SocketAddr::new(ip, port))),
         Host::Name(name) => Ok(Target::Name { host: name.into(), port }),
     }
@@ -161,7 +162,7 @@ pub fn public_ip(text: &str) -> Result<IpAddr, String> {
         (Host::Name(_), _) => return Err(format!("{} is not an IP address", quoted(text))),
     };
     if ip.is_unspecified() || ip.is_multicast() || ip == IpAddr::V4(Ipv4Addr::BROADCAST) {
-        return Err(format!("{ip} is nobody's address"));
+        return Err(format!("{ip} is not the address of a host"));
     }
     Ok(ip)
 }
@@ -248,7 +249,7 @@ pub struct Url<'a> {
 pub fn url(text: &str) -> Result<Url<'_>, String> {
     let (host, path) = split_url(text)?;
     if host.parse::<Ipv6Addr>().is_ok() {
-        return Err(format!("an IPv6 address in a URL has brackets: [::1] or [::1]:8080, not {host}"));
+        return Err(format!("an IPv6 address in a URL needs brackets: [::1] or [::1]:8080, not {host}"));
     }
     // As browsers and curl send it: without the port that is HTTP's own.
     Ok(Url { addr: literal(host, Some(80))?, host: host.strip_suffix(":80").unwrap_or(host), path })
@@ -267,7 +268,7 @@ fn split_url(text: &str) -> Result<(&str, String), String> {
         _ => return Err(format!("{} does not begin with http://", quoted(text))),
     }
     if text.bytes().any(|b| !b.is_ascii_graphic()) {
-        return Err("a URL holds no blanks and only ASCII; write other characters as %20 and the like".into());
+        return Err("a URL must be ASCII without spaces; percent-encode other characters, as in %20".into());
     }
     if rest.contains('#') {
         return Err("the part after # is never sent to a server; remove it".into());
@@ -311,7 +312,7 @@ pub fn verify(text: &str) -> Result<Verify, String> {
             Verify::Http { port, host: None, path, status: Vec::new(), body: check::attempt::Body::Any }
         }
         check::attempt::Target::Tcp(addr) => Verify::Tcp { port: addr.port() },
-        _ => return Err(format!("{} cannot be tried from outside", quoted(text))),
+        _ => return Err(format!("{} cannot be tested from another server", quoted(text))),
     })
 }
 
@@ -321,7 +322,7 @@ pub fn node_name(name: &str) -> Result<(), String> {
     if !name.is_empty() && name.len() <= NAME_MAX && name.bytes().all(good) {
         return Ok(());
     }
-    Err(format!("{} is no node name: letters, digits, - and . only, at most {NAME_MAX}", quoted(name)))
+    Err(format!("{} is not a valid node name: use at most {NAME_MAX} letters, digits, - and .", quoted(name)))
 }
 
 /// The name of an app or a handler: it becomes part of a tag's name.

@@ -39,7 +39,7 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
     let defaults = Defaults::read(report, &section);
     let spots = section.list(report, "checks");
     if !section.is_set("checks") && matches!(spot.value.kind, Kind::Object(_)) {
-        report.at(spot, "has no checks; an app that this node does not serve says \"checks\": []");
+        report.at(spot, "has no checks; if this node does not serve the app, write \"checks\": []");
     }
     if let Some(spot) = spots.get(CHECKS_MAX) {
         report.at(spot, format!("there are {} checks; at most {CHECKS_MAX} are allowed", spots.len()));
@@ -140,12 +140,12 @@ fn target(
     };
     for other in kinds {
         if let Some(spot) = section.spot(other) {
-            report.at(&spot, format!("there is \"{kind}\" already; make it a check of its own"));
+            report.at(&spot, format!("this check already has \"{kind}\"; make it a separate check"));
         }
     }
     for (owner, options) in KINDS.iter().filter(|(owner, _)| *owner != kind) {
         for spot in options.iter().filter_map(|option| section.spot(option)) {
-            report.at(&spot, format!("belongs to {owner} checks; this one is \"{kind}\""));
+            report.at(&spot, format!("applies only to {owner} checks; this one is \"{kind}\""));
         }
     }
     match kind {
@@ -222,14 +222,13 @@ fn body(report: &mut Report, section: &Section<'_>) -> Body {
             return None;
         };
         if text.len() > HTTP_BODY_MAX {
-            report
-                .at(&spot, format!("is longer than the {HTTP_BODY_MAX} bytes of a body that are looked at"));
+            report.at(&spot, format!("is too long: only the first {HTTP_BODY_MAX} bytes of a body are read"));
         }
         Some(text.into())
     };
     let (contains, equals) = (text("body_contains"), text("body_equals"));
     if let (true, Some(spot)) = (section.is_set("body_contains"), section.spot("body_equals")) {
-        report.at(&spot, "there is \"body_contains\" already; give only one of them");
+        report.at(&spot, "cannot be combined with \"body_contains\"; use only one of them");
     }
     match (contains, equals) {
         (Some(text), _) if text.is_empty() => {
@@ -259,7 +258,7 @@ pub fn argv(report: &mut Report, spot: &Spot<'_>, programs: &mut Programs) -> Op
     for item in items.iter().skip(1) {
         match item.value.text() {
             Some(text) if !text.contains('\0') => argv.push(text.into()),
-            Some(_) => report.at(item, "must not hold a NUL character"),
+            Some(_) => report.at(item, "must not contain a NUL character"),
             None => report.wrong_type(item, "a string in double quotes"),
         }
     }
@@ -298,7 +297,7 @@ fn note_others(report: &mut Report, section: &Section<'_>, name: &str, addresses
     let of =
         |is_ipv4: bool| addresses.iter().filter(|ip| ip.is_ipv4() == is_ipv4 && joins.contains(ip)).count();
     if of(true).max(of(false)) > 1 {
-        let text = "names several servers of \"join\"; it is for the addresses of this one alone";
+        let text = "lists several servers from \"join\"; list only this server's own addresses";
         report.note(spot.value.at, &spot.path, text);
     }
 }
@@ -315,7 +314,7 @@ fn address_list(report: &mut Report, spots: &[Spot<'_>]) -> Vec<IpAddr> {
                     report.note(spot.value.at, &spot.path, format!("{ip} is a private address"));
                 }
                 if let Some(how) = address::unclear_port(text) {
-                    report.note(spot.value.at, &spot.path, format!("{how}, and here it takes none"));
+                    report.note(spot.value.at, &spot.path, format!("{how}, but no port is allowed here"));
                 }
                 addresses.push(ip);
             }
@@ -334,7 +333,7 @@ fn verify(
     match section.text(report, "verify") {
         Some("off") => return None,
         Some(text) if text.starts_with("https:") => {
-            let text = "https is not built in; a connection tells enough: say \"tcp://{addr}:443\"";
+            let text = "https is not built in; test the connection instead: \"tcp://{addr}:443\"";
             section.spot("verify").iter().for_each(|spot| report.at(spot, text));
             return None;
         }
@@ -351,8 +350,8 @@ fn verify(
     };
     let port = checks.iter().find_map(port_of);
     if port.is_none() {
-        let text = "is not set and no check here has a port: a node that fails is removed without a try whether it still \
-                    serves; say \"tcp://{addr}:443\" or the like, or \"off\"";
+        let text = "is not set and no check here has a port, so a failed node is removed without testing whether \
+             it still serves; set it to something like \"tcp://{addr}:443\", or to \"off\"";
         report.note(spot.value.at, &section.path_of("verify"), text);
     }
     // Behind a proxy the application has a port that nobody else reaches.
@@ -363,8 +362,9 @@ fn verify(
     };
     if let Some(port) = port.filter(|port| ![80, 443].contains(port) && checks.iter().any(is_behind)) {
         let text = format!(
-            "is not set: while picored is down here, the others keep this server if port {port} of its public address \
-             answers; if the public comes by another one, say so, such as \"tcp://{{addr}}:443\""
+            "is not set: while picored is down here, this server stays published only if port {port} of \
+             its public address answers; if visitors use another port, set it, for example \
+             \"tcp://{{addr}}:443\""
         );
         report.note(spot.value.at, &section.path_of("verify"), text);
     }
@@ -437,7 +437,7 @@ fn all_down(report: &mut Report, section: &Section<'_>) -> AllDown {
     match &spot.value.kind {
         Kind::List(items) => {
             if items.is_empty() {
-                report.at(&spot, "holds no address; to publish nothing, say \"empty\"");
+                report.at(&spot, "is an empty list; to publish nothing, write \"empty\"");
             }
             let spots = spot.list(report).unwrap_or_default();
             return AllDown::Fallback(address_list(report, &spots));

@@ -29,9 +29,9 @@ pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, O
     let deaf = bind.len() == 1 && advertise.is_ipv6() && bind.iter().all(SocketAddr::is_ipv4);
     if let Some(spot) = root.spot("advertise") {
         if advertise.ip().is_unspecified() || advertise.ip().is_multicast() {
-            report.at(&spot, format!("{} is nobody's address", advertise.ip()));
+            report.at(&spot, format!("{} is not the address of a host", advertise.ip()));
         } else if deaf {
-            report.at(&spot, "is an IPv6 address, but \"bind\" hears IPv4 only");
+            report.at(&spot, "is an IPv6 address, but \"bind\" listens on IPv4 only");
         }
     }
     (bind, Some(advertise))
@@ -90,8 +90,8 @@ pub fn read(
     }
 }
 
-const NO_KEYS: &str = "the address is not loopback and there are no keys: anybody could join; \
-    give \"keys_file\" or \"keys\" (`picored keygen` makes one), or say \"insecure\": true";
+const NO_KEYS: &str = "the address is not loopback and there are no keys, so anybody could join; set \"keys_file\" or \
+     \"keys\" (`picored keygen` makes one), or \"insecure\": true";
 
 fn node(report: &mut Report, root: &Section<'_>, default_node: &str) -> Box<str> {
     let given = root.text(report, "node");
@@ -112,7 +112,7 @@ fn node(report: &mut Report, root: &Section<'_>, default_node: &str) -> Box<str>
 fn name(report: &mut Report, root: &Section<'_>, key: &str) -> Box<str> {
     let name = root.text_or_default(report, key);
     if let (Err(why), Some(spot)) = (address::plain_name(&name.replace('.', "-")), root.spot(key)) {
-        let why = why.replace("names of apps and handlers are", "may hold");
+        let why = why.replace("names of apps and handlers are", "may contain");
         report.at(&spot, why.replace("- and _ only", "-, _ and . only"));
     }
     name
@@ -148,7 +148,7 @@ fn join(
                 continue;
             }
             Ok(target) if !exact.insert(target.clone()) => {
-                report.at(&spot, "is there twice; remove one");
+                report.at(&spot, "appears twice; remove one");
                 continue;
             }
             Ok(target) => target,
@@ -158,7 +158,7 @@ fn join(
                 if !allow.is_empty() && !allow.iter().any(|network| network.contains(addr.ip())) {
                     report.at(
                         &spot,
-                        format!("{} is not in \"allow\", so its answers would not be heard", addr.ip()),
+                        format!("{} is not in \"allow\", so its answers would be dropped", addr.ip()),
                     );
                 }
             }
@@ -185,7 +185,7 @@ fn join(
         report.note(
             spot.value.at,
             &spot.path,
-            "names this server alone, so it finds no other one; name all of them",
+            "lists only this server, so it cannot find the others; list all servers",
         );
     }
     targets
@@ -203,14 +203,14 @@ fn members(report: &mut Report, root: &Section<'_>, node: &str) -> Vec<Box<str>>
         }
         let known = known.entry(text.split('.').next().unwrap_or_default().to_ascii_lowercase()).or_default();
         if known.contains(&text) {
-            report.at(&spot, "is there twice; remove one");
+            report.at(&spot, "appears twice; remove one");
             continue;
         }
         if let Some(other) = known.iter().find(|other| Target::are_alike(other, text)) {
             let (other, text) = (quoted(other), quoted(text));
             let text = format!(
-                "{text} is another server than {other}, for names count to the letter; if they are one, remove the wrong \
-                 name, or one that never comes is waited for"
+                "{text} and {other} count as two servers, because names must match letter for letter; if \
+                 they are one, remove the wrong name, or picored waits for a server that never comes"
             );
             report.note(spot.value.at, &spot.path, text);
         }
@@ -221,14 +221,14 @@ fn members(report: &mut Report, root: &Section<'_>, node: &str) -> Vec<Box<str>>
         let meant = names.iter().find(|name| Target::are_alike(name, node));
         let meant = meant.map_or(String::new(), |name| {
             format!(
-                "; {} is another one, for names count to the letter: write it the same, or set \"node\"",
+                "; {} does not count, because names must match letter for letter: correct it, or set \"node\"",
                 quoted(name)
             )
         });
         report.note(
             spot.value.at,
             &spot.path,
-            format!("this node, {}, is not among them{meant}", quoted(node)),
+            format!("this node, {}, is not in the list{meant}", quoted(node)),
         );
     }
     names
@@ -242,7 +242,7 @@ fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
         match address::cidr(text) {
             Ok(network) => {
                 if network.addr.is_unspecified() && network.prefix != 0 && !text.contains('/') {
-                    let text = format!("{text} is nobody's address; {text}/0 is everybody");
+                    let text = format!("{text} matches no host; to allow all, write {text}/0");
                     report.note(spot.value.at, &spot.path, text);
                 }
                 networks.push(network);
@@ -253,7 +253,7 @@ fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
     if let Some(spot) =
         root.spot("allow").filter(|spot| spot.list(&mut Report::default()).is_some_and(|l| l.is_empty()))
     {
-        report.at(&spot, "names no network; leave it out to hear everybody");
+        report.at(&spot, "is an empty list; leave it out to allow all sources");
     }
     networks
 }
@@ -290,18 +290,24 @@ mod tests {
             (r#""join": ["2001:db8::1:7946"]"#, "[2001:db8::1]:7946"),
             (r#""allow": ["2001:db8::1:7946"]"#, "[2001:db8::1]:7946"),
             (r#""publish": ["2001:db8::1:443"]"#, "publish[0]: is read as an address without a port"),
-            (r#""allow": ["0.0.0.0"]"#, "0.0.0.0/0 is everybody"),
-            (r#""bind": "127.0.0.1", "join": ["[fe80::1]:7946", "par1"]"#, "join[0]: fe80::1 leads nowhere"),
-            (r#""members": ["fra1", "par1", "FRA1"]"#, r#"members[2]: "FRA1" is another server than "fra1""#),
+            (r#""allow": ["0.0.0.0"]"#, "write 0.0.0.0/0"),
+            (
+                r#""bind": "127.0.0.1", "join": ["[fe80::1]:7946", "par1"]"#,
+                "join[0]: fe80::1 is a link-local address",
+            ),
+            (
+                r#""members": ["fra1", "par1", "FRA1"]"#,
+                r#"members[2]: "FRA1" and "fra1" count as two servers"#,
+            ),
             (
                 r#""members": ["fra1.example.com", "par1"]"#,
-                r#""fra1", is not among them; "fra1.example.com" is another one"#,
+                r#""fra1", is not in the list; "fra1.example.com" does not count"#,
             ),
-            (r#""join": ["fra1"]"#, "join: names this server alone"),
+            (r#""join": ["fra1"]"#, "join: lists only this server"),
             (r#""join": ["par1", "PAR1.", "fra1"]"#, r#"join[1]: is the same host as "par1""#),
             (
                 r#""join": ["192.0.2.1", "192.0.2.2"], "publish": ["192.0.2.1", "192.0.2.2"]"#,
-                "publish: names several servers of \"join\"",
+                "publish: lists several servers from \"join\"",
             ),
         ] {
             assert!(notes(settings).contains(noted), "{settings}: {}", notes(settings));

@@ -19,7 +19,7 @@ pub fn environment(
         }
         match spot.value.text() {
             Some(text) if !text.contains('\0') => variables.push((name.into(), text.into())),
-            Some(_) => report.at(&spot, "must not hold a NUL character"),
+            Some(_) => report.at(&spot, "must not contain a NUL character"),
             None => report.wrong_type(&spot, "a string in double quotes"),
         }
     }

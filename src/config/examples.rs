@@ -18,7 +18,7 @@ pub fn note(report: &mut Report, file: &Value<'_>) {
     report.note(
         *at,
         path,
-        format!("{} has the example's name, {NAME}{others}: write your own there", quoted(text)),
+        format!("{} still uses the placeholder {NAME}{others}: write your own domain", quoted(text)),
     );
 }
 

@@ -187,7 +187,7 @@ fn explain(text: &str, error: &serde_json::Error) -> SyntaxError {
         said.contains("string") && !said.starts_with("key must") || said.starts_with("invalid escape");
     let comment = |text: &str| ["//", "#", "/*"].into_iter().any(|mark| text.starts_with(mark));
     let sentence = if !is_in_string && (comment(rest) || comment(line.trim_start())) {
-        "JSON has no comments; write a member whose key starts with //, such as \"// note\": \"…\""
+        "JSON has no comments; use a key that starts with //, such as \"// note\": \"…\""
     } else if said.starts_with("EOF while parsing a string") {
         "the file ends inside a string: a \" is missing"
     } else if said.starts_with("EOF") {
@@ -199,17 +199,17 @@ fn explain(text: &str, error: &serde_json::Error) -> SyntaxError {
     } else if said.starts_with("invalid escape") {
         "a backslash within a string is written twice: \\\\"
     } else if rest.starts_with(['“', '”', '„', '«', '»', '‘', '’', '\'', '`']) {
-        "these are other quotes; strings and keys stand between two \""
+        "wrong kind of quotes; put strings and keys in plain double quotes (\")"
     } else if rest
         .starts_with(|c: char| !c.is_ascii() && (c.is_whitespace() || "\u{200b}\u{feff}".contains(c)))
     {
-        "a blank here is none for JSON, as web pages have them; write it anew"
+        "this is a special space character, perhaps pasted from a web page; type a normal space"
     } else if rest.starts_with(['}', ']', ',']) && before.ends_with(',') {
-        "a comma with nothing behind it; remove it"
+        "extra comma; remove it"
     } else if rest.starts_with(|c: char| c.is_ascii_alphabetic())
         && before.ends_with(|c: char| c.is_ascii_digit())
     {
-        "a number with a unit stands in double quotes, such as \"10s\""
+        "a number with a unit needs double quotes, such as \"10s\""
     } else if said.starts_with("expected `,` or") {
         "expected a comma or the closing bracket; is a comma missing before this?"
     } else if said.starts_with("key must be a string") {
@@ -271,7 +271,7 @@ mod tests {
     fn a_syntax_error_has_a_place_and_a_sentence() {
         let table = [
             ("", 1, 1, "the file is empty"),
-            ("{\"a\": 1,}", 1, 9, "a comma with nothing behind it; remove it"),
+            ("{\"a\": 1,}", 1, 9, "extra comma; remove it"),
             (
                 "{\"a\": 1\n\"b\": 2}",
                 2,
@@ -282,7 +282,7 @@ mod tests {
             ("{a: 1}", 1, 2, "expected a key in double quotes"),
             ("{\"a\": 1", 1, 7, "the file ends here, but a { or [ is still open"),
             ("{\"a\": \"x", 1, 8, "the file ends inside a string: a \" is missing"),
-            ("{\"a\": [1,\n\n]}", 3, 1, "a comma with nothing behind it; remove it"),
+            ("{\"a\": [1,\n\n]}", 3, 1, "extra comma; remove it"),
             (
                 "{\"a\": }",
                 1,
@@ -308,12 +308,12 @@ mod tests {
             ("{\"a\": 1, // one\n\"b\": 2}", "no comments"),
             ("{\"a\": 1 # one\n}", "no comments"),
             ("{\"a\": /* one */ 1}", "no comments"),
-            ("{“a”: 1}", "other quotes"),
-            ("{\"ä\": „a“}", "other quotes"),
-            ("{'a': 1}", "other quotes"),
-            ("{\"a\": '#'}", "other quotes"),
-            ("{\u{a0}\"a\": 1}", "a blank here"),
-            ("{\"a\": 1,, \"b\": 2}", "a comma with nothing"),
+            ("{“a”: 1}", "wrong kind of quotes"),
+            ("{\"ä\": „a“}", "wrong kind of quotes"),
+            ("{'a': 1}", "wrong kind of quotes"),
+            ("{\"a\": '#'}", "wrong kind of quotes"),
+            ("{\u{a0}\"a\": 1}", "a special space"),
+            ("{\"a\": 1,, \"b\": 2}", "extra comma"),
             ("{\"a\": 10s}", "a unit"),
             ("{\"a\": \"ü\tb\"}", "a tab"),
             ("{\"a\": \"b\n\"}", "on the line where it begins"),

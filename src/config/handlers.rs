@@ -82,8 +82,8 @@ fn handler(
     let (events, member_events) = events(report, section, mode);
     let place = place(report, section, mode);
     if place == Place::One && !section.is_set("quorum") && is_silent_alone(&events) {
-        let text = "is not set, so of two servers the last one tells nobody that the other died: say \"off\" if this only \
-                    tells people, and \"auto\" if it changes something, such as where a floating IP points";
+        let text = "is not set, so if one of two servers dies, the other sends no alert; set \"off\" if this \
+             handler only notifies people, or \"auto\" if it changes something, such as a floating IP";
         report.note(section.at, &section.path_of("quorum"), text);
     }
     let (env, secrets) = environment(report, section, read_secret);
@@ -125,10 +125,14 @@ fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
     let is_off = section.word(report, "quorum") == "off";
     match section.spot("quorum") {
         Some(spot) if mode.tells_sets() => {
-            report.at(&spot, "belongs to handlers that only tell people (\"mode\": \"event\" or \"serf\"); for one that changes records \"quorum\" in \"safety\" counts");
+            report.at(
+                &spot,
+                "applies only to \"mode\": \"event\" or \"serf\"; handlers that change records follow \
+                 \"safety.quorum\"",
+            );
         }
         Some(spot) if place != Place::One => {
-            let text = "has no effect: each node runs it for itself, with a quorum or without";
+            let text = "has no effect: each node runs this handler itself, with or without a quorum";
             report.note(spot.value.at, &spot.path, text);
         }
         Some(_) if is_off => return Place::OnePerSide,
@@ -144,7 +148,11 @@ fn whose(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
         ("all", _) => Place::All,
         ("self", Mode::Sync) => {
             if let Some(spot) = section.spot("where") {
-                report.at(&spot, "\"self\" is not possible for mode \"sync\": the set is about all nodes; say \"one\" or \"all\"");
+                report.at(
+                    &spot,
+                    "\"self\" is not possible for mode \"sync\", which covers the addresses of all nodes; \
+                     use \"one\" or \"all\"",
+                );
             }
             Place::One
         }
@@ -165,8 +173,8 @@ fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mod
         }
         if let ([first, _, ..], Mode::Sync) = (apps, mode) {
             let text = format!(
-                "is not set, so this runs for each of the {} apps, with that app's addresses; where it writes one name in \
-                 DNS, say whose they are, such as [{}], else name them all",
+                "is not set, so this handler runs for each of the {} apps, with that app's addresses; if \
+                 it updates one DNS name, list only that name's app, such as [{}], otherwise list them all",
                 apps.len(),
                 quoted(&first.check.name)
             );
@@ -218,7 +226,7 @@ fn events(report: &mut Report, section: &Section<'_>, mode: Mode) -> (Vec<EventK
         }
         Mode::Event => (chosen(report, &spot, EVENTS, &EventKind::ALL, EventKind::as_str), Vec::new()),
         Mode::Sync | Mode::Picored1 => {
-            report.at(&spot, "belongs to handlers with \"mode\": \"event\" or \"serf\"");
+            report.at(&spot, "applies only to handlers with \"mode\": \"event\" or \"serf\"");
             none
         }
     }
@@ -293,7 +301,7 @@ mod tests {
         assert_eq!(read_one(r#""mode": "event", "where": "all", "quorum": "off""#), (Ok(Place::All), notes));
         for mode in ["sync", "picored1"] {
             let (read, _) = read_one(&format!(r#""mode": "{mode}", "quorum": "off""#));
-            assert!(read.is_err_and(|problem| problem.contains("\"quorum\" in \"safety\" counts")), "{mode}");
+            assert!(read.is_err_and(|problem| problem.contains("follow \"safety.quorum\"")), "{mode}");
         }
     }
 

@@ -18,10 +18,11 @@ pub fn read(
     let mut ring = KeyRing::default();
     if let Some(spot) = config.spot("keys") {
         if config.is_set("keys_file") {
-            report.at(&spot, "there is a keys_file too; give only one of them");
+            report.at(&spot, "cannot be combined with keys_file; use only one of them");
         }
         if let Err(why) = secrets_allowed {
-            report.at(&spot, format!("{why}; a file that holds keys must be its owner's alone (chmod 600)"));
+            report
+                .at(&spot, format!("{why}; a file with keys must be readable by its owner only (chmod 600)"));
         }
         let items = spot.list(report).unwrap_or_default();
         ring = decode(&items, &mut |spot, text| report.at(spot, text));

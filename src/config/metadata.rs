@@ -45,7 +45,8 @@ pub fn problem_of_reload(old: &agent::Config, new: &agent::Config, words: &[Tag]
     }
     let nodes: Vec<&str> = words.iter().filter_map(|(name, _)| name.strip_prefix("m.")).collect();
     Some(format!(
-        "{}, or end the maintenance of {} that was said here (`picored maint off --node`) and say it on another node",
+        "{}, or end the maintenance of {} that was set here (`picored maint off --node`) and set it on \
+         another node",
         too_long(&tags)?,
         printable(&nodes.join(", ")),
     ))
@@ -97,8 +98,8 @@ fn too_long(tags: &[Tag]) -> Option<String> {
         parts.push(format!("and {} more", tags.len() - PARTS_MAX));
     }
     Some(format!(
-        "what this node says of itself can become {total} bytes long, and {META_MAX} fit: {}; \
-         use shorter names, fewer addresses, apps, handlers or tags",
+        "this node's gossip metadata could reach {total} bytes, and the limit is {META_MAX}: {}; use \
+         shorter names, fewer addresses, apps, handlers or tags",
         parts.join(", ")
     ))
 }

@@ -171,8 +171,8 @@ pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<Strin
         && agent.handlers.iter().any(|handler| handler.mode.tells_sets());
     (is_published && address::is_private(advertise) && !advertise.is_loopback()).then(|| {
         format!(
-            "is not set, so handlers set the address at which this node is heard, {advertise}, and that is a private one; \
-             name the public one, or this one if it is meant"
+            "is not set, so handlers would publish this node's gossip address, {advertise}, which is \
+             private; list the public address, or this one if you want it published"
         )
     })
 }
@@ -185,13 +185,13 @@ fn tags(report: &mut Report, root: &Section<'_>) -> Vec<(Box<str>, Box<str>)> {
         let prefix = ["a.", "p.", "h.", "m."].into_iter().find(|prefix| name.starts_with(prefix));
         if own || prefix.is_some() {
             let what = prefix.map_or("is a tag", |_| "begins like a tag");
-            report.problem(at, &spot.path, format!("{what} of picored's own; choose another name"));
+            report.problem(at, &spot.path, format!("{what} reserved by picored; choose another name"));
         } else if name.is_empty() || name.chars().any(char::is_control) {
-            report.problem(at, &spot.path, "is no name for a tag");
+            report.problem(at, &spot.path, "is not a valid tag name");
         }
         match spot.value.text() {
             Some(text) if !text.chars().any(char::is_control) => tags.push((name.into(), text.into())),
-            Some(_) => report.at(&spot, "must not hold control characters"),
+            Some(_) => report.at(&spot, "must not contain control characters"),
             None => report.wrong_type(&spot, "a string in double quotes"),
         }
     }

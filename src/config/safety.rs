@@ -40,9 +40,9 @@ pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
 /// most; its list of all servers may name this one as well.
 pub fn note_no_witness(report: &mut Report, file: &Section<'_>, config: &Config, peers: usize) {
     if config.quorum && config.witness.is_empty() && (1..=3).contains(&peers) {
-        let text = "is not set: a node that is left alone, of two when one is gone, of three when two are, changes nothing, \
-                    because it cannot tell whether it is itself cut off; name one or two endpoints outside of the \
-                    cluster, such as \"tcp://1.1.1.1:53\"";
+        let text = "is not set: the last running node of two or three changes nothing, because it cannot tell \
+             whether it is cut off itself; list one or two endpoints outside the cluster, such as \
+             \"tcp://1.1.1.1:53\"";
         let at = file.spot("safety").map_or(file.at, |spot| spot.value.at);
         report.note(at, "safety.witness", text);
     }
@@ -76,7 +76,7 @@ fn witness(report: &mut Report, section: &Section<'_>) -> (Vec<Target>, usize) {
     }
     let needed = section.whole(report, "witness_min");
     if let Some(spot) = section.spot("witness_min").filter(|_| needed > spots.len() as u64) {
-        report.at(&spot, format!("{needed} cannot answer: \"witness\" names {}", spots.len()));
+        report.at(&spot, format!("is {needed}, but \"witness\" lists only {}", spots.len()));
     }
     (witnesses, usize::try_from(needed).unwrap_or(usize::MAX))
 }

@@ -71,7 +71,7 @@ impl<'v> Spot<'v> {
         for entry in entries {
             let path = join(&self.path, &entry.key);
             if !seen.insert(entry.key.as_ref()) {
-                report.problem(entry.at, &path, "is there twice; remove one");
+                report.problem(entry.at, &path, "appears twice; remove one");
                 continue;
             }
             members.push((entry.key.as_ref(), entry.at, Spot { path, value: &entry.value }));
@@ -90,7 +90,7 @@ impl<'v> Spot<'v> {
         } else if text.len() > max {
             format!("is {} bytes long; at most {max} are allowed", text.len())
         } else if text.chars().any(char::is_control) {
-            "must not hold control characters".into()
+            "must not contain control characters".into()
         } else {
             return Some(text);
         };

@@ -150,10 +150,10 @@ fn all_problems_are_told_at_once_in_the_order_of_their_places() {
         "6:51 apps.web.checks[0].inteval: unknown key; did you mean \"interval\"?",
         "6:80 apps.web.checks[1].tcp: \"db\": host names are not looked up for checks; write the IP address, or localhost for 127.0.0.1",
         "6:99 apps.web.checks[1].rise: must be a whole number from 1 to 1000, not \"0\"",
-        "7:7 apps.web.checks: is there twice; remove one",
+        "7:7 apps.web.checks: appears twice; remove one",
         "10:34 handlers.dns.run[0]: \"nsupdate\" is not an absolute path of a file; it must start with /",
         "10:56 handlers.dns.apps[0]: there is no app \"wep\" in this file; did you mean \"web\"?",
-        "10:73 handlers.dns.where: \"self\" is not possible for mode \"sync\": the set is about all nodes; say \"one\" or \"all\"",
+        "10:73 handlers.dns.where: \"self\" is not possible for mode \"sync\", which covers the addresses of all nodes; use \"one\" or \"all\"",
         "11:21 log.level: \"inof\" is not one of \"off\", \"error\", \"warn\", \"info\", \"debug\", \"trace\"; did you mean \"info\"?",
     ];
     assert_eq!(problems(text), want);
@@ -164,14 +164,14 @@ fn each_wrong_value_of_the_file_is_one_problem_at_its_place() {
     one(
         r#""node": "a_b""#,
         "\"a_b",
-        "node: \"a_b\" is no node name: letters, digits, - and . only, at most 128",
+        "node: \"a_b\" is not a valid node name: use at most 128 letters, digits, - and .",
     );
     one(
         r#""node": null"#,
         "null",
         "node: must be a string in double quotes, not null (leave the key out for its default)",
     );
-    one(r#""cluster": "a b""#, "\"a b", "cluster: may hold letters, digits, -, _ and . only, at most 64");
+    one(r#""cluster": "a b""#, "\"a b", "cluster: may contain letters, digits, -, _ and . only, at most 64");
     one(
         r#""bind": "eth0""#,
         "\"eth0",
@@ -180,7 +180,7 @@ fn each_wrong_value_of_the_file_is_one_problem_at_its_place() {
     one(
         r#""bind": "0.0.0.0", "advertise": "2001:db8::1""#,
         "\"2001",
-        "advertise: is an IPv6 address, but \"bind\" hears IPv4 only",
+        "advertise: is an IPv6 address, but \"bind\" listens on IPv4 only",
     );
     one(
         r#""publish": ["1.2.3.4:80"]"#,
@@ -209,9 +209,9 @@ fn each_wrong_value_of_the_file_is_one_problem_at_its_place() {
     one(
         r#""allow": ["10.0.0.0/8"], "join": ["1.2.3.4"]"#,
         "\"1.2",
-        "join[0]: 1.2.3.4 is not in \"allow\", so its answers would not be heard",
+        "join[0]: 1.2.3.4 is not in \"allow\", so its answers would be dropped",
     );
-    one(r#""members": ["a", "a"]"#, "\"a\"", "members[1]: is there twice; remove one");
+    one(r#""members": ["a", "a"]"#, "\"a\"", "members[1]: appears twice; remove one");
     one(
         r#""profile": "LAN""#,
         "\"LAN",
@@ -229,16 +229,16 @@ fn each_wrong_value_of_the_file_is_one_problem_at_its_place() {
     );
     one(r#""gossip_nodes": 1.5"#, "1.5", "gossip_nodes: must be a whole number from 1 to 100, not \"1.5\"");
     one(r#""forget_after": "10ms""#, "\"10ms", "forget_after: must be from 1s to 87600h, not 10ms");
-    one(r#""insecure": "yes""#, "\"insecure", "insecure: is there twice; remove one");
+    one(r#""insecure": "yes""#, "\"insecure", "insecure: appears twice; remove one");
     one(
         r#""tags": {"a.web": "up"}"#,
         "\"a.web",
-        "tags.a.web: begins like a tag of picored's own; choose another name",
+        "tags.a.web: begins like a tag reserved by picored; choose another name",
     );
     one(
         r#""tags": {"cluster": "x"}"#,
         "\"cluster",
-        "tags.cluster: is a tag of picored's own; choose another name",
+        "tags.cluster: is a tag reserved by picored; choose another name",
     );
     one(r#""peers": 1"#, "1", "peers: must be one of \"serf\", \"memberlist\", not 1");
     one(
@@ -263,7 +263,7 @@ fn each_wrong_value_of_an_app_is_one_problem_at_its_place() {
     let check = |inside: &str, mark: &str, want: &str| {
         app(&format!("\"checks\": [{{{inside}}}]"), mark, &format!(".checks[0]{want}"));
     };
-    app("", "{}", ": has no checks; an app that this node does not serve says \"checks\": []");
+    app("", "{}", ": has no checks; if this node does not serve the app, write \"checks\": []");
     app(
         r#""checks": [{"unix": "/s"}, {"unix": "/t"}], "timeout": "11s""#,
         "\"11s",
@@ -282,7 +282,7 @@ fn each_wrong_value_of_an_app_is_one_problem_at_its_place() {
     app(
         r#""checks": [], "all_down": []"#,
         "[]",
-        ".all_down: holds no address; to publish nothing, say \"empty\"",
+        ".all_down: is an empty list; to publish nothing, write \"empty\"",
     );
     app(
         r#""checks": [], "verify": "on""#,
@@ -294,17 +294,17 @@ fn each_wrong_value_of_an_app_is_one_problem_at_its_place() {
     check(
         r#""tcp": "127.0.0.1:1", "unix": "/s""#,
         "\"/s",
-        ".unix: there is \"tcp\" already; make it a check of its own",
+        ".unix: this check already has \"tcp\"; make it a separate check",
     );
     check(
         r#""tcp": "127.0.0.1:1", "status": [200]"#,
         "[200",
-        ".status: belongs to http checks; this one is \"tcp\"",
+        ".status: applies only to http checks; this one is \"tcp\"",
     );
     check(
         r#""http": "http://127.0.0.1/", "warn_ok": true"#,
         "true",
-        ".warn_ok: belongs to exec checks; this one is \"http\"",
+        ".warn_ok: applies only to exec checks; this one is \"http\"",
     );
     check(
         r#""http": "http://127.0.0.1/", "status": [99]"#,
@@ -314,7 +314,7 @@ fn each_wrong_value_of_an_app_is_one_problem_at_its_place() {
     check(
         r#""http": "http://127.0.0.1/", "body_contains": "a", "body_equals": "b""#,
         "\"b\"",
-        ".body_equals: there is \"body_contains\" already; give only one of them",
+        ".body_equals: cannot be combined with \"body_contains\"; use only one of them",
     );
     check(
         r#""exec": []"#,
@@ -343,7 +343,7 @@ fn each_wrong_value_of_a_handler_is_one_problem_at_its_place() {
     handler(
         r#""run": ["/x"], "events": ["app-up"]"#,
         "[\"app",
-        ".events: belongs to handlers with \"mode\": \"event\" or \"serf\"",
+        ".events: applies only to handlers with \"mode\": \"event\" or \"serf\"",
     );
     handler(
         r#""run": ["/x"], "mode": "serf", "events": ["member-join", "app-up"]"#,
@@ -363,13 +363,13 @@ fn each_wrong_value_of_a_handler_is_one_problem_at_its_place() {
     handler(
         r#""run": ["/x"], "env": {"PICORED_X": "1"}"#,
         "\"PICORED",
-        ".env.PICORED_X: names that begin with PICORED_ are picored's own",
+        ".env.PICORED_X: names that begin with PICORED_ are reserved",
     );
     handler(r#""run": ["/x"], "env": {"A": 1}"#, "1", ".env.A: must be a string in double quotes, not 1");
     handler(
         r#""run": ["/x"], "env_file": "/bad.env""#,
         "\"/bad",
-        ".env_file: line 2 of the file: names that begin with PICORED_ are picored's own",
+        ".env_file: line 2 of the file: names that begin with PICORED_ are reserved",
     );
     handler(r#""run": ["/x"], "user": "a b""#, "\"a b", ".user: \"a b\" is not the name of a user");
     one(
@@ -393,7 +393,7 @@ fn each_wrong_value_of_safety_is_one_problem() {
     safety(
         r#""witness": ["tcp://1.1.1.1:53"], "witness_min": 2"#,
         "2",
-        "witness_min: 2 cannot answer: \"witness\" names 1",
+        "witness_min: is 2, but \"witness\" lists only 1",
     );
     safety(
         r#""minority_delay": "nevr""#,
@@ -433,21 +433,18 @@ fn keys_are_checked_and_never_repeated_in_messages() {
     let said = problems("{\"keys_file\": \"/bad.keys\"}");
     assert_eq!(said, ["1:15 keys_file: line 2, column 2 of the file: is the same key again; remove it"]);
     let both = format!("{{\"keys_file\": \"/etc/picored.keys\", \"keys\": [\"{KEY}\"]}}");
-    assert_eq!(problems(&both), ["1:44 keys: there is a keys_file too; give only one of them"]);
+    assert_eq!(problems(&both), ["1:44 keys: cannot be combined with keys_file; use only one of them"]);
     let text = format!("{{\"keys\": [\"{KEY}\"]}}");
     let refused = Config::parse(&text, "a", Err("can be read by others (mode 0644)".into()), &mut secrets);
     let said = refused.err().unwrap()[0].to_string();
-    assert!(
-        said.starts_with("  1:10 keys: can be read by others (mode 0644); a file that holds keys"),
-        "{said}"
-    );
+    assert!(said.starts_with("  1:10 keys: can be read by others (mode 0644); a file with keys"), "{said}");
 }
 
 #[test]
 fn a_host_name_that_is_no_node_name_is_a_problem_unless_the_file_names_the_node() {
     let with = |text: &str| Config::parse(text, "my_host", Ok(()), &mut secrets);
     let said = with("{\"insecure\": true}").err().unwrap()[0].to_string();
-    assert!(said.starts_with("  1:1 node: the host name \"my_host\" is no node name"), "{said}");
+    assert!(said.starts_with("  1:1 node: the host name \"my_host\" is not a valid node name"), "{said}");
     assert!(with("{\"insecure\": true, \"node\": \"a\"}").is_ok());
 }
 
@@ -498,7 +495,7 @@ fn an_address_that_is_bound_to_is_advertised() {
 fn metadata_that_would_not_fit_is_refused_with_the_size_of_each_part() {
     let tags = format!("\"tags\": {{\"x\": \"{}\"}}", "y".repeat(500));
     let said = problems_of(&tags);
-    assert!(said[0].starts_with("2:9 tags: what this node says of itself can become"), "{said:?}");
+    assert!(said[0].starts_with("2:9 tags: this node's gossip metadata could reach"), "{said:?}");
     assert!(said[0].contains("cluster 16, v ") && said[0].contains("x 505"), "{said:?}");
 }
 

@@ -86,7 +86,7 @@ impl<'a> Fields<'a> {
 pub fn read(line: &str) -> Result<Value, String> {
     match serde_json::from_slice(line.as_bytes()) {
         Ok(value @ Value::Object(_)) => Ok(value),
-        Ok(_) => Err("it is no object".into()),
+        Ok(_) => Err("not a JSON object".into()),
         Err(error) => Err(error.to_string()),
     }
 }
@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn only_an_object_is_read() {
         assert!(read(r#"{"a":1}"#).is_ok());
-        assert!(read("[1]").is_err_and(|error| error.contains("no object")));
+        assert!(read("[1]").is_err_and(|error| error.contains("not a JSON object")));
         assert!(read("{").is_err_and(|error| error.contains("EOF")));
     }
 }

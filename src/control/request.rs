@@ -165,9 +165,9 @@ impl Line {
             Value::Null => {}
             Value::Array(values) => values.into_iter().for_each(|value| match value {
                 Value::String(text) => texts.push(text),
-                _ => self.must_be(key, "a list of texts"),
+                _ => self.must_be(key, "a list of strings"),
             }),
-            _ => self.must_be(key, "a list of texts"),
+            _ => self.must_be(key, "a list of strings"),
         }
         texts
     }
@@ -224,7 +224,7 @@ impl Request {
     pub fn parse(line: &[u8]) -> Result<Self, String> {
         let mut line = match serde_json::from_slice(line) {
             Ok(Value::Object(fields)) => Line { fields, wrong: None },
-            Ok(_) => return Err(no_request("it is no object")),
+            Ok(_) => return Err(no_request("not a JSON object")),
             Err(error) => return Err(no_request(&error.to_string())),
         };
         let read = Self::read(&mut line);
@@ -532,12 +532,12 @@ mod tests {
             assert!(error(&line).contains("with a port"), "{bad}");
         }
         assert!(Request::parse(b"\xff\xfe").is_err());
-        assert!(error("[]").contains("it is no object"));
+        assert!(error("[]").contains("not a JSON object"));
         assert!(error(r#"{"cmd":"app","app":7,"to":"up"}"#).contains("\"app\" must be text"));
         assert!(error(r#"{"cmd":7}"#).contains("\"cmd\" must be text"));
         assert!(error(r#"{"cmd":"status","verbose":1}"#).contains("\"verbose\" must be true or false"));
         assert!(error(r#"{"cmd":"events","n":-1}"#).contains("\"n\" must be a whole number"));
-        assert!(error(r#"{"cmd":"join","targets":[7]}"#).contains("\"targets\" must be a list of texts"));
+        assert!(error(r#"{"cmd":"join","targets":[7]}"#).contains("\"targets\" must be a list of strings"));
     }
 
     #[test]

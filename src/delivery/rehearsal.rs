@@ -79,10 +79,13 @@ impl Delivery {
         };
         let mut retired = self.retired.iter().filter(|retired| retired.config.name == handler.config.name);
         if handler.has_run() || retired.any(Handler::has_run) {
-            return Err(format!("{} runs at this moment; try again when it has ended", wanted.handler));
+            return Err(format!("{} is running; try again when it has finished", wanted.handler));
         }
         if let Some(rehearsal) = &self.rehearsal {
-            return Err(format!("{} is being tested already; wait for its end", rehearsal.handler));
+            return Err(format!(
+                "{} is already being tested; try again when that has finished",
+                rehearsal.handler
+            ));
         }
         let run = rehearsed(handler, now, world, wanted)?;
         let id = self.out.next_id;
@@ -116,17 +119,17 @@ impl Delivery {
 /// What picored does after a run in earnest that ended so.
 fn follows(mode: Mode, place: Place, meaning: Meaning, timed_out: bool) -> &'static str {
     match (meaning, mode) {
-        (Meaning::Done, Mode::Sync) => "the outside equals the set: recorded",
-        (Meaning::Done, Mode::Event) => "the event is told: done with it",
-        (Meaning::Done, Mode::Picored1) => "the address is told: recorded",
-        (Meaning::Done, Mode::Serf) => "the event is told",
+        (Meaning::Done, Mode::Sync) => "success: the addresses would count as published",
+        (Meaning::Done, Mode::Event) => "success: the event would count as delivered",
+        (Meaning::Done, Mode::Picored1) => "success: the address would count as updated",
+        (Meaning::Done, Mode::Serf) => "success: the event would count as delivered",
         // As Serf does it.
-        (_, Mode::Serf) if timed_out => "over its timeout, so failed: not tried again",
-        (_, Mode::Serf) => "failed: not tried again",
-        (Meaning::Never, _) if place.is_one() => "never on this node: another one takes over",
-        (Meaning::Never, _) => "never on this node: not tried again before a reload",
-        (Meaning::Failed, _) if timed_out => "over its timeout, so failed: tried again later",
-        (Meaning::Failed, _) => "failed: tried again later",
+        (_, Mode::Serf) if timed_out => "timed out: would not be retried",
+        (_, Mode::Serf) => "failed: would not be retried",
+        (Meaning::Never, _) if place.is_one() => "cannot work on this node: another node would take over",
+        (Meaning::Never, _) => "cannot work on this node: would not be retried before a reload",
+        (Meaning::Failed, _) if timed_out => "timed out: would be retried later",
+        (Meaning::Failed, _) => "failed: would be retried later",
     }
 }
 
@@ -135,13 +138,13 @@ pub fn unknown<'n>(what: &str, name: &str, known: impl Iterator<Item = &'n str>)
     let name: String = name.chars().filter(|c| !c.is_control()).take(64).collect();
     let known: Vec<&str> = known.collect();
     let known = if known.is_empty() { "none".into() } else { known.join(", ") };
-    format!("no {what} {name}; {what}s of the configuration: {known}")
+    format!("no {what} {name}; configured {what}s: {known}")
 }
 
 fn rehearsed(handler: &Handler, now: Instant, world: &World<'_>, wanted: Wanted<'_>) -> Result<Run, String> {
     let config = &handler.config;
     if wanted.event.is_some() && config.mode == Mode::Sync {
-        return Err(format!("{} is told sets, not events; leave --event out", config.name));
+        return Err(format!("{} handles addresses, not events; leave out --event", config.name));
     }
     let node = wanted.node.unwrap_or(world.node);
     let member = world.members.iter().find(|member| *member.name == *node);

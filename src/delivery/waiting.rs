@@ -127,25 +127,26 @@ impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Gates(reason) => write!(f, "{reason}"),
-            Self::NoSet(Some(reason)) => write!(f, "no set to publish: {reason}"),
-            Self::NoSet(None) => write!(f, "no set to publish"),
+            Self::NoSet(Some(reason)) => write!(f, "addresses not decided yet: {reason}"),
+            Self::NoSet(None) => write!(f, "addresses not decided yet"),
             Self::Unseen(unseen) => write!(f, "{unseen}"),
-            Self::Runner(Some(node)) => write!(f, "{node} acts"),
-            Self::Runner(None) => write!(f, "no node can act"),
+            Self::Runner(Some(node)) => write!(f, "{node} runs it"),
+            Self::Runner(None) => write!(f, "no node can run it"),
             Self::Behind { writer } => write!(
                 f,
-                "what {writer} told last is not known here, so it is left as it is; `picored sync` tells what is known"
+                "this node does not know what {writer} last published, so it changes nothing; `picored \
+                 sync` publishes this node's view"
             ),
-            Self::OthersRun { node, .. } => write!(f, "waits for {node}'s run"),
-            Self::OwnOrphan { .. } => write!(f, "waits for a run that began before the restart"),
-            Self::OwnRun => write!(f, "waits for the handler's own run"),
+            Self::OthersRun { node, .. } => write!(f, "waiting for the run on {node}"),
+            Self::OwnOrphan { .. } => write!(f, "waiting for a run that began before the restart"),
+            Self::OwnRun => write!(f, "waiting for another run of this handler"),
             Self::Debounce { .. } => write!(f, "debounce"),
             Self::MinInterval { .. } => write!(f, "min_interval"),
             Self::Backoff { .. } => write!(f, "backoff"),
-            Self::StandsBack { .. } => write!(f, "failed three times in a row, stands back"),
-            Self::GaveUp => write!(f, "cannot run here until the configuration is loaded again"),
-            Self::Verify { nodes } => write!(f, "verify of {}", nodes.join(", ")),
-            Self::Ending => write!(f, "starts no more runs"),
+            Self::StandsBack { .. } => write!(f, "failed three times in a row, so another node takes over"),
+            Self::GaveUp => write!(f, "disabled on this node until `picored reload`"),
+            Self::Verify { nodes } => write!(f, "testing the public address of {}", nodes.join(", ")),
+            Self::Ending => write!(f, "picored is shutting down"),
         }
     }
 }
@@ -155,17 +156,19 @@ impl fmt::Display for Unseen {
         match self {
             Self::Member { node } => write!(
                 f,
-                "what is published is not known, and {node} was never seen alive; `picored sync` goes on without"
+                "the first run is waiting for {node}, which was never seen alive; run `picored sync` to go \
+                 ahead without it"
             ),
             Self::Verdict { node } => write!(
                 f,
-                "what is published is not known, and {node} has no verdict yet; `picored sync` goes on without"
+                "the first run is waiting for a check result from {node}; run `picored sync` to go ahead \
+                 without it"
             ),
             Self::Elsewhere { node } => write!(
                 f,
-                "nobody has told anything of this app yet, and {node} has the handler without it: load the same \
-                 configuration there, or say `picored sync`; if the handler is not meant for this app, name its own in \
-                 its \"apps\""
+                "the first run is waiting for {node}, which has this handler but not for this app: load \
+                 the same configuration there, or run `picored sync`; if the handler is not meant for this \
+                 app, correct its \"apps\""
             ),
         }
     }

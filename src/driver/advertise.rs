@@ -91,15 +91,16 @@ pub fn about_private(found: IpAddr, local: SocketAddr, join: &[IpAddr]) -> Optio
     let public = known.iter().filter(|own| is_public(own) && is_heard(own)).take(4);
     let public: Vec<String> = public.map(|own| format!("\"advertise\": \"{}\"", own.ip)).collect();
     let what = match public.is_empty() {
-        false => format!("say {}", public.join(" or ")),
+        false => format!("set {}", public.join(" or ")),
         true if join.iter().all(|ip| is_private(*ip)) => return None,
-        true => "name the public address of this server, which behind a NAT, as in most clouds, the machine itself \
-                 does not know"
-            .to_owned(),
+        true => {
+            "set it to this server's public address (behind NAT, as in most clouds, picored cannot detect it)"
+                .to_owned()
+        }
     };
     Some(format!(
-        "is not set, so the others are told the address of the default route, {found}, and that is a private one; if they \
-         are not all in that network, {what}"
+        "is not set, so this node advertises the address of the default route, {found}, which is private; \
+         unless all servers are in that network, {what}"
     ))
 }
 

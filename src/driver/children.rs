@@ -459,7 +459,7 @@ pub fn stored(exit: &Exit, output: &[u8]) -> Result<Option<String>, String> {
         Exit::NotStarted(why) => Err(why.to_string()),
         // See `StateFile::found`.
         Exit::Signal(signal) if !output.is_empty() => Ok(Some(format!(
-            "the state is written, but its writer was killed by signal {signal} before it was safe"
+            "the state was written, but the writer was killed by signal {signal} before it was synced to disk"
         ))),
         Exit::Code(code) => Err(format!("its writer ended with exit code {code}")),
         Exit::Signal(signal) => Err(format!("its writer was killed by signal {signal}")),

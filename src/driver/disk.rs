@@ -32,8 +32,9 @@ impl Disk {
                 notes.extend(text.as_bytes());
                 answer
             }
-            Self::Told(notes, at) => next(notes, at)
-                .unwrap_or_else(|| Err("the process that reads it for the daemon did not end well".into())),
+            Self::Told(notes, at) => {
+                next(notes, at).unwrap_or_else(|| Err("the process that reads the file failed".into()))
+            }
         }
     }
 }

@@ -142,8 +142,9 @@ fn unknown_users(config: &Config, passwd: &str) -> impl Iterator<Item = Problem>
 /// Who may write the file decides what runs: worth saying, where root runs it.
 fn writable_by_others(path: &Path) -> Option<String> {
     let mode = fs::metadata(path).ok()?.mode() & 0o7777;
-    (mode & 0o002 != 0)
-        .then(|| format!("this file can be written by others (mode {mode:04o}); what it names runs as root"))
+    (mode & 0o002 != 0).then(|| {
+        format!("this file can be written by others (mode {mode:04o}), and the programs in it run as root")
+    })
 }
 
 /// The text of the configuration, and whether it may hold secrets: why not, if others may read it.
@@ -153,8 +154,8 @@ pub fn read_config(path: &Path) -> Result<(String, Result<(), String>), String> 
             // Not written to its place at once: cron would start what is not edited yet.
             let path = path.display();
             format!(
-                "there is no such file; begin with: (umask 077; picored init > picored.json), edit that, and then: mv \
-                 picored.json {path}"
+                "there is no such file; create one with: (umask 077; picored init > picored.json), edit \
+                 it, then: mv picored.json {path}"
             )
         }
         _ => reason(&error),
@@ -167,7 +168,7 @@ pub fn read_secret(path: &str) -> Result<String, String> {
     let (text, metadata) = read_bounded(Path::new(path), CONFIG_FILE_MAX)
         .map_err(|error| format!("{path}: {}", reason(&error)))?;
     private(&metadata).map_err(|why| {
-        format!("{path}: {why}; a file that holds secrets must be its owner's alone (chmod 600)")
+        format!("{path}: {why}; a file with secrets must be readable by its owner only (chmod 600)")
     })?;
     Ok(text)
 }
@@ -194,7 +195,7 @@ pub fn read_bounded(path: &Path, max: usize) -> io::Result<(String, Metadata)> {
 fn private(metadata: &Metadata) -> Result<(), String> {
     let mode = metadata.mode() & 0o7777;
     if mode & READABLE != 0 {
-        return Err(format!("can be read by others than its owner (mode {mode:04o})"));
+        return Err(format!("can be read by other users (mode {mode:04o})"));
     }
     Ok(())
 }
@@ -205,6 +206,16 @@ pub(super) fn reason(error: &io::Error) -> String {
     let said = said.split(" (os error").next().unwrap_or("cannot be read");
     let mut letters = said.chars();
     letters.next().map_or(String::new(), |first| first.to_lowercase().chain(letters).collect())
+}
+
+/// `cargo install` installs the program alone.
+pub const INSTALL_HANDLERS: &str = "to install the shipped handlers and checks, run scripts/install-handlers from \
+    picored's sources as root (after `cargo install --git`, they are below ~/.cargo/git/checkouts)";
+
+/// Whether `program` is missing from one of the directories that the shipped handlers and checks are installed in.
+fn is_not_installed(program: &Path) -> bool {
+    ["/etc/picored/handlers", "/etc/picored/checks"].iter().any(|shipped| program.starts_with(shipped))
+        && matches!(program.try_exists(), Ok(false))
 }
 
 /// Why a program will not do.
@@ -228,10 +239,14 @@ pub fn check_program(path: &Path) -> Result<(), String> {
 
 fn look_at_program(path: &Path, root: bool) -> Result<(), Flaw> {
     let metadata = fs::metadata(path).map_err(|error| {
-        let has_arguments = path.to_string_lossy().contains(' ');
-        let how =
-            if has_arguments { "; each argument is an element of its own, behind the program" } else { "" };
-        unusable(path, &(reason(&error) + how))
+        let how = match () {
+            () if path.to_string_lossy().contains(' ') => {
+                "; write the program and each argument as separate list elements".into()
+            }
+            () if is_not_installed(path) => ["; ", INSTALL_HANDLERS].concat(),
+            () => String::new(),
+        };
+        unusable(path, &(reason(&error) + &how))
     })?;
     if !metadata.is_file() {
         return Err(unusable(path, "is not a regular file"));
@@ -352,9 +367,7 @@ mod tests {
     #[test]
     fn a_missing_configuration_says_what_to_do() {
         let said = load(Path::new("/nonexistent/picored.json")).err().unwrap().to_string();
-        let want = "picored: /nonexistent/picored.json: there is no such file; begin with: \
-                    (umask 077; picored init > picored.json), edit that, and then: mv picored.json \
-                    /nonexistent/picored.json";
+        let want = "picored: /nonexistent/picored.json: there is no such file; create one with: (umask 077; picored init > picored.json), edit it, then: mv picored.json /nonexistent/picored.json";
         assert_eq!(said, want);
     }
 
@@ -376,7 +389,7 @@ mod tests {
         let folder = Folder::new();
         let text = "{\"node\": \"a\", \"keys\": [\"AAAAAAAAAAAAAAAAAAAAAA==\"]}";
         let path = folder.file("c.json", text, 0o644);
-        assert!(load(&path).err().unwrap().to_string().contains("can be read by others"));
+        assert!(load(&path).err().unwrap().to_string().contains("can be read by other users"));
         folder.set_mode("c.json", 0o600);
         assert!(load(&path).is_ok());
     }
@@ -389,7 +402,7 @@ mod tests {
         assert_eq!(read(&path).as_deref(), Ok("A=1\n"));
         for mode in [0o640, 0o604] {
             folder.set_mode("s", mode);
-            assert!(read(&path).unwrap_err().contains("can be read by others"), "{mode:o}");
+            assert!(read(&path).unwrap_err().contains("can be read by other users"), "{mode:o}");
         }
         let big = folder.file("big", &"x".repeat(CONFIG_FILE_MAX + 1), 0o600);
         assert!(read(&big).unwrap_err().contains("longer than"));

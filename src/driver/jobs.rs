@@ -44,7 +44,7 @@ impl Driver {
     }
 
     pub(super) fn start_child(&mut self, job: Job<'_>, purpose: Purpose) -> io::Result<()> {
-        let full = || io::Error::other("too many children");
+        let full = || io::Error::other("too many child processes");
         // The state is stored whatever hangs.
         let room = CHILDREN_MAX + usize::from(matches!(purpose, Purpose::Store { .. }));
         if self.slots.count(|slot| matches!(slot, Slot::Child(_))) >= room {
@@ -54,7 +54,9 @@ impl Driver {
         let mut child = Child::spawn(&self.trampoline, job, purpose)?;
         if let Err(error) = child.register(self.poll.registry(), token(index)) {
             // Nobody would hear it. It must be reaped all the same, and that is when its failure is told.
-            ::log::warn!("event=child-failed a child cannot be listened to, so it is ended: {error}");
+            ::log::warn!(
+                "event=child-failed cannot read the output of a child process, so it is killed: {error}"
+            );
             child.signal(Signal::Kill);
         }
         self.slots.put(index, Slot::Child(Box::new(child)));

@@ -26,7 +26,7 @@ pub fn write(path: &Path, keys: &KeyRing, known: &KeyRing) -> Result<Option<Stri
     let synced = File::open(folder(&file)).and_then(|folder| folder.sync_all());
     Ok(synced
         .err()
-        .map(|error| format!("written, but its folder could not be synced to the disk: {}", named(error))))
+        .map(|error| format!("written, but its directory could not be synced to the disk: {}", named(error))))
 }
 
 /// At the start: a kill in the middle of a write has left a part of the keys.
@@ -45,7 +45,8 @@ fn is_known(path: &Path, keys: &KeyRing, known: &KeyRing) -> io::Result<()> {
     match keys::parse_file(&text) {
         Ok(held) if held == *keys || held == *known => Ok(()),
         _ => Err(io::Error::other(
-            "the file was changed and not reloaded; see that it holds the keys in use, too, and run `picored reload`",
+            "the file was changed and not reloaded; make sure it also contains the keys in use, then run \
+             `picored reload`",
         )),
     }
 }

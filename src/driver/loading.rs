@@ -91,7 +91,7 @@ impl Driver {
         match asker {
             Asker::Reload(client) => {
                 let words = self.agent.words_of_others();
-                let follows = |why| format!("{why}; all stays as it is");
+                let follows = |why| format!("{why}; nothing was changed");
                 let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)((disk, &words)));
                 self.agent.handle_reload(now, client, result);
                 self.notify.ready(&self.ready_text());
@@ -184,7 +184,7 @@ fn is_reader(slot: &Slot) -> bool {
 }
 
 pub fn hangs(since: Duration) -> String {
-    format!("the disk does not answer for {} s", since.as_secs())
+    format!("the disk has not responded for {} s", since.as_secs())
 }
 
 #[cfg(test)]

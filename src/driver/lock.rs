@@ -34,7 +34,7 @@ impl StateLock {
     pub fn none(state: &Path) -> Self {
         let path = lock_path(state);
         let warning =
-            format!("{}: the disk hangs; starts without a lock and without a state", path.display());
+            format!("{}: the disk hangs; starting without a lock and without saved state", path.display());
         Self { _files: Vec::new(), warning: Some(warning) }
     }
 }
@@ -47,7 +47,7 @@ pub fn lock_state(state: &Path) -> Result<Lock, String> {
     let path = lock_path(state);
     let failed = |error: io::Error| format!("{}: cannot be locked: {}", path.display(), reason(&error));
     let weaker = |error: &io::Error, what: &str| {
-        format!("{}: cannot be {what}: {}; what changes may not be stored", path.display(), reason(error))
+        format!("{}: cannot be {what}: {}; changes may not be saved", path.display(), reason(error))
     };
     let opened = make_folder(folder(&path)).and_then(|()| open(&path, true));
     let (file, mut problem) = match opened {

@@ -112,7 +112,7 @@ pub fn complain_of_loss() {
     if let (1.., Some(why), Output::File(log)) = (lines.lost, &lines.lost_why, &lines.output) {
         let (path, why) = (log.path.display(), reason(why));
         let text =
-            format!("picored: {path}: cannot be written: {why}; what happens is lost until it can be\n");
+            format!("picored: {path}: cannot be written: {why}; log lines are lost until this is fixed\n");
         let _ = write_stderr(text.as_bytes());
     }
 }

@@ -180,7 +180,7 @@ impl Driver {
             self.end_children();
             // The next program would not know of a signal that this one has caught.
             if self.is_told_to_stop() {
-                ::log::info!("event=stop it was told to stop while it ended for a restart");
+                ::log::info!("event=stop a stop signal cancelled the restart");
                 how = Ok(End::Exit(0));
             } else {
                 self.notify.reloading(); // the next program says when it is ready
@@ -327,7 +327,7 @@ impl Driver {
     fn reload(&mut self, now: Instant, client: Option<ClientId>) {
         self.notify.reloading();
         if let Err(error) = self.restore_control() {
-            ::log::warn!("event=control-failed the control socket cannot be made anew: {error}");
+            ::log::warn!("event=control-failed cannot recreate the control socket: {error}");
         }
         self.read_config(now, Asker::Reload(client));
     }
@@ -335,7 +335,7 @@ impl Driver {
     /// The first time asks, the second time does not.
     fn stop(&mut self, now: Instant, signal: i32) {
         if core::mem::replace(&mut self.stopping, true) {
-            ::log::warn!("event=stop reason=second-signal ending at once");
+            ::log::warn!("event=stop reason=second-signal exiting at once");
             self.exit = Some(End::Exit(u8::try_from(128 + signal).unwrap_or(u8::MAX)));
             return;
         }
@@ -363,7 +363,7 @@ impl Driver {
             }
             if gives_back {
                 if let Err(error) = self.restore_control() {
-                    ::log::debug!("event=control-failed the control socket cannot be made anew: {error}");
+                    ::log::debug!("event=control-failed cannot recreate the control socket: {error}");
                 }
                 self.watch_secrets(now);
                 self.given_back = now;
@@ -390,14 +390,17 @@ impl Driver {
         match check.and_then(|()| self.agent.restart(now)) {
             Ok(()) => {
                 self.found = None;
-                ::log::warn!("event=address-changed old={old} new={new} starts anew to tell the others");
+                ::log::warn!(
+                    "event=address-changed old={old} new={new} restarting to advertise the new address"
+                );
                 self.drain(now);
             }
             // Tried again as soon as that is seen twice more.
             Err(error) => {
                 self.moves_to = None;
                 ::log::error!(
-                    "event=address-changed old={old} new={new} the others are told the old one, for it cannot start anew: {error}"
+                    "event=address-changed old={old} new={new} still advertising the old address, because \
+                     picored cannot restart: {error}"
                 );
             }
         }

@@ -56,8 +56,8 @@ impl fmt::Display for BindError {
             Self::NotYet(addr) => write!(f, "cannot bind {addr}: address not available yet"),
             Self::InUse(addr) => write!(
                 f,
-                "cannot bind {addr}: another program (a second picored, a Serf agent?) uses this port; \
-                 `ss -lnptu sport = :{}` shows which; end it or set \"bind\" to another port",
+                "cannot bind {addr}: another program (a second picored, a Serf agent?) uses this port; `ss \
+                 -lnptu sport = :{}` shows which; stop it or set \"bind\" to another port",
                 addr.port()
             ),
             Self::Other(addr, error) => write!(f, "cannot bind {addr}: {error}"),

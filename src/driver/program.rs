@@ -50,7 +50,7 @@ pub fn replace(path: &Path) -> io::Error {
     let error = become_it(path, path);
     // The try left SIGPIPE to its default, which would end us if nobody reads what we log.
     core::mem::forget(Signals::new([Signal::PIPE.as_raw()]));
-    ::log::error!("event=restart-failed {}: {error}; starts the program again that runs", path.display());
+    ::log::error!("event=restart-failed {}: {error}; restarting the current version instead", path.display());
     ::log::logger().flush();
     become_it(Path::new(RUNNING), path)
 }

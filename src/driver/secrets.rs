@@ -125,7 +125,7 @@ impl Driver {
                 self.agent.handle_secrets(now, handler, &variables);
             }
             Err(why) => {
-                let problem = format!("{why}; what was read there before is used");
+                let problem = format!("{why}; using the values read earlier");
                 if self.preparing.problem(handler) != Some(&problem) {
                     ::log::warn!("event=env-file handler={handler} {problem}");
                     self.preparing.set_problem(handler, Some(problem));

@@ -104,8 +104,8 @@ impl Sources {
         let other = advertise::default_advertise(local).filter(|other| is_found && *other != advertise);
         if let Some(other) = other {
             ::log::info!(
-                "event=advertise addr={advertise} the others are told this address, for \"join\" names it, and not that of the \
-                 default route, {}, which is a private one",
+                "event=advertise addr={advertise} advertising this address from \"join\", because the \
+                 default route's address, {}, is private",
                 other.ip()
             );
         }
@@ -154,9 +154,11 @@ fn find_advertise(
         && local.ip().is_unspecified()
         && advertise::default_advertise(local).is_some_and(|at| at.is_ipv6());
     if is_fallback && clock::now().since(clock::started()) < IPV4_COMES_WITHIN {
-        return Ok(Err("no address to advertise yet: IPv6 has a default route and IPv4 none, which after a boot often comes \
-                       later; it is waited for until the machine is up for a minute, or set \"advertise\""
-            .into()));
+        return Ok(Err(
+            "no address to advertise yet: only IPv6 has a default route; waiting for IPv4 until one minute \
+             after boot (set \"advertise\" to skip this)"
+                .into(),
+        ));
     }
     Ok(found.ok_or_else(|| {
         "no address to advertise: no default route (yet), and \"advertise\" is not set".into()
@@ -303,7 +305,7 @@ enum Wanted {
 fn restarting(request: &Request) -> String {
     match request {
         Request::Reload => {
-            let all = "everything (it had not started yet, and starts again)".to_owned();
+            let all = "everything (picored was still starting, and starts over)".to_owned();
             reply_line(&Reloaded { changed: vec![all], ..Reloaded::default() })
         }
         _ => reply_line(&Done { message: "restarting".into() }),
@@ -323,7 +325,7 @@ fn control_failure(path: &Path, error: &io::Error) -> Failure {
         },
         io::ErrorKind::AlreadyExists => Failure {
             code: SYSTEM_ERROR,
-            text: format!("control socket {path}: there is a file that is no socket"),
+            text: format!("control socket {path}: the file exists and is not a socket"),
         },
         _ => Failure::system(&format!("control socket {path}"), error),
     }

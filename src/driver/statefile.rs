@@ -115,7 +115,7 @@ impl StateFile {
             Ok(path) => path,
             Err(error) => {
                 let path = self.path.display();
-                found.warnings.push(format!("{path}: {}; starts without a state", reason(&error)));
+                found.warnings.push(format!("{path}: {}; starting without saved state", reason(&error)));
                 return found;
             }
         };
@@ -127,8 +127,8 @@ impl StateFile {
             // A disk that is not mounted yet: what it holds is not to be written over when it is.
             self.unread = true;
             found.warnings.push(format!(
-                "{}: the folder that the link leads to is not there; starts without a state, and one that is found \
-                 there later becomes {}",
+                "{}: the link points into a missing directory; starting without saved state. A state file \
+                 that appears there later is renamed to {}",
                 path.display(),
                 beside(&path, "unread").display()
             ));
@@ -149,7 +149,7 @@ impl StateFile {
                 self.unread = true;
                 let kept = beside(&path, "unread");
                 found.warnings.push(format!(
-                    "{}: cannot be read: {why}; it stays, and becomes {} when a state is written",
+                    "{}: cannot be read: {why}; it will be renamed to {} when the state is next saved",
                     path.display(),
                     kept.display()
                 ));
@@ -166,9 +166,9 @@ impl StateFile {
                 found.warnings.push(format!("the previous state is used instead, {}", previous.display()));
             }
             Ok(None) if found.warnings.is_empty() => {}
-            Ok(None) => found.warnings.push("there is no previous state; starts without one".into()),
+            Ok(None) => found.warnings.push("there is no previous state; starting without one".into()),
             Err(Useless::Damaged(why) | Useless::Unread(why)) => {
-                found.warnings.push(format!("{}: {why}; starts without a state", previous.display()));
+                found.warnings.push(format!("{}: {why}; starting without saved state", previous.display()));
             }
         }
     }
@@ -233,12 +233,12 @@ impl StateFile {
         if self.unread {
             self.keep_unread(path)?;
         } else if let Err(error) = self.keep_previous(path) {
-            doubts.push(format!("the one before it could not be kept: {}", reason(&error)));
+            doubts.push(format!("the previous state could not be kept: {}", reason(&error)));
         }
         fs::rename(new, path)?;
         // The name, too, is to outlive a power cut. Not every file system can promise that.
         if let Err(error) = (self.disk.sync_folder)(folder(path)) {
-            doubts.push(format!("its folder could not be synced to the disk: {}", reason(&error)));
+            doubts.push(format!("its directory could not be synced to the disk: {}", reason(&error)));
         }
         Ok(doubts)
     }
@@ -279,15 +279,15 @@ fn target(path: &Path) -> io::Result<PathBuf> {
             Err(_) => return Ok(path), // no link, or nothing: whoever opens it is told which
         }
     }
-    Err(io::Error::other("too many links lead from one to the next"))
+    Err(io::Error::other("too many levels of symbolic links"))
 }
 
 /// An error for a folder, a device, a pipe: the name of a file is wanted, or one that nothing has.
 fn a_file_or_nothing(path: &Path) -> io::Result<()> {
     match fs::metadata(path) {
-        Ok(found) if !found.is_file() => Err(io::Error::other(
-            "this is no file (but a folder, a device, a pipe): name a file, or a new one",
-        )),
+        Ok(found) if !found.is_file() => {
+            Err(io::Error::other("not a regular file; name a regular file or a new path"))
+        }
         _ => Ok(()),
     }
 }
@@ -412,7 +412,11 @@ mod tests {
         let mut early = StateFile::new(link.clone());
         let found = early.read();
         assert_eq!((node(&found), found.warnings.len()), (None, 1), "{:?}", found.warnings);
-        assert!(found.warnings[0].contains("the folder that the link leads to"), "{:?}", found.warnings);
+        assert!(
+            found.warnings[0].contains("the link points into a missing directory"),
+            "{:?}",
+            found.warnings
+        );
         assert!(early.write(&state("c")).is_err() && !disk.exists());
         fs::create_dir(&disk).unwrap();
         fs::write(&file, state("b")).unwrap();
@@ -424,7 +428,7 @@ mod tests {
         // Links in a circle end somewhere.
         let circle = etc.join("circle");
         std::os::unix::fs::symlink("circle", &circle).unwrap();
-        assert!(write(&circle, &state("c")).unwrap_err().contains("too many links"));
+        assert!(write(&circle, &state("c")).unwrap_err().contains("too many levels"));
         assert_eq!((node(&read(&circle)), read(&circle).warnings.len()), (None, 1));
         fs::remove_dir_all(&folder).unwrap();
     }
@@ -537,8 +541,8 @@ mod tests {
         std::os::unix::fs::symlink("socket", &link).unwrap();
         for path in [&folder, &socket, &link] {
             let problem = StateFile::new(path.clone()).problem().unwrap_or_default();
-            assert!(problem.contains("this is no file"), "{path:?}: {problem}");
-            assert!(write(path, &state("b")).unwrap_err().contains("this is no file"), "{path:?}");
+            assert!(problem.contains("not a regular file"), "{path:?}: {problem}");
+            assert!(write(path, &state("b")).unwrap_err().contains("not a regular file"), "{path:?}");
             assert!(!fs::metadata(path).unwrap().is_file());
         }
         fs::remove_dir_all(&folder).unwrap();

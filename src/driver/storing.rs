@@ -117,8 +117,7 @@ impl Driver {
         } else {
             return false;
         }
-        let why =
-            "the disk took so long to store the state or to read its secrets that it was not started".into();
+        let why = "the disk took too long to save the state or to read the handler's secrets".into();
         self.agent.handle_exit(now, id, Exit::NotStarted(why), &[]);
         true
     }
@@ -135,7 +134,8 @@ impl Driver {
         while let Some(index) = self.slots.find(is_writer) {
             if start.elapsed() > STORE_MAX {
                 ::log::warn!(
-                    "event=state-not-stored the last state is not stored, the next start knows an older one: {}",
+                    "event=state-not-stored the latest state was not saved, so the next start loads an \
+                     older one: {}",
                     slow()
                 );
                 return;

@@ -53,58 +53,55 @@ impl fmt::Display for Refusal {
             STREAMS_MAX, STREAMS_TOTAL_MAX, USER_MESSAGES_MAX,
         };
         match self {
-            Self::Members => write!(f, "a member more than the {MEMBERS_MAX} that this node keeps"),
+            Self::Members => write!(f, "a member beyond the limit of {MEMBERS_MAX}"),
             Self::Streams => write!(
                 f,
-                "a connection more than the {} that others may have open here at once; nodes try again by themselves",
+                "an incoming connection beyond the limit of {} at once; nodes retry automatically",
                 STREAMS_MAX - OWN_STREAMS
             ),
             Self::StreamBytes => write!(
                 f,
-                "tables of members of more than {} MiB at once; nodes send theirs again by themselves",
+                "member lists of more than {} MiB at once; nodes retry automatically",
                 STREAMS_TOTAL_MAX >> 20
             ),
             Self::Exchange => write!(
                 f,
-                "a table of more than {STREAM_NODES_MAX} members or {} MiB, the most that picored reads; a cluster as large \
-                 as that one has no place for this node",
+                "a list of more than {STREAM_NODES_MAX} members or {} MiB; picored cannot join a cluster \
+                 that large",
                 STREAM_MAX >> 20
             ),
-            Self::Datagrams => write!(f, "a datagram more than the {REPLIES_MAX} that may wait to be sent"),
-            Self::Relays => write!(f, "a ping more than the {RELAYS_MAX} that are relayed at once"),
-            Self::NoMember => write!(f, "a ping to be relayed to an address that is no member's here"),
+            Self::Datagrams => write!(f, "a datagram beyond the send queue's limit of {REPLIES_MAX}"),
+            Self::Relays => write!(f, "a relayed ping beyond the limit of {RELAYS_MAX} at once"),
+            Self::NoMember => write!(f, "a request to ping an address that belongs to no known member"),
             Self::UserMessage => {
-                write!(f, "an event, query or other message that fits no datagram of {PACKET_OUT_MAX} bytes")
+                write!(
+                    f,
+                    "an event, query or other message too large for a datagram of {PACKET_OUT_MAX} bytes"
+                )
             }
             Self::UserMessages => write!(
                 f,
-                "more than {USER_MESSAGES_MAX} messages of another application in a minute; the others are not passed on"
+                "more than {USER_MESSAGES_MAX} messages of another application in a minute; the rest are \
+                 not forwarded"
             ),
             Self::KeyQueries => {
-                write!(
-                    f,
-                    "a change of keys more than the {KEY_QUERIES_MAX} that wait to be stored; ask again"
-                )
+                write!(f, "a key change while {KEY_QUERIES_MAX} are waiting to be stored; try again")
             }
             Self::Answer => write!(f, "an answer to a query of more than {QUERY_RESPONSE_MAX} bytes"),
-            Self::Name => write!(
-                f,
-                "the name of a node that is longer than {NAME_MAX} bytes; give that node a shorter one"
-            ),
+            Self::Name => write!(f, "a node name longer than {NAME_MAX} bytes; give that node a shorter one"),
             Self::Metadata => {
                 write!(
                     f,
                     "a member with tags of more than {META_MAX} bytes; give that node fewer or shorter ones"
                 )
             }
-            Self::Incarnation => write!(
-                f,
-                "an incarnation above {INCARNATION_MAX}, which no node reaches by counting; look for what sends it"
-            ),
+            Self::Incarnation => {
+                write!(f, "an incarnation above {INCARNATION_MAX}, which is implausible; check the sender")
+            }
             Self::LamportTime => write!(
                 f,
-                "an event, query or intent with a Lamport time above {LAMPORT_MAX}, which no cluster reaches by \
-                 counting; look for what sends it"
+                "an event, query or intent with a Lamport time above {LAMPORT_MAX}, which is implausible; \
+                 check the sender"
             ),
         }
     }

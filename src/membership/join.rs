@@ -32,7 +32,7 @@ pub struct JoinEntry<'a> {
 
 /// How the errors begin of one who is there, and cannot be joined: another key, label or cluster. To forget it would part
 /// healthy servers.
-pub const IS_THERE: &str = "it is there, but";
+pub const IS_THERE: &str = "it is reachable, but";
 
 /// One entry of `join`: tried until it is reached, and again whenever nobody there is known to run.
 pub(super) struct Join {
@@ -550,14 +550,14 @@ impl Once {
 /// Why a join of oneself is none.
 const IS_SELF: &str = "that is this node itself";
 /// Why a lone node is not joined.
-const SAME_NAME: &str = "another node there has this node's name: give one of them its own (\"node\")";
-const NAME_TAKEN: &str = "the node there has the name of another member: give one of them its own (\"node\")";
-const REFUSED: &str = "it is there, but its members were refused: they are of another \"cluster\", \"allow\" does not \
-                       name their addresses, or the table is full (the log says which)";
+const SAME_NAME: &str = "the node there has this node's name: rename one of them (\"node\")";
+const NAME_TAKEN: &str = "the node there has the name of another member: rename one of them (\"node\")";
+const REFUSED: &str = "it is reachable, but its members were refused: their \"cluster\" differs, they are not in \"allow\", \
+     or the member list is full (the log says which)";
 /// Why the rest of a join is not tried.
-const LEAVES: &str = "this node is leaving; it joins nobody";
+const LEAVES: &str = "this node is leaving and cannot join others";
 
-const COPIED: &str = "it leads to this server itself, which has another name: correct it in /etc/hosts";
+const COPIED: &str = "it resolves to this server, which has another name: correct it in /etc/hosts";
 
 /// Not an address to reach anybody at. A look-up of the machine's own name gives it, behind those that are the machine's.
 pub const THIS_MACHINE: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);

@@ -182,8 +182,8 @@ impl Membership {
     pub(super) fn ping_not_sent(&mut self, to: SocketAddr, error: SendError) {
         let text = match error {
             SendError::Unreachable => "this machine has no route to it",
-            SendError::NotPermitted => "a firewall of this machine forbids it",
-            SendError::NoBuffers => "this machine has no room to send it",
+            SendError::NotPermitted => "a firewall on this machine blocks it",
+            SendError::NoBuffers => "this machine's send buffers are full",
             SendError::Other => "this machine cannot send to it",
         };
         for ping in &mut self.pings {

@@ -389,9 +389,9 @@ impl Membership {
     }
 }
 
-const NOT_ENCRYPTED: &str = "this node runs without keys; to begin with keys it must be started anew";
+const NOT_ENCRYPTED: &str = "this node runs without keys; turning encryption on takes a restart";
 
-const NOT_READABLE: &str = "the request for a change of keys cannot be read here; nothing was changed";
+const NOT_READABLE: &str = "invalid key change request; nothing was changed";
 
 fn pass_on(queue: &mut Broadcasts, ltime: u64, id: u64, payload: &[u8]) {
     let mut bytes = Vec::with_capacity(1 + payload.len());

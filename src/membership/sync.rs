@@ -531,7 +531,7 @@ impl Membership {
     }
 }
 
-const NO_SENSE: &str = "the answer makes no sense (another key, label or protocol?)";
+const NO_SENSE: &str = "its answer is unreadable (another key, label or protocol?)";
 const NO_ANSWER: &str = "no answer in time";
 
 /// The push/pull interval of a cluster of this size: `ceil(log2(members / 32)) + 1` times as long from 33 members on (P 7.8).

@@ -28,8 +28,8 @@ pub fn verify_protocol<'a>(all: impl Iterator<Item = Versions<'a>> + Clone) -> R
             let (a, b) = (oldest.name, newest.name);
             let (least, greatest) = (oldest.vsn[base], newest.vsn[base + 1]);
             return Err(format!(
-                "{a} understands {what} versions {least} to {max} and {b} {min} to {greatest}: no cluster can hold \
-                 both (setting \"peers\")"
+                "{a} understands {what} versions {least} to {max} and {b} {min} to {greatest}: they cannot \
+                 be in one cluster (see \"peers\")"
             )
             .into());
         }

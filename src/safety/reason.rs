@@ -124,126 +124,128 @@ impl Reason {
 }
 
 /// Who is cut off misses healthy servers, and must not drop them. A name is forgotten, an address stands in the file.
-const GONE: &str = "see whether they run and answer this node (`picored ping NAME`, `picored join ADDR`), and drop only what \
-                    is gone for good: a name by `picored forget`, an address from \"join\"";
+const GONE: &str = "check the missing servers (`picored ping NAME`, `picored join ADDR`). Only if one is gone for good, \
+     run `picored forget NAME` and remove it from \"join\"";
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Settling => write!(f, "still settling: not every configured peer was reached yet"),
-            Self::SettlingAgain => write!(f, "settling again: the majority is back, its news are waited for"),
-            Self::NoVerdictHere { app } => write!(f, "the checks of {app} have no verdict here yet"),
+            Self::Settling => write!(f, "still settling: some configured peers have not been reached yet"),
+            Self::SettlingAgain => {
+                write!(f, "settling again: the majority is back, waiting for its latest state")
+            }
+            Self::NoVerdictHere { app } => write!(f, "the checks of {app} have no result here yet"),
             Self::Namesake { addr } => {
                 write!(
                     f,
-                    "another server, {addr}, has this node's name, and they would act against each other; "
+                    "another server, {addr}, has this node's name, and they would undo each other's changes; "
                 )?;
-                write!(f, "give one of them another \"node\"")
+                write!(f, "rename one of them (\"node\")")
             }
             Self::WasLate => {
-                write!(f, "in doubt of itself: it came round too late (suspended or starved); ")?;
-                write!(f, "two clean probe rounds are waited for")
+                write!(f, "self-check failed: picored stalled (suspended or overloaded); ")?;
+                write!(f, "waiting for two clean probe rounds")
             }
             Self::CannotSend { unsendable, others } => {
                 write!(
                     f,
-                    "in doubt of itself: the system refuses to send to {unsendable} of {others} members; "
+                    "self-check failed: the system refuses to send to {unsendable} of {others} members; "
                 )?;
-                write!(
-                    f,
-                    "look at this server's routes and firewall, or, where it has IPv6 alone, let them "
-                )?;
-                write!(f, "\"advertise\" theirs")
+                write!(f, "check this server's routes and firewall. If it has only IPv6, the others must ")?;
+                write!(f, "\"advertise\" IPv6 addresses")
             }
             Self::Unwell { score } => {
-                write!(f, "in doubt of itself: its health score is {score}, at most 4 will do; ")?;
-                write!(f, "look at this server's load and network")
+                write!(f, "self-check failed: the health score is {score}, and the limit is 4; ")?;
+                write!(f, "check this server's load and network")
             }
             Self::NoWitness { alive, voters, missing } => {
                 write!(f, "no quorum: {alive} of {voters} alive ({missing} missing), ")?;
-                write!(f, "and no \"witness\" is configured that could tell whether this node is cut off; ")?;
+                write!(f, "and no \"witness\" is configured to tell whether this node is cut off; ")?;
                 write!(f, "{GONE}")
             }
             Self::WitnessSilent { answered, needed, missing } => {
                 write!(
                     f,
-                    "no quorum: {missing} missing, and {answered} of at least {needed} witnesses answer: "
+                    "no quorum: {missing} missing, and {answered} witnesses answer ({needed} needed): "
                 )?;
-                write!(f, "this node is cut off, or they are down")
+                write!(f, "this node is cut off, or the witnesses are down")
             }
             Self::WitnessNotTried { answered, needed, missing } => {
-                write!(
-                    f,
-                    "waiting: {missing} missing, {answered} of at least {needed} witnesses answer, and "
-                )?;
-                write!(f, "the others could not be asked yet")
+                write!(f, "waiting: {missing} missing, {answered} witnesses answer ({needed} needed), and ")?;
+                write!(f, "the others have not been tested yet")
             }
             Self::Waiting { alive, voters, missing } => {
                 write!(
                     f,
-                    "waiting: {alive} of {voters} alive ({missing} missing), no majority; the delay runs"
+                    "waiting: {alive} of {voters} alive ({missing} missing), so \"half_delay\" or \
+                     \"minority_delay\" must pass first"
                 )
             }
             Self::Suspecting { alive, suspects, voters } => {
                 write!(f, "waiting: {alive} of {voters} alive, but {suspects} of them suspected")
             }
             Self::MissingNotTried { node } => {
-                write!(f, "waiting: half of the voters is alive, and {node} is still being tried")
+                write!(f, "waiting: only half of the nodes are alive, and {node} is still being tested")
             }
             Self::MissingServes { node } => {
                 write!(
                     f,
-                    "no quorum: half of the voters is alive, and {node} still serves, so it may act itself; "
+                    "no quorum: only half of the nodes are alive, and {node} still serves, so it may make \
+                     changes itself; "
                 )?;
-                write!(f, "look at the gossip port and at picored there")
+                write!(f, "check picored and the gossip port there")
             }
             Self::Minority { alive, voters, missing } => {
                 write!(f, "no quorum: {alive} of {voters} alive ({missing} missing); ")?;
                 write!(f, "{GONE}")
             }
             Self::NoVerdictThere { node } => {
-                write!(f, "{node} has no verdict yet, and nothing was ever published")
+                write!(f, "{node} has no check result yet, and nothing has been published so far")
             }
-            Self::NoVerdictYet { node } => write!(f, "{node} has no verdict yet: stays as it is"),
+            Self::NoVerdictYet { node } => write!(f, "{node} has no check result yet: left unchanged"),
             Self::NotTried { node } => {
-                write!(f, "{node} failed, and whether it still serves is being tried: stays published")
+                write!(f, "{node} failed, and stays published while picored tests whether it still serves")
             }
             Self::StillServes { node } => {
                 write!(
                     f,
-                    "{node} failed but still serves: stays published; look at picored and its port there, or, if that server is \
-                     gone and its address another's, say `picored forget {node}`"
+                    "{node} failed but still serves: stays published; check picored and the gossip port \
+                     there. If the server is gone and its address now belongs to someone else, run \
+                     `picored forget {node}`"
                 )
             }
             Self::JustFailed { node } => {
-                write!(f, "{node} failed just now (\"node_down_after\"): stays published")
+                write!(f, "{node} has just failed: stays published until \"node_down_after\" has passed")
             }
-            Self::JustBack { node } => write!(f, "{node} is back just now (\"hold_up\"): not published yet"),
+            Self::JustBack { node } => {
+                write!(f, "{node} has just returned: not published until \"hold_up\" has passed")
+            }
             Self::PrivateAddress { node } => {
                 write!(
                     f,
-                    "{node} has only the private address that the other nodes use, beside public ones: not published; say \
-                     there what is to be (\"publish\")"
+                    "{node} has only a private address while others have public ones: not published; set \
+                     \"publish\" on {node}"
                 )
             }
             Self::KeepLast { good, needed } => {
-                write!(f, "only {good} of at least {needed} up: nothing is removed")
+                write!(f, "only {good} up, and min_up is {needed}: nothing is removed")
             }
             Self::NothingToKeep { good, needed } => {
-                write!(f, "only {good} of at least {needed} up, and nothing was published that could be kept")
+                write!(f, "only {good} up, and min_up is {needed}: nothing has been published yet")
             }
             Self::MinUp { good, needed } => {
-                write!(f, "only {good} of at least {needed} up: all_down decides what is published")
+                write!(f, "only {good} up, and min_up is {needed}: all_down decides what is published")
             }
             Self::Fallback { good, needed } => {
-                write!(f, "only {good} of at least {needed} up: the fallback addresses are published")
+                write!(f, "only {good} up, and min_up is {needed}: the fallback addresses are published")
             }
             Self::TooMany { leaving, of, percent } => {
                 write!(
                     f,
-                    "{leaving} of {of} addresses would be gone within 5 min, \"max_remove\" is {percent} %: "
+                    "{leaving} of {of} addresses would be removed within 5 min, but \"max_remove\" is \
+                     {percent} %: "
                 )?;
-                write!(f, "no more are removed; `picored sync --force` does it")
+                write!(f, "no more are removed; `picored sync --force` overrides the limit")
             }
         }
     }

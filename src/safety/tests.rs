@@ -252,7 +252,7 @@ fn a_percentage_is_of_the_known_nodes_not_in_maintenance_rounded_up_and_at_least
 #[test]
 fn a_reason_is_a_sentence_for_people() {
     let reason = Reason::KeepLast { good: 0, needed: 1 };
-    assert_eq!(reason.to_string(), "only 0 of at least 1 up: nothing is removed");
+    assert_eq!(reason.to_string(), "only 0 up, and min_up is 1: nothing is removed");
 }
 
 #[test]

@@ -170,7 +170,7 @@ fn the_public_address_that_join_names_goes_before_a_private_default_route() {
         node.start_as(command);
         assert_eq!(advertised(&node).as_deref(), Some(expected), "{join:?}");
         let said = match expected {
-            "10.0.0.5:7946" => r#"say "advertise": "203.0.113.10""#,
+            "10.0.0.5:7946" => r#"set "advertise": "203.0.113.10""#,
             _ => "event=advertise addr=203.0.113.10:7946",
         };
         assert!(node.log().contains(said), "{}", node.log());

@@ -97,7 +97,7 @@ fn restarts_and_kills_at_bad_moments_leave_a_bounded_number_of_files_and_bytes()
         wait_for("an answer", SOON, || {
             // In JSON each takes two bytes: too long for certain, whatever else is known by then.
             let answer = node.run(&["maint", "on", "--reason", &"\"".repeat(190)]);
-            String::from_utf8_lossy(&answer.stdout).contains("in memory only")
+            String::from_utf8_lossy(&answer.stdout).contains("lost at the next restart")
         });
         node.kill();
         assert_bounded(&state, &log, state_max);

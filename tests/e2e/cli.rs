@@ -158,7 +158,7 @@ fn one_that_hangs_is_replaced_from_cron_but_not_for_a_broken_file() {
     let output = daemon.0.run(&["run", "--cron"]);
     let said = text(&output.stderr);
     assert_eq!(output.status.code(), Some(78), "{said}");
-    assert!(said.contains("not started") && said.contains("it is left alone"), "{said}");
+    assert!(said.contains("not started") && said.contains("it was left running"), "{said}");
     assert!(daemon.0.is_running());
 
     std::fs::write(daemon.0.config_path(), whole).expect("own folder");
@@ -182,7 +182,7 @@ fn one_that_hangs_is_replaced_from_cron_but_not_for_a_broken_file() {
     let said = text(&output.stderr);
     assert_eq!(output.status.code(), Some(0), "{said}");
     assert!(
-        said.contains(&format!("(process {first}) did not answer")) && said.contains("was ended"),
+        said.contains(&format!("(process {first}) did not answer")) && said.contains("was killed"),
         "{said}"
     );
     assert!(!daemon.0.is_running());
@@ -202,7 +202,7 @@ fn stop_ends_also_who_does_not_answer_and_nobody_else() {
     assert!(hangs.is_running());
     let output = hangs.run(&["stop"]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    assert!(text(&output.stdout).contains("was ended") && !hangs.is_running(), "{output:?}");
+    assert!(text(&output.stdout).contains("was killed") && !hangs.is_running(), "{output:?}");
     assert!(deaf.is_running());
 
     std::fs::remove_file(deaf.config_path().with_file_name("picored.sock")).expect("its socket");
@@ -247,7 +247,7 @@ fn who_listens_where_the_file_said_before_is_named() {
         let said = text(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         assert!(
-            said.contains(&format!("process {}", daemon.pid())) && said.contains(&format!("--socket {old} ")),
+            said.contains(&format!("process {}", daemon.pid())) && said.contains(&format!("--socket {old}`")),
             "{said}"
         );
     }

@@ -133,11 +133,14 @@ fn handlers_run_whatever_the_disk_does_and_a_person_is_told() {
         node.disk.have(trouble);
         let runs = node.runs();
         let said = node.daemon.run(&["app", "web", "down"]);
-        assert!(String::from_utf8_lossy(&said.stdout).contains("in memory only"), "{trouble:?}: {said:?}");
+        assert!(
+            String::from_utf8_lossy(&said.stdout).contains("lost at the next restart"),
+            "{trouble:?}: {said:?}"
+        );
         wait_for("the handler to run", SOON, || node.runs() > runs);
         assert_eq!(node.daemon.folder.read("sets").lines().last(), Some(""), "{trouble:?}");
         let problems = node.daemon.status()["problems"].to_string();
-        assert!(problems.contains("not stored"), "{trouble:?}: {problems}");
+        assert!(problems.contains("cannot save the state"), "{trouble:?}: {problems}");
         node.assert_on_time();
         if trouble == Trouble::ReadOnly {
             continue;
@@ -146,7 +149,7 @@ fn handlers_run_whatever_the_disk_does_and_a_person_is_told() {
         // The late writer may not have ended yet.
         wait_for("what a person says to be stored", SOON, || {
             let said = node.daemon.run(&["app", "web", "auto"]);
-            said.status.success() && !String::from_utf8_lossy(&said.stdout).contains("memory")
+            said.status.success() && !String::from_utf8_lossy(&said.stdout).contains("could not be saved")
         });
         wait_for("the log to go on", SOON, || node.log().contains("event=state-stored"));
     }
@@ -245,16 +248,16 @@ fn a_secret_is_used_as_it_stands_in_its_file() {
     assert!(tested.contains("********") && !tested.contains("second#2"), "{tested}");
     assert!(daemon.log().contains("handlers.dns.env_file"), "{}", daemon.log());
     for (text, mode, why) in [
-        ("TOKEN=third#3\nTOKEN=third#3\n", 0o600, "line 2 of the file: TOKEN is there twice"),
-        ("TOKEN=third#3\n", 0o644, "can be read by others"),
+        ("TOKEN=third#3\nTOKEN=third#3\n", 0o600, "line 2 of the file: TOKEN appears twice"),
+        ("TOKEN=third#3\n", 0o644, "can be read by other users"),
     ] {
         write(text, mode);
         let tested = said(&["test-handler", "dns"]);
-        assert_eq!(last(), "second#2", "what was read before");
-        assert!(tested.contains(why) && tested.contains("is used"), "{tested}");
+        assert_eq!(last(), "second#2", "the values read earlier");
+        assert!(tested.contains(why) && tested.contains("the values read earlier"), "{tested}");
         assert!(!tested.contains("second#2") && !tested.contains("third#3"), "{tested}");
     }
     write("TOKEN=fourth#4\n", 0o600);
-    assert!(!said(&["test-handler", "dns"]).contains("is used"));
+    assert!(!said(&["test-handler", "dns"]).contains("the values read earlier"));
     assert_eq!(last(), "fourth#4");
 }

@@ -166,7 +166,7 @@ fn a_limit_of_file_sizes_ends_nothing() {
     limited.args(["-c", "ulimit -f 0; exec \"$@\"", "sh"]).arg(picored());
     node.start_as(limited);
     wait_for("a word of it", SOON, || node.status()["state_problem"].to_string().contains("file too large"));
-    let told = "the log is not written:";
+    let told = "cannot write the log:";
     wait_for("a word of the log", SOON, || {
         String::from_utf8_lossy(&node.run(&["events"]).stdout).contains(told)
     });
@@ -183,7 +183,7 @@ fn who_asks_is_told_that_the_log_is_not_written() {
     wait_for("the log", SOON, || log.is_file());
     std::fs::remove_file(&log).expect("own file");
     std::fs::create_dir(&log).expect("own folder");
-    let told = format!("the log is not written: {}: is a directory", log.display());
+    let told = format!("cannot write the log: {}: is a directory", log.display());
     wait_for("a word of it", SOON, || {
         node.run(&["reload"]); // something to log
         String::from_utf8_lossy(&node.run(&["events"]).stdout).contains(&told)

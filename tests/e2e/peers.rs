@@ -76,7 +76,7 @@ fn a_person_joins_pings_and_forgets_members() {
     n2.kill();
     wait_for_state(n1, "n2", "failed");
     let (code, out) = said(&n1.run(&["ping"]));
-    assert!(code == Some(1) && out.contains("nothing of n2 answers (connection refused)"), "{out}");
+    assert!(code == Some(1) && out.contains("n2 does not answer at all (connection refused)"), "{out}");
     let told = pings(n1, &[]);
     assert_eq!((&told[0]["udp_why"], &told[0]["state"]), (&json!("no answer"), &json!("failed")));
     assert!(is_time(&told[1]["udp_ms"]) && told[1]["problem"].is_null(), "{told:?}");
@@ -256,10 +256,7 @@ fn blocked_udp() {
     let (code, out) = said(&n1.run(&["ping"]));
     // Lines are broken where they must be.
     let flat = out.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(
-        code == Some(1) && flat.contains(&format!("let UDP port {p2} there and {p1} here through")),
-        "{out}"
-    );
+    assert!(code == Some(1) && flat.contains(&format!("open UDP port {p2} there and {p1} here")), "{out}");
 
     assert!(run("nft", &["delete", "table", "ip", "cut"]));
     for (node, other) in [(n1, "n2"), (n2, "n1")] {

@@ -96,7 +96,7 @@ fn all_withdraw(cluster: &Cluster) -> Vec<usize> {
     });
     for output in outputs.iter().filter(|output| output.status.code() != Some(0)) {
         let said = text(&output.stderr);
-        assert!(output.status.code() == Some(1) && said.contains("was taken back"), "{output:?}");
+        assert!(output.status.code() == Some(1) && said.contains("was cancelled"), "{output:?}");
     }
     (1..=outputs.len()).filter(|i| outputs[i - 1].status.success()).collect()
 }
@@ -229,7 +229,7 @@ fn a_dry_sync_runs_no_handler_that_would_act_in_earnest_and_shows_the_plan_all_t
     wait_for("the first run", SOON, || outside.read("runs") == "run\n");
     let plan = || node.ask("sync --dry-run").expect("an answer")["jobs"][0].clone();
     let records = plan()["records"].to_string();
-    assert!(records.contains("not asked: ") && records.contains("PICORED_DRY_RUN"), "{records}");
+    assert!(records.contains("no dry run: ") && records.contains("PICORED_DRY_RUN"), "{records}");
     assert_eq!(outside.read("runs"), "run\n");
     outside.script("handler", "#!/bin/sh\n[ \"$PICORED_DRY_RUN\" = 1 ] && echo no zone && exit 78\n");
     let job = plan();
@@ -283,7 +283,7 @@ fn a_reload_that_leaves_no_room_for_another_nodes_maintenance_is_refused() {
     let refused = n1.run(&["reload"]);
     let said = text(&refused.stderr);
     assert_eq!(refused.status.code(), Some(1), "{said}");
-    for part in ["picored.json", "512 fit", "maintenance of n2", "all stays as it is"] {
+    for part in ["picored.json", "the limit is 512", "maintenance of n2", "nothing was changed"] {
         assert!(said.contains(part), "{part}: {said}");
     }
     assert_eq!((n1.tag("n1", "dc"), n1.tag("n1", "m.n2")), (String::new(), app));

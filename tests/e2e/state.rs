@@ -136,14 +136,14 @@ fn a_full_disk_costs_nothing_that_was_acknowledged() {
     while file.write_all(&[b'x'; 4096]).is_ok() {}
     drop(file); // else its room stays in use
     let said = String::from_utf8_lossy(&node.run(&["app", "web", "down"]).stdout).into_owned();
-    assert!(said.contains("in memory only") && said.contains("o space left"), "{said}");
-    assert!(problems(&node).contains("not stored"), "{}", problems(&node));
+    assert!(said.contains("lost at the next restart") && said.contains("o space left"), "{said}");
+    assert!(problems(&node).contains("cannot save the state"), "{}", problems(&node));
     assert_eq!(read_state(&state)["node"], "a", "the old state is still there");
     assert_eq!(node.tag("a", "a.web"), "down!", "it holds all the same");
     fs::remove_file(&filler).expect("own file");
     let said = String::from_utf8_lossy(&node.run(&["app", "web", "auto"]).stdout).into_owned();
-    assert!(!said.contains("memory"), "{said}");
-    assert!(!problems(&node).contains("not stored"), "{}", problems(&node));
+    assert!(!said.contains("could not be saved"), "{said}");
+    assert!(!problems(&node).contains("cannot save the state"), "{}", problems(&node));
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn a_read_only_disk_keeps_no_daemon_from_starting_and_no_second_one_in() {
         return;
     };
     node.start_as(command);
-    wait_for("it to say that nothing is stored", SOON, || problems(&node).contains("not stored"));
+    wait_for("it to say that nothing is stored", SOON, || problems(&node).contains("cannot save the state"));
     assert!(node.log().contains("event=lock "), "{}", node.log());
     // Another one with all its own but the state.
     let second = node.folder.file("second.json");
@@ -211,9 +211,9 @@ fn a_state_of_no_use_costs_no_start() {
     let cases = [
         ("", good, 42, 90, "it is empty"),
         ("{\"v\":1,\"nod", good, 42, 90, "it is damaged"),
-        (future, good, 42, 90, "the format 7"),
-        (future, "", 1, 42, "starts without a state"),
-        ("\0", "{", 1, 42, "starts without a state"),
+        (future, good, 42, 90, "format 7"),
+        (future, "", 1, 42, "starting without saved state"),
+        ("\0", "{", 1, 42, "starting without saved state"),
         (foreign, good, 1, 42, "state-restored from=z"),
         (good, "", 42, 90, "state-restored from=a"),
     ];
@@ -247,7 +247,7 @@ fn with_64_descriptors_the_state_is_stored_and_persons_are_answered() {
     drop((crowd, clients));
     wait_for("the crowd to be gone", Duration::from_secs(40), || node.descriptors() < 40);
     let said = String::from_utf8_lossy(&node.run(&["app", "web", "down"]).stdout).into_owned();
-    assert!(said.contains("forced down") && !said.contains("memory"), "{said}");
+    assert!(said.contains("forced down") && !said.contains("could not be saved"), "{said}");
     assert!(read_state(&state_path(&node))["node"] == "a");
 }
 
@@ -387,7 +387,7 @@ fn a_restart_waits_for_the_run_that_is_under_way() {
     assert!(pair.nodes[1 - runner].run(&["app", "web", "down"]).status.success());
     wait_for("a run", SOON, || pair.runs() > runs);
     let replies = ask(&pair.nodes[runner], &json!({ "cmd": "restart" }));
-    assert!(replies[0].contains("waits for the handler"), "{replies:?}");
+    assert!(replies[0].contains("waiting for the running handler"), "{replies:?}");
     assert_eq!(ends(), before + 1, "it ended before the restart: {replies:?}");
     wait_for("the daemon to be back", SOON, || pair.nodes[runner].ask("status").is_some());
     assert_eq!(pair.nodes[runner].tag(["b", "a"][runner], "a.web"), "down!");
@@ -429,7 +429,7 @@ fn a_restart_with_a_file_that_would_not_start_is_refused() {
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert_eq!(refused.status.code(), Some(78), "{said}");
     assert!(
-        said.contains("did you mean \"node\"?") && said.contains("the daemon goes on as it is"),
+        said.contains("did you mean \"node\"?") && said.contains("the daemon keeps running unchanged"),
         "{said}"
     );
     assert!(node.is_running());

@@ -104,7 +104,10 @@ fn what_nobody_knows_is_refused_by_its_name() {
             let output = node.run(&args);
             let said = said(&output);
             assert!(output.status.code().is_some_and(|code| code != 0), "{args:?}: {output:?}");
-            assert!(!said.contains("went away") && !said.contains("os error"), "{args:?}: {said}");
+            assert!(
+                !said.contains("closed the connection") && !said.contains("os error"),
+                "{args:?}: {said}"
+            );
             // Some are shown in quotes, in which a quote needs a backslash.
             let [said, head] = [&said, &typed.chars().take(3).collect()].map(|text| text.replace('\\', ""));
             // `join` names the part that is wrong.
@@ -125,13 +128,16 @@ fn what_is_too_long_is_said_to_be_so() {
             let place: Vec<String> = args.iter().map(|arg| arg.chars().take(12).collect()).collect();
             assert!(output.status.code().is_some_and(|code| code != 0), "{place:?}: {said}");
             assert!(
-                !said.contains("went away") && said.len() < 1_500,
+                !said.contains("closed the connection") && said.len() < 1_500,
                 "{place:?}: {} bytes: {said}",
                 said.len()
             );
         }
         let output = node.run(&["maint", "on", "--reason", &typed]);
-        assert!(output.status.success() && text(&output.stderr).contains("the reason is cut"), "{output:?}");
+        assert!(
+            output.status.success() && text(&output.stderr).contains("the reason was shortened"),
+            "{output:?}"
+        );
         let kept = node.status()["overrides"][0]["reason"].as_str().map(str::to_owned).unwrap_or_default();
         assert!(kept.len() > 190 && typed.starts_with(&kept), "{kept}");
     }
@@ -149,9 +155,9 @@ fn a_file_that_is_named_and_not_there_is_an_error_for_every_command() {
     };
     let wrong = [
         (folder.file("nosuch.json"), "there is no such file"),
-        (folder.path.clone(), "is a folder"),
-        (write("notes.txt", "hello"), "is no configuration"),
-        (write("empty.json", ""), "is no configuration"),
+        (folder.path.clone(), "is a directory"),
+        (write("notes.txt", "hello"), "is not a configuration"),
+        (write("empty.json", ""), "is not a configuration"),
         ("/dev/null".into(), "is not a regular file"),
     ];
     let commands = "status members events ping why sync leave stop restart reload keygen init:maint on:app web down:\

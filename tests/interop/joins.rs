@@ -146,7 +146,7 @@ fn apart(setting: &Setting) -> String {
     ours.process_mut().options.join = vec![agent.addr()];
     ours.start();
     let refused = format!(
-        "event=join-failed: {} could not be joined: it is there, but the answer makes no sense (another key",
+        "event=join-failed: {} could not be joined: it is reachable, but its answer is unreadable (another key",
         agent.addr()
     );
     says(ours.as_ref(), marks[1], &refused);

@@ -122,7 +122,9 @@ fn install_handlers_completes_a_program_from_cargo() {
     let server = net.at("n1");
     server.run("mv /usr/local/first /usr/local/bin/picored; umask 077; picored init >/root/first.json");
     let check = "picored -c /root/first.json check-config";
-    assert!(!server.try_run(check), "the handlers are missing");
+    let (code, said) = server.code(check);
+    assert!(code == 78 && said.contains("run scripts/install-handlers"), "{said}");
+    server.run("grep -q 'run scripts/install-handlers' /root/first.json");
     let (code, said) = server.code("setpriv --reuid=nobody /srv/source/scripts/install-handlers");
     assert!(code == 1 && said.contains("must be root"), "{said}");
     // This copy of the sources is read-only.

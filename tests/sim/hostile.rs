@@ -1,5 +1,5 @@
 //! Attackers: one who hears and repeats what is encrypted, and one who has the key and lies. What they can do and what not
-//! is a table in the README; each line of it that is about the cluster's behaviour is shown here.
+//! is a table in etc/docs/safety.md; each line of it that is about the cluster's behaviour is shown here.
 
 use std::net::SocketAddr;
 

@@ -1,7 +1,7 @@
 //! Cost and speed against the size of the cluster: the SWIM paper promises that neither the load of a node nor the time of
 //! detection grows with it (section 3), and that news spread in logarithmic time (4.1).
 //!
-//! `SIZES=10,100,1000,10000 cargo test --profile sim --test sim scale -- --nocapture` prints the table of the README.
+//! `SIZES=10,100,1000,10000 cargo test --profile sim --test sim scale -- --nocapture` prints the table of tests/FIGURES.md.
 
 use std::time::Duration;
 

@@ -490,7 +490,7 @@ fn who_has_its_majority_back_waits_for_news_which_a_join_brings() {
             world.thaw(name);
         }
         while said(&world, "n1", "quorum").is_none_or(|at| at < since) {
-            assert!(world.now.since(since) < mins(1), "{}", world.blame("no majority"));
+            assert!(world.now.since(since) < mins(1), "{}", world.blame("must pass first"));
             world.run_for(millis(20));
         }
         let back = said(&world, "n1", "quorum").expect("just seen");
@@ -503,7 +503,7 @@ fn who_has_its_majority_back_waits_for_news_which_a_join_brings() {
         // Its own bad health, after so many probes that nobody answered, may stop it for longer.
         let status = world.ask(0, r#"{"cmd":"status"}"#).to_string();
         assert!(
-            acts || !status.contains("its news are waited for"),
+            acts || !status.contains("waiting for its latest state"),
             "{}",
             world.blame(&format!("no news: {status}"))
         );

@@ -326,8 +326,9 @@ fn waits_for_a_try(seed: u64) -> (World, String, String, String) {
     world.set_health(&refuses, "web", Health::Down);
     world.crash(&silent, Down::Machine);
     let index = world.index(&first);
-    let is_trying =
-        |world: &mut World| world.ask(index, r#"{"cmd":"status"}"#).to_string().contains("verify of");
+    let is_trying = |world: &mut World| {
+        world.ask(index, r#"{"cmd":"status"}"#).to_string().contains("testing the public address of")
+    };
     for _ in 0..1_000 {
         if is_trying(&mut world) {
             return (world, first, refuses, other);

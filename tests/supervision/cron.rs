@@ -175,7 +175,7 @@ fn on_a_full_disk_it_runs_and_says_so_once() {
     let lines: Vec<&str> = mails[0].lines().filter(|line| line.starts_with("picored: ")).collect();
     assert!(lines.len() == 2 && lines.iter().all(|line| line.contains("no space left")), "{lines:?}");
     let status = room.status().expect("it answers").to_string();
-    assert!(status.contains("not stored"), "{status}");
+    assert!(status.contains("cannot save the state"), "{status}");
     // With room again it stores and logs what happens from then on.
     room.must("rm /var/lib/picored/filler /var/log/filler");
     wait_for("the state to be stored", MINUTE, || room.read("var/lib/picored/state.json").contains("\"a\""));

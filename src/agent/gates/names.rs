@@ -27,8 +27,9 @@ impl Agent {
         let (a, b): (Rc<str>, Rc<str>) = (a.name.clone(), b.name.clone());
         let event = self.noise.hit(now, Kind::Conflict, 1, || {
             format!(
-                "{a} and {b} are two members, for names count to the letter: if they are one server, give it one name \
-                 (\"node\", or its host name) and say `picored forget` of the other"
+                "{a} and {b} count as two members, because names must match letter for letter. If they are \
+                 one server, give it one name (\"node\", or its host name) and run `picored forget` on the \
+                 other name"
             )
         });
         event.into_iter().for_each(|event| self.tell(event));

@@ -71,7 +71,7 @@ fn a_name_in_join_that_was_never_reached_is_tried_at_its_hosts() {
     let mut world = with_name();
     world.run_for(secs(60));
     assert!(world.resolve(&[]) > 0);
-    assert!(world.waiting().contains("par1.example.net:7946 is still being tried"), "{}", world.waiting());
+    assert!(world.waiting().contains("par1.example.net:7946 is still being tested"), "{}", world.waiting());
     world.run_for(secs(120));
     // Attempts pass here: it serves.
     assert!(world.resolve(&[[203, 0, 113, 7].into(), [203, 0, 113, 8].into()]) > 0);
@@ -86,7 +86,7 @@ fn a_name_in_join_that_was_never_reached_is_tried_at_its_hosts() {
     }
     assert_eq!(world.waiting(), "");
     let why = world.ask(r#"{"cmd":"why"}"#).concat();
-    assert!(why.contains("par1.example.net:7946 was never seen alive"), "{why}");
+    assert!(why.contains("par1.example.net:7946, which was never seen alive"), "{why}");
 }
 
 #[test]
@@ -115,13 +115,13 @@ fn status_says_early_what_is_needed_later() {
     with_member(&mut world, "par1", 2);
     let problems = world.status().problems;
     assert!(
-        problems.iter().any(|text| text.contains("fra1 publishes 192.0.2.2, which is par1's")),
+        problems.iter().any(|text| text.contains("fra1 publishes 192.0.2.2, which belongs to par1")),
         "{problems:?}"
     );
     world.attempts_hang = true;
     world.run_for(secs(600));
     let problems = world.status().problems;
-    assert!(problems.iter().any(|text| text.contains("0/1 witnesses answer, and 1 must")), "{problems:?}");
+    assert!(problems.iter().any(|text| text.contains("0/1 witnesses answer, but 1 must")), "{problems:?}");
 }
 
 /// A handler that has another name now knows no P: whoever serves while its picored is dead is still outside.
@@ -214,7 +214,7 @@ fn an_app_whose_checks_begin_anew_is_not_told_before_their_verdict() {
     world.run_for(secs(4));
     assert_eq!((world.runs(), world.waiting()), (0, String::new()));
     let why = world.ask(r#"{"cmd":"why"}"#).concat();
-    assert!(why.contains("the checks of web have no verdict here yet"), "{why}");
+    assert!(why.contains("the checks of web have no result here yet"), "{why}");
 }
 
 #[test]

@@ -89,7 +89,7 @@ fn what_this_machine_cannot_try_is_not_concluded_from() {
     (1..=2).for_each(|node| cluster.node(node).is_full = true);
     cluster.run_for(secs(300));
     assert_eq!(sets(&cluster), [""; 0]);
-    assert!(cluster.ask(1, r#"{"cmd":"why"}"#).contains("whether it still serves is being tried"));
+    assert!(cluster.ask(1, r#"{"cmd":"why"}"#).contains("tests whether it still serves"));
     assert_eq!(cluster.waiting(1), "", "with a majority no witness is needed");
     (1..=2).for_each(|node| cluster.node(node).is_full = false);
     cluster.run_for(secs(2) + ACTED);
@@ -112,7 +112,7 @@ fn who_is_back_from_failed_is_added_after_hold_up() {
         cluster.run_for(Duration::from_millis(100));
     }
     let start = cluster.now;
-    assert!(cluster.ask(1, r#"{"cmd":"why"}"#).contains("n3 is back just now"));
+    assert!(cluster.ask(1, r#"{"cmd":"why"}"#).contains("n3 has just returned"));
     cluster.run_for(secs(60));
     let told = cluster.told();
     assert_eq!(told.len(), 2, "{told:?}");
@@ -130,7 +130,7 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_the_missing_one_does_not()
         cluster.run_for(Duration::from_millis(100));
     }
     let failed = cluster.now;
-    assert!(cluster.waiting(1).contains("the delay runs"));
+    assert!(cluster.waiting(1).contains("must pass first"));
     cluster.run_for(secs(60));
     assert_eq!(sets(&cluster), [cluster.addrs(&[1])]);
     let took = cluster.told()[0].at.since(failed);
@@ -145,7 +145,7 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_the_missing_one_does_not()
 #[test]
 fn half_is_frozen_while_no_witness_answers_or_the_missing_one_does() {
     for (witness, serves, why) in
-        [(false, false, "0 of at least 1 witnesses answer"), (true, true, "n2 still serves")]
+        [(false, false, "0 witnesses answer (1 needed)"), (true, true, "n2 still serves")]
     {
         let mut cluster = Cluster::settled(2, plain);
         cluster.kill(2);
@@ -186,7 +186,7 @@ fn a_new_server_replaces_one_that_is_gone_for_good() {
     // First it is there, then the failed one has been tried.
     let sets_told = [cluster.addrs(&[1, 2, 3]), cluster.addrs(&[1, 3])];
     assert_eq!(sets(&cluster), sets_told, "{}", cluster.waiting(3));
-    assert!(cluster.waiting(1).contains("`picored forget`"), "{}", cluster.waiting(1));
+    assert!(cluster.waiting(1).contains("`picored forget NAME`"), "{}", cluster.waiting(1));
     assert!(cluster.ask(1, r#"{"cmd":"forget","node":"n2"}"#).contains("ok"));
     cluster.run_for(secs(120));
     assert_eq!((sets(&cluster).len(), cluster.waiting(1)), (2, "".into()));
@@ -251,7 +251,7 @@ fn half_that_cannot_try_anything_itself_is_undecided() {
     cluster.node(1).is_full = true;
     cluster.run_for(secs(600));
     assert_eq!((sets(&cluster), cluster.log(1, "event=no-quorum")), (vec![], 0));
-    assert!(cluster.waiting(1).contains("the others could not be asked yet"), "{}", cluster.waiting(1));
+    assert!(cluster.waiting(1).contains("the others have not been tested yet"), "{}", cluster.waiting(1));
     cluster.node(1).is_full = false;
     cluster.run_for(secs(5) + ACTED);
     assert_eq!(sets(&cluster), [cluster.addrs(&[1])]);
@@ -387,7 +387,7 @@ fn an_event_handler_s_record_shrinks_no_electorate_before_a_set_was_told() {
     assert_eq!(cluster.ran.last().map(|ran| &*ran.event), Some("app-down"));
     assert_eq!(sets(&cluster), [""; 0]);
     assert_eq!(cluster.status(1).quorum.map(|quorum| (quorum.alive, quorum.electorate)), Some((3, 4)));
-    assert!(cluster.ask(1, r#"{"cmd":"why"}"#).contains("n9 was never seen alive"));
+    assert!(cluster.ask(1, r#"{"cmd":"why"}"#).contains("n9, which was never seen alive"));
     cluster.ask(1, r#"{"cmd":"sync"}"#);
     cluster.run_for(secs(120));
     assert_eq!(sets(&cluster), [cluster.addrs(&[1, 3])]);
@@ -415,7 +415,7 @@ fn a_late_loop_makes_a_node_doubt_itself_until_two_rounds_without_it() {
     cluster.run_for(late);
     cluster.node(1).runs = true;
     cluster.run_for(Duration::from_millis(100));
-    assert!(cluster.waiting(1).contains("it came round too late"), "{}", cluster.waiting(1));
+    assert!(cluster.waiting(1).contains("picored stalled"), "{}", cluster.waiting(1));
     assert_eq!(cluster.log(1, "event=waiting"), 1);
     cluster.run_for(secs(20));
     assert_eq!((cluster.waiting(1), cluster.log(1, "event=may-act")), (String::new(), 1));
@@ -448,7 +448,7 @@ fn no_more_than_max_remove_goes_until_a_person_says_so() {
     cluster.node(4).app_up = false;
     cluster.run_for(secs(60));
     let problems = cluster.status(1).problems.join("\n");
-    assert!(problems.contains("2 of 5 addresses would be gone"), "{problems}");
+    assert!(problems.contains("2 of 5 addresses would be removed"), "{problems}");
     assert_eq!(cluster.told().len(), 1);
     cluster.ask(1, r#"{"cmd":"sync"}"#);
     cluster.run_for(secs(30));
@@ -501,7 +501,7 @@ fn what_was_forced_on_one_node_no_other_one_puts_back() {
     cluster.run_for(secs(600));
     assert_eq!(cluster.told().len(), count, "{:?}", cluster.told());
     for &node in left.iter().filter(|&&node| node != runner) {
-        assert!(!cluster.status(node).problems.join("\n").contains("would be gone"));
+        assert!(!cluster.status(node).problems.join("\n").contains("would be removed"));
     }
 }
 
@@ -525,7 +525,7 @@ fn with_all_apps_down_nothing_is_removed() {
     assert!(before < 3 && sets(&cluster).iter().all(|set| !set.is_empty()), "{:?}", cluster.told());
     cluster.run_for(secs(600));
     assert_eq!(sets(&cluster).len(), before);
-    assert!(cluster.status(2).problems.iter().any(|text| text.contains("only 0 of at least 1 up")));
+    assert!(cluster.status(2).problems.iter().any(|text| text.contains("only 0 up, and min_up is 1")));
 }
 
 // What people are told.

@@ -177,7 +177,7 @@ fn maintenance_withdraws_at_once_ends_by_itself_and_names_who_said_it() {
     assert_eq!((&*said.by, &*said.reason), ("anna", "new disk"));
     assert_eq!((said.for_secs, said.since, said.since_secs), (Some(540), 1_000_030, 60));
     assert_eq!(status.code, 1);
-    assert!(status.problems[0].contains("all apps at fra1: in maintenance for 9m more"), "{status:?}");
+    assert!(status.problems[0].contains("all apps at fra1: in maintenance for another 9m"), "{status:?}");
     world.done.clear();
     world.run_for(secs(541));
     assert_eq!(world.logged("event=maint-over"), 1);
@@ -191,9 +191,9 @@ fn maintenance_lasts_a_day_if_nothing_else_was_said() {
     world.run_for(secs(30));
     world.ok(r#"{"cmd":"maint","to":"on","app":"web"}"#);
     assert_eq!(world.status().overrides[0].for_secs, Some(24 * 3_600));
-    assert!(world.refused(r#"{"cmd":"maint","to":"on","app":"nope"}"#).contains("configuration: web"));
-    assert!(world.ok(r#"{"cmd":"maint","to":"off","app":"web"}"#).contains("web at this node is not"));
-    assert!(world.refused(r#"{"cmd":"maint","to":"off"}"#).contains("not in maintenance"));
+    assert!(world.refused(r#"{"cmd":"maint","to":"on","app":"nope"}"#).contains("configured apps: web"));
+    assert!(world.ok(r#"{"cmd":"maint","to":"off","app":"web"}"#).contains("web at this node is no longer"));
+    assert!(world.refused(r#"{"cmd":"maint","to":"off"}"#).contains("not in any maintenance"));
     assert_eq!(tag(&mut world, "a.web").as_deref(), Some("up"));
 }
 
@@ -226,7 +226,7 @@ fn another_node_s_maintenance_is_said_of_members_only_and_if_it_fits() {
     world.ok(&on(&"x".repeat(127)));
     world.ok(&on(&"y".repeat(100)));
     let refused = world.refused(&on(&"z".repeat(128)));
-    assert!(refused.contains("and 512 fit (of these m.par1 "), "{refused}");
+    assert!(refused.contains("and the limit is 512 (maintenance takes: m.par1 "), "{refused}");
     assert_eq!(world.status().overrides.len(), 4, "what was refused is not kept");
     world.ok(r#"{"cmd":"maint","to":"off","node":"par1"}"#);
     assert_eq!(tag(&mut world, "m.par1"), None);
@@ -239,15 +239,12 @@ fn who_ends_a_maintenance_is_told_what_still_holds() {
     world.ok(r#"{"cmd":"maint","to":"on"}"#);
     world.ok(r#"{"cmd":"maint","to":"on","app":"web"}"#);
     let said = world.ok(r#"{"cmd":"maint","to":"off","app":"web"}"#);
-    assert!(
-        said.contains("taken back, but web at this node is in maintenance with the whole node"),
-        "{said}"
-    );
+    assert!(said.contains("has ended, but web at this node is in maintenance with the whole node"), "{said}");
     let said = world.ok(r#"{"cmd":"maint","to":"off"}"#);
-    assert!(said.contains("not in maintenance any more"), "{said}");
+    assert!(said.contains("no longer in maintenance"), "{said}");
     world.with_peer();
     let said = world.ok(r#"{"cmd":"maint","to":"on","node":"par1","app":"wbe"}"#);
-    assert!(said.contains("par1 shows no app wbe"), "{said}");
+    assert!(said.contains("par1 has no app wbe"), "{said}");
 }
 
 #[test]
@@ -268,7 +265,7 @@ fn a_person_is_told_when_it_is_written_or_that_it_is_not() {
     let told = |world: &World| {
         let lines = world.done.iter().filter(|action| {
             matches!(action, Action::Reply { line, last: true, .. }
-            if line.contains("in memory only") && line.contains("No space left"))
+            if line.contains("lost at the next restart") && line.contains("No space left"))
         });
         lines.count()
     };
@@ -306,7 +303,7 @@ fn what_was_said_of_an_app_that_is_gone_is_dropped_and_logged() {
     let agent =
         Agent::with_state(config(Vec::new()), Seed::from_u64(7), Instant::ZERO, secs(1_000), Some(saved));
     let mut world = World::of(agent);
-    assert_eq!(world.logged("the configuration has no instance of it"), 2);
+    assert_eq!(world.logged("does not serve the app any more"), 2);
     let status = world.status();
     let left: Vec<_> = status.overrides.iter().map(|word| (word.app.as_deref(), &*word.node)).collect();
     assert_eq!(left, [(Some("web"), "fra1"), (None, "fra1"), (Some("old"), "par1")]);

@@ -40,7 +40,7 @@ fn why_says_of_each_address_what_decided() {
     assert!(app.jobs[0].records[0].1.starts_with("i:1:"), "{app:?}");
     world.ask(r#"{"cmd":"app","app":"web","to":"down","by":"anna"}"#);
     let kept = &why(&mut world).apps[0];
-    let guard = "only 0 of at least 1 up: nothing is removed";
+    let guard = "only 0 up, and min_up is 1: nothing is removed";
     assert_eq!(kept.guard.as_deref(), Some(guard));
     assert_eq!(kept.addresses[0].why, format!("forced down by anna, but {guard}"));
     let refused = world.ask(r#"{"cmd":"why","app":"wbe"}"#).concat();
@@ -61,10 +61,10 @@ fn a_dry_sync_tells_what_would_be_told_and_runs_nothing() {
     assert_eq!(world.runs(), 0);
     let mut closed = World::new(vec![dns()]);
     let job = synced(&mut closed, r#"{"cmd":"sync","handler":"dns"}"#).jobs.remove(0);
-    assert!(!job.here && job.text.starts_with("runs nothing: still settling"), "{job:?}");
+    assert!(!job.here && job.text.starts_with("does not run: still settling"), "{job:?}");
     let refused = world.ask(r#"{"cmd":"sync","handler":"mail"}"#).concat();
     assert!(refused.contains("mode event"), "{refused}");
-    assert!(world.ask(r#"{"cmd":"sync","handler":"x"}"#).concat().contains("configuration: dns, mail"));
+    assert!(world.ask(r#"{"cmd":"sync","handler":"x"}"#).concat().contains("configured handlers: dns, mail"));
 }
 
 fn rehearse(world: &mut World, line: &str) -> (Vec<String>, Option<delivery::Run>) {
@@ -90,7 +90,7 @@ fn a_rehearsal_is_told_as_a_run_would_be_and_changes_nothing() {
     assert_eq!(var("TOKEN"), Some("s3cret"), "the handler itself needs it");
     assert!(String::from_utf8_lossy(&run.stdin).contains(r#""dry_run":true"#));
     let shown: Rehearsed = serde_json::from_str(&replies[0]).unwrap();
-    assert_eq!(shown.meaning, "the outside equals the set: recorded");
+    assert_eq!(shown.meaning, "success: the addresses would count as published");
     assert!(shown.succeeded && shown.exit == "exit 0" && !replies[0].contains("s3cret"), "{replies:?}");
     assert!(shown.env.contains(&("TOKEN".into(), "********".into())), "{shown:?}");
     let after = world.status().handlers;
@@ -107,7 +107,7 @@ fn a_rehearsal_that_hangs_is_ended_and_no_other_run_starts_meanwhile() {
     let (replies, _) = rehearse(&mut world, r#"{"cmd":"test-handler","handler":"dns"}"#);
     assert_eq!(replies, [""; 0], "it waits");
     let again = world.ask(r#"{"cmd":"test-handler","handler":"dns"}"#).concat();
-    assert!(again.contains("is being tested already"), "{again}");
+    assert!(again.contains("is already being tested"), "{again}");
     world.done.clear();
     // Time for a resync.
     world.run_for(secs(1_000));
@@ -130,7 +130,7 @@ fn a_rehearsal_that_hangs_is_ended_and_no_other_run_starts_meanwhile() {
     });
     let shown: Rehearsed = serde_json::from_str(&reply.expect("the answer")).unwrap();
     assert_eq!((shown.succeeded, &*shown.output), (false, "my ******** is out"));
-    assert!(shown.meaning.contains("over its timeout"), "{shown:?}");
+    assert!(shown.meaning.contains("timed out"), "{shown:?}");
     assert_eq!(world.runs(), 1, "the resync that waited");
 }
 
@@ -140,9 +140,9 @@ fn a_rehearsal_is_refused_while_the_handler_runs_and_of_what_is_not_there() {
     world.runs_hang = true;
     world.run_for(secs(60));
     for (line, why) in [
-        (r#""dns""#, "dns runs at this moment"),
-        (r#""dsn""#, "no handler dsn; handlers of the configuration: dns, mail"),
-        (r#""mail","app":"db""#, "no app db; apps of the configuration: web"),
+        (r#""dns""#, "dns is running"),
+        (r#""dsn""#, "no handler dsn; configured handlers: dns, mail"),
+        (r#""mail","app":"db""#, "no app db; configured apps: web"),
         (r#""mail","node":"nyc1""#, "no member nyc1"),
     ] {
         let (replies, run) = rehearse(&mut world, &format!(r#"{{"cmd":"test-handler","handler":{line}}}"#));
@@ -152,7 +152,7 @@ fn a_rehearsal_is_refused_while_the_handler_runs_and_of_what_is_not_there() {
     let (replies, run) =
         rehearse(&mut world, r#"{"cmd":"test-handler","handler":"mail","event":"node-failed"}"#);
     let shown: Rehearsed = serde_json::from_str(&replies[0]).unwrap();
-    assert_eq!(shown.meaning, "the event is told: done with it");
+    assert_eq!(shown.meaning, "success: the event would count as delivered");
     let env = run.expect("another handler").env;
     let var = |name: &str| env.iter().find(|(known, _)| **known == *name).map(|(_, value)| &**value);
     assert_eq!((var("PICORED_EVENT"), var("PICORED_NODE")), (Some("node-failed"), Some("fra1")));
@@ -166,13 +166,13 @@ fn while_the_node_ends_a_rehearsal_is_waited_for_and_nothing_is_promised() {
     world.runs_hang = true;
     rehearse(&mut world, r#"{"cmd":"test-handler","handler":"dns"}"#);
     let reply = world.ask(r#"{"cmd":"stop"}"#).concat();
-    assert!(reply.contains("waits for the handler that runs"), "{reply}");
+    assert!(reply.contains("waiting for the running handler"), "{reply}");
     let exits = |world: &World| world.done.contains(&Action::Exit { code: 0 });
     assert!(!exits(&world));
     let refused = world.ask(r#"{"cmd":"sync"}"#).concat();
-    assert!(refused.contains("this node is stopping; it starts no handler"), "{refused}");
+    assert!(refused.contains("this node is stopping and starts no more handlers"), "{refused}");
     let job = synced(&mut world, r#"{"cmd":"sync","dry_run":true}"#).jobs.remove(0);
-    assert!(!job.here && job.text.starts_with("runs nothing: this node is stopping"), "{job:?}");
+    assert!(!job.here && job.text.starts_with("does not run: this node is stopping"), "{job:?}");
     world.done.clear();
     // TERM after 20 s, KILL later, and then it is stuck, and not waited for.
     world.run_for(secs(19));
@@ -191,9 +191,9 @@ fn a_sync_says_what_it_waits_for() {
     assert_eq!((text(&mut world).as_str(), world.runs()), ("runs here now", 1));
     world.run_for(secs(1));
     world.done.clear();
-    assert_eq!((text(&mut world).as_str(), world.runs()), ("runs here when this is over: min_interval", 0));
+    assert_eq!((text(&mut world).as_str(), world.runs()), ("runs here after a wait: min_interval", 0));
     let dry = synced(&mut world, r#"{"cmd":"sync","dry_run":true}"#).jobs.remove(0);
-    assert_eq!((dry.here, &*dry.text), (true, "would run here when this is over: min_interval"));
+    assert_eq!((dry.here, &*dry.text), (true, "would run here after a wait: min_interval"));
     world.run_for(secs(30));
     assert_eq!(world.runs(), 1);
 }
@@ -206,13 +206,12 @@ fn who_was_never_seen_is_named_by_a_dry_sync_and_by_why() {
     let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
     world.run_for(secs(60));
     let waits = why(&mut world).apps[0].jobs[0].waits.clone().unwrap_or_default();
-    let unseen =
-        "what is published is not known, and par1 was never seen alive; `picored sync` goes on without";
+    let unseen = "the first run is waiting for par1, which was never seen alive; run `picored sync` to go ahead without it";
     assert_eq!(waits, unseen);
     let dry = synced(&mut world, r#"{"cmd":"sync","dry_run":true}"#).jobs.remove(0);
-    assert_eq!((dry.here, dry.text), (true, format!("would run here all the same: {unseen}")));
+    assert_eq!((dry.here, dry.text), (true, format!("would run here despite this: {unseen}")));
     let verdict = delivery::Unseen::Verdict { node: "n2".into() }.to_string();
-    assert!(verdict.contains("`picored sync` goes on without"), "{verdict}");
+    assert!(verdict.contains("`picored sync` to go ahead without it"), "{verdict}");
     assert_eq!(synced(&mut world, r#"{"cmd":"sync"}"#).jobs.remove(0).add, ["192.0.2.1"]);
     assert_eq!(world.runs(), 1);
 }

@@ -179,11 +179,11 @@ fn keys_that_could_not_be_written_hold_are_told_of_loudly_and_are_tried_again() 
     world.drain();
     assert_eq!(world.logged("event=keys-not-stored"), 1);
     let status = world.status();
-    assert!(status.code == 1 && status.problems[0].contains("what keeps /k from being"), "{status:?}");
+    assert!(status.code == 1 && status.problems[0].contains("make /k writable"), "{status:?}");
     assert_eq!(*world.agent.membership.keys(), keys(&[OLD, NEW]));
     // The file has the old ones: a reload for another reason must not go back to them.
     let reply = world.reload(reload(keys(&[OLD]), Some("/k")));
-    assert!(reply.contains("the keys stay as `serf keys` made them"), "{reply}");
+    assert!(reply.contains("the keys set by `serf keys` stay in use"), "{reply}");
     assert_eq!(*world.agent.membership.keys(), keys(&[OLD, NEW]));
     world.query(&keys(&[OLD]), 2, "_serf_install-key", &NEW);
     assert_eq!(world.written().map(|(_, _, keys)| keys), Some(keys(&[OLD, NEW])));
@@ -360,7 +360,7 @@ fn an_app_that_is_back_before_its_program_ended_starts_no_second_one() {
 fn a_reload_takes_over_publish_and_ends_what_a_person_said_of_the_log() {
     let mut world = encrypted(Some("/k"));
     let lines = world.ask(r#"{"cmd":"log-level","level":"debug"}"#);
-    assert!(lines[0].contains("logs debug until the next restart or reload"), "{lines:?}");
+    assert!(lines[0].contains("the log level is debug until the next restart or reload"), "{lines:?}");
     assert!(world.done.contains(&Action::LogLevel { level: log::LevelFilter::Debug }));
     let publish = vec!["203.0.113.9".parse().unwrap()];
     let levels = |world: &World| {

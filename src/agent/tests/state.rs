@@ -78,7 +78,7 @@ fn a_person_is_answered_when_it_is_stored() {
     let mut world = stored(Vec::new(), None);
     world.run_for(secs(60));
     let replies = world.ask(DOWN);
-    assert_eq!(replies, [r#"{"ok":true,"message":"web is forced down until `app web auto`"}"#]);
+    assert_eq!(replies, [r#"{"ok":true,"message":"web is forced down until `picored app web auto`"}"#]);
     let write = world.place(|action| matches!(action, Action::Persist { .. }));
     assert!(write < world.place(|action| matches!(action, Action::Reply { .. })));
 }
@@ -90,7 +90,10 @@ fn a_full_disk_is_said_once_shown_and_tried_again() {
     let full = "/var/lib/picored/state.json: no space left on device";
     world.persists = Some(Err(full.into()));
     let replies = world.ask(DOWN);
-    assert!(replies[0].contains("in memory only") && replies[0].contains("no space left"), "{replies:?}");
+    assert!(
+        replies[0].contains("lost at the next restart") && replies[0].contains("no space left"),
+        "{replies:?}"
+    );
     let mut logged = world.logged("event=state-not-stored");
     world.done.clear();
     world.run_for(secs(300));
@@ -98,12 +101,16 @@ fn a_full_disk_is_said_once_shown_and_tried_again() {
     assert_eq!((logged, world.writes().len()), (1, 10), "every 30 s, and said once");
     let status = world.status();
     assert_eq!(status.code.max(1), status.code);
-    assert!(status.problems.iter().any(|text| text.contains("not stored")), "{:?}", status.problems);
+    assert!(
+        status.problems.iter().any(|text| text.contains("cannot save the state")),
+        "{:?}",
+        status.problems
+    );
     world.persists = Some(Ok(()));
     world.done.clear();
     world.run_for(secs(31));
     assert_eq!((world.logged("event=state-stored"), world.writes().len()), (1, 1));
-    assert!(!world.status().problems.iter().any(|text| text.contains("not stored")));
+    assert!(!world.status().problems.iter().any(|text| text.contains("cannot save the state")));
 }
 
 #[test]
@@ -142,7 +149,10 @@ fn a_restart_waits_for_the_run_answers_and_stores_before_it_begins() {
         _ => None,
     });
     let replies = world.ask(r#"{"cmd":"restart"}"#);
-    assert!(replies.len() == 1 && replies[0].contains("restarting; waits for the handler"), "{replies:?}");
+    assert!(
+        replies.len() == 1 && replies[0].contains("restarting; waiting for the running handler"),
+        "{replies:?}"
+    );
     world.run_for(secs(5));
     let is_restart = |action: &Action| *action == Action::Restart;
     assert!(!world.done.iter().any(is_restart), "the run is not over");
@@ -192,12 +202,12 @@ fn who_ends_already_does_not_restart_and_says_so() {
         let mut world = with_run();
         world.ask(end);
         let refused = world.ask(restart);
-        let said = format!(r#"{{"error":"it is {what} already"#);
+        let said = format!(r#"{{"error":"cannot restart: picored is already {what}"#);
         assert!(refused.len() == 1 && refused[0].starts_with(&said), "{refused:?}");
     }
     let mut world = with_run();
     for _ in 0..2 {
-        assert!(world.ask(restart)[0].contains("restarting; waits"), "a second one waits with the first");
+        assert!(world.ask(restart)[0].contains("restarting; waiting"), "a second one waits with the first");
     }
 }
 
@@ -242,7 +252,7 @@ fn what_cannot_be_read_is_told_in_words() {
     assert_eq!(said(""), "it is empty");
     assert_eq!(said("\0\0"), "it is empty");
     assert!(said("{\"v\": 1, \"no").starts_with("it is damaged: "));
-    assert!(said("{\"v\": 2}").starts_with("it has the format 2, and this picored"));
+    assert!(said("{\"v\": 2}").starts_with("it has format 2, but this picored"));
     assert!(
         Saved::parse("{\"v\": 1, \"node\": \"a\", \"later\": {}}").is_ok(),
         "parts may be missing or new"

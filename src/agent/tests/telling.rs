@@ -62,7 +62,7 @@ fn an_address_is_shown_when_each_handler_has_told_it_and_not_before() {
     cluster.dns_fails = true;
     cluster.run_for(secs(120));
     for node in [1, 2] {
-        assert_eq!(why(&mut cluster, node), vec![(None, "up; not told yet by dns".to_owned()); 2]);
+        assert_eq!(why(&mut cluster, node), vec![(None, "up; not yet applied by dns".to_owned()); 2]);
     }
     cluster.dns_fails = false;
     cluster.run_for(secs(900));
@@ -74,7 +74,7 @@ fn an_address_is_shown_when_each_handler_has_told_it_and_not_before() {
     cluster.node(2).app_up = false;
     cluster.run_for(secs(60));
     let (shown, why) = why(&mut cluster, 1).remove(1);
-    assert!(shown.is_none() && why.ends_with("; not told yet by dns"), "{shown:?} {why}");
+    assert!(shown.is_none() && why.ends_with("; not yet applied by dns"), "{shown:?} {why}");
 }
 
 #[test]
@@ -106,8 +106,7 @@ fn the_last_one_to_leave_names_the_address_that_stays_published() {
         assert_eq!(said["published"], serde_json::json!(["192.0.2.1"]));
         assert_eq!(
             said["message"],
-            "left the cluster, but 192.0.2.1 is still published by dns for web, and no other node is left that could \
-             take it away; take it out by hand"
+            "left the cluster, but 192.0.2.1 is still published by dns for web, and no other node is left to remove it; remove it by hand"
         );
         assert_eq!(world.logged("event=ended"), 1);
     }
@@ -133,6 +132,6 @@ fn who_leaves_while_it_is_the_only_one_that_is_up_says_what_stays_and_why() {
     cluster.run_for(secs(60));
     cluster.ask(1, r#"{"cmd":"leave"}"#);
     cluster.run_for(secs(60));
-    let stays = "192.0.2.1 is still published by dns for web: only 0 of at least 1 up: nothing is removed";
+    let stays = "192.0.2.1 is still published by dns for web: only 0 up, and min_up is 1: nothing is removed";
     assert_eq!(cluster.log(1, stays), 1, "{:#?}", cluster.node(1).log);
 }

@@ -77,7 +77,7 @@ fn pings_of_all_run_a_few_at_once_and_each_is_told_when_it_is_done() {
     names.sort();
     assert_eq!(names, (0..10).map(|n| format!("n{n:03}")).collect::<Vec<_>>());
     let why = told[0].problem.as_deref().unwrap_or_default();
-    assert!(why.contains("nothing of n000 answers") && why.contains("port 7946"), "{why}");
+    assert!(why.contains("n000 does not answer at all") && why.contains("port 7946"), "{why}");
     assert_eq!((told[0].udp_ms, told[0].udp_why.as_deref()), (None, Some("no answer")));
 }
 
@@ -119,7 +119,10 @@ fn joins_end_with_the_leaving_and_the_stop() {
         ask_as(&mut world, 8, PING_ALL);
         ask_as(&mut world, 9, &format!(r#"{{"cmd":"{command}"}}"#));
         let (told, over) = lines(&world, 7);
-        assert!(over && told[1].contains(&format!("this node is {ending}; it joins nobody")), "{told:?}");
+        assert!(
+            over && told[1].contains(&format!("this node is {ending} and cannot join others")),
+            "{told:?}"
+        );
         assert_eq!(told.len(), 2);
         world.run_for(PING_TIME_MAX);
         assert_eq!((lines(&world, 8).0.len(), lines(&world, 8).1), (2, true));
@@ -160,7 +163,7 @@ fn nobody_waits_longer_than_the_time_for_all() {
     let (told, over) = lines(&world, 1);
     assert!(over && told.len() > 100, "{}", told.len());
     let left = 300 - (told.len() - 2);
-    assert!(told[told.len() - 1].contains(&format!("{left} were not tried to the end")), "{:?}", told.last());
+    assert!(told[told.len() - 1].contains(&format!("{left} not finished")), "{:?}", told.last());
     assert!(world.agent.membership.may_try());
 }
 
@@ -200,7 +203,7 @@ fn a_join_is_answered_for_each_target() {
         ]
     );
     world.ask(r#"{"cmd":"leave"}"#);
-    assert!(world.ask(r#"{"cmd":"join","targets":["192.0.2.9:7946"]}"#)[0].contains("it joins nobody"));
+    assert!(world.ask(r#"{"cmd":"join","targets":["192.0.2.9:7946"]}"#)[0].contains("cannot join others"));
 }
 
 /// Method: `all` publishes every known node, failed ones, too, while nobody is up.

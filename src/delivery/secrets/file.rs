@@ -40,9 +40,9 @@ pub fn read(text: &str) -> Contents {
         if let Err(why) = check_name(name) {
             contents.wrong.push(at(&why));
         } else if !names.insert(name) {
-            contents.wrong.push(at(&format!("{name} is there twice; remove one")));
+            contents.wrong.push(at(&format!("{name} appears twice; remove one")));
         } else if value.contains('\0') {
-            contents.wrong.push(at("must not hold a NUL character"));
+            contents.wrong.push(at("must not contain a NUL character"));
         } else {
             let whole = ['"', '\''].iter().find_map(|&quote| value.strip_prefix(quote)?.strip_suffix(quote));
             contents.notes.extend(doubt(value, whole.is_some()).map(|why| at(&format!("{name} {why}"))));
@@ -71,14 +71,14 @@ fn without_export(name: &str) -> &str {
 fn doubt(value: &str, is_quoted: bool) -> Option<&'static str> {
     if !is_quoted && (value.contains(" #") || value.contains("\t#")) {
         return Some(
-            "has all that follows as its value, with # and what is behind it; put a comment on a line of its own, or, if \
-             this is right, quotes round the whole value",
+            "has a # in its value, which does not start a comment here; put the comment on its own line, \
+             or quote the whole value if the # belongs to it",
         );
     }
     if !is_quoted && value.starts_with(['"', '\'']) {
         return Some(
-            "has a value that begins with a quote and does not end with it, so that the quote is part of it; end it on the \
-             same line, or, if this is right, put the other kind of quotes round the whole value",
+            "has an opening quote but no closing one, so the quote becomes part of the value; close it on \
+             the same line, or put the other kind of quotes around the whole value",
         );
     }
     // Within single quotes nothing means anything to anybody.
@@ -87,13 +87,13 @@ fn doubt(value: &str, is_quoted: bool) -> Option<&'static str> {
     }
     if value.contains('\\') {
         return Some(
-            "has a value with a backslash, which a shell would take away and which stays here, at the end of a line, too; \
-             remove it, or, if this is right, put single quotes round the whole value",
+            "has a backslash, which stays in the value (unlike in a shell), even at the end of a line; \
+             remove it, or put single quotes around the whole value",
         );
     }
     (value.contains("$(") || value.contains("${")).then_some(
-        "has a value with a $ that only a shell would replace; write what is meant, or, if this is right, put single quotes \
-         round the whole value",
+        "has a $ expression, which only a shell would expand; write the actual value, or put single quotes \
+         around the whole value",
     )
 }
 
@@ -104,7 +104,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
         return Err(NAME.into());
     }
     if name.starts_with("PICORED_") {
-        return Err("names that begin with PICORED_ are picored's own".into());
+        return Err("names that begin with PICORED_ are reserved".into());
     }
     Ok(())
 }

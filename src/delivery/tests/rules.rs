@@ -27,7 +27,7 @@ fn the_incumbent_stays_the_runner_and_a_greater_record_makes_another_one() {
     scene.goal = Some(vec![2]);
     scene.run_for(secs(60));
     assert_eq!(scene.runs(), []);
-    assert_eq!(waits_for(&scene), "par1 acts");
+    assert_eq!(waits_for(&scene), "par1 runs it");
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn before_any_record_nothing_runs_until_everybody_was_seen_or_a_person_says_so()
         scene.unseen = Some("nyc1");
         scene.run_for(secs(3_600));
         assert_eq!((scene.runs(), scene.tag_shown()), (vec![], "n:0:-".into()));
-        assert!(waits_for(&scene).contains("nyc1 was never seen alive"), "{}", waits_for(&scene));
+        assert!(waits_for(&scene).contains("nyc1, which was never seen alive"), "{}", waits_for(&scene));
         if by_person {
             assert!(scene.delivery.sync(scene.now, None));
         } else {
@@ -64,7 +64,7 @@ fn a_person_s_word_to_go_on_without_everybody_lapses_after_ten_minutes() {
     scene.goal = Some(vec![1, 2]);
     scene.run_for(secs(3_600));
     assert_eq!(scene.runs(), []);
-    assert!(waits_for(&scene).contains("nyc1 was never seen alive"), "{}", waits_for(&scene));
+    assert!(waits_for(&scene).contains("nyc1, which was never seen alive"), "{}", waits_for(&scene));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn before_any_record_every_running_instance_needs_a_verdict() {
     scene.silent = vec![3];
     scene.run_for(secs(60));
     assert_eq!((scene.runs(), scene.tag_shown()), (vec![], "n:0:-".into()));
-    assert!(waits_for(&scene).contains("n3 has no verdict"), "{}", waits_for(&scene));
+    assert!(waits_for(&scene).contains("a check result from n3"), "{}", waits_for(&scene));
     scene.failed = vec![3];
     scene.run_for(secs(3));
     scene.only_run();
@@ -119,7 +119,7 @@ fn a_run_waits_for_a_try_of_the_failed_node_that_began_after_all_waits_and_is_fr
     scene.run_for(secs(3));
     let (times, since) = asked(&mut scene);
     assert_eq!((times, since, scene.runs()), (1, scene.now, vec![]));
-    assert_eq!(waits_for(&scene), "verify of n2");
+    assert_eq!(waits_for(&scene), "testing the public address of n2");
     scene.run_for(secs(9));
     assert_eq!(asked(&mut scene).0, 0);
     scene.verified = tried(Some((since - secs(1), scene.now)), false);
@@ -146,7 +146,7 @@ fn a_try_that_is_late_is_asked_for_again_and_one_that_is_too_old_made_anew() {
     assert_eq!(scene.runs(), []);
     set_tag(&mut scene, "par1", &format!("n:1:{}", goal_hash(&[1, 2])));
     scene.run_for(secs(3));
-    assert_eq!((asked(&mut scene).0, waits_for(&scene)), (1, "verify of n2".into()));
+    assert_eq!((asked(&mut scene).0, waits_for(&scene)), (1, "testing the public address of n2".into()));
     assert_eq!(scene.runs(), []);
 }
 
@@ -165,7 +165,10 @@ fn all_tries_of_a_round_count_until_it_is_over() {
     scene.run_for(secs(4));
     scene.verified[0] = of(2, Some((since, scene.now)));
     scene.run_for(secs(36));
-    assert_eq!((asked(&mut scene), waits_for(&scene).as_str()), ((4, since), "verify of n3"));
+    assert_eq!(
+        (asked(&mut scene), waits_for(&scene).as_str()),
+        ((4, since), "testing the public address of n3")
+    );
     assert_eq!(scene.runs(), []);
     scene.verified[1] = of(3, Some((scene.now - secs(5), scene.now)));
     scene.look();
@@ -308,7 +311,7 @@ fn a_person_s_word_runs_at_once_and_here_but_not_beside_another_run() {
     scene.delivery.sync(scene.now, None);
     scene.run_for(secs(39));
     assert_eq!(scene.runs(), []);
-    assert_eq!(waits_for(&scene), "waits for par1's run");
+    assert_eq!(waits_for(&scene), "waiting for the run on par1");
     set_tag(&mut scene, "par1", "i:9:?");
     assert_eq!(env(&scene.only_run().1, "PICORED_REASON"), "manual");
 }
@@ -477,7 +480,11 @@ fn who_does_not_know_what_is_to_be_kept_tells_nothing() {
     scene.run_for(secs(700));
     assert_eq!(scene.runs(), []);
     assert!(scene.tag_shown().starts_with("n:"), "{}", scene.tag_shown());
-    assert!(waits_for(&scene).starts_with("what par1 told last is not known here"), "{}", waits_for(&scene));
+    assert!(
+        waits_for(&scene).starts_with("this node does not know what par1 last published"),
+        "{}",
+        waits_for(&scene)
+    );
     // What the applications say does not need it.
     scene.guard = None;
     scene.run_for(secs(60));
@@ -491,7 +498,11 @@ fn what_is_new_waits_until_all_that_have_the_handler_have_it() {
         Scene::new(sync_one()).other("par1", &[("h.dns.www", "i:7:12345678"), ("h.mail", "i:0:-")]);
     scene.run_for(secs(600));
     assert_eq!(scene.runs(), []);
-    assert!(waits_for(&scene).contains("par1 has the handler without it"), "{}", waits_for(&scene));
+    assert!(
+        waits_for(&scene).contains("par1, which has this handler but not for this app"),
+        "{}",
+        waits_for(&scene)
+    );
     scene.tag("par1", &[("h.dns.web", "n:0:-")]);
     scene.run_for(secs(10));
     scene.only_run();

@@ -347,7 +347,7 @@ fn a_lone_node_of_our_name_elsewhere_is_called_another_one() {
     net.run(5 * SECOND);
     join(&mut net, Target::Addr(addr(2)));
     let told = tried(&net);
-    assert!(told[0].is_some_and(|why| why.contains("another node there has this node's name")), "{told:?}");
+    assert!(told[0].is_some_and(|why| why.contains("the node there has this node's name")), "{told:?}");
 }
 
 /// Method: two addresses that nobody answers; the first one's time is over while the node leaves.
@@ -362,7 +362,7 @@ fn who_leaves_joins_nobody_any_more() {
     let before = net.nodes[0].counters().streams_out;
     net.settle();
     assert_eq!(net.nodes[0].counters().streams_out, before);
-    assert_eq!(tried(&net), [Some("this node is leaving; it joins nobody")]);
+    assert_eq!(tried(&net), [Some("this node is leaving and cannot join others")]);
     assert_eq!(net.nodes[0].join_once(now, &Target::Addr(addr(8))), None);
 }
 

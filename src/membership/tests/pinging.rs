@@ -88,7 +88,7 @@ fn a_ping_that_cannot_be_sent_blames_this_machine() {
     let now = net.now;
     net.nodes[0].handle_send_error(now, addr(2), SendError::NotPermitted);
     net.settle();
-    assert_eq!(pinged(&net)[0].udp, missing("a firewall of this machine forbids it"));
+    assert_eq!(pinged(&net)[0].udp, missing("a firewall on this machine blocks it"));
 }
 
 /// Goal: neither the failure detector nor the health score learns of a person's pings.

@@ -279,7 +279,7 @@ fn keys_are_rotated_by_queries_and_the_answer_says_whether_they_are_stored() {
     assert_eq!(change(&mut m, 4, "_serf_remove-key", &OLD, Ok("")), done);
     for (ltime, name, key, error) in [
         (5, "_serf_use-key", &OLD[..], "not installed"),
-        (6, "_serf_remove-key", &NEW[..], "encrypts"),
+        (6, "_serf_remove-key", &NEW[..], "primary key"),
         (7, "_serf_install-key", &NEW[..20], "16, 24 or 32"),
     ] {
         let (result, message) = change(&mut m, ltime, name, key, Ok(""));
@@ -363,7 +363,7 @@ fn a_request_that_cannot_be_read_fails() {
         let answers = sent(&mut m);
         assert_eq!(answers.len(), 1, "{name}");
         let (result, message) = answer(&answers[0].1);
-        assert!(!result && message.contains("cannot be read"), "{name}: {message}");
+        assert!(!result && message.contains("invalid key change request"), "{name}: {message}");
         assert!(matches!(m.poll_event(), Some(Event::KeysRefused { .. })), "{name}");
     }
     assert_eq!(*m.keys(), keys(&[&OLD]));

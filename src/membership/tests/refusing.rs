@@ -162,7 +162,7 @@ fn a_table_larger_than_picored_reads_is_named_as_that() {
     exchange(&mut net, &nodes, &UserState::default());
     let names_the_limit = |event: &Event| match event {
         Event::Synced { addr: from, error: Some(said), .. } => {
-            assert!(said.contains("more than 2000 members") && !said.contains("no sense"), "{said}");
+            assert!(said.contains("more than 2000 members") && !said.contains("unreadable"), "{said}");
             *from == addr(9) || *from == addr(7)
         }
         _ => false,

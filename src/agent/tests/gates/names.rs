@@ -47,7 +47,7 @@ fn a_private_address_that_nobody_said_to_publish_is_held_back_beside_public_ones
         let publish = status.apps[0].publish.clone().unwrap();
         assert_eq!(publish.contains(&"10.9.0.3".to_owned()), is_published, "{own} {p:?}: {publish:?}");
         assert!(publish.contains(&own.to_owned()), "{own} {p:?}: {publish:?}");
-        let says = |text: &String| text.contains("nyc1 has only the private address");
+        let says = |text: &String| text.contains("nyc1 has only a private address");
         assert_eq!(status.problems.iter().any(says), !is_published, "{:?}", status.problems);
         assert_eq!(world.ask(r#"{"cmd":"why"}"#).iter().any(says), !is_published);
     }
@@ -116,7 +116,7 @@ fn two_members_whose_names_a_person_takes_for_one_are_told() {
         let mut world = fra1("192.0.2.1", &[]);
         meet(&mut world, "par1", [192, 0, 2, 2], None);
         meet(&mut world, other, [192, 0, 2, 3], None);
-        let told = |text: &str| text.contains("are two members") && text.contains(other);
+        let told = |text: &str| text.contains("count as two members") && text.contains(other);
         assert_eq!(world.status().problems.iter().any(|text| told(text)), is_told, "{other}");
     }
 }
