@@ -1,8 +1,10 @@
-//! The README says nothing that the program does not take.
+//! The README and the other pages agree with the program and with each other.
 
 #[path = "e2e/skip.rs"]
 mod skip;
 
+use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 use picored::config::Config;
@@ -34,22 +36,49 @@ fn the_configuration_shown_is_one() {
     assert!(matches!(notes.as_slice(), [only] if only.contains("write your own")), "{notes:#?}");
 }
 
+fn files_in(directory: &str) -> Vec<PathBuf> {
+    fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
 #[test]
-fn the_handlers_named_are_shipped() {
-    for name in ["nsupdate", "powerdns", "cloudflare", "hetzner", "records-file", "mail"] {
-        assert!(include_str!("../README.md").contains(&format!("- `{name}`:")), "{name}");
-        let path = format!("{}/etc/handlers/{name}", env!("CARGO_MANIFEST_DIR"));
-        assert!(std::path::Path::new(&path).exists(), "{path}");
+fn every_shipped_handler_has_an_example() {
+    let pages = [include_str!("../etc/docs/dns.md"), include_str!("../etc/docs/handlers.md")].concat();
+    for handler in files_in("etc/handlers").iter().filter(|file| file.extension().is_none()) {
+        let name = handler.file_name().unwrap().display();
+        assert!(pages.contains(&format!("\"/etc/picored/handlers/{name}\"")), "{name}");
+    }
+}
+
+/// The anchor that Markdown viewers give a heading.
+fn anchor(heading: &str) -> String {
+    let words = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+    words.chars().filter(|&c| c.is_alphanumeric() || "-_".contains(c)).collect()
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_a_heading() {
+    let mut pages = files_in("etc/docs");
+    pages.extend(["README.md", "tests/README.md", "tests/FIGURES.md"].map(PathBuf::from));
+    for page in pages {
+        let text = fs::read_to_string(&page).unwrap();
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, wanted) = link.split_once('#').unwrap_or((link, ""));
+            let file = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let target = fs::read_to_string(file).unwrap_or_else(|error| panic!("{page:?}: {link}: {error}"));
+            let mut anchors = target.lines().filter(|line| line.starts_with('#')).map(anchor);
+            assert!(wanted.is_empty() || anchors.any(|found| found == wanted), "{page:?}: {link}");
+        }
     }
 }
 
 /// Goal: the table of what picored's peers cost is one that `scripts/bench` writes, and its ratios are those of the
-/// figures beside them. Method: that script's own test of what it computes, and of this file.
+/// figures beside them. Method: that script's own test of what it computes, and of the figures page.
 #[test]
 fn the_table_beside_its_peers_is_what_the_bench_writes() {
     let home = env!("CARGO_MANIFEST_DIR");
     let done = Command::new("python3")
-        .args(["scripts/bench", "--self-test", "README.md"])
+        .args(["scripts/bench", "--self-test", "tests/FIGURES.md"])
         .current_dir(home)
         .output();
     let Ok(done) = done else { return skip("python3 is not installed; scripts/setup does it") };

@@ -52,14 +52,13 @@ fn the_readme_leads_to_a_cluster_of_three() {
     let (desk, name_server) = (net.at("desk"), net.at("dns"));
     let mut blocks = blocks().into_iter();
 
-    // 1. Build, and copy to all three.
+    // 1. Build and install.
     let copy = next(&mut blocks, "sh");
     let copy = copy.strip_prefix("make static\n").expect("it is built first");
     let said = desk.run(&format!("cd /srv/picored\n{copy}"));
     assert_eq!(said.matches("next: ").count(), 3, "{said}");
 
-    // 2. A configuration; the person's editor puts the key that init made into the one that is shown.
-    desk.run(&format!("cd /srv/picored\n{}", next(&mut blocks, "sh")));
+    // 2. Edit the configuration, keeping the key that init made.
     let made = desk.run("cat ~/picored.json");
     let key = made
         .split_once("\"keys\": [\"")
@@ -71,7 +70,7 @@ fn the_readme_leads_to_a_cluster_of_three() {
     desk.write("~/picored.json", &shown.replace("the key that init made", key));
     assert_eq!(desk.run("stat -c %a ~/picored.json"), "600\n");
 
-    // 3. The DNS key.
+    // 3. Give picored access to DNS.
     let zone = next(&mut blocks, "text");
     name_server.run("tsig-keygen picored >/etc/bind.key");
     name_server.write("/etc/named.conf", &format!("{NAMED}include \"/etc/bind.key\";\n{zone}\n"));
@@ -81,7 +80,7 @@ fn the_readme_leads_to_a_cluster_of_three() {
     desk.write("~/dns.env", &format!("{}\n", env.replace("SECRET", secret.trim())));
     wait_for("BIND to answer", || desk.try_run("dig +time=1 @192.0.2.53 example.com SOA").then_some(()));
 
-    // 5. Copy both, and look.
+    // 4. Copy both files.
     let copied = desk.run(&next(&mut blocks, "sh"));
     assert!(!copied.contains("problem"), "{copied}");
     let all = ["192.0.2.5", "198.51.100.7", "203.0.113.10"];
@@ -92,16 +91,18 @@ fn the_readme_leads_to_a_cluster_of_three() {
         wait_for(&format!("{server} to have one picored"), one);
         assert!(net.at(server).try_run("test -e /var/run/crond.pid"), "{server}: by cron");
     }
+
+    // 5. Watch it work.
     let look = next(&mut blocks, "sh");
     let lines: Vec<&str> = look.lines().collect();
-    let [status, members, events] = lines[..] else { panic!("status, members, events: {look}") };
+    let [status, test_handler, events] = lines[..] else { panic!("status, test-handler, events: {look}") };
     let said = wait_for("all to be well", || {
         let (code, said) = desk.code(status);
         (code == 0).then_some(said)
     });
-    assert!(said.contains("fra1"), "{said}");
-    let said = desk.run(members);
-    assert!(SERVERS.iter().all(|server| said.contains(server)), "{said}");
+    assert!(said.starts_with("PICORED OK - fra1: 3 of 3"), "{said}");
+    // It is refused until the first run has ended.
+    wait_for("the dry run to pass", || desk.try_run(test_handler).then_some(()));
     let events = events.split('#').next().unwrap_or_default();
     desk.run(&format!("{events} >~/events 2>&1 </dev/null &"));
     wait_for("events that were", || desk.try_run("grep -q . ~/events").then_some(()));
@@ -111,7 +112,11 @@ fn the_readme_leads_to_a_cluster_of_three() {
     wait_up_to(Duration::from_secs(120), "par1 to go from DNS", || {
         (dns(desk) == ["192.0.2.5", "203.0.113.10"]).then_some(())
     });
-    wait_for("the event", || desk.try_run("grep -q 'web is down at par1' ~/events").then_some(()));
+    for event in ["web is down at par1", "web should point to 192.0.2.5, 203.0.113.10"] {
+        wait_for(event, || desk.try_run(&format!("grep -q '{event}' ~/events")).then_some(()));
+    }
+    let kept = desk.run("dig +short @192.0.2.53 www.example.com AAAA");
+    assert_eq!(kept, "2001:db8::10\n", "the example leaves AAAA records alone");
     wait_for("a mail about it", || {
         SERVERS
             .iter()
@@ -148,10 +153,10 @@ fn furnished() -> Option<Net> {
         at.run("ssh-keygen -q -A && /usr/sbin/sshd && cron");
     }
     let at = net.at("dns");
-    at.run("mkdir -p /var/bind /run/named");
+    at.run("mkdir -p /var/lib/bind /run/named");
     at.write(
-        "/var/bind/example.com",
-        "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\n",
+        "/var/lib/bind/example.com",
+        "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\nwww AAAA 2001:db8::10\n",
     );
     Some(net)
 }
@@ -168,7 +173,7 @@ const CERTIFICATE: &str = "openssl req -x509 -newkey rsa:2048 -nodes -keyout ~/s
 const SENDMAIL: &str = "#!/bin/sh
 case $* in *-FCronDaemon*) exec cat >>/var/mail/cron ;; *) exec cat >>/var/mail/root ;; esac\n";
 
-const NAMED: &str = r#"options { directory "/var/bind"; listen-on { 192.0.2.53; }; listen-on-v6 { none; };
+const NAMED: &str = r#"options { directory "/var/lib/bind"; listen-on { 192.0.2.53; }; listen-on-v6 { none; };
     pid-file none; session-keyfile none; recursion no; dnssec-validation no; };
 controls { };
 "#;
