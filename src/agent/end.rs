@@ -260,7 +260,7 @@ impl Agent {
             for (handler, addr) in self.delivery.shown_by(&app.name, &self.identity.node, is_alone) {
                 let by = format!("by {handler} for {}", app.name);
                 left.why = match &app.verdict.guard {
-                    _ if is_alone => format!("{by}, and no other node is left to remove it"),
+                    _ if is_alone => format!("{by}, and no other node is left to run the handler"),
                     Some(guard) if self.keeps_own(app) => format!("{by}: {guard}"),
                     _ => format!("{by}: no other node could run the handler; see `picored status` there"),
                 };
@@ -271,7 +271,7 @@ impl Agent {
             if is_alone && left.addrs.is_empty() && self.delivery.learns(&app.name) {
                 let its = app.instances.iter().filter(|instance| instance.node == self.identity.node);
                 left.addrs.extend(its.flat_map(|instance| &instance.addrs).map(ToString::to_string));
-                left.why = format!("for {}, and no other node is left to remove it", app.name);
+                left.why = format!("for {}, and no other node is left to run the handler", app.name);
             }
         }
         left.addrs.sort_unstable();

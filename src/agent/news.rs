@@ -163,7 +163,8 @@ pub fn conflict(node: &str, addr: SocketAddr) -> String {
 /// A transition of an app, or what was learned of it.
 pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, why: Option<&str>) -> Event {
     let app = event.app.as_deref().unwrap_or_default();
-    let mut text = format!("{app} is {} at {}", event.state.as_str(), event.node);
+    let state = if event.state == AppState::Maint { "in maintenance" } else { event.state.as_str() };
+    let mut text = format!("{app} is {state} at {}", event.node);
     if forced {
         text.push_str(", forced");
     }
@@ -245,7 +246,7 @@ pub fn of_report(now: Instant, report: &Report) -> Event {
             new(Level::Error, "handler-failing", text)
         }
         ReportKind::Dropped { count } => {
-            new(Level::Warn, "handler-dropped", format!("{name} missed {count} events"))
+            new(Level::Warn, "handler-dropped", format!("{name} missed events: {count} dropped"))
                 .with("count", &count.to_string())
         }
         ReportKind::Waits(waiting) => new(Level::Info, "handler-waits", format!("{name}: {waiting}")),
@@ -329,9 +330,7 @@ pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, 
 pub fn gates_open(now: Instant, joined: bool, first: bool) -> Event {
     let text = match (first, joined) {
         (true, true) => "peers reached and local checks done; this node may run handlers",
-        (true, false) => {
-            "\"settle\" has passed with peers missing or none configured; this node may run handlers"
-        }
+        (true, false) => "\"settle\" has passed, so this node no longer waits for peers and may run handlers",
         (false, _) => "this node may run handlers again",
     };
     let level = if joined || !first { Level::Info } else { Level::Warn };

@@ -250,7 +250,7 @@ impl Agent {
         }
         let todo = match file {
             Some(path) => format!(
-                "make {path} writable (see event=keys-not-stored in the log) and repeat the last `serf \
+                "fix the error with {path} (see event=keys-not-stored in the log) and repeat the last `serf \
                  keys`, or write them there and run `picored reload`"
             ),
             None => "write them into \"keys\" of the configuration and run `picored reload`".into(),
@@ -271,10 +271,11 @@ fn replace_secrets(config: &mut delivery::Config, variables: &Variables) -> bool
 }
 
 /// See [`Agent::take_over_keys`].
-const KEYS_NOT_STORED: &str = "the keys set by `serf keys` stay in use: they could not be stored, and the configured keys are older; \
-     write them into the configuration, or make the key file writable and repeat the last `serf keys`";
-const FIRST_OR_LAST_KEY: &str = "turning encryption on or off takes a restart of all nodes: nodes with and without keys cannot talk to \
-     each other";
+const KEYS_NOT_STORED: &str = "the keys set by `serf keys` stay in use: they could not be stored, and the \
+     configured keys are older; write them into the configuration, or make the key file writable \
+     and repeat the last `serf keys`";
+const FIRST_OR_LAST_KEY: &str = "turning encryption on or off takes a restart of all nodes: nodes with and without \
+     keys cannot talk to each other";
 
 /// What changed from one ring to the next, in words and without the keys: `1a2b3c4d encrypts, …`.
 pub fn key_changes(before: &KeyRing, after: &KeyRing) -> String {

@@ -398,7 +398,7 @@ fn problem_of_override(said: &control::Override) -> Option<(u8, String)> {
     let reason = if said.reason.is_empty() { String::new() } else { format!(": {}", said.reason) };
     let state = match said.state.as_str() {
         "maint" => "in maintenance",
-        "up" => "forced up, ignoring the checks,",
+        "up" => "forced up (checks ignored)",
         _ => return None,
     };
     Some((DEGRADED, format!("{what} at {}: {state}{left}{by}{reason}", said.node)))

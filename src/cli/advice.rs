@@ -75,7 +75,7 @@ fn cluster(config: &Config, note: Note<'_>) {
         };
         if is_all {
             let text = format!(
-                "requires all {servers} servers in this file, so a failed server would never be removed; \
+                "requires all {servers} servers in this file, so one failure already counts as \"all_down\"; \
                  use a lower value"
             );
             note(format!("apps.{}.min_up", app.check.name), text);

@@ -458,7 +458,7 @@ fn join(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> 
     }
     let file = config.to_string_lossy();
     let file = visible(&file);
-    Ok(print(&format!("To keep this address after a restart, add it to \"join\" in {file}\n")))
+    Ok(print(&format!("To keep an address after a restart, add it to \"join\" in {file}\n")))
 }
 
 /// Says what the daemon says, until it is gone.
@@ -498,7 +498,7 @@ fn restart(socket: &Path, request: &Request, patience: Duration) -> Result<u8, F
             Err(failure) if failure.code == exit::REFUSED => return Err(failure),
             Err(Failure { text, .. }) => {
                 let secs = patience.as_secs();
-                let text = format!("the daemon stopped and is not back after {secs} s: {text} See its log");
+                let text = format!("the daemon stopped and is not back after {secs} s (see its log): {text}");
                 return Err(Failure::new(exit::SYSTEM, text));
             }
         }

@@ -55,7 +55,7 @@ fn rehearsed(socket: &Path, config: &Path, handler: &str, app: &str) -> Result<S
     let program = program_of(config, handler)?;
     if !knows_dry_run(&program) {
         let program = program.display();
-        return Err(format!("{program} ignores PICORED_DRY_RUN and would make real changes"));
+        return Err(format!("{program} does not mention PICORED_DRY_RUN and could make real changes"));
     }
     let request = Request::TestHandler {
         handler: handler.into(),

@@ -152,7 +152,7 @@ Exit codes: 0 done, 1 refused, 64 usage, 69 no daemon, 71 system error.",
         summary: "take a server out for maintenance, or put it back",
         text: "`maint on` withdraws the server's addresses without an app-down alert, and waits
 up to 20 s until they are gone. It is refused if too few other servers are up.
-Maintenance lasts until it expires or you run `maint off` on the same node.
+It lasts until it expires, or until you run `maint off` where you started it.
 
   --app A        only this app (default: all)
   --node N       another node, even a failed one; applies while this node runs

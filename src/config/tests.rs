@@ -153,7 +153,8 @@ fn all_problems_are_told_at_once_in_the_order_of_their_places() {
         "7:7 apps.web.checks: appears twice; remove one",
         "10:34 handlers.dns.run[0]: \"nsupdate\" is not an absolute path of a file; it must start with /",
         "10:56 handlers.dns.apps[0]: there is no app \"wep\" in this file; did you mean \"web\"?",
-        "10:73 handlers.dns.where: \"self\" is not possible for mode \"sync\", which covers the addresses of all nodes; use \"one\" or \"all\"",
+        "10:73 handlers.dns.where: \"self\" is not possible for mode \"sync\", which covers the addresses of all \
+         nodes; use \"one\" or \"all\"",
         "11:21 log.level: \"inof\" is not one of \"off\", \"error\", \"warn\", \"info\", \"debug\", \"trace\"; did you mean \"info\"?",
     ];
     assert_eq!(problems(text), want);

@@ -367,7 +367,8 @@ mod tests {
     #[test]
     fn a_missing_configuration_says_what_to_do() {
         let said = load(Path::new("/nonexistent/picored.json")).err().unwrap().to_string();
-        let want = "picored: /nonexistent/picored.json: there is no such file; create one with: (umask 077; picored init > picored.json), edit it, then: mv picored.json /nonexistent/picored.json";
+        let want = "picored: /nonexistent/picored.json: there is no such file; create one with: (umask 077; \
+                    picored init > picored.json), edit it, then: mv picored.json /nonexistent/picored.json";
         assert_eq!(said, want);
     }
 

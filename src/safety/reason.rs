@@ -125,7 +125,7 @@ impl Reason {
 
 /// Who is cut off misses healthy servers, and must not drop them. A name is forgotten, an address stands in the file.
 const GONE: &str = "check the missing servers (`picored ping NAME`, `picored join ADDR`). Only if one is gone for good, \
-     run `picored forget NAME` and remove it from \"join\"";
+     run `picored forget NAME`, or remove its address from \"join\"";
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -166,18 +166,21 @@ impl fmt::Display for Reason {
             Self::WitnessSilent { answered, needed, missing } => {
                 write!(
                     f,
-                    "no quorum: {missing} missing, and {answered} witnesses answer ({needed} needed): "
+                    "no quorum: {missing} missing, and {answered} of {needed} required witnesses answer: "
                 )?;
                 write!(f, "this node is cut off, or the witnesses are down")
             }
             Self::WitnessNotTried { answered, needed, missing } => {
-                write!(f, "waiting: {missing} missing, {answered} witnesses answer ({needed} needed), and ")?;
+                write!(
+                    f,
+                    "waiting: {missing} missing, {answered} of {needed} required witnesses answer, and "
+                )?;
                 write!(f, "the others have not been tested yet")
             }
             Self::Waiting { alive, voters, missing } => {
                 write!(
                     f,
-                    "waiting: {alive} of {voters} alive ({missing} missing), so \"half_delay\" or \
+                    "waiting: {alive} of {voters} alive ({missing} missing), no majority: \"half_delay\" or \
                      \"minority_delay\" must pass first"
                 )
             }
@@ -185,12 +188,15 @@ impl fmt::Display for Reason {
                 write!(f, "waiting: {alive} of {voters} alive, but {suspects} of them suspected")
             }
             Self::MissingNotTried { node } => {
-                write!(f, "waiting: only half of the nodes are alive, and {node} is still being tested")
+                write!(
+                    f,
+                    "waiting: only half of the voting nodes are alive, and {node} is still being tested"
+                )
             }
             Self::MissingServes { node } => {
                 write!(
                     f,
-                    "no quorum: only half of the nodes are alive, and {node} still serves, so it may make \
+                    "no quorum: only half of the voting nodes are alive, and {node} still serves, so it may make \
                      changes itself; "
                 )?;
                 write!(f, "check picored and the gossip port there")
@@ -231,7 +237,10 @@ impl fmt::Display for Reason {
                 write!(f, "only {good} up, and min_up is {needed}: nothing is removed")
             }
             Self::NothingToKeep { good, needed } => {
-                write!(f, "only {good} up, and min_up is {needed}: nothing has been published yet")
+                write!(
+                    f,
+                    "only {good} up, and min_up is {needed}: no earlier addresses are known, so nothing changes"
+                )
             }
             Self::MinUp { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: all_down decides what is published")

@@ -28,8 +28,8 @@ impl Agent {
         let event = self.noise.hit(now, Kind::Conflict, 1, || {
             format!(
                 "{a} and {b} count as two members, because names must match letter for letter. If they are \
-                 one server, give it one name (\"node\", or its host name) and run `picored forget` on the \
-                 other name"
+                 one server, give it one name (\"node\", or its host name) and run `picored forget` with \
+                 the other name"
             )
         });
         event.into_iter().for_each(|event| self.tell(event));

@@ -145,7 +145,7 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_the_missing_one_does_not()
 #[test]
 fn half_is_frozen_while_no_witness_answers_or_the_missing_one_does() {
     for (witness, serves, why) in
-        [(false, false, "0 witnesses answer (1 needed)"), (true, true, "n2 still serves")]
+        [(false, false, "0 of 1 required witnesses answer"), (true, true, "n2 still serves")]
     {
         let mut cluster = Cluster::settled(2, plain);
         cluster.kill(2);

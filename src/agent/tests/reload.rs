@@ -179,7 +179,7 @@ fn keys_that_could_not_be_written_hold_are_told_of_loudly_and_are_tried_again() 
     world.drain();
     assert_eq!(world.logged("event=keys-not-stored"), 1);
     let status = world.status();
-    assert!(status.code == 1 && status.problems[0].contains("make /k writable"), "{status:?}");
+    assert!(status.code == 1 && status.problems[0].contains("fix the error with /k"), "{status:?}");
     assert_eq!(*world.agent.membership.keys(), keys(&[OLD, NEW]));
     // The file has the old ones: a reload for another reason must not go back to them.
     let reply = world.reload(reload(keys(&[OLD]), Some("/k")));

@@ -106,7 +106,8 @@ fn the_last_one_to_leave_names_the_address_that_stays_published() {
         assert_eq!(said["published"], serde_json::json!(["192.0.2.1"]));
         assert_eq!(
             said["message"],
-            "left the cluster, but 192.0.2.1 is still published by dns for web, and no other node is left to remove it; remove it by hand"
+            "left the cluster, but 192.0.2.1 is still published by dns for web, and no other node is left to \
+             run the handler; remove it by hand"
         );
         assert_eq!(world.logged("event=ended"), 1);
     }

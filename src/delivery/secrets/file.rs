@@ -77,7 +77,7 @@ fn doubt(value: &str, is_quoted: bool) -> Option<&'static str> {
     }
     if !is_quoted && value.starts_with(['"', '\'']) {
         return Some(
-            "has an opening quote but no closing one, so the quote becomes part of the value; close it on \
+            "starts with a quote but does not end with it, so the quote becomes part of the value; close it on \
              the same line, or put the other kind of quotes around the whole value",
         );
     }
