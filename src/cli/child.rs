@@ -397,7 +397,8 @@ mod tests {
         let disk = std::env::temp_dir().join(format!("picored-child-{}", std::process::id()));
         let code = |program: &str| {
             let program = disk.join(program);
-            explain(&program, &Command::new(&program).exec()).code
+            // Not `exec`: even when it fails, it resets SIGPIPE for all tests in this process.
+            explain(&program, &Command::new(&program).status().unwrap_err()).code
         };
         assert_eq!(code("dns"), NOT_FOUND);
         std::fs::create_dir(&disk).unwrap();
