@@ -16,8 +16,9 @@ PROFILE = os.environ.get("PROFILE") or "lan"
 PORT = 7946
 CROWD_PORT = 7956
 KEY = "cGljb3JlZCBtZWFzdXJlcyBpdHMgb3duIG1lbW9yeSE="  # tests/crowd has it, too
-# Pages that only the start needed are given back within 70 s (driver::resident).
-REST = 75
+# picored releases unused pages every minute (driver::resident). Wait for the second time: a new node saves its state
+# after 60 s, which can fall just after the first.
+REST = 135
 
 
 def address(i: int) -> str:
