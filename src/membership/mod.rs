@@ -217,6 +217,16 @@ pub enum Event {
         from: Rc<str>,
         error: Box<str>,
     },
+    /// A peer asks for records. Answer with [`Membership::answer_records`].
+    RecordsRequested {
+        id: StreamId,
+        request: Box<[u8]>,
+    },
+    /// The result of [`Membership::request_records`]. `answer` is `None` if the request failed or timed out.
+    RecordsReceived {
+        node: Rc<str>,
+        answer: Option<Box<[u8]>>,
+    },
     /// [`Membership::leave`] is done; the process may end.
     LeaveDone,
 }

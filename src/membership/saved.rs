@@ -6,7 +6,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use serde::ser::SerializeStruct;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::join::JoinEntry;
 use super::member::{AddrBytes, Source};
@@ -14,7 +14,7 @@ use super::rules::{TOMBSTONE_TIME, Tombstone};
 use super::sync::Cause;
 use super::{Event, Member, Membership, Refusal, State};
 use crate::limits;
-use crate::saved::{Part, Read, number_of};
+use crate::saved::{Part, Read};
 use crate::time::{Date, Instant};
 use crate::wire::stream::NodeState;
 use crate::wire::{Alive, base64};
@@ -26,31 +26,35 @@ const REJOINS_AT_ONCE: usize = 2;
 pub const STAMP: Duration = Duration::from_secs(3_600);
 
 /// Own incarnation, members with addresses and tags, forgotten names.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Saved {
     /// This node's; 0: unknown.
+    #[serde(default, deserialize_with = "or_default")]
     pub incarnation: u32,
     /// Unix time, in whole [`STAMP`]s: all this was so then, or later. 0: unknown.
+    #[serde(default, deserialize_with = "or_default")]
     at: u64,
+    #[serde(default, deserialize_with = "or_default")]
     members: Vec<SavedMember>,
+    #[serde(default, deserialize_with = "or_default")]
     forgotten: Vec<Forgotten>,
 }
 
 /// A member but this node itself.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct SavedMember {
     name: Box<str>,
     addr: SocketAddr,
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     mapped: bool,
     incarnation: u32,
     state: SavedState,
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     said_goodbye: bool,
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     hearsay: bool,
     /// It failed in that life, whose own state file had it running: see [`Membership::is_passed_on`].
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     of_file: bool,
     /// Unix time.
     since: u64,
@@ -61,7 +65,7 @@ struct SavedMember {
     vsn: [u8; 6],
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum SavedState {
     /// Suspects too: a suspicion does not outlive its observer.
@@ -71,7 +75,7 @@ enum SavedState {
 }
 
 /// A forgotten member.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Forgotten {
     name: Box<str>,
     addr: SocketAddr,
@@ -134,12 +138,7 @@ impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for Each<F> {
 
 impl Saved {
     pub fn read(part: Part<'_>) -> Read<Self> {
-        Ok(Self {
-            incarnation: part.maybe_count("incarnation")?.unwrap_or_default(),
-            at: part.maybe_number("at")?.unwrap_or_default(),
-            members: part.list("members", SavedMember::read)?,
-            forgotten: part.list("forgotten", Forgotten::read)?,
-        })
+        or_default(part.0).map_err(|error| error.to_string())
     }
 
     /// Where the members are that did not leave.
@@ -148,48 +147,9 @@ impl Saved {
     }
 }
 
-impl SavedMember {
-    fn read(part: Part<'_>) -> Read<Self> {
-        let mut vsn = [0; 6];
-        let versions = part.values("vsn")?;
-        if versions.len() != vsn.len() {
-            return Err("vsn: is six numbers".into());
-        }
-        for (number, value) in vsn.iter_mut().zip(versions) {
-            *number = number_of("vsn", value, u8::MAX.into())? as u8;
-        }
-        let state = match part.text("state")? {
-            "alive" => SavedState::Alive,
-            "failed" => SavedState::Failed,
-            "left" => SavedState::Left,
-            other => return Err(format!("state: cannot be {other:?}")),
-        };
-        Ok(Self {
-            name: part.text("name")?.into(),
-            addr: part.parsed("addr")?,
-            mapped: part.flag("mapped")?,
-            incarnation: part.count("incarnation")?,
-            state,
-            said_goodbye: part.flag("said_goodbye")?,
-            hearsay: part.flag("hearsay")?,
-            of_file: part.flag("of_file")?,
-            since: part.number("since")?,
-            returned: part.maybe_number("returned")?,
-            tags: part.text("tags")?.into(),
-            vsn,
-        })
-    }
-}
-
-impl Forgotten {
-    fn read(part: Part<'_>) -> Read<Self> {
-        Ok(Self {
-            name: part.text("name")?.into(),
-            addr: part.parsed("addr")?,
-            incarnation: part.count("incarnation")?,
-            until: part.number("until")?,
-        })
-    }
+/// Reads `null` like a missing field.
+fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(field: D) -> Result<T, D::Error> {
+    Option::deserialize(field).map(Option::unwrap_or_default)
 }
 
 impl Membership {

@@ -18,6 +18,12 @@ use crate::wire::stream::{
 };
 use crate::wire::{self, Ack, Alive, Claim, Message, Ping};
 
+/// The longest request for records, in bytes. Longer ones are neither sent nor served.
+const RECORDS_REQUEST_MAX: usize = 64 * 1024;
+
+/// The time limit for connecting, sending a request for records and receiving the answer.
+const RECORDS_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// What a stream is for.
 #[derive(Debug)]
 enum Purpose {
@@ -29,6 +35,8 @@ enum Purpose {
     Ping { seq: u32 },
     /// We tell something and expect no answer.
     User,
+    /// We ask this member for records.
+    Records { node: Rc<str> },
 }
 
 /// Why tables are exchanged.
@@ -113,6 +121,10 @@ impl Streams {
         self.open.iter().enumerate().map(held).sum::<usize>() + own <= limits::STREAMS_TOTAL_MAX
     }
 
+    fn position(&self, id: StreamId) -> Option<usize> {
+        self.open.iter().position(|stream| stream.id == id)
+    }
+
     fn accepted(&self) -> usize {
         self.open.iter().filter(|stream| matches!(stream.purpose, Purpose::Accepted)).count()
     }
@@ -156,7 +168,7 @@ impl Membership {
 
     pub fn handle_stream(&mut self, now: Instant, id: StreamId, event: StreamEvent<'_>) {
         self.begin_input(now);
-        if let Some(at) = self.streams.open.iter().position(|stream| stream.id == id) {
+        if let Some(at) = self.streams.position(id) {
             match event {
                 StreamEvent::Connected => self.stream_connected(at),
                 StreamEvent::Data(bytes) => self.stream_data(now, at, bytes),
@@ -188,6 +200,33 @@ impl Membership {
         stream::encode_user(payload, &mut request);
         let deadline = now + self.config.timing.tcp_timeout;
         self.open_stream(to, Purpose::User, request, deadline);
+    }
+
+    /// Sends `request` to the member `node`. Exactly one [`Event::RecordsReceived`] follows.
+    pub fn request_records(&mut self, now: Instant, node: &str, request: &[u8]) {
+        self.begin_input(now);
+        let to =
+            self.table.get(node).map(|member| member.addr).filter(|_| request.len() <= RECORDS_REQUEST_MAX);
+        let purpose = Purpose::Records { node: node.into() };
+        if !to
+            .is_some_and(|to| self.open_stream(to, purpose, records_message(request), now + RECORDS_TIMEOUT))
+        {
+            self.events.push_back(Event::RecordsReceived { node: node.into(), answer: None });
+        }
+        self.finish_input(now);
+    }
+
+    /// Answers an [`Event::RecordsRequested`] and closes its stream. Does nothing if the stream is already closed.
+    /// An answer that is too long for a stream makes the peer's request fail.
+    pub fn answer_records(&mut self, now: Instant, id: StreamId, answer: &[u8]) {
+        self.begin_input(now);
+        if let Some(at) = self.streams.position(id) {
+            if answer.len() <= limits::STREAM_MAX {
+                self.reply(at, &records_message(answer));
+            }
+            self.close_stream(at);
+        }
+        self.finish_input(now);
     }
 
     /// Exchanges tables with the node at `to`, from which something was just heard. A connection to it that has
@@ -313,6 +352,11 @@ impl Membership {
                 self.close_stream(at);
                 self.tcp_ping_answered(now, ack.seq);
             }
+            (Purpose::Records { node }, StreamMessage::Records(answer)) => {
+                self.events
+                    .push_back(Event::RecordsReceived { node: node.clone(), answer: Some(answer.into()) });
+                self.close_stream(at);
+            }
             _ => self.stream_failed(now, at, "an unexpected answer"),
         }
     }
@@ -342,6 +386,15 @@ impl Membership {
                 self.close_stream(at);
                 self.handle_user(now, payload);
             }
+            StreamMessage::Records(request) if request.len() > RECORDS_REQUEST_MAX => {
+                self.count_bad(wire::Error::TooLong);
+                self.close_stream(at);
+            }
+            StreamMessage::Records(request) => {
+                // The stream stays open until `answer_records` or its deadline closes it.
+                let id = self.streams.open[at].id;
+                self.events.push_back(Event::RecordsRequested { id, request: request.into() });
+            }
             StreamMessage::Ack(_) | StreamMessage::Error(_) => {
                 self.close_stream(at);
             }
@@ -364,6 +417,7 @@ impl Membership {
                 self.push_pull_done(now, stream.peer, cause, Some(error.into()));
             }
             Purpose::Ping { seq } => self.ping_by_tcp_done(now, seq, Some(reason)),
+            Purpose::Records { node } => self.events.push_back(Event::RecordsReceived { node, answer: None }),
             Purpose::Accepted | Purpose::User => {}
         }
     }
@@ -373,7 +427,7 @@ impl Membership {
         let is_its = |stream: &Stream| match stream.purpose {
             Purpose::Ping { seq } => ping == Some(seq),
             Purpose::PushPull { cause } => cause == Cause::Person(join),
-            Purpose::Accepted | Purpose::User => false,
+            Purpose::Accepted | Purpose::User | Purpose::Records { .. } => false,
         };
         while let Some(at) = self.streams.open.iter().position(is_its) {
             self.close_stream(at);
@@ -529,6 +583,12 @@ impl Membership {
         let join = cause.is_join();
         self.events.push_back(Event::Synced { addr: peer, join, error });
     }
+}
+
+fn records_message(payload: &[u8]) -> Vec<u8> {
+    let mut message = Vec::new();
+    stream::encode_records(payload, &mut message);
+    message
 }
 
 const NO_SENSE: &str = "its answer is unreadable (another key, label or protocol?)";

@@ -28,6 +28,8 @@ const ENCRYPTED: u8 = 10;
 const NACK: u8 = 11;
 const CRC: u8 = 12;
 const ERROR: u8 = 13;
+/// picored's own type. memberlist counts up from 0 and otherwise only uses 244.
+const RECORDS: u8 = 200;
 const LABEL: u8 = 244;
 
 /// Why bytes were not a message. Nothing was changed by them.
@@ -428,7 +430,7 @@ mod tests {
 
     #[test]
     fn types_that_are_no_packet_messages_are_named() {
-        for kind in [PUSH_PULL, COMPOUND, COMPRESSED, ENCRYPTED, CRC, ERROR, LABEL, 14, 255] {
+        for kind in [PUSH_PULL, COMPOUND, COMPRESSED, ENCRYPTED, CRC, ERROR, RECORDS, LABEL, 14, 255] {
             assert_eq!(Message::decode(&[kind, 0x80]), Err(Error::Unsupported(kind)));
         }
         assert_eq!(Message::decode(&[]), Err(Error::Truncated));

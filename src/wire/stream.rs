@@ -6,11 +6,11 @@ mod message;
 use super::lzw::{self, Input};
 use super::msgpack::Reader as Msgpack;
 use super::packet::Envelope;
-use super::{ACK, Ack, COMPRESSED, ENCRYPTED, ERROR, Error, PING, PUSH_PULL, Ping, USER};
+use super::{ACK, Ack, COMPRESSED, ENCRYPTED, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER};
 use crate::limits::{STREAM_MAX, STREAM_VALUES_MAX};
 pub use message::{
     NodeState, PushPull, PushPullHead, Received, StreamMessage, WireState, encode_error, encode_push_pull,
-    encode_user,
+    encode_records, encode_user,
 };
 use message::{read_error, read_user_head};
 
@@ -251,7 +251,7 @@ fn advance_head(bytes: &[u8]) -> Result<Progress, Error> {
         PING => Ping::read(&mut reader).map(drop)?,
         ACK => Ack::read(&mut reader).map(drop)?,
         ERROR => read_error(&mut reader).map(drop)?,
-        USER => {
+        USER | RECORDS => {
             let len = read_user_head(&mut reader)?;
             return Ok(Progress::Rest { end: consumed(&reader) + len });
         }

@@ -85,7 +85,7 @@ fn rewritten(received: &Received, case: &Value) -> Vec<u8> {
             assert_fields(&fields(&Message::Ack(*ack)).1, &case["fields"], &case["hex"]);
             Message::Ack(*ack).encode(&mut out);
         }
-        StreamMessage::Error(text) => panic!("{text}"),
+        other => panic!("unexpected in a vector: {other:?}"),
     }
     out
 }

@@ -3,7 +3,6 @@
 use super::super::Refusal;
 use super::*;
 use crate::limits::{INCARNATION_MAX, LAMPORT_MAX, MEMBERS_MAX, META_MAX, NAME_MAX, STREAM_NODES_MAX};
-use crate::saved::Part;
 use crate::time::Date;
 use crate::wire::serf::{SerfMessage, UserState};
 use crate::wire::stream::{encode_push_pull, seal};
@@ -81,7 +80,7 @@ fn an_incarnation_of_the_state_file_that_no_node_reaches_is_begun_anew() {
         let mut net = Net::new(&["a"]);
         let value = serde_json::json!({ "incarnation": saved });
         let date = Date::new(net.now, Duration::from_secs(1_800_000_000));
-        net.nodes[0].restore(net.now, date, Saved::read(Part(&value)).expect("sound"));
+        net.nodes[0].restore(net.now, date, serde_json::from_value(value).expect("sound"));
         assert_eq!(net.nodes[0].me().incarnation, expected);
     }
 }
@@ -192,7 +191,7 @@ fn a_state_file_with_too_many_members_says_how_many_are_left_out() {
     };
     let value = serde_json::json!({ "members": (0..20_000).map(member).collect::<Vec<_>>() });
     let date = Date::new(net.now, Duration::from_secs(1_800_000_000));
-    net.nodes[0].restore(net.now, date, Saved::read(Part(&value)).expect("sound"));
+    net.nodes[0].restore(net.now, date, serde_json::from_value(value).expect("sound"));
     assert_eq!(net.nodes[0].members().len(), MEMBERS_MAX);
     let full = core::iter::from_fn(|| net.nodes[0].poll_event()).find_map(|event| match event {
         Event::TableFull { node } => Some(node),

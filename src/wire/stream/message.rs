@@ -3,8 +3,8 @@
 use crate::limits::{STREAM_MAX, STREAM_NODES_MAX};
 use crate::wire::msgpack::{self, Reader as Msgpack};
 use crate::wire::{
-    ACK, Ack, ERROR, Error, PING, PUSH_PULL, Ping, USER, field_bytes, field_str, field_uint, read_vsn,
-    sound_vsn,
+    ACK, Ack, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER, field_bytes, field_str, field_uint,
+    read_vsn, sound_vsn,
 };
 
 /// Member states on the wire (`pushNodeState.State`).
@@ -108,6 +108,8 @@ pub enum StreamMessage<'a> {
     Ping(Ping<'a>),
     Ack(Ack<'a>),
     User(&'a [u8]),
+    /// A request for records, or the answer to one. Only picored knows this type.
+    Records(&'a [u8]),
     /// The other side could not make sense of us.
     Error(&'a str),
 }
@@ -200,6 +202,10 @@ impl Received {
                 let len = read_user_head(&mut reader)?;
                 StreamMessage::User(reader.take(len)?)
             }
+            RECORDS => {
+                let len = read_user_head(&mut reader)?;
+                StreamMessage::Records(reader.take(len)?)
+            }
             PUSH_PULL => StreamMessage::PushPull(read_push_pull(&mut reader)?),
             _ => return Err(Error::Unsupported(kind)),
         })
@@ -230,7 +236,16 @@ pub fn encode_push_pull<'a>(
 
 /// Appends a user message (type byte, header, bytes).
 pub fn encode_user(payload: &[u8], out: &mut Vec<u8>) {
-    out.push(USER);
+    encode_opaque(USER, payload, out);
+}
+
+/// Appends a records message. It differs from a user message only in its type byte.
+pub fn encode_records(payload: &[u8], out: &mut Vec<u8>) {
+    encode_opaque(RECORDS, payload, out);
+}
+
+fn encode_opaque(kind: u8, payload: &[u8], out: &mut Vec<u8>) {
+    out.push(kind);
     msgpack::write_map(out, 1);
     field_uint(out, "UserMsgLen", payload.len() as u64);
     out.extend_from_slice(payload);
