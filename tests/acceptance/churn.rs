@@ -1,8 +1,7 @@
-//! Five servers and many random kills, flaps and restarts: how often the handlers run for one change.
+//! Counts the handler runs per change while five servers are killed and restarted at random.
 //!
-//! A change is one of the set that is wanted, those whose web servers serve, which lasts until it is told. What else
-//! is done must not make a handler run: picored killed and started again at once or after the others called it failed,
-//! or asleep for some seconds; a web server that is away for less than two checks.
+//! A change is a lasting change of the desired set. Nothing else may cause a run: neither a picored that is killed,
+//! restarted or paused, nor a web server that is away for less than two checks.
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -17,12 +16,12 @@ use crate::verdict::{Limits, names};
 use crate::world::{Setup, World};
 
 const NODES: u8 = 5;
-/// So many always serve: what happens below `min_up` is another scenario.
+/// At least this many servers are always up. Another scenario covers what happens below `min_up`.
 const SERVING_MIN: usize = 2;
-/// After an act is over, as long no run must begin or be under way before the next one.
+/// How long no handler may run before the next act starts.
 const QUIET: Duration = Duration::from_millis(1500);
-/// Until a change is told, or until all agree after a restart.
-const TOLD: Duration = Duration::from_secs(3 * DEAD_NODE);
+/// The time limit for publishing a change, and for all nodes to agree after a restart.
+const PUBLISH_LIMIT: Duration = Duration::from_secs(3 * DEAD_NODE);
 
 #[test]
 fn random_kills_flaps_and_restarts() {
@@ -32,7 +31,7 @@ fn random_kills_flaps_and_restarts() {
         row.remark(&format!("seed {seed}"));
         let mut churn = Churn::start(seed);
         let mut counts: Vec<Count> = (0..acts).map(|_| churn.act()).collect();
-        // Few acts may by chance hold few changes.
+        // A short run may contain too few changes by chance.
         let mut more = 0..acts;
         while !has_changes(&counts) && more.next().is_some() {
             counts.push(churn.act());
@@ -41,10 +40,10 @@ fn random_kills_flaps_and_restarts() {
     });
 }
 
-/// What is done next.
+/// One random event.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Act {
-    /// The web server stops, or starts. With another node: its picored is killed and started again meanwhile.
+    /// The web server stops or starts. If a second node is given, its picored is killed and restarted meanwhile.
     Toggle(u8, Option<u8>),
     /// Web server and picored are killed, or started.
     Power(u8, bool),
@@ -52,16 +51,16 @@ enum Act {
     Flap(u8),
     /// picored is killed and started again soon.
     Restart(u8),
-    /// picored is killed and started again once the others call it failed.
+    /// picored is killed, and restarted once the others have marked it as failed.
     Failed(u8),
     /// picored is stopped for some seconds.
     Sleep(u8),
 }
 
-/// Of one act.
+/// The result of one act.
 struct Count {
     act: Act,
-    /// Whether the set that is wanted was another after it.
+    /// Whether the act changed the desired set.
     change: bool,
     runs: usize,
 }
@@ -69,22 +68,22 @@ struct Count {
 struct Churn {
     world: World,
     rng: Rng,
-    /// Whose web server serves.
+    /// The nodes whose web server runs.
     serving: BTreeSet<u8>,
-    /// Who is off altogether.
+    /// The server that is powered off.
     off: Option<u8>,
 }
 
 impl Churn {
     fn start(seed: u64) -> Self {
-        // A web server that flaps would be held ever longer, as it should be.
+        // Otherwise the hold time of a flapping web server would keep doubling.
         let change = |config: &mut serde_json::Value| config["apps"]["web"]["hold_up"] = json!("0s");
         let world = World::start(&Setup::picored(NODES).with(change));
         let serving = world.all().into_iter().collect();
         Self { world, rng: Rng::new(seed), serving, off: None }
     }
 
-    /// Does something, waits until it is told and all is quiet, and counts.
+    /// Performs one act, waits until its result is published, and counts the runs.
     fn act(&mut self) -> Count {
         let act = self.pick();
         let (before, runs) = (self.serving.clone(), self.world.runs().len());
@@ -96,7 +95,7 @@ impl Churn {
 
     fn pick(&mut self) -> Act {
         if let Some(off) = self.off {
-            // It is done with soon, and two that are off at once are another scenario.
+            // Power it on soon. Another scenario covers two servers that are off at once.
             return Act::Power(off, true);
         }
         let n = self.node();
@@ -183,9 +182,13 @@ impl Churn {
     fn settle(&self, after: Act) {
         let set: Vec<u8> = self.serving.iter().copied().collect();
         let agree = || self.world.agree();
-        self.world.wait(&format!("all to agree after {after:?}"), TOLD, agree);
-        self.world.wait_for_records(&set, TOLD);
-        assert!(self.world.wait_until_quiet(QUIET), "no peace after {after:?}:\n{}", self.world.story());
+        self.world.wait(&format!("all to agree after {after:?}"), PUBLISH_LIMIT, agree);
+        self.world.wait_for_records(&set, PUBLISH_LIMIT);
+        assert!(
+            self.world.wait_until_quiet(QUIET),
+            "handlers kept running after {after:?}:\n{}",
+            self.world.timeline()
+        );
     }
 }
 
@@ -197,20 +200,20 @@ fn judge(row: &Row, churn: &Churn, counts: &[Count]) {
     row.remark(&format!("{} events, {} changes, {once} published in one run", counts.len(), changes.len()));
     row.remark(&format!("{needless} runs without a change"));
     let serving: Vec<u8> = churn.serving.iter().copied().collect();
-    // Not one change more than is wanted, but for those that are run twice.
+    // One change in a hundred may cause a second run.
     let allowed = changes.len().div_ceil(100);
     let writes = u32::try_from(changes.len() + allowed).expect("few changes");
     row.judge(&verdict, &Limits::new(None, writes, &serving));
     let odd = counts.iter().filter(|count| count.runs != usize::from(count.change));
     let odd: Vec<(Act, usize)> = odd.map(|count| (count.act, count.runs)).collect();
-    let story = || format!("acts and runs: {odd:?}\n{}", churn.world.story());
-    assert!(changes.iter().all(|count| count.runs > 0), "changes without a run: {}", story());
-    assert!(changes.len() - once <= allowed, "less than 99 % ran once: {}", story());
-    assert!(needless <= counts.len().div_ceil(100), "runs without a change: {}", story());
+    let timeline = || format!("acts and runs: {odd:?}\n{}", churn.world.timeline());
+    assert!(changes.iter().all(|count| count.runs > 0), "changes without a run: {}", timeline());
+    assert!(changes.len() - once <= allowed, "less than 99 % ran once: {}", timeline());
+    assert!(needless <= counts.len().div_ceil(100), "runs without a change: {}", timeline());
     assert!(has_changes(counts), "{} are published, hardly anything changed", names(&verdict.last));
 }
 
-/// Else it shows little that all is told once.
+/// Whether there were enough changes for the counts to mean something.
 fn has_changes(counts: &[Count]) -> bool {
     counts.iter().filter(|count| count.change).count() * 4 > counts.len()
 }

@@ -1,4 +1,4 @@
-//! Cuts between healthy servers: all serve all the time, whatever the nodes think of each other.
+//! Links between healthy servers are cut. Every web server stays up throughout.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use crate::scenario::{BACK, DEAD_HALF, DEAD_NODE, Row, cut_secs, scenario};
 use crate::verdict::Limits;
 use crate::world::{Setup, World};
 
-/// As long nothing must happen after healing.
+/// Seconds to watch for unwanted changes after the cut heals.
 const AFTER: u64 = 10;
-/// A Serf agent tries those that it lost every 30 s.
+/// A Serf agent reconnects to failed members every 30 s.
 const SERF_BACK: Duration = Duration::from_secs(90);
 
-/// Each side takes the other out at the most, and both come back with one change each at the most.
+/// At worst each side removes the other, and each server is added again by a separate update.
 const WRITES: u32 = 4;
 
 #[test]
@@ -26,7 +26,7 @@ fn two_nodes() {
     });
 }
 
-/// The same, with what Serf's users write. That the same verdict complains here shows that it can.
+/// The same cut with a typical Serf event handler. It also shows that the verdict can fail.
 #[test]
 fn two_serf_agents() {
     scenario("2 Serf agents instead of picored: the link is cut", |row| {
@@ -49,13 +49,13 @@ fn cut_in_two(row: &Row, setup: &Setup, limits: &Limits, back: Duration) -> Worl
     world.forward(false);
     world.wait_for_failed(1, 2);
     world.wait_for_failed(2, 1);
-    world.look_on(cut_secs());
+    world.observe(cut_secs());
     row.show(&world.verdict(), limits);
     row.remark(&format!("cut for {} s", cut_secs()));
     world.forward(true);
     let took = world.wait_for_records(&[1, 2], back);
     row.remark(&format!("both back after {:.0} s", took.as_secs_f64()));
-    world.look_on(AFTER);
+    world.observe(AFTER);
     world
 }
 
@@ -67,9 +67,9 @@ fn two_nodes_without_witness() {
         world.forward(false);
         world.wait_for_failed(1, 2);
         world.wait_for_failed(2, 1);
-        world.look_on(cut_secs());
+        world.observe(cut_secs());
         world.forward(true);
-        world.look_on(AFTER);
+        world.observe(AFTER);
         nothing_changed(row, &world);
     });
 }
@@ -78,7 +78,7 @@ fn two_nodes_without_witness() {
 fn minority_of_three() {
     scenario("3 servers: one is cut off, then another's web server stops", |row| {
         let mut world = World::start(&Setup::picored(3));
-        // The harder case: the one that ran the handlers is the minority.
+        // The harder case: the runner is the minority.
         let lone = world.runner();
         let others = world.others(lone);
         world.cut(lone);
@@ -90,14 +90,14 @@ fn minority_of_three() {
         world.wait_for_records(&[up], BACK);
         world.start_web(down);
         world.wait_for_records(&others, BACK);
-        world.look_on(20);
+        world.observe(20);
         let runs = world.runs();
         world.heal();
         world.wait_for_records(&[1, 2, 3], BACK);
-        world.look_on(AFTER);
+        world.observe(AFTER);
         row.judge(&world.verdict(), &Limits::new(Some(DEAD_NODE), 4, &[1, 2, 3]));
         let by_lone = runs.iter().filter(|run| run.node == lone).count();
-        assert_eq!(by_lone, 0, "runs of n{lone}, which is cut off:\n{}", world.story());
+        assert_eq!(by_lone, 0, "runs of n{lone}, which is cut off:\n{}", world.timeline());
     });
 }
 
@@ -106,31 +106,30 @@ fn one_link_of_three() {
     scenario("3 servers: one link is cut", |row| {
         let world = World::start(&Setup::picored(3));
         world.net.drop_all(1, 2);
-        world.look_on(60);
+        world.observe(60);
         world.heal();
-        world.look_on(AFTER);
+        world.observe(AFTER);
         nothing_changed(row, &world);
     });
 }
 
-/// What one sends to another is lost, answers and all; what the other sends arrives. First what the node that runs the
-/// handlers sends, then what is sent to it.
+/// One direction of a link drops everything: first the direction from the runner, then the one to it.
 #[test]
 fn one_way_of_three() {
     scenario("3 servers: one link is cut one way, then the other way", |row| {
         let world = World::start(&Setup::picored(3));
         let runner = world.runner();
         let other = world.others(runner)[0];
-        // Both ways together are over before the first `resync`, after 10 min.
+        // Both cuts must end before the first `resync`, which comes after 10 min.
         let lasts = cut_secs().min(150);
         for (from, to) in [(runner, other), (other, runner)] {
             world.net.drop_one_way(from, to);
             let socket = |n| world.net.within(n, || UdpSocket::bind((addr(n), 0)).expect("its own address"));
             let reaches = |n, target| arrives(&socket(n), &socket(target));
             assert!(!reaches(from, to) && reaches(to, from), "the cut from n{from} to n{to} is none");
-            world.look_on(lasts);
+            world.observe(lasts);
             world.heal();
-            world.look_on(AFTER);
+            world.observe(AFTER);
         }
         row.remark(&format!("{lasts} s each"));
         nothing_changed(row, &world);
@@ -158,7 +157,7 @@ fn gossip_of_one_blocked() {
     scenario("3 servers: the gossip port is blocked on one", |row| gossip_blocked(row, 3, true));
 }
 
-/// The servers still reach each other's web server, so nobody must be taken out.
+/// The servers still reach each other's web server, so no address may be removed.
 fn gossip_blocked(row: &Row, nodes: u8, one: bool) {
     let world = World::start(&Setup::picored(nodes));
     let lone = world.runner();
@@ -167,14 +166,14 @@ fn gossip_blocked(row: &Row, nodes: u8, one: bool) {
         world.wait_for_failed(other, lone);
         world.wait_for_failed(lone, other);
     }
-    world.look_on(60);
+    world.observe(60);
     world.heal();
-    world.look_on(20);
+    world.observe(20);
     nothing_changed(row, &world);
 }
 
 fn nothing_changed(row: &Row, world: &World) {
     row.judge(&world.verdict(), &Limits::new(None, 0, &world.all()));
     let runs = world.runs();
-    assert!(runs.is_empty(), "runs though nothing was to be changed:\n{}", world.story());
+    assert!(runs.is_empty(), "runs though nothing was to be changed:\n{}", world.timeline());
 }

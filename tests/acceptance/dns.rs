@@ -1,4 +1,4 @@
-//! A real BIND at the router, and what the nodes' handlers tell it.
+//! A real BIND on the router, and the handlers that update it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,14 +17,13 @@ pub const NAMED: &str = "/usr/sbin/named";
 const KEY: &str =
     "key \"picored\" { algorithm hmac-sha256; secret \"cGljb3JlZCB0ZXN0IGtleSBvZiAzMiBieXRlcyE9PT0=\"; };\n";
 
-/// A handler is told that it shall dawdle by a file of this name in the scenario's folder.
+/// Handlers are slow while a file of this name exists in the scenario's folder.
 pub const SLOW: &str = "slow";
-/// As long it does.
 pub const SLOW_SECS: u64 = 10;
-/// What a node's handler does instead of its work is in the file of this name and the node's, as sh reads it.
+/// If a file with this prefix and a node's name exists, that node's handler runs it instead of updating DNS.
 const TROUBLE: &str = "trouble-";
 
-/// Starts BIND with an empty name that the holder of the key may change; one change more is one more in its serial.
+/// Starts BIND with an empty name that the key may update. Each update increases the zone's serial by one.
 pub fn start(net: &Rc<Net>) -> Process {
     let mut named = Process::new(net, 0, "named", Options::default());
     let folder = named.folder.path.display().to_string();
@@ -38,7 +37,7 @@ pub fn start(net: &Rc<Net>) -> Process {
     );
     // Debian confines /usr/sbin/named to its own folders by its path (AppArmor); a copy may read these.
     let program = named.folder.file("named");
-    // By another process: what this one has open for writing, a child of another test has, too, until it is exec'ed.
+    // Copy with `cp`. If this process wrote the file, another test's child could inherit the descriptor (ETXTBSY).
     let copied = Command::new("cp").arg(NAMED).arg(&program).status();
     assert!(copied.is_ok_and(|status| status.success()), "named is installed");
     for (name, text) in [("zone", &*zone), ("key", KEY), ("named.conf", &conf)] {
@@ -50,14 +49,14 @@ pub fn start(net: &Rc<Net>) -> Process {
     named
 }
 
-/// Last octets of the addresses published, and the zone's serial. Nothing: no answer within a second.
+/// Returns the last octets of the published addresses and the zone's serial, or `None` if BIND does not answer.
 pub fn ask() -> Option<(Vec<u8>, u32)> {
     let server = format!("@{ROUTER}");
     let args =
         ["-r", "+norecurse", "+time=1", "+tries=1", "+noall", "+answer", &server, NAME, "A", ZONE, "SOA"];
     let output = Command::new("dig").args(args).output().expect("dig is installed");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    // dig forgets that a question had no answer when it asks the next one: that is no empty set.
+    // dig's exit code covers only the last query. Do not mistake a timeout of the first for an empty set.
     if text.contains("no servers could be reached") {
         return None;
     }
@@ -68,8 +67,7 @@ pub fn ask() -> Option<(Vec<u8>, u32)> {
     output.status.success().then_some((set, serial))
 }
 
-/// The scripts that nodes run, and the log that all of them write: a line at the beginning and one at the end of
-/// each run, see [`crate::runs`].
+/// The nodes' handlers and their shared log, which [`crate::runs`] parses.
 pub struct Scripts {
     folder: Folder,
     key: PathBuf,
@@ -84,14 +82,14 @@ impl Scripts {
         self.folder.read("runs")
     }
 
-    /// From now on handlers take long, or no longer.
+    /// Makes all handlers slow, or fast again.
     pub fn set_slow(&self, slow: bool) {
         let file = self.folder.file(SLOW);
         let done = if slow { fs::write(file, "") } else { fs::remove_file(file) };
         done.expect("own folder");
     }
 
-    /// From now on the handler does this on that node, or its work again.
+    /// Makes the handler on node `n` run this shell code instead of updating DNS. `None` restores it.
     pub fn set_trouble(&self, n: u8, trouble: Option<&str>) {
         let file = self.folder.file(&format!("{TROUBLE}n{n}"));
         match trouble {
@@ -100,8 +98,7 @@ impl Scripts {
         }
     }
 
-    /// The shipped handler, wrapped. A copy: picored run by root refuses a program that others may write to, as in a
-    /// user's checkout.
+    /// Wraps a copy of the shipped handler. As root, picored would refuse the original in a user's checkout.
     pub fn picored(&self) -> PathBuf {
         let handler = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers/nsupdate");
         self.folder.script("nsupdate", &fs::read_to_string(handler).expect("it is shipped"));
@@ -120,7 +117,7 @@ impl Scripts {
         self.folder.script("picored", &text.replace("LOG", &format!("'{folder}/runs'")))
     }
 
-    /// What Serf's users write: the one that failed is taken out, the one that joins is put in.
+    /// A typical Serf event handler. It removes members that fail and adds members that join.
     pub fn serf(&self) -> PathBuf {
         let (folder, key) = (self.folder.path.display(), self.key.display());
         let text = format!(

@@ -1,4 +1,4 @@
-//! A server whose Internet is gone: nobody reaches it, it reaches nobody, and its own view is worth nothing.
+//! A server loses its network in both directions.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::scenario::{BACK, DEAD_HALF, DEAD_NODE, Row, scenario};
 use crate::verdict::Limits;
 use crate::world::{Setup, World};
 
-/// As long it is watched after it should be out, and after it is back.
+/// Seconds to keep watching after the server is removed, and after it is back.
 const AFTER: u64 = 20;
 
 #[test]
@@ -16,7 +16,7 @@ fn one_of_two() {
     });
 }
 
-/// Here it is the plug at the server itself: sending fails.
+/// The server's own interface goes down, so sending fails.
 #[test]
 fn one_of_three() {
     scenario("3 servers: one is unplugged", |row| {
@@ -39,32 +39,32 @@ fn one_of_two_without_witness() {
         let gone = world.runner();
         world.isolate(gone);
         world.wait_for_failed(world.others(gone)[0], gone);
-        world.look_on(60);
+        world.observe(60);
         world.heal();
-        world.look_on(AFTER);
+        world.observe(AFTER);
         row.judge(&world.verdict(), &Limits::new(None, 0, &[1, 2]));
-        assert!(world.runs().is_empty(), "runs though nothing was to be changed:\n{}", world.story());
+        assert!(world.runs().is_empty(), "runs though nothing was to be changed:\n{}", world.timeline());
     });
 }
 
-/// The others take it out, it does nothing, and it comes back. One change for each.
+/// The others remove the server with one update and add it again with another. The server itself runs nothing.
 fn taken_out(row: &Row, nodes: u8, limit: u64, witness: bool, gone: fn(&World, u8), back: fn(&World, u8)) {
     let world = World::start(&Setup::picored(nodes));
     if !witness {
         world.stop_witness();
     }
-    // The harder case: the one that ran the handlers is gone.
+    // The harder case: the runner is the one that goes offline.
     let lost = world.runner();
     gone(&world, lost);
     let took = world.wait_for_records(&world.others(lost), Duration::from_secs(limit) + BACK);
     row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
-    world.look_on(AFTER);
+    world.observe(AFTER);
     let runs = world.runs();
     back(&world, lost);
     let took = world.wait_for_records(&world.all(), BACK);
     row.remark(&format!("back after {:.0} s", took.as_secs_f64()));
-    world.look_on(AFTER);
+    world.observe(AFTER);
     row.judge(&world.verdict(), &Limits::new(Some(limit), 2, &world.all()));
     let by_lost = runs.iter().filter(|run| run.node == lost).count();
-    assert_eq!(by_lost, 0, "runs of n{lost}, which reaches nobody:\n{}", world.story());
+    assert_eq!(by_lost, 0, "runs of n{lost}, which reaches nobody:\n{}", world.timeline());
 }

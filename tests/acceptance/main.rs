@@ -1,9 +1,8 @@
-//! The acceptance scenarios: what happens to the DNS records when networks are cut, servers die and everything
-//! restarts, with real processes (picored, BIND, nginx, the shipped handler) in network namespaces.
+//! Tests what happens to DNS records when links are cut and servers die, restart or are upgraded. picored, BIND,
+//! nginx and the shipped handler run as real processes in network namespaces.
 //!
-//! `make acceptance` runs it and prints the results as a table, with a Serf cluster in the same trouble beside them.
-//! Where `named`, `nginx`, `serf`, `ip`, `nft` or the right to make network namespaces is missing it fails in CI and
-//! says loudly elsewhere that it was skipped. The first lines of `scripts/acceptance` name the settings.
+//! `make acceptance` prints the results as a table. The scenarios need root, `named`, `nginx`, `serf`, `ip` and
+//! `nft`. Without these they are skipped, or fail in CI. The top of `scripts/acceptance` lists the settings.
 
 #[allow(dead_code)]
 #[path = "../interop/bare.rs"]
@@ -40,3 +39,4 @@ mod outages;
 mod reboots;
 mod runner;
 mod soak;
+mod upgrades;

@@ -1,4 +1,4 @@
-//! Programs that die or stop: picored, web servers, both.
+//! picored, the web server or both die or hang.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::scenario::{BACK, DEAD_APP, DEAD_LATER, DEAD_NODE, Row, scenario};
 use crate::verdict::Limits;
 use crate::world::{Setup, World};
 
-/// As long it is watched that nothing happens.
+/// Seconds to watch for unwanted changes.
 const AFTER: u64 = 20;
 
 #[test]
@@ -25,8 +25,8 @@ fn picored_killed(row: &Row, nodes: u8) {
     let others = world.others(victim);
     world.node(victim).agent.kill();
     world.wait_for_failed(others[0], victim);
-    world.look_on(40);
-    assert_eq!(world.verdict().writes, 0, "it still serves:\n{}", world.story());
+    world.observe(40);
+    assert_eq!(world.verdict().writes, 0, "it still serves:\n{}", world.timeline());
     if nodes > 2 {
         let told = |&other: &u8| world.log(other).contains("event=unreachable-but-serving");
         assert!(others.iter().any(told), "nobody says that it serves on");
@@ -34,7 +34,7 @@ fn picored_killed(row: &Row, nodes: u8) {
     world.node(victim).web.kill();
     let took = world.wait_for_records(&others, Duration::from_secs(DEAD_LATER) + BACK);
     row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
-    world.look_on(AFTER);
+    world.observe(AFTER);
     row.judge(&world.verdict(), &Limits::new(Some(DEAD_LATER), 1, &others));
 }
 
@@ -45,18 +45,18 @@ fn all_apps_down() {
         for n in world.all() {
             world.node(n).web.kill();
         }
-        // Those that were found down first may go before the last one is found down.
-        world.look_on(15);
+        // The first servers may be removed before the last one is found to be down.
+        world.observe(15);
         let kept = world.records();
-        world.look_on(30);
-        assert_eq!(world.records(), kept, "the last set is kept:\n{}", world.story());
-        // Nothing that was published could be better, until now.
+        world.observe(30);
+        assert_eq!(world.records(), kept, "the last set is kept:\n{}", world.timeline());
+        // Up to here, no healthy server could have been published.
         row.show(&world.verdict(), &Limits::new(None, 3, &[]));
         world.begin();
         world.start_web(2);
         let took = world.wait_for_records(&[2], BACK);
         row.remark(&format!("DNS correct after {:.0} s", took.as_secs_f64()));
-        world.look_on(AFTER);
+        world.observe(AFTER);
         row.judge(&world.verdict(), &Limits::new(Some(DEAD_APP + 3), 1, &[2]));
     });
 }
@@ -68,39 +68,39 @@ fn web_server_down() {
         world.node(2).web.kill();
         let took = world.wait_for_records(&[1, 3], BACK);
         row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
-        world.look_on(30);
+        world.observe(30);
         world.start_web(2);
         world.wait_for_records(&[1, 2, 3], BACK);
-        world.look_on(AFTER);
+        world.observe(AFTER);
         row.judge(&world.verdict(), &Limits::new(Some(DEAD_APP), 2, &[1, 2, 3]));
-        assert_eq!(world.runs().len(), 2, "one run each:\n{}", world.story());
+        assert_eq!(world.runs().len(), 2, "one run each:\n{}", world.timeline());
     });
 }
 
-/// Its kernel goes on accepting connections; the check's request is never answered, and its picored says so.
+/// The kernel still accepts connections, but the check's request times out.
 #[test]
 fn web_server_stopped() {
     scenario("3 servers: one web server is suspended for 30 s", |row| {
         let mut world = World::start(&Setup::picored(3));
-        // The harder case: who runs the handlers takes itself out.
+        // The harder case: the runner removes its own address.
         let sleeper = world.runner();
         let others = world.others(sleeper);
         world.node(sleeper).web.set_stopped(true);
         let took = world.wait_for_records(&others, Duration::from_secs(DEAD_APP) + BACK);
         row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
-        world.look_on(30);
+        world.observe(30);
         world.node(sleeper).web.set_stopped(false);
         let took = world.wait_for_records(&[1, 2, 3], BACK);
         row.remark(&format!("back after {:.0} s", took.as_secs_f64()));
-        world.look_on(AFTER);
+        world.observe(AFTER);
         row.judge(&world.verdict(), &Limits::new(Some(DEAD_APP), 2, &[1, 2, 3]));
-        assert_eq!(world.runs().len(), 2, "one run each:\n{}", world.story());
+        assert_eq!(world.runs().len(), 2, "one run each:\n{}", world.timeline());
         let failed = |&n: &u8| world.log(n).contains("event=node-failed");
         assert!(!world.all().iter().any(failed), "no picored was away");
     });
 }
 
-/// A node that slept for longer than it takes to suspect all others must not act on what it thinks when it wakes.
+/// Long enough to suspect all other nodes. The node must not act on that view when it wakes up.
 const ASLEEP: u64 = 60;
 
 #[test]
@@ -110,15 +110,15 @@ fn picored_stopped() {
         let sleeper = world.runner();
         world.node(sleeper).agent.stop();
         world.wait_for_failed(world.others(sleeper)[0], sleeper);
-        world.look_on(ASLEEP);
+        world.observe(ASLEEP);
         world.node(sleeper).agent.cont();
-        world.look_on(AFTER);
+        world.observe(AFTER);
         row.judge(&world.verdict(), &Limits::new(None, 0, &[1, 2, 3]));
-        assert!(world.runs().is_empty(), "runs though nothing was to be changed:\n{}", world.story());
+        assert!(world.runs().is_empty(), "runs though nothing was to be changed:\n{}", world.timeline());
     });
 }
 
-/// Its kernel goes on accepting connections: a request finds out.
+/// The kernel still accepts connections, so only a request reveals the failure.
 #[test]
 fn server_stopped() {
     scenario("A whole server is suspended for a minute", |row| {
@@ -129,13 +129,13 @@ fn server_stopped() {
         world.node(sleeper).web.set_stopped(true);
         let took = world.wait_for_records(&others, Duration::from_secs(DEAD_NODE) + BACK);
         row.remark(&format!("removed after {:.0} s", took.as_secs_f64()));
-        world.look_on(ASLEEP);
+        world.observe(ASLEEP);
         world.node(sleeper).web.set_stopped(false);
         world.node(sleeper).agent.cont();
         world.wait_for_records(&[1, 2, 3], BACK);
-        world.look_on(AFTER);
+        world.observe(AFTER);
         row.judge(&world.verdict(), &Limits::new(Some(DEAD_NODE), 2, &[1, 2, 3]));
         let rash = world.runs().into_iter().find(|run| others.iter().any(|other| !run.set.contains(other)));
-        assert!(rash.is_none(), "{rash:?} takes out who was there all the time:\n{}", world.story());
+        assert!(rash.is_none(), "{rash:?} takes out who was there all the time:\n{}", world.timeline());
     });
 }

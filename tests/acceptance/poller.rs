@@ -1,4 +1,4 @@
-//! Somebody outside who asks once a second what is published, and tries each server.
+//! An observer that queries DNS and every web server once a second.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -11,18 +11,18 @@ use std::time::{Duration, Instant, SystemTime};
 use crate::dns;
 use crate::net::addr;
 
-/// What is seen at one moment; nodes are known by their numbers.
+/// One observation. Nodes are identified by their numbers.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
-    /// Seconds of the wall clock.
+    /// Unix time in seconds.
     pub at: f64,
     pub set: BTreeSet<u8>,
     pub serial: u32,
-    /// Who answered a request.
+    /// The nodes whose web server answered.
     pub serving: BTreeSet<u8>,
 }
 
-/// In the namespace of the thread that starts it; it ends when it is dropped.
+/// Runs in the network namespace of the thread that starts it, until it is dropped.
 pub struct Poller {
     samples: Arc<Mutex<Vec<Sample>>>,
     ended: Arc<AtomicBool>,
@@ -36,7 +36,7 @@ impl Poller {
         let thread = thread::spawn(move || {
             while !until.load(Ordering::SeqCst) {
                 let began = Instant::now();
-                // Without an answer nothing is known of this second.
+                // Skip this sample if BIND does not answer.
                 if let Some(sample) = look(nodes) {
                     to.lock().unwrap_or_else(PoisonError::into_inner).push(sample);
                 }
@@ -65,7 +65,7 @@ impl Drop for Poller {
 }
 
 const EVERY: Duration = Duration::from_secs(1);
-/// A server that is well answers within some milliseconds; this is for a machine that is busy.
+/// A healthy server answers within milliseconds. The rest is a margin for a busy machine.
 const REPLY: Duration = Duration::from_millis(700);
 
 pub fn now() -> f64 {

@@ -7,11 +7,11 @@ use crate::verdict::Limits;
 use crate::world::{Setup, World};
 
 const ORDERS: [[u8; 3]; 3] = [[1, 2, 3], [3, 2, 1], [2, 3, 1]];
-/// From one server to the next, and from a server's picored to its web server.
+/// Seconds between the starts of two servers, and between a server's picored and its web server.
 const NEXT: u64 = 2;
 const WEB: u64 = 5;
 
-/// Until all have verdicts and have settled, and some more.
+/// Enough seconds for all nodes to have check results and to settle.
 const SETTLED: u64 = 30;
 
 #[test]
@@ -28,7 +28,7 @@ fn in_any_order() {
                 verdict.runs,
                 0,
                 "runs though nothing was to be changed, order {order:?}:\n{}",
-                world.story()
+                world.timeline()
             );
         }
     });
@@ -38,8 +38,7 @@ fn reboot(world: &mut World, order: [u8; 3]) {
     for n in world.all() {
         world.kill_all(n, false);
     }
-    world.look_on(5);
-    // Of each second, what is started in it.
+    world.observe(5);
     for second in 0..=NEXT * 2 + WEB {
         for (n, place) in order.into_iter().zip(0..) {
             if second == place * NEXT {
@@ -49,7 +48,7 @@ fn reboot(world: &mut World, order: [u8; 3]) {
                 world.start_web(n);
             }
         }
-        world.look_on(1);
+        world.observe(1);
     }
-    world.look_on(SETTLED);
+    world.observe(SETTLED);
 }

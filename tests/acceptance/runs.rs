@@ -1,17 +1,17 @@
-//! The runs of handlers, out of the log that their wrapper writes.
+//! Parses the log that the handlers' wrapper writes.
 
 use std::collections::BTreeSet;
 
-/// One run of a handler; times in seconds of the wall clock.
+/// One run of a handler. Times are Unix times in seconds.
 #[derive(Clone, Debug)]
 pub struct Run {
     pub began: f64,
-    /// None: it still runs, or was killed.
+    /// `None` if it is still running or was killed.
     pub ended: Option<f64>,
     pub node: u8,
     pub reason: String,
     pub generation: u64,
-    /// Last octets of the addresses it was told.
+    /// The last octets of the addresses that it received.
     pub set: BTreeSet<u8>,
     pub exit: Option<i32>,
     id: String,
@@ -47,8 +47,8 @@ fn number<T: std::str::FromStr>(text: &str, line: &str) -> T {
     text.parse().ok().unwrap_or_else(|| panic!("{text:?} is no number in: {line}"))
 }
 
-/// Pairs that ran at the same time, but for those of which either began in one of the `apart` times. A run that was
-/// killed counts as a moment: when it was is not known.
+/// Counts pairs of overlapping runs, ignoring runs that began during one of the `apart` intervals. A killed run has
+/// no known end, so it counts as an instant.
 pub fn overlaps(runs: &[Run], apart: &[(f64, f64)]) -> usize {
     let counts = |run: &&Run| !apart.iter().any(|(from, to)| (*from..*to).contains(&run.began));
     let runs: Vec<&Run> = runs.iter().filter(counts).collect();
@@ -58,7 +58,7 @@ pub fn overlaps(runs: &[Run], apart: &[(f64, f64)]) -> usize {
 }
 
 #[test]
-fn runs_at_the_same_time_are_found_unless_apart() {
+fn overlaps_are_counted_except_during_partitions() {
     let log = "begin 1.0 7 n1 change 1 10.77.0.1 10.77.0.2\nbegin 2.0 8 n2 change 2\nend 2.5 7 0\nend 3.0 8 75\n\
                begin 4.0 9 n1 retry 3 10.77.0.1\nbegin 5.0 7 n3 change 4 10.77.0.1\nend 6.0 7 0\n";
     let runs = parse(log);

@@ -19,7 +19,7 @@ pub struct Row {
     remark: RefCell<String>,
 }
 
-/// Runs a scenario and puts what it found in the table; a panic is FAILED there.
+/// Runs a scenario and adds its row to the table. A panic appears there as FAILED.
 pub fn scenario(what: &'static str, body: impl FnOnce(&Row)) {
     if !available() {
         return;
@@ -31,19 +31,19 @@ pub fn scenario(what: &'static str, body: impl FnOnce(&Row)) {
 }
 
 impl Row {
-    /// The figures of this verdict are the row's; any complaint ends the scenario.
+    /// Puts the verdict's figures in the row, and panics if they exceed the limits.
     pub fn judge(&self, verdict: &Verdict, limits: &Limits) {
         self.show(verdict, limits);
         let complaints = verdict.complaints(limits);
         assert!(complaints.is_empty(), "{}", complaints.join("; "));
     }
 
-    /// The figures are the row's, whatever they are.
+    /// Puts the verdict's figures in the row without checking them.
     pub fn show(&self, verdict: &Verdict, limits: &Limits) {
         *self.columns.borrow_mut() = verdict.columns(limits);
     }
 
-    /// One more figure, in words.
+    /// Appends to the row's remarks.
     pub fn remark(&self, text: &str) {
         let mut remark = self.remark.borrow_mut();
         if !remark.is_empty() {
@@ -63,7 +63,7 @@ impl Drop for Row {
     }
 }
 
-/// [`Verdict::columns`].
+/// The length of [`Verdict::columns`].
 const COLUMNS: usize = 7;
 
 fn available() -> bool {
@@ -80,24 +80,20 @@ fn available() -> bool {
     false
 }
 
-// How long a server that is dead may be published, in seconds, with the settings in `world.rs`: what has to happen
-// one after the other, and half as much again for a machine that is busy.
+// How many seconds a dead server may stay published, with the settings in `world.rs`. Each limit is the sum of the
+// steps listed, plus 50% for a busy machine.
 
-/// Its application is down: two checks 1 s apart that last 1 s at the most, gossip 1 s, debounce, `min_interval` and
-/// the handler 1 s each: 7 s.
+/// The app is down. Two checks take 3 s. Gossip, debounce, `min_interval` and the handler take 1 s each.
 pub const DEAD_APP: u64 = 11;
-/// The whole server is gone, and a majority is there: detection 8 s (the probe's round, its timeout, 4 s suspicion),
-/// `node_down_after` 2 s, debounce 1 s, verify 5 s, of which half is over when it is asked anew, `min_interval` and the
-/// handler 1 s each: 18 to 20 s.
+/// The whole server is gone, and a majority remains. Detection takes 8 s, `node_down_after` 2 s, and verify 5 to 7 s.
+/// Debounce, `min_interval` and the handler take 1 s each.
 pub const DEAD_NODE: u64 = 30;
-/// The same where half of the servers are there: `half_delay` 5 s more.
+/// The same, but exactly half of the servers remain. `half_delay` adds 5 s.
 pub const DEAD_HALF: u64 = 37;
-/// It died when its picored was dead before and it was published because it answered: tried every 30 s, then 5 s for
-/// debounce, verify, `min_interval` and the handler: 35 s.
+/// The web server dies after its picored. Verify is repeated every 30 s, and the run takes another 5 s.
 pub const DEAD_LATER: u64 = 52;
 
-/// For what happens once a cause of trouble is gone: members find each other again within some seconds, then come
-/// `hold_up` 3 s, debounce, `min_interval` and the handler.
+/// The time limit for recovery: members reconnect, then `hold_up`, debounce, `min_interval` and the handler follow.
 pub const BACK: Duration = Duration::from_secs(45);
 
 /// Seconds that a cut lasts between healthy servers.
@@ -105,7 +101,7 @@ pub fn cut_secs() -> u64 {
     setting("ACCEPT_CUT_SECS", 60)
 }
 
-/// A number in the environment.
+/// Reads a number from the environment.
 pub fn setting(name: &str, default: u64) -> u64 {
     match env::var(name) {
         Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {text:?}")),

@@ -1,8 +1,8 @@
-//! Twenty servers and an hour of everything at once: kills, power cuts, cut links, flapping web servers, sleeping
-//! daemons, failing handlers. Every few minutes all of it ends, and the records must be right; and what never ended is
-//! looked at: whether its memory or its descriptors grow.
+//! Twenty servers suffer an hour of kills, power cuts, cut links, flapping web servers, paused daemons and failing
+//! handlers. Every few minutes all faults end, and the records must become right. Daemons that were never restarted
+//! must not grow in memory or descriptors.
 //!
-//! `make soak` runs it, with the static program.
+//! `make soak` runs this with the static program.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,19 +18,19 @@ use crate::scenario::{Row, scenario, setting};
 use crate::world::{Setup, World};
 
 const NODES: u8 = 20;
-/// The picored of the first ones is never ended or killed.
+/// picored is never restarted on this many nodes.
 const KEPT: u8 = 6;
-/// So many may be in trouble at once that the rest is a majority.
+/// The most nodes with a fault at once. The rest are still a majority.
 const TROUBLED_MAX: usize = 9;
-/// What happens between two quiet moments.
+/// The length of one round of faults.
 const TROUBLE_FOR: Duration = Duration::from_secs(240);
-/// A new trouble comes so often, and lasts at most so long.
+/// The time between two faults, and the longest that one lasts.
 const EVERY: Duration = Duration::from_secs(6);
 const LASTS_SECS: usize = 60;
-/// Until the records are right after all that: a handler that failed often is tried again only after 5 min.
+/// The time limit for recovery. A handler that failed often is retried only after 5 min.
 const RIGHT_WITHIN: Duration = Duration::from_secs(400);
 const QUIET: Duration = Duration::from_secs(20);
-/// In KiB: what malloc keeps differs from one moment to the next.
+/// In KiB. It allows for the varying amount that malloc holds on to.
 const GROWTH_MAX: u64 = 64;
 
 #[test]
@@ -54,30 +54,30 @@ fn an_hour_of_all_troubles() {
 enum Trouble {
     /// picored is killed, and started again later.
     Kill,
-    /// All of the server is.
+    /// The whole server is killed, and started again later.
     Power,
-    /// It reaches nobody.
+    /// The server reaches no other server.
     Cut,
     /// Its web server is away.
     Web,
     /// Its web server comes and goes.
     Flap,
-    /// picored stands still.
+    /// picored is paused.
     Sleep,
     /// Its handler fails, or hangs.
     Handler,
 }
 
-/// At a quiet moment, of one that was never ended: KiB of its own, and descriptors.
+/// A daemon's anonymous memory in KiB, and its number of descriptors.
 type Use = (u64, usize);
 
 struct Soak {
     world: World,
     rng: Rng,
-    /// Whose, of what kind, until when.
+    /// The current fault of each node, and when it ends.
     troubles: BTreeMap<u8, (Trouble, Instant)>,
     counts: BTreeMap<Trouble, usize>,
-    /// Seconds until the records were right, and stayed so, after each time of trouble.
+    /// For each round, the seconds until the records were right and stayed right.
     right_after: Vec<u64>,
     uses: Vec<Vec<Use>>,
 }
@@ -85,7 +85,7 @@ struct Soak {
 impl Soak {
     fn start(seed: u64) -> Self {
         let change = |config: &mut serde_json::Value| {
-            // A web server that flaps would be held for up to 10 min, as it should be.
+            // Otherwise a flapping web server would be held back for up to 10 min.
             config["apps"]["web"]["hold_up"] = json!("0s");
             config["log"]["level"] = json!("info");
         };
@@ -164,7 +164,7 @@ impl Soak {
         }
     }
 
-    /// Those that are to be cut off now, and no others, in one step.
+    /// Replaces all cuts with the current ones in one step.
     fn cut(&self) {
         let cut = self.troubles.iter().filter(|(_, (what, _))| *what == Trouble::Cut);
         let rules = cut.flat_map(|(n, _)| ["iifname", "oifname"].map(|side| format!("{side} n{n} drop")));
@@ -185,13 +185,13 @@ impl Soak {
         }
     }
 
-    /// All troubles end; the records become right and stay so, and nothing runs any more.
+    /// Ends all faults, and waits until the records are right and no handler runs.
     fn rest(&mut self) {
         self.end_those(|_| true);
         let (all, ended) = (self.world.all(), now());
         self.world.wait_for_records(&all, RIGHT_WITHIN);
         self.world.wait("all to agree", RIGHT_WITHIN, || self.world.agree());
-        assert!(self.world.wait_until_quiet(QUIET), "no peace:\n{}", self.world.story());
+        assert!(self.world.wait_until_quiet(QUIET), "no peace:\n{}", self.world.timeline());
         let all = all.into_iter().collect();
         assert_eq!(self.world.records(), all, "the records did not stay right");
         let took = (self.world.last_other_than(&all) - ended).max(0.0).round() as u64;
@@ -200,7 +200,7 @@ impl Soak {
         self.measure();
     }
 
-    /// The least of some seconds: a push/pull or a check needs more for a moment.
+    /// Takes the minimum over a few seconds, because a push/pull or a check briefly needs more.
     fn measure(&mut self) {
         let pids: Vec<u32> =
             self.world.nodes[..KEPT.into()].iter().filter_map(|node| node.agent.process().pid()).collect();
@@ -234,23 +234,23 @@ fn judge(row: &Row, soak: &Soak) {
     let (median, most) = (took[took.len() / 2], took[took.len() - 1]);
     row.remark(&format!("{troubles} faults {:?}", soak.counts));
     row.remark(&format!("{} pauses, DNS correct after {median} s (median), {most} s at most", took.len()));
-    // Of each node, the least of the first and of the second half: what stays. Before that what is bounded fills up.
+    // Skip the first quarter, in which bounded buffers fill up. Then compare each node's minimum in both halves.
     let uses = &soak.uses[soak.uses.len() / 4..];
     let (first, second) = uses.split_at(uses.len() / 2);
     let least = |uses: &[Vec<Use>], i: usize| {
         let of_one = || uses.iter().map(|used| used[i]);
         Some((of_one().map(|(own, _)| own).min()?, of_one().map(|(_, open)| open).min()?))
     };
-    // One moment alone has nothing before it.
+    // A single measurement cannot be compared.
     let halves = (0..KEPT.into()).filter_map(|i| Some((least(first, i)?, least(second, i)?)));
     let halves: Vec<(Use, Use)> = halves.collect();
     let growth = halves.iter().map(|(before, after)| after.0 as i64 - before.0 as i64).max().unwrap_or(0);
     row.remark(&format!("memory {growth:+} KiB from the first half to the second"));
     let verdict = soak.world.verdict();
     row.show(&verdict, &crate::verdict::Limits::new(None, u32::MAX, &soak.world.all()));
-    assert_eq!(verdict.first_empty, None, "the records were empty:\n{}", soak.world.story());
+    assert_eq!(verdict.first_empty, None, "the records were empty:\n{}", soak.world.timeline());
     let few = usize::from(NODES) - 2 * TROUBLED_MAX;
-    assert!(verdict.smallest > few, "only {} were published:\n{}", verdict.smallest, soak.world.story());
+    assert!(verdict.smallest > few, "only {} were published:\n{}", verdict.smallest, soak.world.timeline());
     assert!(growth <= GROWTH_MAX as i64, "memory grows: {:?}", soak.uses);
     assert!(halves.iter().all(|(before, after)| after.1 <= before.1), "descriptors grow: {:?}", soak.uses);
 }

@@ -1,4 +1,4 @@
-//! What became of the records in some time, and whether that is as it should be.
+//! Summarises what happened to the records, and compares that with a scenario's limits.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -6,27 +6,27 @@ use std::fmt::Write as _;
 use crate::poller::Sample;
 use crate::runs::{Run, overlaps};
 
-/// Seen from outside, from some moment on.
+/// What the observer saw during a scenario.
 #[derive(Debug)]
 pub struct Verdict {
     pub smallest: usize,
     /// Seconds with nothing published.
     pub empty: u64,
-    /// Of the first of these, seconds after the beginning.
+    /// Seconds from the start until the records were first empty.
     pub first_empty: Option<u64>,
-    /// Longest time in seconds that one and the same server was published and did not answer.
+    /// The longest time in seconds that one server was published but did not answer.
     pub dead: u64,
     /// Changes of the zone.
     pub writes: u32,
     pub last: BTreeSet<u8>,
     pub runs: usize,
-    /// Pairs of runs that were under way at the same time and knew of each other.
+    /// Pairs of overlapping runs on nodes that could reach each other.
     pub overlaps: usize,
 }
 
 /// What is allowed; see [`Verdict::complaints`].
 pub struct Limits {
-    /// Seconds that a server which does not answer may be published; none: it is not to be taken out.
+    /// Seconds that a dead server may stay published. `None` sets no limit.
     pub dead: Option<u64>,
     pub writes: u32,
     pub last: BTreeSet<u8>,
@@ -39,7 +39,7 @@ impl Limits {
 }
 
 impl Verdict {
-    /// `apart`: when runs at the same time are no wonder, because the nodes could not know of each other.
+    /// `apart` lists the intervals in which the network was partitioned, so that runs may overlap.
     pub fn new(samples: &[Sample], runs: &[Run], apart: &[(f64, f64)]) -> Self {
         let (Some(first), Some(last)) = (samples.first(), samples.last()) else { panic!("nothing was seen") };
         let empty = || samples.iter().filter(|sample| sample.set.is_empty());
@@ -55,7 +55,7 @@ impl Verdict {
         }
     }
 
-    /// All that must not be; nothing if all is well.
+    /// Returns a message for each limit that was exceeded.
     pub fn complaints(&self, limits: &Limits) -> Vec<String> {
         let mut found = Vec::new();
         if let Some(after) = self.first_empty {
@@ -93,7 +93,7 @@ impl Verdict {
     }
 }
 
-/// Of one server that is published and does not answer, from the first to the last time in a row that it was so.
+/// Returns the longest unbroken time that one server was published but did not answer.
 fn longest_dead(samples: &[Sample]) -> u64 {
     let published: BTreeSet<u8> = samples.iter().flat_map(|sample| sample.set.clone()).collect();
     let mut longest: f64 = 0.0;
@@ -115,9 +115,8 @@ pub fn names(set: &BTreeSet<u8>) -> String {
     if names.is_empty() { "nobody".into() } else { names.join(" ") }
 }
 
-/// For a person who wants to know what went wrong: each change of what was seen, and each run, in seconds since the
-/// first sample.
-pub fn story(samples: &[Sample], runs: &[Run]) -> String {
+/// Returns a timeline of observed changes and runs, for failure messages.
+pub fn timeline(samples: &[Sample], runs: &[Run]) -> String {
     let Some(first) = samples.first().map(|sample| sample.at) else { return "nothing was seen\n".into() };
     let mut lines: Vec<(f64, String)> = Vec::new();
     let mut seen = None;
@@ -134,7 +133,7 @@ pub fn story(samples: &[Sample], runs: &[Run]) -> String {
         };
         let set = names(&run.set);
         let text = format!(
-            "run at n{}: {} {}, told {set}; {exit} after {took}",
+            "run at n{}: {} {}, set {set}; {exit} after {took}",
             run.node, run.reason, run.generation
         );
         lines.push((run.began, text));
@@ -152,7 +151,7 @@ fn sample(at: f64, set: &[u8], serving: &[u8], serial: u32) -> Sample {
 }
 
 #[test]
-fn nothing_is_complained_of_where_all_is_well() {
+fn a_verdict_within_the_limits_has_no_complaints() {
     let samples = [
         sample(10.0, &[1, 2], &[1, 2], 5),
         sample(11.0, &[1, 2], &[1], 5),
@@ -166,7 +165,7 @@ fn nothing_is_complained_of_where_all_is_well() {
 }
 
 #[test]
-fn each_thing_that_must_not_be_is_complained_of() {
+fn each_exceeded_limit_is_reported() {
     let well = || Limits::new(Some(2), 2, &[1, 2]);
     let complaints = |set: &[u8], serving: &[u8], serial, limits: &Limits| {
         let between = (1..5).map(|at| sample(f64::from(at), set, serving, serial));

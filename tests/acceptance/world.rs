@@ -1,10 +1,11 @@
-//! The servers of a scenario round their router, which is also BIND, the witness and whoever looks on.
+//! The servers of a scenario and their router. BIND, the witness and the observer run on the router.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::Path;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,17 +21,17 @@ use crate::peer::{self, Kind, Options, PORT, Peer, Process};
 use crate::picored::Picored;
 use crate::poller::{Poller, Sample, now};
 use crate::runs::{self, Run};
-use crate::verdict::{Verdict, names, story};
+use crate::verdict::{Verdict, names, timeline};
 
 /// For tests only.
 const KEY: &str = "cGljb3JlZCBhbmQgc2VyZiwgb25seSBmb3IgdGVzdHM=";
 const WITNESS_PORT: u16 = 9;
 
-/// As long nothing must have happened before a scenario begins: views are stable, state files written.
+/// The quiet time before a scenario begins, in which views become stable and state files are written.
 const QUIET: Duration = Duration::from_secs(6);
-/// The longest until the records are right after a start.
+/// The time limit for the first publication.
 const STARTED: Duration = Duration::from_secs(60);
-/// After a cut is healed, as long it may take until all know of each other again.
+/// How long nodes may take to find each other after a cut heals.
 const REUNION_SECS: f64 = 10.0;
 
 pub struct World {
@@ -44,24 +45,26 @@ pub struct World {
     _named: Process,
 }
 
-/// One server: a web server, and what watches it.
+/// One server: a web server and its picored or Serf agent.
 pub struct Node {
     pub n: u8,
     pub web: Process,
     pub agent: Box<dyn Peer>,
 }
 
-/// What a scenario's servers are.
+/// Describes the servers of a scenario.
 pub struct Setup {
     pub nodes: u8,
     pub kind: Kind,
     /// Changes picored's configuration.
     pub change: fn(&mut Value),
+    /// Another picored to start with, which the scenario can replace later. See [`install`].
+    pub installed: Option<PathBuf>,
 }
 
 impl Setup {
     pub fn picored(nodes: u8) -> Self {
-        Self { nodes, kind: Kind::Picored, change: |_| () }
+        Self { nodes, kind: Kind::Picored, change: |_| (), installed: None }
     }
 
     pub fn with(mut self, change: fn(&mut Value)) -> Self {
@@ -88,14 +91,30 @@ impl World {
         for n in 1..=setup.nodes {
             let mut web = Process::new(&world.net, n, &format!("web{n}"), Options::default());
             start_web(&mut web);
-            let agent = peer::start(setup.kind, &world.net, n, &format!("n{n}"), world.options(setup, n));
+            let agent = world.start_agent(setup, n);
             world.nodes.push(Node { n, web, agent });
         }
         world.wait_for_records(&world.all(), STARTED);
         world.wait("all to agree", STARTED, || world.agree());
-        assert!(world.wait_until_quiet(QUIET), "no peace after the start:\n{}", world.story());
+        assert!(
+            world.wait_until_quiet(QUIET),
+            "handlers kept running after the start:\n{}",
+            world.timeline()
+        );
         world.began.set(now());
         world
+    }
+
+    fn start_agent(&self, setup: &Setup, n: u8) -> Box<dyn Peer> {
+        let (name, options) = (format!("n{n}"), self.options(setup, n));
+        let Some(program) = &setup.installed else {
+            return peer::start(setup.kind, &self.net, n, &name, options);
+        };
+        let mut process = Process::new(&self.net, n, &name, options);
+        Picored::configure(&process);
+        install(&process, program);
+        start_installed(&mut process);
+        Box::new(Picored::new(process))
     }
 
     fn options(&self, setup: &Setup, n: u8) -> Options {
@@ -105,7 +124,7 @@ impl World {
         if setup.kind == Kind::Serf {
             let handler =
                 format!("-event-handler=member-failed,member-join={}", self.scripts.serf().display());
-            // What it is told to join is not tried again; this is, every 30 s unless told otherwise.
+            // Serf tries `-join` only once. It repeats `-retry-join`, by default every 30 s.
             let join = options.join.iter().map(|addr| format!("-retry-join={addr}"));
             let args = join.chain([handler, "-retry-interval=1s".into()]).collect();
             return Options { join: Vec::new(), args, ..options };
@@ -129,14 +148,14 @@ impl World {
 
     // --- trouble ---------------------------------------------------------------------------------
 
-    /// The router no longer forwards: nobody reaches another node, all reach BIND and the witness. Or it does again.
+    /// Turns the router's forwarding on or off. Without it, nodes reach only BIND and the witness.
     pub fn forward(&self, forward: bool) {
         fs::write(net::FORWARDING, if forward { "1" } else { "0" })
             .expect("namespaces have settings of their own");
         if forward { self.together() } else { self.are_apart() }
     }
 
-    /// No gossip between `n` and others, or between any where there is no `n`: neither UDP nor TCP.
+    /// Blocks the gossip port, UDP and TCP, between `n` and the others. `None` blocks it between all nodes.
     pub fn block_gossip(&self, n: Option<u8>) {
         let sides = match n {
             Some(n) => vec![format!("iifname n{n}"), format!("oifname n{n}")],
@@ -148,13 +167,13 @@ impl World {
         self.are_apart();
     }
 
-    /// Nothing between `n` and other nodes; it reaches BIND and the witness.
+    /// Cuts `n` off from the other nodes. It still reaches BIND and the witness.
     pub fn cut(&self, n: u8) {
         self.net.cut(n);
         self.are_apart();
     }
 
-    /// `n` reaches nobody and nobody reaches it. What it sends vanishes on the way.
+    /// Silently drops all traffic from and to `n`.
     pub fn isolate(&self, n: u8) {
         rule(&format!("gone iifname n{n} drop"));
         rule(&format!("gone oifname n{n} drop"));
@@ -167,7 +186,7 @@ impl World {
         self.together();
     }
 
-    /// Pulls the plug at `n` itself: sending fails there.
+    /// Takes the interface of `n` down, so that sending fails there.
     pub fn unplug(&self, n: u8) {
         self.net.within(n, || pipe("ip", &["-batch", "-"], "link set eth0 down\n"));
         self.are_apart();
@@ -183,7 +202,7 @@ impl World {
         self.witness.take();
     }
 
-    /// kill -9 of all that runs at `n`, but for its web server if that is spared.
+    /// Sends KILL to every process on `n`, optionally except its web server.
     pub fn kill_all(&mut self, n: u8, spare_web: bool) {
         let spared = self.nodes[usize::from(n) - 1].web.pid().filter(|_| spare_web);
         for pid in self.processes(n).into_iter().filter(|&pid| Some(pid) != spared) {
@@ -227,27 +246,27 @@ impl World {
         Verdict::new(&self.samples(), &self.runs(), &self.apart.borrow())
     }
 
-    /// What happens from now on counts, what happened until now no longer.
+    /// Restarts the measurement. Earlier samples and runs no longer count.
     pub fn begin(&self) {
         self.began.set(now());
     }
 
     fn samples(&self) -> Vec<Sample> {
         let mut samples = self.poller.samples();
-        // One before: what was there when it began.
+        // Keep one earlier sample, which shows the initial state.
         let first = samples.iter().position(|sample| sample.at >= self.began.get()).unwrap_or(samples.len());
         samples.drain(..first.saturating_sub(1));
         samples
     }
 
-    /// Since the scenario began.
+    /// Returns the runs since the scenario began.
     pub fn runs(&self) -> Vec<Run> {
         let mut runs = runs::parse(&self.scripts.log());
         runs.retain(|run| run.began >= self.began.get());
         runs
     }
 
-    /// Who ran the handler last.
+    /// Returns the node that ran the handler last.
     pub fn runner(&self) -> u8 {
         runs::parse(&self.scripts.log()).last().expect("somebody published all").node
     }
@@ -256,19 +275,19 @@ impl World {
         self.poller.last().map(|sample| sample.set).unwrap_or_default()
     }
 
-    /// When anything else was published last, in seconds of the wall clock; 0: never.
+    /// Returns the Unix time at which a different set was last seen, or 0 if there was none.
     pub fn last_other_than(&self, set: &BTreeSet<u8>) -> f64 {
         let others = self.samples().into_iter().rev().find(|sample| sample.set != *set);
         others.map_or(0.0, |sample| sample.at)
     }
 
-    /// Waits until exactly these are published; how long it took.
+    /// Waits until exactly these nodes are published, and returns how long that took.
     pub fn wait_for_records(&self, set: &[u8], limit: Duration) -> Duration {
         let wanted = set.iter().copied().collect();
         self.wait(&format!("{} to be published", names(&wanted)), limit, || self.records() == wanted)
     }
 
-    /// Waits until it is so; how long it took.
+    /// Waits until `done` is true, and returns how long that took.
     pub fn wait(&self, what: &str, limit: Duration, mut done: impl FnMut() -> bool) -> Duration {
         let started = Instant::now();
         while !done() {
@@ -278,12 +297,12 @@ impl World {
         started.elapsed()
     }
 
-    /// Looks on, for as long as a scenario says that its trouble lasts or that nothing must happen.
-    pub fn look_on(&self, secs: u64) {
+    /// Lets the observer record for a fixed time: while a fault lasts, or while nothing must happen.
+    pub fn observe(&self, secs: u64) {
         thread::sleep(Duration::from_secs(secs));
     }
 
-    /// Waits until no run was under way for so long; false: it never was within ten times that.
+    /// Waits until no handler has run for `quiet`. Returns false if that takes ten times as long.
     pub fn wait_until_quiet(&self, quiet: Duration) -> bool {
         let limit = Instant::now() + 10 * quiet;
         let busy = |run: &Run| run.ended.unwrap_or(run.began) > now() - quiet.as_secs_f64();
@@ -297,12 +316,12 @@ impl World {
         since.elapsed() >= quiet
     }
 
-    /// What node `n` says of another: `alive`, `failed` and so on.
+    /// Returns the state of node `of` as node `n` sees it: `alive`, `failed` and so on.
     pub fn state(&self, n: u8, of: u8) -> String {
         self.nodes[usize::from(n) - 1].agent.state(&format!("n{of}"))
     }
 
-    /// Whether all agents that run take exactly those that run for alive.
+    /// Whether every running agent sees exactly the running agents as alive.
     pub fn agree(&self) -> bool {
         let runs = |n: &&Node| n.agent.process().answers();
         let running: BTreeSet<String> =
@@ -318,14 +337,14 @@ impl World {
         now() - self.began.get()
     }
 
-    /// Waits until it is so.
+    /// Waits until node `n` sees node `of` as failed.
     pub fn wait_for_failed(&self, n: u8, of: u8) {
         let what = format!("n{n} to say that n{of} failed");
         self.wait(&what, Duration::from_secs(60), || self.state(n, of) == "failed");
     }
 
-    /// What `picored COMMAND` says at a node.
-    pub fn said(&self, n: u8, command: &[&str]) -> String {
+    /// Runs a picored command on node `n` and returns its output.
+    pub fn output(&self, n: u8, command: &[&str]) -> String {
         let agent = &self.nodes[usize::from(n) - 1].agent;
         if agent.kind() != Kind::Picored || !agent.process().answers() {
             return String::new();
@@ -334,13 +353,13 @@ impl World {
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     }
 
-    /// All that a node's agent ever logged.
+    /// Returns the agent's whole log, across restarts.
     pub fn log(&self, n: u8) -> String {
         self.nodes[usize::from(n) - 1].agent.log()
     }
 
-    pub fn story(&self) -> String {
-        story(&self.samples(), &self.runs())
+    pub fn timeline(&self) -> String {
+        timeline(&self.samples(), &self.runs())
     }
 }
 
@@ -349,9 +368,9 @@ impl Drop for World {
         if !thread::panicking() {
             return;
         }
-        eprintln!("seconds since the scenario began:\n{}", self.story());
+        eprintln!("seconds since the scenario began:\n{}", self.timeline());
         for n in self.all() {
-            let said = [self.said(n, &["why", "web"]), self.said(n, &["status"])].concat();
+            let said = [self.output(n, &["why", "web"]), self.output(n, &["status"])].concat();
             eprintln!(
                 "n{n}, log in {}:\n{said}",
                 self.nodes[usize::from(n) - 1].agent.process().folder.path.display()
@@ -360,8 +379,7 @@ impl Drop for World {
     }
 }
 
-/// A node's configuration but for what [`Picored::configure`] writes. Checks and delays are fast, so that a scenario
-/// takes minutes; none is so fast that nobody would use it.
+/// The settings added to those of [`Picored::configure`]. Checks and delays are short but realistic.
 fn settings(n: u8, handler: &Path) -> Value {
     let url = format!("http://{}/health", addr(n));
     json!({
@@ -378,6 +396,19 @@ fn settings(n: u8, handler: &Path) -> Value {
             "witness": [format!("tcp://{ROUTER}:{WITNESS_PORT}")],
         },
     })
+}
+
+/// Makes `program` the one that [`start_installed`] and `picored restart` start on this node.
+pub fn install(process: &Process, program: &Path) {
+    let link = process.folder.file("picored.new");
+    symlink(program, &link).expect("own folder");
+    fs::rename(link, process.folder.file("picored")).expect("own folder");
+}
+
+pub fn start_installed(process: &mut Process) {
+    let config = process.folder.file("picored.json").display().to_string();
+    process.spawn(&process.folder.file("picored"), &["-c".into(), config, "run".into()]);
+    process.wait_until_ready(|process| Picored::ask(process, &["members"])["members"].is_array());
 }
 
 fn start_web(web: &mut Process) {
@@ -397,7 +428,7 @@ fn start_web(web: &mut Process) {
     web.spawn(Path::new("nginx"), &args.map(str::to_owned));
 }
 
-/// What nodes try to see whether they are on the Internet: a TCP listener at the router. Refuses once it is dropped.
+/// A TCP listener on the router that serves as the nodes' witness until it is dropped.
 struct Witness {
     ended: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
