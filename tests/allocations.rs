@@ -1,4 +1,4 @@
-//! What the loop does all day allocates nothing, so that no memory is torn up and a flood finds nothing to fill.
+//! Answering pings allocates nothing, so it cannot fragment the heap, and a flood cannot grow it.
 
 #[path = "hot/pinged.rs"]
 mod pinged;

@@ -1,6 +1,7 @@
-//! What takes time in step with its size, up to the limit that it has: ten times as much of it takes less than 25 times as
-//! long. Both are measured in one run, each several times, and the fastest counts. It is this thread's processor time: what
-//! else the machine does makes no difference.
+//! Work must grow linearly with its input: ten times the input must take less than 25 times as long.
+//!
+//! Each size is measured several times, and the fastest counts. The clock is this thread's CPU time, so other load
+//! does not matter.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -21,8 +22,8 @@ const ROUNDS: usize = 7;
 const FACTOR: usize = 10;
 const GROWTH_MAX: u32 = 25;
 
-/// `work` for `size`, and for a tenth of it; it gives what only it is to be measured.
-fn grows_in_step<W: FnOnce()>(what: &str, size: usize, work: impl Fn(usize) -> W) {
+/// Compares `size` with a tenth of it. `work` prepares the input and returns the closure to measure.
+fn assert_linear<W: FnOnce()>(what: &str, size: usize, work: impl Fn(usize) -> W) {
     let once = |size| {
         let work = work(size);
         let began = processor_time();
@@ -50,14 +51,14 @@ fn file(rest: &str) -> String {
 }
 
 #[test]
-fn a_configuration_full_of_unknown_keys_is_read_in_step_with_its_size() {
+fn reading_unknown_keys_takes_linear_time() {
     let text = |keys| {
         file(&(0..keys).fold(String::new(), |mut text, i| {
             let _ = write!(text, ",\n\"inteval{i}\": {i}");
             text
         }))
     };
-    grows_in_step("unknown keys", 40_000, |keys| {
+    assert_linear("unknown keys", 40_000, |keys| {
         let text = text(keys);
         move || assert!(parse(&text).is_err())
     });
@@ -66,7 +67,7 @@ fn a_configuration_full_of_unknown_keys_is_read_in_step_with_its_size() {
 }
 
 #[test]
-fn a_configuration_with_thousands_of_tags_says_which_are_too_long_in_one_page() {
+fn thousands_of_tags_are_reported_in_one_page() {
     let tags: Vec<String> = (0..30_000).map(|i| format!("\"tag{i}\": \"x\"")).collect();
     let said =
         parse(&file(&format!(", \"tags\": {{ {} }}", tags.join(", ")))).err().expect("they do not fit");
@@ -74,8 +75,8 @@ fn a_configuration_with_thousands_of_tags_says_which_are_too_long_in_one_page() 
 }
 
 #[test]
-fn addresses_to_fall_back_to_are_read_in_step_with_their_number() {
-    grows_in_step("addresses in all_down", 40_000, |count| {
+fn reading_fallback_addresses_takes_linear_time() {
+    assert_linear("addresses in all_down", 40_000, |count| {
         let address = |n| format!("\"{}\"", std::net::Ipv4Addr::from_bits(11 << 24 | n as u32));
         let all: Vec<String> = (1..=count).map(address).collect();
         let text =
@@ -84,11 +85,11 @@ fn addresses_to_fall_back_to_are_read_in_step_with_their_number() {
     });
 }
 
-/// Goal: 1,000 servers, the most there may be, in both lists.
+/// Both lists have the maximum of 1,000 servers.
 #[test]
-fn servers_to_join_and_to_expect_are_read_in_step_with_their_number() {
+fn reading_join_and_members_takes_linear_time() {
     for key in ["join", "members"] {
-        grows_in_step(key, 1_000, |count| {
+        assert_linear(key, 1_000, |count| {
             let names: Vec<String> = (0..count).map(|i| format!("\"n{i}.example.net\"")).collect();
             let text = file(&format!(", \"{key}\": [{}]", names.join(", ")));
             move || assert!(parse(&text).is_ok())
@@ -96,7 +97,7 @@ fn servers_to_join_and_to_expect_are_read_in_step_with_their_number() {
     }
 }
 
-/// The table of a cluster whose members are at 127.1.0.1 and so on, as they send it.
+/// Encodes a push/pull whose members are at 127.1.0.1 and so on.
 fn table(count: usize) -> Vec<u8> {
     let meta = encode_tags([("cluster", "default"), ("a.web", "up")].into_iter());
     // A memberlist program sends them in no order.
@@ -118,7 +119,7 @@ fn table(count: usize) -> Vec<u8> {
     seal(&Envelope::default(), true, [0; 12], &out)
 }
 
-/// A node whose "join" has all of them.
+/// Returns a node that lists all of these members in `join`.
 fn node(count: usize) -> Membership {
     let join: Vec<String> = (0..count).map(|i| format!("\"127.1.{}.{}\"", i / 250, i % 250 + 1)).collect();
     let config =
@@ -138,12 +139,11 @@ fn exchange(node: &mut Membership, table: &[u8]) {
     while node.poll_action().is_some() || node.poll_event().is_some() {}
 }
 
-/// Goal: who joins a cluster, or exchanges its table with it, is busy for as long as there are members, with all of them in
-/// "join", too.
+/// This must hold even if `join` lists every member.
 #[test]
-fn an_exchange_of_tables_takes_time_in_step_with_the_members() {
+fn a_push_pull_takes_linear_time() {
     for again in [false, true] {
-        grows_in_step(if again { "the same table again" } else { "a first table" }, 900, |count| {
+        assert_linear(if again { "the same table again" } else { "a first table" }, 900, |count| {
             let (mut node, table) = (node(count), table(count));
             if again {
                 exchange(&mut node, &table);
@@ -156,10 +156,10 @@ fn an_exchange_of_tables_takes_time_in_step_with_the_members() {
     }
 }
 
-/// Goal: of all that changes in a large cluster, each change costs what one look at its members does.
+/// One change in a large cluster may cost one pass over the members.
 #[test]
-fn a_change_takes_time_in_step_with_the_members_and_those_to_join() {
-    grows_in_step("20 refuted suspicions", 900, |count| {
+fn a_change_takes_linear_time() {
+    assert_linear("20 refuted suspicions", 900, |count| {
         let mut node = node(count);
         exchange(&mut node, &table(count));
         move || {
@@ -178,11 +178,11 @@ fn a_change_takes_time_in_step_with_the_members_and_those_to_join() {
     });
 }
 
-/// Goal: a person's question does not hold up the loop of a node with many others.
+/// An operator's command must not stall the event loop in a large cluster.
 #[test]
-fn questions_are_answered_in_step_with_the_members() {
+fn commands_take_linear_time() {
     for command in ["status", "why"] {
-        grows_in_step(command, 500, |count| {
+        assert_linear(command, 500, |count| {
             let apps = r#""web": { "checks": [{ "tcp": "127.0.0.1:1" }] }"#;
             let config = parse(&file(&format!(r#", "apps": {{ {apps} }}"#))).expect("right").agent;
             let mut agent = Agent::new(config, Seed::from_u64(1), NOW);

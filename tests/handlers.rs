@@ -1,8 +1,7 @@
-//! The shipped handlers against what they are for: a real BIND with a TSIG key, real files, a stand-in sendmail.
+//! Tests the shipped handlers with a real BIND and TSIG key, real files and a fake sendmail.
 //!
-//! Every claim is tried with the system's `sh` and, where it is installed, with busybox's ash and
-//! busybox's own `awk`, `sed` and friends, which is what a small Alpine server has. Without `named`
-//! the DNS tests fail in CI and say loudly elsewhere that they were skipped.
+//! Each test runs with the system's `sh` and, if installed, with BusyBox's shell and tools, as on Alpine. Without
+//! `named`, the DNS tests are skipped, or fail in CI.
 
 #[path = "handlers/answers.rs"]
 mod answers;
@@ -101,7 +100,7 @@ fn several_names_and_another_ttl_are_one_transaction() {
 }
 
 #[test]
-fn types_that_are_not_ours_stay() {
+fn other_record_types_are_kept() {
     with_bind(|bind, shell| {
         assert_eq!(code(&bind.handler(shell, "192.0.2.1 2001:db8::1").output().expect("starts")), 0);
         let output = bind.handler(shell, "192.0.2.9").env("DNS_TYPES", "A").output().expect("starts");
@@ -118,7 +117,7 @@ fn types_that_are_not_ours_stay() {
 }
 
 #[test]
-fn an_empty_set_and_what_is_no_address_are_refused() {
+fn an_empty_set_and_invalid_addresses_are_refused() {
     with_bind(|bind, shell| {
         assert_eq!(code(&bind.handler(shell, "192.0.2.1").output().expect("starts")), 0);
         let before = bind.serial();
@@ -141,9 +140,9 @@ fn an_empty_set_and_what_is_no_address_are_refused() {
     });
 }
 
-/// Servers behind a NAT whose `publish` was forgotten.
+/// This happens when servers are behind NAT and the operator forgot `publish`.
 #[test]
-fn private_addresses_take_no_place_of_public_ones_unless_somebody_says_so() {
+fn private_addresses_replace_public_ones_only_if_allowed() {
     with_bind(|bind, shell| {
         let run = |set: &str, private: &str| {
             let mut handler = bind.handler(shell, set);
@@ -197,7 +196,7 @@ fn a_key_in_the_environment_works_like_a_key_file_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_refusal_ends_with_1_and_says_what_was_refused() {
+fn a_refusal_exits_with_1_and_says_what_was_refused() {
     with_bind(|bind, shell| {
         let expect = |handler: &mut Command, word: &str| {
             let output = handler.output().expect("starts");
@@ -228,7 +227,7 @@ fn a_refusal_ends_with_1_and_says_what_was_refused() {
 }
 
 #[test]
-fn a_server_that_hangs_or_is_gone_ends_with_75_and_in_time() {
+fn a_server_that_hangs_or_is_gone_exits_with_75_in_time() {
     with_bind(|bind, shell| {
         bind.named.signal("STOP");
         let began = Instant::now();
@@ -262,7 +261,7 @@ fn a_wildcard_is_not_taken_for_the_records_of_the_name_itself() {
         run(name, "");
         assert_eq!(bind.serial(), first + 2, "what is gone already is not deleted again");
 
-        // One family is as the wildcard's, the other is not wanted: the name needs records of its own.
+        // One family matches the wildcard and the other is unwanted, so the name needs its own records.
         let name = "www.at.example.test";
         run(name, "192.0.2.1");
         assert_eq!([bind.dig(name, "A", "+short"), bind.dig(name, "AAAA", "+short")], ["192.0.2.1\n", ""]);
@@ -273,7 +272,7 @@ fn a_wildcard_is_not_taken_for_the_records_of_the_name_itself() {
 }
 
 #[test]
-fn records_that_stay_though_the_server_took_their_deletion_end_with_75() {
+fn a_deletion_that_is_accepted_but_not_applied_exits_with_75() {
     with_bind(|bind, shell| {
         assert_eq!(code(&bind.handler(shell, "192.0.2.1").output().expect("starts")), 0);
         let folder = bind.folder.0.join("bin");
@@ -290,9 +289,9 @@ fn records_that_stay_though_the_server_took_their_deletion_end_with_75() {
     });
 }
 
-/// As before BIND 9.11.6: Debian 10, Ubuntu 18.04.
+/// dig lacks `-r` before BIND 9.11.6, as on Debian 10 and Ubuntu 18.04.
 #[test]
-fn a_dig_without_the_option_r_does_and_no_digrc_is_read() {
+fn a_dig_without_option_r_works_and_reads_no_digrc() {
     with_bind(|bind, shell| {
         let folder = bind.folder.0.join("bin");
         fs::create_dir_all(&folder).expect("a folder");
@@ -308,9 +307,9 @@ fn a_dig_without_the_option_r_does_and_no_digrc_is_read() {
     });
 }
 
-/// The comparison was answered, the update itself is not: nsupdate says 2, as it does for a refusal.
+/// The query is answered, but the update is not. nsupdate then exits with 2, as it does for a refusal.
 #[test]
-fn a_server_that_hangs_between_question_and_update_ends_with_75() {
+fn a_server_that_hangs_between_question_and_update_exits_with_75() {
     with_bind(|bind, shell| {
         let folder = bind.folder.0.join("bin");
         fs::create_dir_all(&folder).expect("a folder");
@@ -326,10 +325,12 @@ fn a_server_that_hangs_between_question_and_update_ends_with_75() {
     });
 }
 
-/// Goal: a record that a run changed before its time was up can be found out afterwards.
-/// Method: nsupdate, or the question after it, does its work and then takes too long. picored signals the whole group.
+/// Goal: the operator can find out what a run changed before its timeout.
+///
+/// Method: nsupdate, or the query after it, does its work and then hangs. The whole group is signalled, as picored
+/// does it.
 #[test]
-fn a_run_that_is_ended_says_what_it_changed_or_may_have_changed() {
+fn a_terminated_run_reports_what_it_may_have_changed() {
     with_bind(|bind, shell| {
         for (program, said, set) in [
             (
@@ -371,7 +372,7 @@ fn a_run_that_is_ended_says_what_it_changed_or_may_have_changed() {
 }
 
 #[test]
-fn wrong_settings_end_with_78_and_name_the_setting() {
+fn wrong_settings_exit_with_78_and_name_the_setting() {
     for shell in shells() {
         let settings = [
             ("DNS_SERVER", ""),
@@ -406,10 +407,10 @@ fn wrong_settings_end_with_78_and_name_the_setting() {
     }
 }
 
-/// No memory for one more process, say. Each call of each program fails in turn; all is then as before or as told, and
-/// success is said only if it is true.
+/// Each call of each tool fails in turn, as if memory were short. The records must then be the old or the new set,
+/// and the handler may report success only for the new one.
 #[test]
-fn a_program_that_fails_neither_shortens_a_set_nor_makes_it_seem_right() {
+fn a_failing_tool_causes_no_partial_set_and_no_false_success() {
     let tools = ["awk", "dig", "grep", "head", "mktemp", "nsupdate", "sed", "sort", "tr"];
     let (old, new) = ("192.0.2.1 2001:db8::1", "192.0.2.2 192.0.2.3");
     with_bind(|bind, shell| {
@@ -429,7 +430,7 @@ fn a_program_that_fails_neither_shortens_a_set_nor_makes_it_seem_right() {
         run(new, &[]);
         let after = there();
         let mut failed = 0;
-        // From one set to the other; and where nothing is to be done.
+        // Once with a change, and once with nothing to do.
         for (set, was) in [(old, &before), (new, &after)] {
             run(set, &[]);
             let calls = Folder::new();
@@ -521,7 +522,7 @@ fn a_mail_has_one_subject_even_if_a_value_holds_a_line_break() {
         let subject = mail.lines().find(|line| line.starts_with("Subject:")).expect("a subject");
         assert!(subject.is_ascii() && subject.len() < 250, "{subject}");
 
-        // An event of the node says nothing of applications, and where to look.
+        // The mail for a node event names no app, and says where to look.
         handler
             .env("PICORED_EVENT", "witness-failing")
             .env("PICORED_NODE", "nyc1")
@@ -536,7 +537,7 @@ fn a_mail_has_one_subject_even_if_a_value_holds_a_line_break() {
     }
 }
 
-// --- what the tests stand on -----------------------------------------------------------------------
+// --- helpers ---------------------------------------------------------------------------------------
 
 const SECRET: &str = "cGljb3JlZCB0ZXN0IGtleSBvZiAzMiBieXRlcyE9PT0=";
 
@@ -544,7 +545,7 @@ fn key(name: &str, secret: &str) -> String {
     format!("key \"{name}\" {{ algorithm hmac-sha256; secret \"{secret}\"; }};\n")
 }
 
-/// A BIND of one's own on a high port of 127.0.0.1, with one zone and one key, killed when dropped.
+/// A private BIND on a high port of 127.0.0.1, with one zone and one key. It is killed when dropped.
 struct Bind {
     folder: Folder,
     port: u16,
@@ -565,7 +566,7 @@ impl Bind {
     fn start() -> Option<Bind> {
         let named = which("named")?;
         which("dig").and(which("nsupdate"))?;
-        // The port is free now; should somebody take it before named does, try another.
+        // Retry, because another process may take the port before named binds it.
         (0..3).find_map(|_| Bind::start_once(&named)).or_else(|| panic!("named does not start"))
     }
 

@@ -1,8 +1,8 @@
-//! The shipped handlers for HTTP APIs against what they are for: a real PowerDNS, and for the clouds a stand-in that
-//! answers as their documents say (`handlers_http/clouds.py`) and fails as clouds do.
+//! Tests the shipped handlers for HTTP APIs with a real PowerDNS and a mock of the cloud APIs
+//! (`handlers_http/clouds.py`), which follows their documentation and injects faults.
 //!
-//! Every claim is tried with the system's `sh` and, where it is installed, with busybox's ash, `awk` and `sed`.
-//! curl is the real one. What is not installed fails in CI and is said loudly elsewhere.
+//! Each test runs with the real curl, with the system's `sh` and, if installed, with BusyBox. If a program is
+//! missing, the test is skipped, or fails in CI.
 
 #[path = "handlers_http/answers.rs"]
 mod answers;

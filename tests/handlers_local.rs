@@ -1,8 +1,7 @@
-//! The shipped handlers that work on this machine, and nsupdate with Knot, against the real things: a knotd with a
-//! TSIG key and an ACL, an HAProxy with a runtime socket, files, and a stand-in for a chat's hook.
+//! Tests the file, HAProxy and webhook handlers, and `nsupdate` with Knot. Only the webhook's server is a mock.
 //!
-//! As in `handlers.rs`, every claim is tried with the system's `sh` and with busybox's. A program that is missing
-//! fails the tests in CI and is said loudly elsewhere.
+//! Each test runs with the system's `sh` and with BusyBox. If a program is missing, the test is skipped, or fails in
+//! CI.
 
 #[path = "handlers_local/files.rs"]
 mod files;
@@ -26,9 +25,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// A handler must run when copied alone, so what several need stands in each; it must not drift apart.
+/// A handler must work when it is copied alone, so shared functions are duplicated in each.
 #[test]
-fn handlers_that_share_a_function_have_the_same() {
+fn duplicated_functions_are_identical() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
     let between = |name: &str, start: &str, end: &str| {
         let script = fs::read_to_string(folder.join(name)).expect("a handler");
@@ -44,7 +43,7 @@ fn handlers_that_share_a_function_have_the_same() {
     assert_eq!(place("hosts"), place("records-file"), "how hosts and records-file replace their file");
 }
 
-/// What a run ended with and said.
+/// Returns the exit code and the output.
 fn run(handler: &mut Command) -> (i32, String) {
     let output = handler.output().expect("the shell starts");
     (support::code(&output), support::text(&output))

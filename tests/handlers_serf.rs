@@ -1,7 +1,7 @@
-//! A handler in mode `serf` against the real thing: in one cluster a Serf agent with `-event-handler` and a picored
-//! run the same script; what it got from both is compared byte for byte.
+//! A Serf agent and a picored with a handler in mode `serf` run the same script in one cluster. The script's input
+//! from both is compared byte for byte.
 //!
-//! Without `serf` this fails in CI and says loudly elsewhere that it was skipped.
+//! Without `serf`, the test is skipped, or fails in CI.
 
 #[allow(dead_code)]
 #[path = "e2e/daemon.rs"]
@@ -14,23 +14,24 @@ use std::{fs, time::Duration};
 use daemon::{Daemon, Folder, free_addr, skip, wait_for};
 use serde_json::json;
 
-/// Serf looks every 15 s whom to forget.
+/// Serf reaps members every 15 s.
 const SOON: Duration = Duration::from_secs(60);
 
-/// What a script got of one member: the event and all other variables of Serf's, then the member's line on stdin.
+/// A script's input about one member: the event, Serf's other variables, and the member's line on standard input.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Told {
+struct Input {
     event: String,
     env: Vec<String>,
     line: String,
 }
 
-/// A script that writes down what it gets, and where.
+/// A script that records its input in a file.
 struct Capture {
     folder: Folder,
     /// This node's own name is written as `SELF`.
     node: &'static str,
-    /// Serf repeats an update with whatever it tells next of anybody, which picored does not; such repeats are left out.
+    /// Whether to ignore repeated updates. Serf repeats an update with its next event about any member. picored does
+    /// not.
     repeats: bool,
 }
 
@@ -41,14 +42,14 @@ impl Capture {
         Self { folder, node, repeats }
     }
 
-    /// The same line for both.
+    /// The command line, which is the same for Serf and picored.
     fn command(&self) -> String {
         let file = |name| self.folder.file(name).display().to_string();
         format!("/bin/sh {} {}", file("capture"), file("out"))
     }
 
-    /// All that was told, call by call.
-    fn calls(&self) -> Vec<Vec<Told>> {
+    /// Returns the input of each call.
+    fn calls(&self) -> Vec<Vec<Input>> {
         let text = self.folder.read("out");
         // What follows the last mark is still being written.
         let complete = text.rfind("==\n").map_or("", |end| &text[..end]);
@@ -56,10 +57,10 @@ impl Capture {
         calls.map(|(env, stdin)| self.lines(env, stdin)).collect()
     }
 
-    /// The calls that told of one of `nodes`: what, and of whom.
+    /// Returns the event and the members of each call that mentions one of `nodes`.
     fn groups(&self, nodes: &[&str]) -> Vec<(String, BTreeSet<String>)> {
-        let group = |call: Vec<Told>| {
-            let name = |told: &Told| told.line.split('\t').next().unwrap_or_default().to_owned();
+        let group = |call: Vec<Input>| {
+            let name = |told: &Input| told.line.split('\t').next().unwrap_or_default().to_owned();
             let names: BTreeSet<String> = call.iter().map(name).collect();
             let event = call.first().map(|told| told.event.clone()).unwrap_or_default();
             nodes.iter().any(|node| names.contains(*node)).then_some((event, names))
@@ -67,16 +68,16 @@ impl Capture {
         self.calls().into_iter().filter_map(group).collect()
     }
 
-    /// All that was told of `node`.
-    fn of(&self, node: &str) -> Vec<Told> {
-        let mut told: Vec<Told> = self.calls().into_iter().flatten().collect();
+    /// Returns all input about `node`.
+    fn of(&self, node: &str) -> Vec<Input> {
+        let mut told: Vec<Input> = self.calls().into_iter().flatten().collect();
         told.retain(|told| told.line.split('\t').next() == Some(node));
-        let same = |a: &Told, b: &Told| by_name(vec![a.clone()]) == by_name(vec![b.clone()]);
+        let same = |a: &Input, b: &Input| by_name(vec![a.clone()]) == by_name(vec![b.clone()]);
         told.dedup_by(|a, b| self.repeats && a.event == "member-update" && same(a, b));
         told
     }
 
-    fn lines(&self, env: &str, stdin: &str) -> Vec<Told> {
+    fn lines(&self, env: &str, stdin: &str) -> Vec<Input> {
         let mut env: Vec<String> = env.lines().map(str::to_owned).collect();
         env.sort_unstable();
         let event = env.iter().find_map(|line| line.strip_prefix("SERF_EVENT=")).expect("always there");
@@ -89,7 +90,7 @@ impl Capture {
                 Some(rest) => format!("SELF\t{rest}"),
                 None => line.to_owned(),
             };
-            Told { event: event.clone(), env: env.clone(), line }
+            Input { event: event.clone(), env: env.clone(), line }
         };
         assert!(stdin.ends_with('\n'), "{stdin:?}");
         stdin.split_terminator('\n').map(line).collect()
@@ -100,8 +101,8 @@ impl Capture {
     }
 }
 
-/// Serf shows several tags in an order by chance, picored by name.
-fn by_name(mut told: Vec<Told>) -> Vec<Told> {
+/// Sorts the tags. Serf lists them in random order, and picored by name.
+fn by_name(mut told: Vec<Input>) -> Vec<Input> {
     for told in &mut told {
         let (start, tags) = told.line.rsplit_once('\t').expect("four fields");
         let mut tags: Vec<&str> = tags.split(',').collect();
@@ -139,7 +140,7 @@ impl Agent {
         output.expect("serf starts").status.success()
     }
 
-    /// How many members it knows alive.
+    /// Returns how many members it sees as alive.
     fn members(&self) -> usize {
         let output = Command::new("serf").args(["members", "-rpc-addr", &self.rpc, "-status=alive"]).output();
         String::from_utf8_lossy(&output.expect("serf starts").stdout).lines().count()
@@ -157,11 +158,12 @@ impl Drop for Agent {
     }
 }
 
-/// Goal: a script for `serf agent -event-handler` gets the same from picored, of Serf agents and of picored.
-/// Method: both watch a Serf agent and a picored join, change a tag, fail, return, leave and be forgotten, and one more
-/// agent fail and be forgotten; then what they told of each is the same.
+/// Goal: a script for `serf agent -event-handler` gets the same input from picored.
+///
+/// Method: both watch a Serf agent and a picored join, change a tag, fail, return, leave and be reaped. Another agent
+/// fails and is reaped. Then the recorded inputs are compared.
 #[test]
-fn a_script_for_serf_s_event_handler_gets_the_same_from_picored() {
+fn a_serf_event_handler_gets_the_same_input_from_picored() {
     if Command::new("serf").arg("version").output().is_err() {
         return skip("serf is not installed; scripts/setup does it");
     }
@@ -202,7 +204,7 @@ fn a_script_for_serf_s_event_handler_gets_the_same_from_picored() {
     told("SELF", &["member-join"]);
     assert_eq!(by_name(by_picored.of("SELF")), by_name(by_serf.of("SELF")));
 
-    // Two that come with one exchange of states, which each watcher has with them: one call tells of both.
+    // Two members arrive in one push/pull, so one call reports both.
     let pair = ["pair1", "pair2"].map(|name| Agent::start(name, &free_addr().to_string(), &[]));
     assert!(pair[0].ask(&["join", &pair[1].addr]));
     wait_for("the two to know each other", SOON, || pair.iter().all(|agent| agent.members() == 2));
@@ -218,7 +220,7 @@ fn a_script_for_serf_s_event_handler_gets_the_same_from_picored() {
     }
     drop(pair);
 
-    // A Serf agent, with one tag at a time, so that nothing is by chance.
+    // A Serf agent. It has one tag at a time, so the order of tags does not matter.
     let join = ["-join", watch1.addr.as_str()];
     let first = ["-tag=role=we\tb\\,=x", join[0], join[1]];
     let mut agent = Agent::start("agent", &free_addr().to_string(), &first);
@@ -232,13 +234,13 @@ fn a_script_for_serf_s_event_handler_gets_the_same_from_picored() {
     assert!(agent.ask(&["leave"]));
     told("agent", &["member-join", "member-update", "member-failed", "member-join", "member-leave"]);
 
-    // One that is forgotten without having left.
+    // A member that is reaped without having left.
     let mut lost = Agent::start("lost", &free_addr().to_string(), &join);
     told("lost", &["member-join"]);
     lost.kill();
     told("lost", &["member-join", "member-failed"]);
 
-    // A picored. It takes up changed tags with a restart, which the others do not notice otherwise.
+    // A picored. It restarts to change its tags, and the others notice only that change.
     let config = |tags| json!({ "join": [watch1.addr], "tags": tags });
     let mut node = Daemon::new("node", config(json!({ "role": "old" })));
     let mut changed: serde_json::Value =
@@ -279,7 +281,7 @@ fn a_script_for_serf_s_event_handler_gets_the_same_from_picored() {
         ]
     );
 
-    // The own goodbye, too. A Serf agent manages to tell its own only if it has time left.
+    // picored also reports its own leave. A Serf agent does so only if it has time before it exits.
     assert!(watch2.run(&["leave"]).status.success());
     watch2.wait(SOON);
     assert_eq!(by_picored.events("SELF"), ["member-join", "member-leave"]);

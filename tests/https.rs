@@ -37,7 +37,7 @@ struct Site {
 }
 
 impl Site {
-    /// Nothing where a program is missing, which is said loudly and fails in CI.
+    /// Returns `None` if a program is missing. The test is then skipped, or fails in CI.
     fn start() -> Option<Site> {
         let nginx = which("nginx");
         if nginx.is_none() || which("openssl").is_none() || which("curl").is_none() {
@@ -76,7 +76,7 @@ impl Site {
         Some(Site { folder, _nginx: nginx, good, other_name, ended, own, asks, plain })
     }
 
-    /// What the check ends with and says, run as picored does, but trusting this site's authority.
+    /// Runs the check as picored does, but trusting the test's CA. Returns the exit code and the output.
     fn check(&self, shell: &Shell, port: u16, words: &[&str]) -> (i32, String) {
         let mut command = self.command(shell);
         command.args(["--port", &port.to_string()]).args(words);
@@ -92,7 +92,7 @@ impl Site {
     }
 }
 
-/// An authority, what it signed for 90 days, and what it did not.
+/// Creates a CA, certificates that it signs for 90 days, and ones that it does not sign.
 const CERTIFICATES: &str = "
 openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -subj /CN=authority -days 3650
 openssl req -newkey rsa:2048 -nodes -keyout key.pem -out request -subj /CN=site
@@ -104,16 +104,16 @@ echo subjectAltName=DNS:www.example.com >names
 openssl x509 -req -in request -signkey key.pem -out own.pem -extfile names -days 90";
 
 #[test]
-fn this_server_is_asked_with_the_name_of_the_site() {
+fn the_local_server_is_requested_with_the_name_of_the_site() {
     let Some(site) = Site::start() else { return };
     for shell in shells() {
         let text = ["--body", "www.example.com www.example.com is well", PAGE];
-        // 90 only within the second in which it was signed.
+        // 90 days remain only during the second in which the certificate was signed.
         let said =
             ["90", "89"].map(|days| (0, format!("HTTP 200, the certificate expires in {days} days\n")));
         let its = site.check(&shell, site.good, &text);
         assert!(said.contains(&its), "{its:?}");
-        // The port in the URL, and a page that is longer than what is looked at.
+        // The URL has a port, and the page is longer than the part that the check reads.
         let url = format!("https://www.example.com:{}/large", site.good);
         let output = site.command(&shell).args(["--body", "well", &url]).output().expect("the shell starts");
         assert_eq!(code(&output), 0, "{}", support::text(&output));
@@ -139,9 +139,9 @@ fn status_and_text_decide_and_a_redirect_says_where_to() {
     }
 }
 
-/// The clock is moved, not the certificate: `date` says that it is later.
+/// A fake `date` reports a later time.
 #[test]
-fn a_certificate_that_ends_soon_passes_with_a_warning() {
+fn a_certificate_that_expires_soon_passes_with_a_warning() {
     let Some(site) = Site::start() else { return };
     for shell in shells() {
         for (days, warns) in [(1, false), (75, false), (83, true), (89, true)] {
@@ -181,7 +181,7 @@ fn a_certificate_that_visitors_refuse_fails_and_says_why() {
 }
 
 #[test]
-fn no_connection_and_wrong_words_say_what_to_do() {
+fn connection_and_usage_errors_say_what_to_do() {
     let Some(site) = Site::start() else { return };
     for shell in shells() {
         let (exit, said) = site.check(&shell, free_addr().port(), &[PAGE]);
@@ -206,7 +206,7 @@ fn no_connection_and_wrong_words_say_what_to_do() {
 }
 
 #[test]
-fn a_client_certificate_that_is_asked_for_is_named_and_can_be_given() {
+fn a_required_client_certificate_is_reported_and_can_be_given() {
     let Some(site) = Site::start() else { return };
     let pem = ["good.pem", "key.pem"].map(|name| fs::read_to_string(site.folder.0.join(name)).expect("made"));
     let pem = site.folder.write("client.pem", &pem.concat()).display().to_string();
@@ -221,11 +221,12 @@ fn a_client_certificate_that_is_asked_for_is_named_and_can_be_given() {
     }
 }
 
-/// Goal: a server whose renewal failed leaves the records while the other is well, and when both certificates have ended
-/// the records stay. Method: two picored with the shipped check and a file of records; each one's port changes to that of
-/// the ended certificate.
+/// Goal: a server with an expired certificate is removed, unless it is the last one.
+///
+/// Method: two nodes use the shipped check and `records-file`. Each in turn switches to the port with the expired
+/// certificate.
 #[test]
-fn ended_certificates_take_one_server_out_and_never_the_last() {
+fn expired_certificates_remove_one_server_but_never_the_last() {
     let Some(site) = Site::start() else { return };
     let home = &site.folder.0;
     let records = home.join("records");
@@ -235,7 +236,7 @@ fn ended_certificates_take_one_server_out_and_never_the_last() {
         .map(|n| {
             let port = home.join(format!("port-{n}"));
             fs::write(&port, site.good.to_string()).expect("own folder");
-            // Checks have a clean environment, and this authority is the test's own.
+            // Checks run in a clean environment, so a wrapper passes the test's CA.
             let script = format!(
                 "#!/bin/sh\nexport CURL_CA_BUNDLE={}/ca.pem\nexec {}/checks/https --port $(cat {}) {PAGE}\n",
                 home.display(),

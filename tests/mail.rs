@@ -1,4 +1,4 @@
-//! The mail handler with a real msmtp, and a mail server that takes what it is told or refuses it.
+//! Tests the mail handler with a real msmtp and a mock mail server.
 
 #[path = "e2e/skip.rs"]
 mod skip;
@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use skip::skip;
 use support::{Folder, Shell, code, executable, shells, text, which};
 
-/// A mail server that answers one command its own way; its threads end with the test's process.
+/// A mail server with a configurable reply to one command. Its threads end with the test process.
 struct MailServer {
     port: u16,
     got: Arc<Mutex<Vec<String>>>,
@@ -75,7 +75,7 @@ fn serve(
     Ok(())
 }
 
-/// A machine's settings for mail: `sendmail` is msmtp, as Debian's msmtp-mta makes it.
+/// Returns the handler with msmtp as its `sendmail`, as Debian's msmtp-mta sets it up.
 fn handler(shell: &Shell, home: &Folder, settings: &str) -> Command {
     let file = home.write(".msmtprc", settings);
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).expect("own file");
@@ -95,7 +95,7 @@ fn settings(port: u16) -> String {
     )
 }
 
-/// Whether msmtp is here; if not, that is said.
+/// Returns whether msmtp is installed, and reports a skipped test if not.
 fn can_mail() -> bool {
     which("msmtp").is_some() || {
         skip("msmtp is not installed (Debian's package msmtp)");
@@ -130,18 +130,18 @@ fn a_mail_server_that_refuses_is_tried_again() {
         };
         let server = MailServer::start("DATA", "550 this is no dry run");
         assert_eq!([dry(&settings(server.port)), dry(&settings(1)), dry("")], [0, 75, 75]);
-        // A password that another program has, which fails today.
+        // The program that provides the password fails.
         let later = settings(1).replace("password secret", "passwordeval false");
         let output = handler(&shell, &home, &later).output().expect("the shell starts");
         assert_eq!(code(&output), 75, "{}", text(&output));
-        // Nobody there.
+        // No server listens.
         let output = handler(&shell, &home, &settings(1)).output().expect("the shell starts");
         assert_eq!(code(&output), 75, "{}", text(&output));
     }
 }
 
 #[test]
-fn whatever_a_sendmail_ends_with_it_is_tried_again() {
+fn every_sendmail_failure_is_retried() {
     for shell in shells() {
         for exit in [1, 2, 64, 65, 67, 68, 69, 70, 71, 73, 74, 75, 76, 77, 78, 100, 111, 126, 127] {
             let folder = Folder::new();
@@ -151,7 +151,7 @@ fn whatever_a_sendmail_ends_with_it_is_tried_again() {
             let output = handler.output().expect("the shell starts");
             assert_eq!(code(&output), 75, "{exit}: {}", text(&output));
         }
-        // Where there is none, nothing but a person's work can help.
+        // A missing sendmail is permanent: the operator must install one.
         let none = shell.only(&[]);
         for dry in ["", "1"] {
             let mut handler = shell.handler("mail");
@@ -163,7 +163,7 @@ fn whatever_a_sendmail_ends_with_it_is_tried_again() {
 }
 
 #[test]
-fn text_arrives_to_the_letter_and_what_is_too_long_is_cut_with_a_word() {
+fn text_arrives_unchanged_and_truncation_is_marked() {
     if !can_mail() {
         return;
     }
@@ -183,7 +183,7 @@ fn text_arrives_to_the_letter_and_what_is_too_long_is_cut_with_a_word() {
         assert!(got.contains("\r\nup now:     .\r\n"), "{got}");
         assert_eq!(subject(&got), format!("picored: app-down web {name}"));
 
-        // A list is longer than a line may be, and none of it is lost.
+        // A list that exceeds the line limit arrives complete.
         let nodes: Vec<String> = (100..500).map(|n| format!("server-{n}")).collect();
         let got = mail("a\nBcc: x@y.z\r\n.\r\n", &nodes.join(" "));
         assert!(got.lines().all(|line| line.len() < 990), "{got}");
@@ -198,7 +198,7 @@ fn text_arrives_to_the_letter_and_what_is_too_long_is_cut_with_a_word() {
     }
 }
 
-/// As a mail program shows it (RFC 2047, encoding Q).
+/// Decodes the subject (RFC 2047, Q encoding).
 fn subject(mail: &str) -> String {
     let rest = mail.split_once("Subject: ").expect("a subject").1;
     let header = rest.split_once("\r\nAuto-Submitted:").expect("one more header").0;

@@ -18,7 +18,7 @@ fn blocks(language: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_configuration_shown_is_one() {
+fn the_readme_configuration_is_valid() {
     let shown = blocks("json");
     assert_eq!(shown.len(), 1, "one configuration is shown");
     let key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
@@ -72,10 +72,10 @@ fn every_link_leads_to_a_file_and_a_heading() {
     }
 }
 
-/// Goal: the table of what picored's peers cost is one that `scripts/bench` writes, and its ratios are those of the
-/// figures beside them. Method: that script's own test of what it computes, and of the figures page.
+/// Runs the self-test of `scripts/bench`. It checks that the comparison in FIGURES.md has the script's format, and
+/// that its ratios match its figures.
 #[test]
-fn the_table_beside_its_peers_is_what_the_bench_writes() {
+fn the_comparison_table_is_what_the_bench_writes() {
     let home = env!("CARGO_MANIFEST_DIR");
     let done = Command::new("python3")
         .args(["scripts/bench", "--self-test", "tests/FIGURES.md"])

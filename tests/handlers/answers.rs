@@ -1,5 +1,5 @@
-//! What a nameserver answers besides yes. Whatever it is, the address of a dead server goes if it can, the real cause is
-//! said, and the last line says what changed.
+//! Tests how `nsupdate` handles a name server's errors. It must still remove dead addresses where it can, report the
+//! real cause, and list the changes in its last line.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use super::{Bind, NAME, SECRET, with_bind};
 use crate::skip::skip;
 use crate::support::{Folder, Shell, code, text};
 
-/// Exit code and last line, which is what picored takes into its log.
+/// Returns the exit code and the last line, which picored logs.
 fn end(handler: &mut Command) -> (i32, String) {
     let output = handler.output().expect("the handler starts");
     let said = text(&output);
@@ -20,7 +20,7 @@ fn with_tsig(bind: &Bind, shell: &Shell, tsig: &str) -> Command {
     handler
 }
 
-/// Lays a date ten minutes ahead between a program and the clock. (libfaketime stops dig for ever.)
+/// A preloaded library that sets the clock ten minutes ahead. libfaketime would make dig hang.
 const AHEAD: &str = r"
 #define _GNU_SOURCE
 #include <sys/syscall.h>
@@ -39,7 +39,7 @@ time_t time(time_t *at) {
 ";
 
 #[test]
-fn clock_key_and_secret_are_each_refused_by_their_own_name() {
+fn a_wrong_clock_key_or_secret_is_named_as_the_cause() {
     let folder = Folder::new();
     let (source, library) = (folder.write("ahead.c", AHEAD), folder.0.join("ahead.so"));
     let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status();
@@ -70,7 +70,7 @@ fn clock_key_and_secret_are_each_refused_by_their_own_name() {
     });
 }
 
-/// Today nothing is to be written, but the day will come.
+/// A bad key must be found even if the records need no change yet.
 #[test]
 fn a_dry_run_tries_the_key_and_changes_nothing() {
     with_bind(|bind, shell| {
@@ -97,7 +97,7 @@ fn a_dry_run_tries_the_key_and_changes_nothing() {
 }
 
 #[test]
-fn the_last_line_says_all_that_changed_name_by_name() {
+fn the_last_line_lists_the_changes_by_name() {
     with_bind(|bind, shell| {
         let run = |set: &str, ttl: &str| {
             let mut handler = bind.handler(shell, set);
@@ -117,9 +117,9 @@ fn the_last_line_says_all_that_changed_name_by_name() {
     });
 }
 
-/// BIND 9.18.28 and later has 100 records of a type, and answers SERVFAIL for more.
+/// BIND 9.18.28 and later allows 100 records of a type, and answers SERVFAIL for more.
 #[test]
-fn a_set_that_is_too_large_for_the_server_keeps_no_dead_address() {
+fn dead_addresses_are_removed_even_if_the_set_is_too_large() {
     with_bind(|bind, shell| {
         assert_eq!(end(&mut bind.handler(shell, "203.0.113.9 192.0.2.200")).0, 0);
         let set: Vec<String> = (100..=220).map(|n| format!("192.0.2.{n}")).collect();
@@ -142,7 +142,7 @@ fn a_set_that_is_too_large_for_the_server_keeps_no_dead_address() {
 }
 
 #[test]
-fn a_name_that_cannot_be_written_keeps_no_dead_address_in_the_others() {
+fn an_unwritable_name_does_not_block_the_other_names() {
     with_bind(|bind, shell| {
         for other in ["ns.example.test", "alias.example.test"] {
             assert_eq!(end(&mut bind.handler(shell, "192.0.2.1 192.0.2.9")).0, 0);
@@ -155,9 +155,9 @@ fn a_name_that_cannot_be_written_keeps_no_dead_address_in_the_others() {
     });
 }
 
-/// Its own servers answer for it, or this one does, but from another zone: what is written here nobody sees.
+/// The name is delegated, or belongs to another zone on this server. Resolvers would never see the update.
 #[test]
-fn a_name_of_another_zone_is_called_that_and_keeps_no_dead_address_in_the_others() {
+fn a_name_in_another_zone_is_reported_and_does_not_block_the_others() {
     with_bind(|bind, shell| {
         for zone in ["far.example.test", "near.example.test"] {
             assert_eq!(end(&mut bind.handler(shell, "192.0.2.1 192.0.2.9")).0, 0);
@@ -175,9 +175,9 @@ fn a_name_of_another_zone_is_called_that_and_keeps_no_dead_address_in_the_others
     });
 }
 
-/// nsupdate tries the next address of a name by an update without a zone, which is refused as FORMERR.
+/// When nsupdate falls back to a server's next address, it omits the zone and gets FORMERR.
 #[test]
-fn a_server_with_an_address_that_does_not_answer_is_written_to_by_the_other() {
+fn the_second_address_of_a_server_is_used_if_the_first_is_silent() {
     with_bind(|bind, shell| {
         let hosts = bind.folder.write("hosts", "::1 ns.example.test\n127.0.0.1 ns.example.test\n");
         let inner = bind.handler(shell, "192.0.2.1");
@@ -195,7 +195,7 @@ fn a_server_with_an_address_that_does_not_answer_is_written_to_by_the_other() {
     });
 }
 
-/// 0.0.0.0 is no address to publish, but may be there.
+/// 0.0.0.0 must not be published, but an existing record may hold it.
 #[test]
 fn a_parked_name_gets_its_addresses() {
     with_bind(|bind, shell| {
@@ -205,9 +205,9 @@ fn a_parked_name_gets_its_addresses() {
 }
 
 #[test]
-fn a_key_in_the_environment_is_in_no_file() {
+fn a_key_in_the_environment_is_never_written_to_a_file() {
     with_bind(|bind, shell| {
-        // Neither a place for one nor the right to write one.
+        // The handler has no temporary folder and cannot write files.
         let none = "ulimit -f 0; exec \"$@\"";
         let inner = with_tsig(bind, shell, &format!("HMAC-SHA256.:picored:{SECRET}"));
         let mut handler = Command::new("/bin/sh");
@@ -220,7 +220,7 @@ fn a_key_in_the_environment_is_in_no_file() {
 }
 
 #[test]
-fn text_stays_text_in_every_setting() {
+fn no_setting_is_interpreted_by_the_shell() {
     let long = "x".repeat(5000);
     let texts =
         ["a\"b", "a'b", "a\\b", "a$HOME", "$(echo carried out)", "%s%n", "m\u{fc}ller", "a\nb", "-n", &long];

@@ -1,4 +1,4 @@
-//! What the tests of the shipped handlers stand on: the shells that run them, temporary folders, small helpers.
+//! Shells, temporary folders and other helpers for the tests of the shipped handlers.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::skip::skip;
 
-/// What the handlers use of a small system.
+/// The BusyBox tools that the handlers use.
 const BUSYBOX_TOOLS: [&str; 21] = [
     "awk", "cat", "chmod", "cmp", "cp", "cut", "date", "grep", "head", "id", "ls", "mktemp", "mv",
     "readlink", "rm", "sed", "sleep", "sort", "sync", "tail", "tr",
@@ -31,7 +31,7 @@ impl Shell {
         }
     }
 
-    /// With the environment that picored gives: nothing but what is set here.
+    /// Returns a command with a clean environment, as picored provides it.
     pub fn command(&self) -> Command {
         let mut command = Command::new(self.argv[0]);
         command.args(&self.argv[1..]).env_clear().env("PATH", self.path()).env("LANG", "C").env("HOME", "/");
@@ -47,10 +47,10 @@ impl Shell {
 }
 
 impl Shell {
-    /// A folder with what a small system has and `programs`: as the only PATH, everything else is not installed.
+    /// Returns a folder with the basic tools and `programs`. Use it as the whole PATH to hide all other programs.
     pub fn only(&self, programs: &[&str]) -> Folder {
         let folder = Folder::new();
-        // The shell as well, should it be looked up.
+        // Include the shell if it is found through PATH.
         let itself = self.argv.first().filter(|program| !program.starts_with('/'));
         let path = self.path();
         for tool in BUSYBOX_TOOLS.iter().chain(programs).chain(itself) {
@@ -108,8 +108,8 @@ pub fn executable(path: &Path, script: &str) {
     install(&draft, path);
 }
 
-/// A copy that can be run. Another process makes it: a file that this one had open for writing while
-/// another test's thread forks could not be run yet (ETXTBSY).
+/// Makes an executable copy in a child process. If this process wrote the file while another test forks, running it
+/// could fail with ETXTBSY.
 pub fn install(from: &Path, to: &Path) {
     let done = Command::new("install").args(["-m", "0755"]).args([from, to]).status();
     assert!(done.expect("install starts").success());
@@ -148,19 +148,20 @@ impl Drop for Server {
     }
 }
 
-/// The shell's own kill: a small system has no other.
+/// Uses the shell's built-in `kill`, because a small system has no other.
 pub fn signal(pid: u32, signal: &str) {
     let script = if signal == "STOP" { stop(pid) } else { format!("kill -{signal} {pid}") };
     assert!(Command::new("sh").args(["-c", &script]).status().expect("sh starts").success());
 }
 
-/// A shell's lines that stop a process. Its other threads go on until the one that gets the signal has run.
+/// Returns shell code that stops a process and waits for that. Other threads keep running until the signal is
+/// handled.
 pub fn stop(pid: u32) -> String {
     let threads = format!("cat /proc/{pid}/task/*/status");
     format!("kill -STOP {pid}\nwhile {threads} | grep '^State:' | grep -q -v 'T (stopped)'; do :; done\n")
 }
 
-/// `wanted` came true within 20 s.
+/// Returns whether `wanted` became true within 20 s.
 pub fn soon(wanted: impl FnMut() -> bool) -> bool {
     within(Duration::from_secs(20), wanted)
 }
@@ -176,13 +177,13 @@ pub fn within(time: Duration, mut wanted: impl FnMut() -> bool) -> bool {
     wanted()
 }
 
-/// Programs that run as ever but for one call: of all their calls, counted together, the one of number `FAIL_AT` ends
-/// with 99 at once, as if there were no memory for it. Each call leaves a file in the folder `CALLS`.
+/// Wraps `tools` so that call number `FAIL_AT`, counted across all of them, exits with 99. Each call leaves a file in
+/// the folder `CALLS`.
 pub fn failing(tools: &[&str]) -> Folder {
     let bin = Folder::new();
     for tool in tools {
         let real = which(tool).unwrap_or_else(|| panic!("{tool} is not installed")).display().to_string();
-        // Several run at once in a pipeline: each takes the next number by making a file that was not there.
+        // Tools in a pipeline run at once, so each claims its number by creating a file exclusively.
         let counts = r#"set -C; n=0; until true 2>/dev/null >"$CALLS/$n"; do n=$((n + 1)); done"#;
         let fails = r#"[ "$n" != "$FAIL_AT" ] || exit 99"#;
         executable(&bin.0.join(tool), &format!("#!/bin/sh\n{counts}\n{fails}\nexec {real} \"$@\"\n"));
@@ -190,7 +191,7 @@ pub fn failing(tools: &[&str]) -> Folder {
     bin
 }
 
-/// What [`failing`] programs are told by: to be set for a run.
+/// Returns the environment that controls the [`failing`] tools.
 pub fn fail_at(number: usize, bin: &Folder, calls: &Folder) -> [(&'static str, String); 3] {
     [
         ("PATH", format!("{}:/usr/bin:/bin", bin.0.display())),

@@ -1,4 +1,4 @@
-//! `cloudflare` and `hetzner` against the stand-in, and what holds for both.
+//! Tests `cloudflare` and `hetzner` against the mock API.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::ports::free_port;
 use crate::skip::skip;
-use crate::stage::{NO_SETS, Run};
+use crate::stage::{INVALID_SETS, Run};
 use crate::support::{Folder, Server, Shell, called, fail_at, failing, shells, soon, which};
 
 pub const NAME: &str = "www.example.test";
@@ -31,15 +31,15 @@ pub struct Cloud {
     pub token: &'static str,
 }
 
-/// The stand-in, playing one cloud.
-pub struct Stand {
+/// The mock API of one cloud.
+pub struct Mock {
     pub cloud: Cloud,
     folder: Folder,
     port: u16,
     _server: Server,
 }
 
-/// A request as the stand-in saw it, and what was published after it.
+/// A request that the mock received, and the published addresses after it.
 #[derive(Debug)]
 pub struct Seen {
     pub method: String,
@@ -55,12 +55,12 @@ impl Seen {
     }
 }
 
-/// Runs `test` with a fresh stand-in for each cloud of `clouds` and each shell, all at the same time.
-pub fn with(clouds: &[Cloud], seed: &Value, test: impl Fn(&Stand, &Shell) + Sync) {
+/// Runs `test` in parallel for each cloud and each shell, each with a fresh mock.
+pub fn with(clouds: &[Cloud], seed: &Value, test: impl Fn(&Mock, &Shell) + Sync) {
     with_shells(&shells(), clouds, seed, test);
 }
 
-fn with_shells(shells: &[Shell], clouds: &[Cloud], seed: &Value, test: impl Fn(&Stand, &Shell) + Sync) {
+fn with_shells(shells: &[Shell], clouds: &[Cloud], seed: &Value, test: impl Fn(&Mock, &Shell) + Sync) {
     if which("curl").and(which("python3")).is_none() {
         return skip("python3 or curl is not installed; scripts/setup does it");
     }
@@ -68,7 +68,7 @@ fn with_shells(shells: &[Shell], clouds: &[Cloud], seed: &Value, test: impl Fn(&
         for (shell, &cloud) in shells.iter().flat_map(|shell| clouds.iter().map(move |cloud| (shell, cloud)))
         {
             let test = &test;
-            scope.spawn(move || test(&Stand::start(cloud, seed), shell));
+            scope.spawn(move || test(&Mock::start(cloud, seed), shell));
         }
     });
 }
@@ -83,14 +83,14 @@ pub fn fault(on: &str, nth: usize, does: &Value) -> Value {
     json!({"page": 2, "faults": [fault]})
 }
 
-impl Stand {
-    fn start(cloud: Cloud, seed: &Value) -> Stand {
-        // The port is free now; should somebody take it first, try another.
-        let started = (0..3).find_map(|_| Stand::start_once(cloud, seed));
-        started.unwrap_or_else(|| panic!("the stand-in does not start"))
+impl Mock {
+    fn start(cloud: Cloud, seed: &Value) -> Mock {
+        // Retry, because another process may take the port first.
+        let started = (0..3).find_map(|_| Mock::start_once(cloud, seed));
+        started.unwrap_or_else(|| panic!("the mock does not start"))
     }
 
-    fn start_once(cloud: Cloud, seed: &Value) -> Option<Stand> {
+    fn start_once(cloud: Cloud, seed: &Value) -> Option<Mock> {
         let (folder, port) = (Folder::new(), free_port());
         folder.write("seed.json", &seed.to_string());
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/handlers_http/clouds.py");
@@ -101,13 +101,13 @@ impl Stand {
         if !soon(|| up() || server.0.try_wait().is_ok_and(|end| end.is_some())) || !up() {
             return None;
         }
-        let stand = Stand { cloud, folder, port, _server: server };
-        stand.plan(&json!({}));
-        Some(stand)
+        let mock = Mock { cloud, folder, port, _server: server };
+        mock.plan(&json!({}));
+        Some(mock)
     }
 
     pub fn plan(&self, plan: &Value) {
-        // The stand-in counts anew when the text changes.
+        // The mock restarts its request count when the plan's text changes.
         static NEXT: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
         let mut plan = plan.clone();
         plan["number"] = NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed).into();
@@ -174,58 +174,58 @@ fn records_follow_the_set_over_pages_and_an_equal_set_writes_nothing() {
         json!({"page": 1, "style": "weird", "polls": 1}),
         json!({"page": 2, "no_total_pages": true, "style": "weird"}),
     ];
-    with(&CLOUDS, &json!({}), |stand, shell| {
+    with(&CLOUDS, &json!({}), |mock, shell| {
         for plan in &plans {
-            stand.plan(plan);
+            mock.plan(plan);
             let five = "192.0.2.1 192.0.2.2 192.0.2.3 192.0.2.4 2001:0DB8:0::0010";
-            stand.run(shell, five).ends_with(0).says("added A 192.0.2.1, added A 192.0.2.2");
+            mock.run(shell, five).ends_with(0).says("added A 192.0.2.1, added A 192.0.2.2");
             let all = ["A 192.0.2.1", "A 192.0.2.2", "A 192.0.2.3", "A 192.0.2.4", "AAAA 2001:db8::10"];
-            assert_eq!(stand.published(), set(&all));
-            assert!(!stand.writes().is_empty());
-            stand.run(shell, five).ends_with(0).says("unchanged");
-            assert_eq!(stand.writes().len(), 0, "an equal set must not be written");
+            assert_eq!(mock.published(), set(&all));
+            assert!(!mock.writes().is_empty());
+            mock.run(shell, five).ends_with(0).says("unchanged");
+            assert_eq!(mock.writes().len(), 0, "an equal set must not be written");
 
-            stand.run(shell, "192.0.2.4 192.0.2.9 2001:db8::10").ends_with(0);
-            assert_eq!(stand.published(), set(&["A 192.0.2.4", "A 192.0.2.9", "AAAA 2001:db8::10"]));
-            stand.run(shell, "192.0.2.9").ends_with(0);
-            assert_eq!(stand.published(), set(&["A 192.0.2.9"]), "a family without addresses goes");
-            stand.run(shell, "::1").ends_with(0);
-            assert_eq!(stand.published(), set(&["AAAA ::1"]));
-            for seen in stand.log() {
+            mock.run(shell, "192.0.2.4 192.0.2.9 2001:db8::10").ends_with(0);
+            assert_eq!(mock.published(), set(&["A 192.0.2.4", "A 192.0.2.9", "AAAA 2001:db8::10"]));
+            mock.run(shell, "192.0.2.9").ends_with(0);
+            assert_eq!(mock.published(), set(&["A 192.0.2.9"]), "a family without addresses goes");
+            mock.run(shell, "::1").ends_with(0);
+            assert_eq!(mock.published(), set(&["AAAA ::1"]));
+            for seen in mock.log() {
                 assert!(!seen.published.is_empty() || !seen.writes(), "empty after {seen:?}");
             }
-            stand.run(shell, "::1").ends_with(0).says("unchanged");
-            assert_eq!(stand.writes().len(), 0);
-            stand.run(shell, "").env("DNS_ALLOW_EMPTY", "1").ends_with(0);
-            assert_eq!(stand.published(), set(&[]));
+            mock.run(shell, "::1").ends_with(0).says("unchanged");
+            assert_eq!(mock.writes().len(), 0);
+            mock.run(shell, "").env("DNS_ALLOW_EMPTY", "1").ends_with(0);
+            assert_eq!(mock.published(), set(&[]));
         }
     });
 }
 
 #[test]
 fn several_names_are_added_to_before_any_is_deleted_from() {
-    with(&CLOUDS, &json!({}), |stand, shell| {
+    with(&CLOUDS, &json!({}), |mock, shell| {
         let names = "www.example.test WWW.example.test. example.test *.app.example.test";
-        let run = |set: &str| stand.run(shell, set).env("DNS_NAME", names).ends_with(0);
+        let run = |set: &str| mock.run(shell, set).env("DNS_NAME", names).ends_with(0);
         run("192.0.2.1 192.0.2.2");
-        stand.log();
+        mock.log();
         run("2001:db8::1");
-        let state = stand.state();
+        let state = mock.state();
         for name in [NAME, "example.test", "*.app.example.test"] {
-            assert_eq!(stand.of_name(&state["published"], name), set(&["AAAA 2001:db8::1"]), "{name}");
+            assert_eq!(mock.of_name(&state["published"], name), set(&["AAAA 2001:db8::1"]), "{name}");
         }
-        let methods: Vec<String> = stand.writes().into_iter().map(|seen| seen.method).collect();
-        let deletes = if stand.cloud.name == "cloudflare" { 6 } else { 3 };
+        let methods: Vec<String> = mock.writes().into_iter().map(|seen| seen.method).collect();
+        let deletes = if mock.cloud.name == "cloudflare" { 6 } else { 3 };
         let expected: Vec<&str> =
             std::iter::repeat_n("POST", 3).chain(std::iter::repeat_n("DELETE", deletes)).collect();
         assert_eq!(methods, expected);
     });
 }
 
-/// Every write fails in every way that leaves the writer in doubt; what is published then is never less than what
-/// both sets share, and never empty, and the next run finishes the work.
+/// Each write fails in every way that leaves its result unknown. The records must keep the addresses common to both
+/// sets and never be empty. The next run must finish the work.
 #[test]
-fn a_run_that_fails_half_way_takes_no_living_address_out() {
+fn a_run_that_fails_half_way_removes_no_healthy_address() {
     let one = ("192.0.2.1 192.0.2.2 2001:db8::1", set(&["A 192.0.2.1", "A 192.0.2.2", "AAAA 2001:db8::1"]));
     let other = ("192.0.2.2 192.0.2.3 192.0.2.4", set(&["A 192.0.2.2", "A 192.0.2.3", "A 192.0.2.4"]));
     let ways = [
@@ -234,29 +234,29 @@ fn a_run_that_fails_half_way_takes_no_living_address_out() {
         json!({"do": "drop"}),
         json!({"do": "lose"}),
     ];
-    with(&CLOUDS, &json!({}), |stand, shell| {
+    with(&CLOUDS, &json!({}), |mock, shell| {
         let count = |log: &[Seen]| log.iter().filter(|seen| seen.writes()).count();
-        stand.run(shell, one.0).ends_with(0);
-        stand.log();
-        stand.run(shell, other.0).ends_with(0);
-        let writes = count(&stand.log());
+        mock.run(shell, one.0).ends_with(0);
+        mock.log();
+        mock.run(shell, other.0).ends_with(0);
+        let writes = count(&mock.log());
         assert!(writes >= 2, "{writes} writes");
         let shared = set(&["A 192.0.2.2"]);
         // From one to the other, then back.
         let (mut old, mut new) = (&other, &one);
         for nth in 1..=writes {
             for way in &ways {
-                stand.plan(&fault("write", nth, way));
-                stand.run(shell, new.0).ends_with(75);
-                let log = stand.log();
+                mock.plan(&fault("write", nth, way));
+                mock.run(shell, new.0).ends_with(75);
+                let log = mock.log();
                 for seen in &log {
                     let now = &seen.published;
                     assert!(now.is_superset(&shared), "{way}, write {nth}: {now:?}");
                 }
                 assert_eq!(count(&log), nth, "{way}: nothing is sent after write {nth}");
-                stand.run(shell, new.0).ends_with(0);
-                stand.log();
-                assert_eq!(stand.published(), new.1, "{way}, write {nth}");
+                mock.run(shell, new.0).ends_with(0);
+                mock.log();
+                assert_eq!(mock.published(), new.1, "{way}, write {nth}");
                 (old, new) = (new, old);
             }
         }
@@ -264,7 +264,7 @@ fn a_run_that_fails_half_way_takes_no_living_address_out() {
 }
 
 #[test]
-fn what_may_pass_ends_with_75_and_writes_nothing() {
+fn a_temporary_error_exits_with_75_and_writes_nothing() {
     let ways = [
         json!({"do": "status", "status": 429, "headers": {"Retry-After": "37"}}),
         json!({"do": "status", "status": 429}),
@@ -278,57 +278,57 @@ fn what_may_pass_ends_with_75_and_writes_nothing() {
         json!({"do": "huge"}),
         json!({"do": "drop"}),
     ];
-    with(&CLOUDS, &json!({}), |stand, shell| {
-        stand.run(shell, "192.0.2.1").ends_with(0);
+    with(&CLOUDS, &json!({}), |mock, shell| {
+        mock.run(shell, "192.0.2.1").ends_with(0);
         for way in &ways {
-            stand.log();
-            stand.plan(&fault("read", 1, way));
-            let ended = stand.run(shell, "192.0.2.2").ends_with(75);
-            ended.keeps_quiet_about("<html>").keeps_quiet_about(stand.cloud.token);
+            mock.log();
+            mock.plan(&fault("read", 1, way));
+            let ended = mock.run(shell, "192.0.2.2").ends_with(75);
+            ended.keeps_quiet_about("<html>").keeps_quiet_about(mock.cloud.token);
             if way["headers"].is_object() {
                 ended.says("37");
             }
             if way["do"] == "huge" {
                 ended.says("4 MiB");
             }
-            assert_eq!(stand.log().len(), 1, "{way}: nothing after it");
-            stand.plan(&fault(
+            assert_eq!(mock.log().len(), 1, "{way}: nothing after it");
+            mock.plan(&fault(
                 "write",
                 1,
                 &json!({"do": "status", "status": 429, "headers": {"Retry-After": "37"}}),
             ));
-            stand.run(shell, "192.0.2.2").ends_with(75).says("37");
-            assert_eq!(stand.published(), set(&["A 192.0.2.1"]));
+            mock.run(shell, "192.0.2.2").ends_with(75).says("37");
+            assert_eq!(mock.published(), set(&["A 192.0.2.1"]));
         }
     });
 }
 
-/// No memory for one more process, say. Each call of each program fails in turn; the published set is then never less
-/// than the old one or the new one, and success is said only if it is true.
+/// Each call of each tool fails in turn, as if memory were short. The records must still contain the old or the new
+/// set, and the handler must not report a false success.
 #[test]
 fn a_program_that_fails_never_shortens_a_set() {
     let (old, new) = ("192.0.2.1 2001:db8::1", "192.0.2.2");
     let old_set = set(&["A 192.0.2.1", "AAAA 2001:db8::1"]);
     let new_set = set(&["A 192.0.2.2"]);
     let bin = failing(&["awk", "cat", "curl", "mv", "sed", "sort", "tr"]);
-    // What fails is the same program in every shell.
-    with_shells(&shells()[..1], &CLOUDS, &json!({}), |stand, shell| {
+    // One shell is enough, because the failing tools are the same in all.
+    with_shells(&shells()[..1], &CLOUDS, &json!({}), |mock, shell| {
         let failing = |at: usize, calls: &Folder| {
             let settings = fail_at(at, &bin, calls);
-            settings.iter().fold(stand.run(shell, new), |run, (name, value)| run.env(name, value))
+            settings.iter().fold(mock.run(shell, new), |run, (name, value)| run.env(name, value))
         };
-        stand.run(shell, old).ends_with(0);
+        mock.run(shell, old).ends_with(0);
         let calls = Folder::new();
         failing(usize::MAX, &calls).ends_with(0);
         let all = called(&calls);
         assert!(all > 50, "{all} calls");
         for at in 0..all {
-            if stand.published() != old_set {
-                stand.run(shell, old).ends_with(0);
+            if mock.published() != old_set {
+                mock.run(shell, old).ends_with(0);
             }
-            stand.log();
+            mock.log();
             let ended = failing(at, &Folder::new()).ends();
-            for seen in stand.log() {
+            for seen in mock.log() {
                 let now = &seen.published;
                 assert!(
                     now.is_superset(&old_set) || now.is_superset(&new_set),
@@ -337,50 +337,50 @@ fn a_program_that_fails_never_shortens_a_set() {
                 );
             }
             match ended.code {
-                0 => assert_eq!(stand.published(), new_set, "call {at}: {}", ended.output),
+                0 => assert_eq!(mock.published(), new_set, "call {at}: {}", ended.output),
                 code => assert_eq!(code, 75, "call {at}: {}", ended.output),
             }
         }
     });
 }
 
-/// Filters are the API's; what another name has must not depend on them.
+/// The handler must not rely on the API's filter to protect other names.
 #[test]
 fn other_names_stay_even_if_the_list_holds_them() {
-    with(&CLOUDS, &json!({}), |stand, shell| {
-        stand.run(shell, "192.0.2.1").env("DNS_NAME", "other.example.test").ends_with(0);
-        stand.plan(&json!({"unfiltered": true, "page": 2}));
-        stand.run(shell, "192.0.2.2 192.0.2.3").ends_with(0);
-        stand.run(shell, "192.0.2.3").ends_with(0);
-        assert_eq!(stand.published(), set(&["A 192.0.2.3"]));
-        assert_eq!(stand.of_name(&stand.state()["published"], "other.example.test"), set(&["A 192.0.2.1"]));
+    with(&CLOUDS, &json!({}), |mock, shell| {
+        mock.run(shell, "192.0.2.1").env("DNS_NAME", "other.example.test").ends_with(0);
+        mock.plan(&json!({"unfiltered": true, "page": 2}));
+        mock.run(shell, "192.0.2.2 192.0.2.3").ends_with(0);
+        mock.run(shell, "192.0.2.3").ends_with(0);
+        assert_eq!(mock.published(), set(&["A 192.0.2.3"]));
+        assert_eq!(mock.of_name(&mock.state()["published"], "other.example.test"), set(&["A 192.0.2.1"]));
     });
 }
 
 #[test]
 fn an_answer_without_its_list_is_not_an_empty_list() {
-    with(&CLOUDS, &json!({}), |stand, shell| {
-        stand.run(shell, "192.0.2.1").ends_with(0);
-        stand.log();
+    with(&CLOUDS, &json!({}), |mock, shell| {
+        mock.run(shell, "192.0.2.1").ends_with(0);
+        mock.log();
         // The first answer is Cloudflare's list of zones.
-        let nth = if stand.cloud.name == "cloudflare" { 2 } else { 1 };
-        stand.plan(&fault("read", nth, &json!({"do": "empty"})));
-        let ended = stand.run(shell, "192.0.2.2").ends();
+        let nth = if mock.cloud.name == "cloudflare" { 2 } else { 1 };
+        mock.plan(&fault("read", nth, &json!({"do": "empty"})));
+        let ended = mock.run(shell, "192.0.2.2").ends();
         assert!(matches!(ended.code, 1 | 75), "{}", ended.output);
-        assert_eq!(stand.writes().len(), 0);
+        assert_eq!(mock.writes().len(), 0);
     });
 }
 
 #[test]
-fn slow_answers_end_with_75_in_time_and_no_argument_tells_the_token() {
-    with(&CLOUDS, &json!({}), |stand, shell| {
+fn slow_answers_exit_with_75_in_time_and_no_argument_reveals_the_token() {
+    with(&CLOUDS, &json!({}), |mock, shell| {
         let ways = [json!({"do": "slow", "seconds": 30}), json!({"do": "trickle"})];
         for (i, way) in ways.iter().enumerate() {
             for on in ["read", "write"] {
-                stand.plan(&fault(on, 1, way));
-                // What is written slowly is written: another set each time.
-                let run = stand.run(shell, &format!("192.0.2.{}", i + 1)).env("DNS_TIMEOUT", "2");
-                let (token, url) = (stand.cloud.token, format!("127.0.0.1:{}", stand.port));
+                mock.plan(&fault(on, 1, way));
+                // A slow write still takes effect, so use a different set each time.
+                let run = mock.run(shell, &format!("192.0.2.{}", i + 1)).env("DNS_TIMEOUT", "2");
+                let (token, url) = (mock.cloud.token, format!("127.0.0.1:{}", mock.port));
                 let handler = std::thread::spawn(move || run.ends());
                 let mut curls = 0;
                 while !handler.is_finished() {
@@ -400,7 +400,7 @@ fn slow_answers_end_with_75_in_time_and_no_argument_tells_the_token() {
     });
 }
 
-/// The arguments of all processes, but for this test's own.
+/// Returns the arguments of all processes except this test.
 fn arguments_of_all() -> Vec<String> {
     let processes = fs::read_dir("/proc").expect("/proc").flatten();
     let texts = processes.filter_map(|process| fs::read(process.path().join("cmdline")).ok());
@@ -408,12 +408,12 @@ fn arguments_of_all() -> Vec<String> {
 }
 
 #[test]
-fn a_refusal_ends_with_1_says_what_to_check_and_never_tells_the_token() {
-    with(&CLOUDS, &json!({}), |stand, shell| {
-        stand.run(shell, "192.0.2.1").ends_with(0);
-        stand.log();
-        let setting = format!("{}_API_TOKEN", stand.cloud.settings);
-        let wrong = stand.run(shell, "192.0.2.2").env(&setting, "wrong-token-of-the-tests").ends_with(1);
+fn a_refusal_exits_with_1_says_what_to_check_and_hides_the_token() {
+    with(&CLOUDS, &json!({}), |mock, shell| {
+        mock.run(shell, "192.0.2.1").ends_with(0);
+        mock.log();
+        let setting = format!("{}_API_TOKEN", mock.cloud.settings);
+        let wrong = mock.run(shell, "192.0.2.2").env(&setting, "wrong-token-of-the-tests").ends_with(1);
         wrong.says(&setting).keeps_quiet_about("wrong-token-of-the-tests");
         for (on, way) in [
             ("read", json!({"do": "echo"})),
@@ -421,41 +421,41 @@ fn a_refusal_ends_with_1_says_what_to_check_and_never_tells_the_token() {
             ("read", json!({"do": "status", "status": 301, "headers": {"Location": "http://127.0.0.1:1/"}})),
             ("write", json!({"do": "status", "status": 400})),
         ] {
-            stand.plan(&fault(on, 1, &way));
-            stand.run(shell, "192.0.2.2").ends_with(1).keeps_quiet_about(stand.cloud.token);
+            mock.plan(&fault(on, 1, &way));
+            mock.run(shell, "192.0.2.2").ends_with(1).keeps_quiet_about(mock.cloud.token);
         }
-        stand.plan(&json!({}));
+        mock.plan(&json!({}));
         let other =
-            stand.run(shell, "192.0.2.2").env("DNS_ZONE", "example.org").env("DNS_NAME", "www.example.org");
+            mock.run(shell, "192.0.2.2").env("DNS_ZONE", "example.org").env("DNS_NAME", "www.example.org");
         other.ends_with(1).says("no zone example.org");
-        assert_eq!(stand.published(), set(&["A 192.0.2.1"]));
+        assert_eq!(mock.published(), set(&["A 192.0.2.1"]));
     });
 }
 
 #[test]
-fn sets_that_are_none_and_dry_runs_write_nothing() {
-    with(&CLOUDS, &json!({}), |stand, shell| {
-        for set in NO_SETS {
-            stand.run(shell, set).ends_with(65).says("refused");
+fn invalid_sets_and_dry_runs_write_nothing() {
+    with(&CLOUDS, &json!({}), |mock, shell| {
+        for set in INVALID_SETS {
+            mock.run(shell, set).ends_with(65).says("refused");
         }
-        stand.run(shell, "2001:db8::1").env("DNS_TYPES", "A").ends_with(65);
-        assert_eq!(stand.log().len(), 0, "not even asked");
-        stand.run(shell, "192.0.2.1 2001:db8::1").ends_with(0);
-        stand.log();
-        stand.run(shell, "10.0.0.1").ends_with(65).says("\"publish\"");
-        stand.run(shell, "192.0.2.1 fd00::1").ends_with(65);
-        assert_eq!(stand.writes().len(), 0);
-        let dry = stand.run(shell, "192.0.2.2").env("PICORED_DRY_RUN", "1").ends_with(0);
+        mock.run(shell, "2001:db8::1").env("DNS_TYPES", "A").ends_with(65);
+        assert_eq!(mock.log().len(), 0, "not even asked");
+        mock.run(shell, "192.0.2.1 2001:db8::1").ends_with(0);
+        mock.log();
+        mock.run(shell, "10.0.0.1").ends_with(65).says("\"publish\"");
+        mock.run(shell, "192.0.2.1 fd00::1").ends_with(65);
+        assert_eq!(mock.writes().len(), 0);
+        let dry = mock.run(shell, "192.0.2.2").env("PICORED_DRY_RUN", "1").ends_with(0);
         assert_eq!(
             dry.last_line(),
             "www.example.test: would add A 192.0.2.2, would remove A 192.0.2.1, would remove AAAA 2001:db8::1"
         );
-        assert_eq!(stand.published(), set(&["A 192.0.2.1", "AAAA 2001:db8::1"]));
-        let statuses: Vec<u64> = stand.writes().iter().map(|seen| seen.status).collect();
+        assert_eq!(mock.published(), set(&["A 192.0.2.1", "AAAA 2001:db8::1"]));
+        let statuses: Vec<u64> = mock.writes().iter().map(|seen| seen.status).collect();
         assert_eq!(statuses, [404], "one try to delete what is not there");
-        stand.run(shell, "192.0.2.2").env("DNS_TYPES", "A").ends_with(0);
+        mock.run(shell, "192.0.2.2").env("DNS_TYPES", "A").ends_with(0);
         assert_eq!(
-            stand.published(),
+            mock.published(),
             set(&["A 192.0.2.2", "AAAA 2001:db8::1"]),
             "types that are not ours stay"
         );
@@ -463,15 +463,15 @@ fn sets_that_are_none_and_dry_runs_write_nothing() {
 }
 
 #[test]
-fn a_service_that_is_gone_or_speaks_no_tls_ends_with_75() {
-    with(&CLOUDS, &json!({}), |stand, shell| {
-        let url = format!("{}_URL", stand.cloud.settings);
+fn a_service_that_is_gone_or_speaks_no_tls_exits_with_75() {
+    with(&CLOUDS, &json!({}), |mock, shell| {
+        let url = format!("{}_URL", mock.cloud.settings);
         for at in [
             format!("http://127.0.0.1:{}", free_port()),
-            format!("https://127.0.0.1:{}", stand.port),
+            format!("https://127.0.0.1:{}", mock.port),
             "https://gone.invalid/v1".to_owned(),
         ] {
-            stand.run(shell, "192.0.2.1").env(&url, &at).ends_with(75).keeps_quiet_about(stand.cloud.token);
+            mock.run(shell, "192.0.2.1").env(&url, &at).ends_with(75).keeps_quiet_about(mock.cloud.token);
         }
     });
 }
@@ -482,27 +482,27 @@ fn a_name_that_is_an_alias_is_refused() {
         "cloudflare": [{"name": NAME, "type": "CNAME", "content": "other.example.net"}],
         "hetzner": [{"name": "www", "type": "CNAME", "ttl": 60, "records": [{"value": "other.example.net.", "comment": ""}]}],
     });
-    with(&CLOUDS, &seed, |stand, shell| {
-        stand.run(shell, "192.0.2.1").ends_with(1).says("CNAME");
-        assert_eq!(stand.writes().len(), 0);
+    with(&CLOUDS, &seed, |mock, shell| {
+        mock.run(shell, "192.0.2.1").ends_with(1).says("CNAME");
+        assert_eq!(mock.writes().len(), 0);
     });
 }
 
 // --- Cloudflare ------------------------------------------------------------------------------------
 
 #[test]
-fn cloudflare_leaves_right_records_alone_and_new_ones_are_like_them() {
+fn cloudflare_keeps_correct_records_and_copies_their_settings_to_new_ones() {
     let comment = "},{\"content\":\"192.0.2.77\",\"type\":\"A\"";
     let seed = json!({"cloudflare": [
         {"name": NAME, "type": "A", "content": "192.0.2.1", "ttl": 1, "proxied": true, "comment": comment},
         {"name": NAME, "type": "TXT", "content": "\"192.0.2.66\"", "ttl": 300},
         {"name": "other.example.test", "type": "A", "content": "192.0.2.67", "ttl": 300},
     ]});
-    with(&CLOUDS[..1], &seed, |stand, shell| {
+    with(&CLOUDS[..1], &seed, |mock, shell| {
         let record =
-            |name: &str, content: &str| stand.item(|item| item["name"] == name && item["content"] == content);
-        stand.plan(&json!({"page": 1, "style": "weird"}));
-        stand.run(shell, "192.0.2.1 192.0.2.2 2001:db8::1").env("DNS_TTL", "120").ends_with(0);
+            |name: &str, content: &str| mock.item(|item| item["name"] == name && item["content"] == content);
+        mock.plan(&json!({"page": 1, "style": "weird"}));
+        mock.run(shell, "192.0.2.1 192.0.2.2 2001:db8::1").env("DNS_TTL", "120").ends_with(0);
         let kept = record(NAME, "192.0.2.1");
         assert_eq!(
             (&kept["comment"], &kept["id"]),
@@ -514,25 +514,24 @@ fn cloudflare_leaves_right_records_alone_and_new_ones_are_like_them() {
             assert_eq!((&new["proxied"], &new["ttl"]), (&true.into(), &1.into()), "{new}");
         }
         // Its TTL is not DNS_TTL, but that is no reason to write.
-        stand.log();
-        stand
-            .run(shell, "192.0.2.1 192.0.2.2 2001:db8::1")
+        mock.log();
+        mock.run(shell, "192.0.2.1 192.0.2.2 2001:db8::1")
             .env("DNS_TTL", "120")
             .ends_with(0)
             .says("unchanged");
-        assert_eq!(stand.writes().len(), 0);
+        assert_eq!(mock.writes().len(), 0);
 
-        let apex = stand.run(shell, "192.0.2.1").env("DNS_NAME", "example.test").env("DNS_TTL", "120");
+        let apex = mock.run(shell, "192.0.2.1").env("DNS_NAME", "example.test").env("DNS_TTL", "120");
         apex.ends_with(0);
         let new = record("example.test", "192.0.2.1");
         assert_eq!((&new["proxied"], &new["ttl"]), (&false.into(), &120.into()), "{new}");
-        stand.run(shell, "192.0.2.9").ends_with(0);
-        assert_eq!(stand.published(), set(&["A 192.0.2.9", "TXT \"192.0.2.66\""]));
+        mock.run(shell, "192.0.2.9").ends_with(0);
+        assert_eq!(mock.published(), set(&["A 192.0.2.9", "TXT \"192.0.2.66\""]));
         assert_eq!(record("other.example.test", "192.0.2.67")["ttl"], 300);
         // Also if somebody else deletes all of them meanwhile.
         let before = record(NAME, "192.0.2.9");
-        stand.plan(&fault("write", 3, &json!({"do": "rival"})));
-        stand.run(shell, "192.0.2.1 192.0.2.2").env("DNS_TTL", "120").ends_with(0);
+        mock.plan(&fault("write", 3, &json!({"do": "rival"})));
+        mock.run(shell, "192.0.2.1 192.0.2.2").env("DNS_TTL", "120").ends_with(0);
         for content in ["192.0.2.1", "192.0.2.2"] {
             let new = record(NAME, content);
             assert_eq!((&new["proxied"], &new["ttl"]), (&before["proxied"], &before["ttl"]), "{new}");
@@ -543,59 +542,59 @@ fn cloudflare_leaves_right_records_alone_and_new_ones_are_like_them() {
 
 #[test]
 fn cloudflare_asks_for_its_zone_only_without_an_id() {
-    with(&CLOUDS[..1], &json!({}), |stand, shell| {
+    with(&CLOUDS[..1], &json!({}), |mock, shell| {
         let id = "023e105f4ecef8ad9ca31a8372d0c353";
-        stand.run(shell, "192.0.2.1").env("CLOUDFLARE_ZONE_ID", id).ends_with(0);
-        assert!(stand.log().iter().all(|seen| seen.path.starts_with(&format!("/client/v4/zones/{id}/"))));
-        stand.run(shell, "192.0.2.1").ends_with(0).says("unchanged");
-        let asked: Vec<String> = stand.log().into_iter().map(|seen| seen.path).collect();
+        mock.run(shell, "192.0.2.1").env("CLOUDFLARE_ZONE_ID", id).ends_with(0);
+        assert!(mock.log().iter().all(|seen| seen.path.starts_with(&format!("/client/v4/zones/{id}/"))));
+        mock.run(shell, "192.0.2.1").ends_with(0).says("unchanged");
+        let asked: Vec<String> = mock.log().into_iter().map(|seen| seen.path).collect();
         assert_eq!(asked[0], "/client/v4/zones?name=example.test&per_page=50");
         assert!(asked[1].contains("dns_records?name.exact=www.example.test&"), "{asked:?}");
-        let other = stand.run(shell, "192.0.2.2").env("CLOUDFLARE_ZONE_ID", "b0b0");
+        let other = mock.run(shell, "192.0.2.2").env("CLOUDFLARE_ZONE_ID", "b0b0");
         other.ends_with(1).says("identifier");
     });
 }
 
 #[test]
 fn cloudflare_finds_an_internationalized_zone() {
-    with(&CLOUDS[..1], &json!({}), |stand, shell| {
+    with(&CLOUDS[..1], &json!({}), |mock, shell| {
         let run = |zone: &str| {
-            let run = stand.run(shell, "192.0.2.1").env("DNS_ZONE", zone);
+            let run = mock.run(shell, "192.0.2.1").env("DNS_ZONE", zone);
             run.env("DNS_NAME", &format!("www.{zone}"))
         };
         let zone = "xn--bcher-kva.test";
         run(zone).ends_with(0).says("added A 192.0.2.1");
-        assert_eq!(stand.of_name(&stand.state()["published"], &format!("www.{zone}")), set(&["A 192.0.2.1"]));
-        stand.plan(&json!({"style": "weird"}));
+        assert_eq!(mock.of_name(&mock.state()["published"], &format!("www.{zone}")), set(&["A 192.0.2.1"]));
+        mock.plan(&json!({"style": "weird"}));
         run(zone).ends_with(0).says("unchanged");
         run("xn--mnchen-3ya.test").ends_with(1).says("no zone xn--mnchen-3ya.test");
-        stand.plan(&json!({"unfiltered": true}));
+        mock.plan(&json!({"unfiltered": true}));
         run("xn--mnchen-3ya.test").ends_with(1).says("more than one zone");
     });
 }
 
 #[test]
-fn cloudflare_takes_a_record_that_somebody_else_wrote_in_between() {
-    with(&CLOUDS[..1], &json!({}), |stand, shell| {
-        stand.run(shell, "192.0.2.1 192.0.2.2").ends_with(0);
-        stand.log();
-        stand.plan(&fault("read", 2, &json!({"do": "blind"})));
-        stand.run(shell, "192.0.2.1 192.0.2.2").ends_with(0);
-        let statuses: Vec<u64> = stand.writes().iter().map(|seen| seen.status).collect();
+fn cloudflare_tolerates_concurrent_changes() {
+    with(&CLOUDS[..1], &json!({}), |mock, shell| {
+        mock.run(shell, "192.0.2.1 192.0.2.2").ends_with(0);
+        mock.log();
+        mock.plan(&fault("read", 2, &json!({"do": "blind"})));
+        mock.run(shell, "192.0.2.1 192.0.2.2").ends_with(0);
+        let statuses: Vec<u64> = mock.writes().iter().map(|seen| seen.status).collect();
         assert_eq!(statuses, [400, 400], "identical records");
-        // Gone when it comes to delete it.
-        stand.plan(&fault("write", 1, &json!({"do": "status", "status": 404})));
-        stand.run(shell, "192.0.2.2 192.0.2.3").ends_with(75).says("these records still differ");
-        stand.run(shell, "192.0.2.2 192.0.2.3").ends_with(0);
-        // Two halves of a cluster each delete the other's addresses: none may be left.
-        stand.plan(&fault("write", 2, &json!({"do": "rival"})));
-        stand.run(shell, "192.0.2.2 192.0.2.5").ends_with(0);
-        assert_eq!(stand.published(), set(&["A 192.0.2.2", "A 192.0.2.5"]));
-        stand.run(shell, "192.0.2.2 192.0.2.3").ends_with(0);
-        // A refusal that comes as a success.
-        stand.plan(&fault("write", 1, &json!({"do": "refuse"})));
-        stand.run(shell, "192.0.2.4").ends_with(1).says("DNS Validation Error").says("1004");
-        assert_eq!(stand.published(), set(&["A 192.0.2.2", "A 192.0.2.3"]));
+        // The record is already gone when the handler deletes it.
+        mock.plan(&fault("write", 1, &json!({"do": "status", "status": 404})));
+        mock.run(shell, "192.0.2.2 192.0.2.3").ends_with(75).says("these records still differ");
+        mock.run(shell, "192.0.2.2 192.0.2.3").ends_with(0);
+        // Two halves of a cluster delete each other's addresses, which could empty the name.
+        mock.plan(&fault("write", 2, &json!({"do": "rival"})));
+        mock.run(shell, "192.0.2.2 192.0.2.5").ends_with(0);
+        assert_eq!(mock.published(), set(&["A 192.0.2.2", "A 192.0.2.5"]));
+        mock.run(shell, "192.0.2.2 192.0.2.3").ends_with(0);
+        // A refusal with a successful HTTP status.
+        mock.plan(&fault("write", 1, &json!({"do": "refuse"})));
+        mock.run(shell, "192.0.2.4").ends_with(1).says("DNS Validation Error").says("1004");
+        assert_eq!(mock.published(), set(&["A 192.0.2.2", "A 192.0.2.3"]));
     });
 }
 
@@ -614,41 +613,41 @@ fn hetzner_keeps_comments_and_labels_and_sets_the_ttl() {
         hetzner_set("TXT", 60.into(), json!([{"value": "\"192.0.2.66\"", "comment": ""}])),
         hetzner_set("A", Value::Null, records),
     ]});
-    with(&CLOUDS[1..], &seed, |stand, shell| {
-        stand.plan(&json!({"page": 1, "style": "weird"}));
-        let a = || stand.item(|item| item["type"] == "A");
+    with(&CLOUDS[1..], &seed, |mock, shell| {
+        mock.plan(&json!({"page": 1, "style": "weird"}));
+        let a = || mock.item(|item| item["type"] == "A");
         // The zone's own TTL is in force there, and DNS_TTL says otherwise.
-        stand.run(shell, "192.0.2.1 192.0.2.2").ends_with(0).says("TTL");
+        mock.run(shell, "192.0.2.1 192.0.2.2").ends_with(0).says("TTL");
         assert_eq!(a()["ttl"], 60);
-        let writes = stand.writes();
+        let writes = mock.writes();
         assert_eq!(writes.len(), 1, "{writes:?}");
         assert_eq!(writes[0].body, json!({"ttl": 60}));
 
-        stand.run(shell, "192.0.2.3 192.0.2.1").env("DNS_TTL", "300").ends_with(0);
+        mock.run(shell, "192.0.2.3 192.0.2.1").env("DNS_TTL", "300").ends_with(0);
         let now = a();
         assert_eq!(
             now["records"],
             json!([{"value": "192.0.2.1", "comment": comment}, {"value": "192.0.2.3", "comment": ""}])
         );
         assert_eq!((&now["ttl"], &now["labels"]), (&300.into(), &json!({"a": "b"})));
-        assert_eq!(stand.writes().len(), 2);
-        assert_eq!(stand.published(), set(&["A 192.0.2.1", "A 192.0.2.3", "TXT \"192.0.2.66\""]));
+        assert_eq!(mock.writes().len(), 2);
+        assert_eq!(mock.published(), set(&["A 192.0.2.1", "A 192.0.2.3", "TXT \"192.0.2.66\""]));
     });
 }
 
 #[test]
 fn hetzner_waits_for_its_actions() {
-    with(&CLOUDS[1..], &json!({}), |stand, shell| {
-        stand.plan(&json!({"polls": 2}));
-        stand.run(shell, "192.0.2.1").ends_with(0);
-        let polls = stand.log().iter().filter(|seen| seen.path.contains("/actions/")).count();
+    with(&CLOUDS[1..], &json!({}), |mock, shell| {
+        mock.plan(&json!({"polls": 2}));
+        mock.run(shell, "192.0.2.1").ends_with(0);
+        let polls = mock.log().iter().filter(|seen| seen.path.contains("/actions/")).count();
         assert_eq!(polls, 2);
-        stand.plan(&json!({"polls": 100}));
-        let ended = stand.run(shell, "192.0.2.2").env("DNS_TIMEOUT", "2").ends_with(75);
+        mock.plan(&json!({"polls": 100}));
+        let ended = mock.run(shell, "192.0.2.2").env("DNS_TIMEOUT", "2").ends_with(75);
         assert!(ended.took < Duration::from_secs(10), "took {:?}", ended.took);
-        stand.plan(&json!({"polls": 1, "action": "error"}));
-        stand.run(shell, "192.0.2.2").ends_with(1).says("action_failed");
-        assert_eq!(stand.published(), set(&["A 192.0.2.1"]));
+        mock.plan(&json!({"polls": 1, "action": "error"}));
+        mock.run(shell, "192.0.2.2").ends_with(1).says("action_failed");
+        assert_eq!(mock.published(), set(&["A 192.0.2.1"]));
     });
 }
 
@@ -656,8 +655,8 @@ fn hetzner_waits_for_its_actions() {
 fn hetzner_says_that_a_set_is_protected() {
     let mut protected = hetzner_set("A", 60.into(), json!([{"value": "192.0.2.1", "comment": ""}]));
     protected["protection"]["change"] = true.into();
-    with(&CLOUDS[1..], &json!({"hetzner": [protected]}), |stand, shell| {
-        stand.run(shell, "192.0.2.1").ends_with(0).says("unchanged");
-        stand.run(shell, "192.0.2.2").ends_with(1).says("protected");
+    with(&CLOUDS[1..], &json!({"hetzner": [protected]}), |mock, shell| {
+        mock.run(shell, "192.0.2.1").ends_with(0).says("unchanged");
+        mock.run(shell, "192.0.2.2").ends_with(1).says("protected");
     });
 }

@@ -72,7 +72,7 @@ const BAD: [&str; 40] = [
     "\"\\",
 ];
 
-/// Lines of path, literal and text, or nothing if it says that this is no JSON.
+/// Returns the path, literal and text of each value, or `None` if the reader rejects the document.
 fn read(shell: &Shell, document: &str) -> Option<Vec<[String; 3]>> {
     let mut command = shell.command();
     command.args(["-c", "me=test; . \"$0\"; json"]).arg(handlers().join("dns-api-2.sh"));
@@ -91,7 +91,7 @@ fn columns(line: &str) -> [String; 3] {
     std::array::from_fn(|_| parts.next().unwrap_or_else(|| panic!("three columns in {line:?}")))
 }
 
-/// Path → value, containers by their opening mark, the paths as in RFC 6901.
+/// Maps each RFC 6901 path to its value. A container is represented by its opening bracket.
 fn flat(value: &Value, path: String, all: &mut BTreeMap<String, Value>) {
     match value {
         Value::Array(items) => {
@@ -109,7 +109,7 @@ fn flat(value: &Value, path: String, all: &mut BTreeMap<String, Value>) {
 }
 
 #[test]
-fn json_is_read_as_others_read_it() {
+fn the_reader_agrees_with_serde_json() {
     for shell in shells() {
         for document in GOOD {
             let lines = read(&shell, document).unwrap_or_else(|| panic!("{}: {document}", shell.name));
@@ -124,7 +124,7 @@ fn json_is_read_as_others_read_it() {
                 }
                 assert_eq!(&serde_json::from_str::<Value>(&literal).expect("a literal"), value, "{document}");
                 match value {
-                    // Of what is no printable ASCII the text keeps the escapes, if there were any.
+                    // The reader leaves escapes in place unless they mock for printable ASCII.
                     Value::String(s) if s.bytes().all(|b| (b' '..127).contains(&b)) => assert_eq!(&text, s),
                     Value::String(_) => assert!(!text.bytes().any(|b| b < b' '), "{text:?}"),
                     _ => assert_eq!(text, literal),
@@ -135,7 +135,7 @@ fn json_is_read_as_others_read_it() {
 }
 
 #[test]
-fn what_is_no_json_is_refused() {
+fn invalid_json_is_refused() {
     for shell in shells() {
         for document in BAD {
             assert!(serde_json::from_str::<Value>(document).is_err(), "{document:?} is JSON");
@@ -144,7 +144,7 @@ fn what_is_no_json_is_refused() {
         let nested = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
         assert_eq!(read(&shell, &nested(64)).map(|lines| lines.len()), Some(64), "{}", shell.name);
         assert_eq!(read(&shell, &nested(65)), None, "{}: too deep", shell.name);
-        // Every beginning of a document is none.
+        // Every truncated document is invalid.
         let whole = GOOD[7];
         for end in 0..whole.len() {
             assert_eq!(read(&shell, &whole[..end]), None, "{}: {:?}", shell.name, &whole[..end]);
@@ -152,7 +152,7 @@ fn what_is_no_json_is_refused() {
     }
 }
 
-/// A zone of a server that ignores the filter by name comes as a whole.
+/// A server that ignores the name filter returns the whole zone.
 #[test]
 fn a_long_document_takes_no_quadratic_time() {
     let record = r#"{"name":"host.example.test.","type":"A","ttl":60,"records":[{"content":"192.0.2.1","disabled":false}]}"#;
@@ -167,7 +167,8 @@ fn a_long_document_takes_no_quadratic_time() {
         once().min(once())
     };
     for shell in shells() {
-        // Four times as much takes four times as long, or sixteen times.
+        // Four times the input takes four times as long if the reader is linear, and sixteen times if it is
+        // quadratic.
         let (short, long) = (took(&shell, 2_500), took(&shell, 10_000));
         assert!(long < short * 10, "{}: {short:?}, then {long:?}", shell.name);
     }

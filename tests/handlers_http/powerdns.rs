@@ -1,4 +1,4 @@
-//! `powerdns` against the real server, asked by dig.
+//! Tests `powerdns` against the real server, and checks the result with dig.
 
 use std::fs;
 use std::path::Path;
@@ -9,23 +9,23 @@ use serde_json::{Value, json};
 
 use crate::ports::free_port;
 use crate::skip::skip;
-use crate::stage::{NO_SETS, Run};
+use crate::stage::{INVALID_SETS, Run};
 use crate::support::{Folder, Server, Shell, shells, soon, which};
 
 const ZONE: &str = "example.test";
 const NAME: &str = "www.example.test";
-/// With what must be escaped for curl.
+/// Contains characters that must be escaped for curl.
 const KEY: &str = r#"key\"of-the-tests"#;
 const SCHEMAS: [&str; 2] = [
     "/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql",
     "/usr/share/doc/pdns-backend-sqlite3/schema.sqlite3.sql",
 ];
 
-/// Makes the search find nothing, as with backends that have none.
+/// Makes the search return nothing, like a backend that cannot search.
 const NO_SEARCH: &str = "gsqlite3-search-records-query=SELECT content,ttl,prio,type,domain_id,disabled,name,auth \
     FROM records WHERE 0 AND name = :value AND content = :value2 LIMIT :limit\n";
 
-/// A PowerDNS of one's own with one zone, on high ports of 127.0.0.1.
+/// A private PowerDNS with one zone, on high ports of 127.0.0.1.
 struct Pdns {
     folder: Folder,
     dns: u16,
@@ -54,7 +54,7 @@ impl Pdns {
         let program = which("pdns_server")?;
         which("dig").and(which("curl")).and(which("sqlite3"))?;
         let schema = SCHEMAS.into_iter().find(|path| Path::new(path).is_file())?;
-        // The ports are free now; should somebody take one before the server does, try others.
+        // Retry, because another process may take a port before the server binds it.
         (0..3)
             .find_map(|_| Pdns::start_once(&program, schema, settings))
             .or_else(|| panic!("pdns_server does not start"))
@@ -91,7 +91,7 @@ impl Pdns {
         Some(pdns)
     }
 
-    /// The API, past the handler; null if there is no answer.
+    /// Calls the API directly. Returns null if it does not answer.
     fn call(&self, method: &str, path: &str, body: Option<Value>) -> Value {
         let mut curl = Command::new("curl");
         curl.args(["-q", "-s", "-X", method, "-H", &format!("X-API-Key: {KEY}")]);
@@ -186,7 +186,7 @@ fn several_names_and_another_ttl_are_one_transaction() {
 }
 
 #[test]
-fn comments_disabled_records_and_types_that_are_not_ours_stay() {
+fn comments_disabled_records_and_other_types_are_kept() {
     with_pdns(|pdns, shell| {
         let set = json!({"rrsets": [{"name": "www.example.test.", "type": "A", "ttl": 60, "changetype": "REPLACE",
             "records": [{"content": "192.0.2.1", "disabled": false}, {"content": "192.0.2.8", "disabled": true},
@@ -229,7 +229,7 @@ fn disabled_records_stay_where_the_backend_cannot_search() {
         let disabled = json!({"content": "192.0.2.8", "disabled": true});
         assert!(set["records"].as_array().expect("records").contains(&disabled), "{set}");
 
-        // What is published is worth more than a remark, where the whole zone is too large to be read.
+        // If the zone is too large to read, publishing matters more than keeping disabled records.
         let long = vec![format!("\"{}\"", "x".repeat(250)); 150].join(" ");
         // One at a time: the API refuses bodies over 2 MB.
         for n in 0..120 {
@@ -242,9 +242,9 @@ fn disabled_records_stay_where_the_backend_cannot_search() {
     });
 }
 
-/// As `pdnsutil create-zone` before 5.0 and SQL leave it.
+/// Zones created by SQL, or by `pdnsutil create-zone` before 5.0, have no SOA-EDIT-API setting.
 #[test]
-fn a_zone_that_does_not_say_how_gets_a_new_serial_all_the_same() {
+fn a_zone_without_soa_edit_api_still_gets_a_new_serial() {
     with_pdns(|pdns, shell| {
         let zone = || {
             let mut zone = pdns.call("GET", "zones/example.test.?rrsets=false", None);
@@ -291,7 +291,7 @@ fn a_wildcard_is_not_searched_for_as_a_pattern() {
 }
 
 #[test]
-fn where_the_search_shows_only_a_part_the_zone_tells_what_is_disabled() {
+fn disabled_records_are_read_from_the_zone_if_the_search_is_truncated() {
     with_pdns(|pdns, shell| {
         let many = |count: u32| {
             let texts = (0..count).map(|n| json!({"content": format!("\"{n}\""), "disabled": false}));
@@ -314,11 +314,11 @@ fn where_the_search_shows_only_a_part_the_zone_tells_what_is_disabled() {
 }
 
 #[test]
-fn an_empty_set_and_what_is_no_address_are_refused() {
+fn an_empty_set_and_invalid_addresses_are_refused() {
     with_pdns(|pdns, shell| {
         pdns.run(shell, "192.0.2.1 2001:db8::1").ends_with(0);
         let before = pdns.serial();
-        for set in NO_SETS.iter().chain(&["172.16.0.1", "192.0.2.1 fd00::1"]) {
+        for set in INVALID_SETS.iter().chain(&["172.16.0.1", "192.0.2.1 fd00::1"]) {
             pdns.run(shell, set).ends_with(65).says("refused");
         }
         assert_eq!(pdns.serial(), before);
@@ -342,7 +342,7 @@ fn a_dry_run_prints_and_writes_nothing() {
 }
 
 #[test]
-fn a_refusal_ends_with_1_and_says_what_to_do() {
+fn a_refusal_exits_with_1_and_says_what_to_do() {
     with_pdns(|pdns, shell| {
         let before = pdns.serial();
         let secondary = json!({"name": "copy.test.", "kind": "Secondary", "masters": ["127.0.0.1"]});
@@ -362,7 +362,7 @@ fn a_refusal_ends_with_1_and_says_what_to_do() {
 }
 
 #[test]
-fn a_name_of_another_zone_of_this_server_is_called_that_and_keeps_no_dead_address_in_the_others() {
+fn a_name_in_another_zone_is_reported_and_does_not_block_the_others() {
     with_pdns(|pdns, shell| {
         pdns.call("POST", "zones", Some(json!({"name": "near.example.test.", "kind": "Native"})));
         pdns.run(shell, "192.0.2.1 192.0.2.9").ends_with(0);
@@ -373,7 +373,7 @@ fn a_name_of_another_zone_of_this_server_is_called_that_and_keeps_no_dead_addres
 }
 
 #[test]
-fn a_server_that_hangs_or_is_gone_ends_with_75_and_in_time() {
+fn a_server_that_hangs_or_is_gone_exits_with_75_in_time() {
     with_pdns(|pdns, shell| {
         pdns.server.signal("STOP");
         let ended = pdns.run(shell, "192.0.2.1").env("DNS_TIMEOUT", "2").ends();
@@ -393,7 +393,7 @@ fn a_server_that_hangs_or_is_gone_ends_with_75_and_in_time() {
     });
 }
 
-/// The other way to the same server: `nsupdate`, as RFC 2136 has it.
+/// PowerDNS also accepts RFC 2136 updates from the `nsupdate` handler.
 #[test]
 fn dynamic_updates_work_and_a_dry_run_of_them_changes_nothing() {
     const SECRET: &str = "cGljb3JlZCB0ZXN0IGtleSBvZiAzMiBieXRlcyE9PT0=";

@@ -1,10 +1,10 @@
 //! Settings are checked before anything is sent.
 
 use crate::skip::skip;
-use crate::stage::{NO_SETS, Run, handlers};
+use crate::stage::{INVALID_SETS, Run, handlers};
 use crate::support::{Folder, shells, which};
 
-/// Handler, its secret's setting, its address's setting.
+/// Each handler, with the names of its settings for the secret and the URL.
 const HANDLERS: [(&str, &str, &str); 3] = [
     ("powerdns", "POWERDNS_API_KEY", "POWERDNS_URL"),
     ("cloudflare", "CLOUDFLARE_API_TOKEN", "CLOUDFLARE_URL"),
@@ -12,7 +12,7 @@ const HANDLERS: [(&str, &str, &str); 3] = [
 ];
 
 #[test]
-fn wrong_settings_end_with_78_and_name_the_setting() {
+fn wrong_settings_exit_with_78_and_name_the_setting() {
     if which("curl").is_none() {
         return skip("curl is not installed; scripts/setup does it");
     }
@@ -68,7 +68,7 @@ fn wrong_settings_end_with_78_and_name_the_setting() {
                 assert_eq!(ended.code, 78, "{handler} {name}={value:?}: {}", ended.output);
                 ended.says(name).keeps_quiet_about("s3cr3t");
             }
-            for set in NO_SETS {
+            for set in INVALID_SETS {
                 let run = Run::new(&shell, handler, set).env(url, "http://127.0.0.1:1").env(secret, "s3cr3t");
                 run.ends_with(65).says("refused");
             }
@@ -76,10 +76,10 @@ fn wrong_settings_end_with_78_and_name_the_setting() {
     }
 }
 
-/// Quotes, backslashes, dollars and so on are refused as they are, or sent as they are; none is carried out or ends in a
-/// complaint of the shell, and a long one does not hide what is wrong.
+/// Values with quotes, backslashes or dollar signs are refused or sent unchanged. They cause no shell error, and a
+/// long value does not hide the message.
 #[test]
-fn text_stays_text_in_every_setting() {
+fn no_setting_is_interpreted_by_the_shell() {
     if which("curl").is_none() {
         return skip("curl is not installed; scripts/setup does it");
     }
@@ -93,7 +93,7 @@ fn text_stays_text_in_every_setting() {
                     let run = Run::new(&shell, handler, "192.0.2.1").env(secret, "s3cr3t");
                     let ended = run.env(url, "http://127.0.0.1:1").env(name, text).ends();
                     let end = ended.last_line();
-                    // Nobody answers at that address, which says nothing of a key.
+                    // Exit code 75 means that the value was accepted, because nothing listens at that address.
                     let sent = ended.code == 75 && [secret, url, "DNS_ZONE"].contains(&name);
                     assert!(
                         sent || (ended.code == 78 && end.contains(name)),
@@ -107,7 +107,7 @@ fn text_stays_text_in_every_setting() {
 }
 
 #[test]
-fn a_handler_without_what_it_shares_says_so() {
+fn a_missing_shared_library_is_reported() {
     for shell in shells() {
         for (handler, secret, _) in HANDLERS {
             let alone = Folder::new();

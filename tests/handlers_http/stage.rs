@@ -1,4 +1,4 @@
-//! What the tests of these handlers stand on: one run of a handler, and what it may not leave behind.
+//! Runs a handler once, and checks that it leaves no files behind.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use crate::support::{Folder, Shell};
 
-/// Sets that no handler may take, nor send anything for.
-pub const NO_SETS: [&str; 17] = [
+/// Sets that every handler must refuse before it sends a request.
+pub const INVALID_SETS: [&str; 17] = [
     "",
     "  ",
     "192.0.2.256",
@@ -28,12 +28,12 @@ pub const NO_SETS: [&str; 17] = [
     "*",
 ];
 
-/// Where the handlers lie.
+/// Returns the folder of the shipped handlers.
 pub fn handlers() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers")
 }
 
-/// A handler that is about to run, in a folder of its own and with one for its temporary files.
+/// A handler that is about to run, with its own working folder and temporary folder.
 pub struct Run {
     pub command: Command,
     places: [Folder; 2],
@@ -65,7 +65,7 @@ impl Run {
         self
     }
 
-    /// Runs it to its end and looks whether it left anything behind.
+    /// Runs the handler and checks that it left no files behind.
     pub fn ends(mut self) -> Ended {
         let began = Instant::now();
         let output = self.command.output().expect("the handler starts");
@@ -95,7 +95,7 @@ impl Run {
 }
 
 impl Ended {
-    /// What picored takes into its log.
+    /// The line that picored logs.
     pub fn last_line(&self) -> &str {
         self.output.lines().last().unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! The handlers that keep a file: hosts, and what records-file promises like it.
+//! Tests the handlers that write a file: `hosts` and `records-file`.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
@@ -14,7 +14,7 @@ use crate::support::{Folder, Shell, called, executable, fail_at, failing, inode,
 
 pub const OTHERS: &str = "127.0.0.1 localhost\n192.0.2.99 mail.example.com\n";
 
-/// A hosts file in a folder of its own, of another name than the one to be made beside it.
+/// A hosts file in its own folder.
 pub struct Hosts<'a> {
     pub folder: Folder,
     pub shell: &'a Shell,
@@ -36,7 +36,7 @@ impl Hosts<'_> {
         handler
     }
 
-    /// What lies in the folder, hidden files too.
+    /// Lists the folder, including hidden files.
     pub fn names(&self) -> Vec<String> {
         names(&self.folder.0)
     }
@@ -138,7 +138,7 @@ fn two_blocks_in_one_file_leave_each_other_alone() {
     });
 }
 
-/// Five at once, each with its own block: the lock keeps one from writing over what another just wrote.
+/// Five runs write their own blocks at once. The lock keeps them from overwriting each other.
 #[test]
 fn runs_at_the_same_time_lose_nothing() {
     if which("flock").is_none() {
@@ -167,12 +167,12 @@ fn runs_at_the_same_time_lose_nothing() {
 }
 
 #[test]
-fn a_lock_that_is_held_ends_with_75() {
+fn a_lock_that_is_held_exits_with_75() {
     if which("flock").is_none() {
         return skip("flock is not installed (util-linux)");
     }
     with_hosts(OTHERS, |hosts| {
-        // The waiting itself is not what is tried here.
+        // Skip the wait, which this test is not about.
         let tools = Folder::new();
         executable(&tools.0.join("sleep"), "#!/bin/sh\n");
         let lock = fs::File::create(hosts.folder.0.join(".hosts.picored")).expect("the lock's file");
@@ -184,7 +184,7 @@ fn a_lock_that_is_held_ends_with_75() {
     });
 }
 
-/// As picored does with the folder of its state, and an older version of this handler with every one.
+/// picored locks its state folder, and older versions of this handler lock the file's folder.
 #[test]
 fn a_file_may_be_in_a_folder_that_another_program_locks() {
     with_hosts(OTHERS, |hosts| {
@@ -200,9 +200,9 @@ fn a_file_may_be_in_a_folder_that_another_program_locks() {
     });
 }
 
-/// A person's editor knows no lock.
+/// An operator's editor does not take the lock.
 #[test]
-fn a_file_that_changed_meanwhile_stays_as_it_then_is() {
+fn a_concurrent_edit_is_not_overwritten() {
     for content in [OTHERS.to_owned(), OTHERS.to_owned() + &block("192.0.2.7 www\n")] {
         with_hosts(&content, |hosts| {
             let tools = Folder::new();
@@ -217,7 +217,7 @@ fn a_file_that_changed_meanwhile_stays_as_it_then_is() {
     }
 }
 
-/// As picored does it at the handler's timeout, here just before the new file would take its place.
+/// The handler is signalled as at its timeout, just before it renames the new file.
 #[test]
 fn a_run_that_is_stopped_leaves_nothing_behind() {
     with_hosts(OTHERS, |hosts| {
@@ -232,7 +232,7 @@ fn a_run_that_is_stopped_leaves_nothing_behind() {
 }
 
 #[test]
-fn an_empty_set_and_what_is_no_address_are_refused() {
+fn an_empty_set_and_invalid_addresses_are_refused() {
     with_hosts(&block("192.0.2.7 www\n"), |hosts| {
         for set in ["", " ", "192.0.2.256", "www", "::", "0.0.0.0", "192.0.2.1\n192.0.2.2x", "1::2::3", "*"] {
             let (exit, said) = run(&mut hosts.handler(set));
@@ -287,7 +287,7 @@ fn a_link_stays_a_link_and_a_missing_file_is_made() {
 }
 
 #[test]
-fn the_files_place_may_have_any_name() {
+fn the_path_may_contain_any_characters() {
     with_hosts(OTHERS, |hosts| {
         let folder = hosts.folder.0.join("a  'b' \"$HOME\" * & \\1 %s ü");
         fs::create_dir(&folder).expect("a folder");
@@ -318,7 +318,7 @@ fn the_owner_stays_or_nothing_is_written() {
         let metadata = fs::metadata(hosts.path()).expect("the file");
         assert_eq!((metadata.uid(), metadata.gid()), (1234, 2345));
 
-        // Whoever may write the folder only could replace the file, but not by one of the same owner.
+        // A user who may write only the folder could replace the file, but could not preserve its owner.
         let before = inode(&hosts.path());
         fs::set_permissions(&hosts.folder.0, fs::Permissions::from_mode(0o777)).expect("permissions");
         let mut handler = as_nobody(&hosts.folder, "hosts", &hosts.handler("192.0.2.2"));
@@ -330,7 +330,8 @@ fn the_owner_stays_or_nothing_is_written() {
     });
 }
 
-/// What `handler` says, run by a user without rights, who may not be able to read these sources: from a copy in `folder`.
+/// Runs `handler` as an unprivileged user. It uses a copy in `folder`, because that user may be unable to read the
+/// sources.
 fn as_nobody(folder: &Folder, name: &str, handler: &Command) -> Command {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers").join(name);
     let copy = folder.write("script", &fs::read_to_string(script).expect("the handler"));
@@ -341,7 +342,7 @@ fn as_nobody(folder: &Folder, name: &str, handler: &Command) -> Command {
     command
 }
 
-/// The command `inner` run by `script` (as its "$@") after `program`, with its environment.
+/// Returns a command in which `program` runs `script` with `inner` as its "$@" and with the environment of `inner`.
 pub fn wrapped(program: &[&str], script: &str, inner: &Command) -> Command {
     let mut command = Command::new(program[0]);
     command.args(&program[1..]).args(["/bin/sh", "-c", script, "sh"]);
@@ -353,7 +354,7 @@ pub fn wrapped(program: &[&str], script: &str, inner: &Command) -> Command {
 #[test]
 fn a_write_that_fails_leaves_the_old_file() {
     with_hosts(OTHERS, |hosts| {
-        // A full place that needs no rights: files can be made, but nothing can be written to them.
+        // Imitates a full disk without privileges: files can be created but not written.
         let full = r#"trap "" XFSZ; ulimit -f 0; exec "$@""#;
         let (exit, said) = run(&mut wrapped(&["env"], full, &hosts.handler("192.0.2.1")));
         assert_eq!(exit, 73, "{said}");
@@ -370,8 +371,8 @@ fn a_write_that_fails_leaves_the_old_file() {
     });
 }
 
-/// No memory for one more process, say. Each call of each program fails in turn, where the set is new and where there is
-/// nothing to do; an empty set would be taken. Success is said only if it is true, and an equal set is not written.
+/// Each call of each tool fails in turn, with a new set and with an unchanged one. Empty sets are allowed, so that
+/// check cannot hide a fault. The handler must not report a false success or rewrite an unchanged set.
 fn each_failure_is_noticed(tools: &[&str], file: &Path, handler: impl Fn(&str) -> Command) {
     let bin = failing(tools);
     let (old, new) = ("192.0.2.1 2001:db8::1", "192.0.2.2 192.0.2.3");
@@ -405,12 +406,12 @@ fn each_failure_is_noticed(tools: &[&str], file: &Path, handler: impl Fn(&str) -
 }
 
 #[test]
-fn a_program_that_fails_neither_shortens_a_block_nor_makes_it_seem_right() {
+fn a_failing_tool_causes_no_partial_block_and_no_false_success() {
     let tools = [
         "awk", "cat", "chmod", "cmp", "cp", "head", "ls", "mktemp", "mv", "sed", "sort", "sync", "tail", "tr",
     ];
     with_hosts(OTHERS, |hosts| {
-        // What fails is the same program in every shell; what each makes of that is not.
+        // The failing tools are the same in every shell, but the shells react differently.
         each_failure_is_noticed(&tools, &hosts.path(), |set| {
             let mut handler = hosts.handler(set);
             handler.env("HOSTS_ALLOW_EMPTY", "1");
@@ -420,7 +421,7 @@ fn a_program_that_fails_neither_shortens_a_block_nor_makes_it_seem_right() {
 }
 
 #[test]
-fn a_program_that_fails_neither_shortens_the_records_file_nor_makes_it_seem_right() {
+fn a_failing_tool_causes_no_partial_records_file_and_no_false_success() {
     let tools = ["awk", "cat", "chmod", "cmp", "cp", "mv", "sed", "sort"];
     let shell = &shells()[0];
     let folder = Folder::new();
@@ -432,7 +433,7 @@ fn a_program_that_fails_neither_shortens_the_records_file_nor_makes_it_seem_righ
     });
 }
 
-/// The disk gets full at each place in turn: at the first copy, at the second, in the middle of the new file.
+/// The disk fills up at each step in turn: the first copy, the second copy, and the middle of the new file.
 #[test]
 fn a_full_disk_leaves_the_old_file() {
     if !may_mount() {
@@ -455,8 +456,8 @@ fn a_full_disk_leaves_the_old_file() {
     });
 }
 
-/// The handler's exit codes on disks of one page to five, with the hosts file on it as `setting`. The file must be the
-/// old one if the handler failed, else `right`, and nothing else is left there.
+/// Returns the handler's exit codes on disks of one to five pages. `setting` is the variable that names the file. The
+/// file must be unchanged after a failure and satisfy `right` after a success. No other file may remain.
 fn on_small_disks(hosts: &Hosts, setting: &str, handler: &Command, right: impl Fn(&str) -> bool) -> Vec<i32> {
     let out = |name: &str| hosts.folder.0.join(name);
     let old = hosts.read();
@@ -483,7 +484,7 @@ fn on_small_disks(hosts: &Hosts, setting: &str, handler: &Command, right: impl F
 }
 
 #[test]
-fn a_file_that_is_mounted_by_itself_ends_with_77() {
+fn a_bind_mounted_file_exits_with_77() {
     if !may_mount() {
         return skip("no mounts of one's own here (root and unshare are needed)");
     }
@@ -497,14 +498,14 @@ fn a_file_that_is_mounted_by_itself_ends_with_77() {
     });
 }
 
-/// Mounts in a namespace of one's own vanish with it.
+/// Whether the test can mount in a private namespace, whose mounts vanish with it.
 pub fn may_mount() -> bool {
     let trial = Command::new("unshare").args(["-m", "mount", "-t", "tmpfs", "none", "/mnt"]).output();
     is_root() && trial.is_ok_and(|output| output.status.success())
 }
 
 #[test]
-fn wrong_settings_end_with_78_and_name_the_setting() {
+fn wrong_settings_exit_with_78_and_name_the_setting() {
     with_hosts(OTHERS, |hosts| {
         for (name, value) in [
             ("HOSTS_FILE", "relative"),
@@ -521,7 +522,7 @@ fn wrong_settings_end_with_78_and_name_the_setting() {
             ("HOSTS_BLOCK", "a b"),
             ("HOSTS_BLOCK", "a\nb"),
         ] {
-            // Words are separated by any white space: a line break in HOSTS_NAMES is one, and an address a name.
+            // Any white space separates the names in HOSTS_NAMES, and an address is a valid name.
             let fine = value.contains("192.0.2.1");
             let (exit, said) = run(hosts.handler("192.0.2.1").env(name, value));
             assert_eq!(exit, if fine { 0 } else { 78 }, "{name}={value:?}: {said}");
@@ -533,7 +534,7 @@ fn wrong_settings_end_with_78_and_name_the_setting() {
 }
 
 #[test]
-fn the_records_file_keeps_owner_and_link_and_refuses_what_is_no_address() {
+fn the_records_file_keeps_owner_and_link_and_refuses_invalid_addresses() {
     for shell in shells() {
         let folder = Folder::new();
         let file = folder.write("records", "192.0.2.7\n");
@@ -561,7 +562,7 @@ fn the_records_file_keeps_owner_and_link_and_refuses_what_is_no_address() {
 }
 
 #[test]
-fn a_records_file_that_nobody_may_write_is_replaced_all_the_same() {
+fn a_read_only_records_file_is_replaced() {
     if !is_root() {
         return skip("only root can run a handler as another user");
     }

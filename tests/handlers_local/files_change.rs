@@ -1,4 +1,4 @@
-//! What the handlers that keep a file say of a change, what hinders one, and what a killed run leaves.
+//! Tests how the file handlers report changes and obstacles, and what a killed run leaves behind.
 
 use std::fs;
 use std::path::Path;
@@ -49,9 +49,9 @@ fn the_last_line_says_what_was_changed() {
     });
 }
 
-/// Resolvers give out all addresses that they find, so what a person once wrote may keep a dead server.
+/// Resolvers return every matching line, so a line that the operator wrote can keep a dead server in use.
 #[test]
-fn lines_of_others_for_the_same_name_are_named() {
+fn other_lines_for_the_same_name_are_reported() {
     let others =
         "192.0.2.9 WWW # old\n192.0.2.1 www\n# picored db: begin\n192.0.2.8 www\n# picored db: end\n";
     with_hosts(others, |hosts| {
@@ -66,16 +66,16 @@ fn lines_of_others_for_the_same_name_are_named() {
 
 /// The text is that of cloud-init's templates, hosts.*.tmpl.
 #[test]
-fn a_file_that_is_written_anew_at_each_boot_is_said_to_be_one() {
+fn a_file_that_is_regenerated_at_boot_is_reported() {
     with_hosts("# Your system has configured 'manage_etc_hosts' as True.\n127.0.0.1 localhost\n", |hosts| {
         let (exit, said) = last(&mut hosts.handler("192.0.2.1"));
         assert!(exit == 0 && said.ends_with("set manage_etc_hosts to false)"), "{exit}: {said}");
     });
 }
 
-/// Somebody wrote into the block, whose marks an editor gave Windows' line ends.
+/// Somebody edited the block, and the editor gave its markers CRLF line endings.
 #[test]
-fn a_block_is_found_and_replaced_whatever_stands_in_it() {
+fn a_block_is_replaced_whatever_it_contains() {
     let odd = r#"192.0.2.7 "a" 'b' $HOME `id` %s \1 & \n für"#;
     let around = |block: &str| format!("{odd}\r\n# & \\0\t\r\n{block}# $(id)\r\nno end");
     let old = format!("# picored web: begin\r\n{odd}\r\n# picored web: end\r\n");
@@ -88,7 +88,7 @@ fn a_block_is_found_and_replaced_whatever_stands_in_it() {
 }
 
 #[test]
-fn a_killed_run_leaves_nothing_that_stays() {
+fn a_killed_run_leaves_no_permanent_files() {
     with_hosts(OTHERS, |hosts| {
         let tools = Folder::new();
         let cp = which("cp").expect("cp").display().to_string();
@@ -110,7 +110,7 @@ fn a_killed_run_leaves_nothing_that_stays() {
 }
 
 #[test]
-fn what_hinders_a_change_is_said_by_a_dry_run_too() {
+fn a_dry_run_reports_what_would_prevent_a_change() {
     if !may_mount() {
         return skip("no mounts of one's own here (root and unshare are needed)");
     }
@@ -130,7 +130,7 @@ fn what_hinders_a_change_is_said_by_a_dry_run_too() {
         hosts.folder.write("records", "192.0.2.7\n");
         let itself = r#"for f in "$FOLDER"/*; do mount --bind "$f" "$f" || exit 1; done; "$@""#;
         tries(hosts, itself, 77, "is a mount point");
-        // Also if nothing is to be changed today.
+        // This also holds if the file needs no change yet.
         let mut handler = records(hosts, "192.0.2.7");
         handler.env("PICORED_DRY_RUN", "1").env("FOLDER", &hosts.folder.0);
         assert_eq!(run(&mut wrapped(&["unshare", "-m"], itself, &handler)).0, 77);
@@ -195,7 +195,7 @@ fn a_reload_that_failed_is_tried_again_by_the_next_run() {
     });
 }
 
-/// By its `hostsdir`, and by SIGHUP for a file that it reads only then.
+/// Covers `hostsdir`, and a file that dnsmasq reads again only at SIGHUP.
 #[test]
 fn dnsmasq_answers_with_the_new_set() {
     let Some(dnsmasq) = which("dnsmasq") else {
@@ -277,9 +277,9 @@ fn ask(port: u16, name: &str) -> Vec<String> {
     found
 }
 
-/// As it locks the folder: by a program that ends, while the descriptor stays open.
+/// The older version locks the folder with a program that exits while the descriptor stays open.
 #[test]
-fn a_run_of_an_older_version_may_end_first() {
+fn a_run_waits_for_a_run_of_an_older_version() {
     if which("flock").is_none() {
         return skip("flock is not installed (util-linux)");
     }
@@ -292,7 +292,7 @@ fn a_run_of_an_older_version_may_end_first() {
         let mut said = [0; 7];
         std::io::Read::read_exact(older.stdout.as_mut().expect("a pipe"), &mut said)
             .expect("it has the lock");
-        // The first wait is when it ends.
+        // The older run ends during the first wait.
         let tools = Folder::new();
         let wait = "#!/bin/sh\necho >\"$OLDER\"\nexec /bin/sleep 1\n";
         executable(&tools.0.join("sleep"), wait);

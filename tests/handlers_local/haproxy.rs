@@ -15,7 +15,7 @@ use crate::skip::skip;
 use crate::support::{Folder, Shell, called, executable, fail_at, failing, shells, signal, soon, which};
 
 #[test]
-fn servers_follow_the_set_and_an_equal_set_says_nothing() {
+fn servers_follow_the_set_and_an_equal_set_sends_no_commands() {
     with_haproxy(|haproxy, shell| {
         let write = |set: &str| {
             let (exit, said) = run(&mut haproxy.recorded(shell, set));
@@ -44,7 +44,7 @@ fn servers_follow_the_set_and_an_equal_set_says_nothing() {
     });
 }
 
-/// Somebody looks as fast as HAProxy answers, while the set goes through everything it can be.
+/// An observer polls HAProxy continuously while the handler goes through every possible set.
 #[test]
 fn there_is_a_ready_server_at_every_moment() {
     with_haproxy(|haproxy, shell| {
@@ -72,7 +72,7 @@ fn there_is_a_ready_server_at_every_moment() {
 }
 
 #[test]
-fn no_server_goes_out_while_haproxy_counts_no_published_one_as_up() {
+fn no_server_is_disabled_until_a_published_one_is_up() {
     with_haproxy(|haproxy, shell| {
         let state = || haproxy.say("show servers state checked");
         assert!(soon(|| state().contains(" down 127.0.0.1 0 ")), "the check fails: {}", state());
@@ -83,7 +83,7 @@ fn no_server_goes_out_while_haproxy_counts_no_published_one_as_up() {
     });
 }
 
-/// It is up for its clients, and gets no new ones.
+/// The server is up for its existing clients, but gets no new ones.
 #[test]
 fn a_published_server_that_gets_no_new_visitors_keeps_the_others_in() {
     with_haproxy(|haproxy, shell| {
@@ -109,7 +109,7 @@ fn a_published_server_that_gets_no_new_visitors_keeps_the_others_in() {
     });
 }
 
-/// HAProxy takes a server that it lets in for up until the first check fails.
+/// HAProxy treats a newly enabled server as up until its first check fails.
 #[test]
 fn a_server_that_has_yet_to_pass_a_check_keeps_the_others_in() {
     with_haproxy(|haproxy, shell| {
@@ -123,7 +123,7 @@ fn a_server_that_has_yet_to_pass_a_check_keeps_the_others_in() {
 }
 
 #[test]
-fn a_drain_that_the_servers_own_agent_asks_for_stays() {
+fn a_drain_requested_by_the_agent_check_is_kept() {
     with_haproxy(|haproxy, shell| {
         let agent = TcpListener::bind(("127.0.0.1", haproxy.agent)).expect("the agent's port");
         std::thread::spawn(move || {
@@ -144,7 +144,7 @@ fn a_drain_that_the_servers_own_agent_asks_for_stays() {
     });
 }
 
-/// The page for the day on which all others are down, and a node that serves when the others do not.
+/// A backup server can be an error page, or a node of the app that serves when the others are down.
 #[test]
 fn a_backup_server_is_touched_only_if_it_is_a_node_of_the_app() {
     with_haproxy(|haproxy, shell| {
@@ -190,7 +190,7 @@ fn the_last_line_says_what_was_changed() {
 }
 
 #[test]
-fn what_was_forgotten_at_a_restart_or_reload_is_said_again() {
+fn states_lost_at_a_restart_or_reload_are_set_again() {
     with_haproxy(|haproxy, shell| {
         let write = || run(&mut haproxy.handler(shell, "192.0.2.1"));
         assert_eq!(write().0, 0);
@@ -214,7 +214,7 @@ fn what_was_forgotten_at_a_restart_or_reload_is_said_again() {
 }
 
 #[test]
-fn a_published_address_without_a_server_ends_with_1_and_the_rest_is_done() {
+fn a_published_address_without_a_server_exits_with_1_and_the_rest_is_done() {
     with_haproxy(|haproxy, shell| {
         let (exit, said) = run(&mut haproxy.handler(shell, "192.0.2.1 192.0.2.77"));
         assert_eq!(exit, 1, "{said}");
@@ -293,7 +293,7 @@ fn several_backends_are_each_tried() {
 }
 
 #[test]
-fn an_empty_set_and_what_is_no_address_are_refused() {
+fn an_empty_set_and_invalid_addresses_are_refused() {
     with_haproxy(|haproxy, shell| {
         for set in ["", " ", "192.0.2.256", "www", "192.0.2.1\nshutdown", "192.0.2.1 ; set", "::"] {
             let (exit, said) = run(&mut haproxy.recorded(shell, set));
@@ -307,7 +307,7 @@ fn an_empty_set_and_what_is_no_address_are_refused() {
 }
 
 #[test]
-fn a_refusal_ends_with_1_and_says_what_was_refused() {
+fn a_refusal_exits_with_1_and_says_what_was_refused() {
     with_haproxy(|haproxy, shell| {
         let (exit, said) = run(haproxy.handler(shell, "192.0.2.1").env("HAPROXY_BACKEND", "wob"));
         assert_eq!(exit, 1, "{said}");
@@ -319,7 +319,7 @@ fn a_refusal_ends_with_1_and_says_what_was_refused() {
             assert_eq!(exit, 1, "{said}");
             assert!(said.contains("level admin"), "{said}");
         }
-        // Today nothing is to be said, but the day will come.
+        // The refusal must be found even if no server needs a change yet.
         let mut handler = haproxy.handler(shell, "192.0.2.1 192.0.2.2 2001:db8::3");
         let (exit, said) = run(handler.env("HAPROXY_SOCKET", &operator).env("PICORED_DRY_RUN", "1"));
         assert!(exit == 1 && said.contains("level admin"), "{exit}: {said}");
@@ -328,7 +328,7 @@ fn a_refusal_ends_with_1_and_says_what_was_refused() {
 }
 
 #[test]
-fn a_haproxy_that_hangs_ends_with_75_and_in_time() {
+fn a_haproxy_that_hangs_exits_with_75_in_time() {
     with_haproxy(|haproxy, shell| {
         let pid = haproxy.pid();
         signal(pid, "STOP");
@@ -341,9 +341,9 @@ fn a_haproxy_that_hangs_ends_with_75_and_in_time() {
     });
 }
 
-/// By path and by port, each with socat alone and with curl alone.
+/// Covers a Unix socket and a TCP port, each with only socat and with only curl.
 #[test]
-fn it_speaks_by_socat_or_by_curl_and_says_what_is_missing() {
+fn it_uses_socat_or_curl_and_reports_what_is_missing() {
     with_haproxy(|haproxy, shell| {
         let mut set = ["192.0.2.1", "192.0.2.2"].iter().cycle();
         for program in ["socat", "curl"] {
@@ -369,10 +369,11 @@ fn it_speaks_by_socat_or_by_curl_and_says_what_is_missing() {
     });
 }
 
-/// No memory for one more process, say. Each call of each program fails in turn, where the set is new and where there is
-/// nothing to do; an empty set would be taken. What was said before stays said, and that is in before out.
+/// Each call of each tool fails in turn, with a new set and with an unchanged one. Empty sets are allowed, so that
+/// check cannot hide a fault. Commands sent before the failure stay in effect, so servers must be enabled before
+/// others are disabled.
 #[test]
-fn a_program_that_fails_puts_nobody_out_and_makes_nothing_seem_right() {
+fn a_failing_tool_disables_no_wanted_server_and_causes_no_false_success() {
     with_haproxy(|haproxy, shell| {
         if shell.name != "sh" {
             return; // What fails is the same program in every shell.
@@ -412,7 +413,7 @@ fn a_program_that_fails_puts_nobody_out_and_makes_nothing_seem_right() {
 }
 
 #[test]
-fn wrong_settings_end_with_78_and_name_the_setting() {
+fn wrong_settings_exit_with_78_and_name_the_setting() {
     with_haproxy(|haproxy, shell| {
         for (name, value) in [
             ("HAPROXY_SOCKET", "relative"),
@@ -441,7 +442,7 @@ fn wrong_settings_end_with_78_and_name_the_setting() {
     });
 }
 
-/// An HAProxy of one's own with a runtime socket, killed when dropped.
+/// A private HAProxy with a runtime socket. It is killed when dropped.
 struct Haproxy {
     folder: Folder,
     port: u16,
@@ -482,7 +483,7 @@ impl Haproxy {
                  server later nowhere.invalid:80 init-addr none\n"
             ),
         );
-        // Keeps what the handler says, and passes it on.
+        // This wrapper records the handler's commands and passes them on.
         let (log, real) = (folder.0.join("said"), which("socat").expect("socat"));
         fs::create_dir(folder.0.join("bin")).expect("a folder");
         let script = format!("#!/bin/sh\ntee -a '{}' | '{}' \"$@\"\n", log.display(), real.display());
@@ -514,7 +515,7 @@ impl Haproxy {
         }
     }
 
-    /// As its service does it: a new process takes the sockets over and has the old one finish.
+    /// Reloads as the service does: a new process takes over the sockets and tells the old one to finish.
     fn reload(&self) {
         let old = self.pid().to_string();
         self.start(&["-sf", &old]);
@@ -538,14 +539,14 @@ impl Haproxy {
         command
     }
 
-    /// The handler, and what it says is kept for [`Self::orders`].
+    /// Returns the handler, with its commands recorded for [`Self::orders`].
     fn recorded(&self, shell: &Shell, set: &str) -> Command {
         let mut command = self.handler(shell, set);
         command.env("PATH", format!("{}/bin:{}", self.folder.0.display(), shell.path()));
         command
     }
 
-    /// What the handler said since this was last called, but for its questions.
+    /// Returns the commands that the handler sent since the last call, except queries.
     fn orders(&self) -> Vec<String> {
         let said = fs::read_to_string(self.folder.0.join("said")).unwrap_or_default();
         let _ = fs::remove_file(self.folder.0.join("said"));

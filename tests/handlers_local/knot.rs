@@ -88,7 +88,7 @@ fn an_empty_set_is_refused_and_a_dry_run_writes_nothing() {
 }
 
 #[test]
-fn a_refusal_ends_with_1_and_says_what_was_refused() {
+fn a_refusal_exits_with_1_and_says_what_was_refused() {
     with_knot(|knot, shell| {
         let before = knot.serial();
         let expect = |handler: &mut Command, word: &str| {
@@ -103,7 +103,7 @@ fn a_refusal_ends_with_1_and_says_what_was_refused() {
         };
         expect(&mut with("picored:d3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3I=".into()), "TSIG key");
         expect(&mut with(format!("stranger:{SECRET}")), "TSIG key");
-        // Knot answers nothing, not even a question, to a key that no rule of the zone names.
+        // Knot refuses even queries from a key that none of the zone's rules names.
         expect(&mut with(format!("reader:{SECRET}")), "TSIG key");
         expect(knot.handler(shell, "192.0.2.1").env_remove("DNS_TSIG"), "no acl");
         expect(knot.handler(shell, "192.0.2.1").env("DNS_NAME", "mail.example.test"), "no acl");
@@ -119,7 +119,7 @@ fn a_refusal_ends_with_1_and_says_what_was_refused() {
     });
 }
 
-/// Today nothing is to be written, but the day will come.
+/// A bad key must be found even if the records need no change yet.
 #[test]
 fn a_dry_run_tries_the_key_and_changes_nothing() {
     with_knot(|knot, shell| {
@@ -139,7 +139,7 @@ fn a_dry_run_tries_the_key_and_changes_nothing() {
 }
 
 #[test]
-fn a_server_that_hangs_or_is_gone_ends_with_75_and_in_time() {
+fn a_server_that_hangs_or_is_gone_exits_with_75_in_time() {
     with_knot(|knot, shell| {
         signal(knot.knotd.id(), "STOP");
         let began = Instant::now();
@@ -152,7 +152,8 @@ fn a_server_that_hangs_or_is_gone_ends_with_75_and_in_time() {
     });
 }
 
-/// A Knot of one's own on a high port of 127.0.0.1, with one zone and a key that may write `NAME`, killed when dropped.
+/// A private Knot on a high port of 127.0.0.1, with one zone and a key that may write `NAME`. It is killed when
+/// dropped.
 struct Knot {
     folder: Folder,
     port: u16,
@@ -172,7 +173,7 @@ fn with_knot(test: impl Fn(&Knot, &Shell)) {
 impl Knot {
     fn start() -> Option<Self> {
         which("knotd").and(which("kdig")).and(which("dig")).and(which("nsupdate"))?;
-        // The port is free now; should somebody take it before knotd does, try another.
+        // Retry, because another process may take the port before knotd binds it.
         (0..3).find_map(|_| Self::start_once()).or_else(|| panic!("knotd does not start"))
     }
 

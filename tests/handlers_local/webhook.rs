@@ -1,4 +1,4 @@
-//! The webhook handler with a stand-in for a chat's hook, which answers as its path says and keeps what it got.
+//! Tests the webhook handler with a mock server, which records requests and chooses its response by their path.
 
 use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -15,7 +15,7 @@ use crate::run;
 use crate::skip::skip;
 use crate::support::{Folder, Shell, called, executable, fail_at, failing, shells, soon, which};
 
-/// Names that a peer could have: each must arrive as it is, or what is no UTF-8 as U+FFFD.
+/// Names that a peer could have. Each must arrive unchanged, except that invalid UTF-8 becomes U+FFFD.
 const HOSTILE: [(&[u8], &str); 12] = [
     (br#"a"b"#, r#"a"b"#),
     (br#"",""x":"#, r#"",""x":"#),
@@ -25,7 +25,7 @@ const HOSTILE: [(&[u8], &str); 12] = [
     (b"\x01\x02\x1b[31m\x7f", "\u{1}\u{2}\u{1b}[31m\u{7f}"),
     ("fr\u{e0} \u{20ac} \u{1f600}".as_bytes(), "fr\u{e0} \u{20ac} \u{1f600}"),
     (b"\xff\xfe|\xc3|\xe2\x82", "\u{fffd}\u{fffd}|\u{fffd}|\u{fffd}\u{fffd}"),
-    // Too long for what they say, a surrogate, beyond the last character.
+    // Overlong encodings, a surrogate, and a code point that is out of range.
     (
         b"\xc0\xaf|\xe0\x80\xaf|\xed\xa0\x80",
         "\u{fffd}\u{fffd}|\u{fffd}\u{fffd}\u{fffd}|\u{fffd}\u{fffd}\u{fffd}",
@@ -50,7 +50,7 @@ fn every_template_is_valid_whatever_a_name_holds() {
                 assert_eq!(got.header("content-type"), "application/json");
                 match template {
                     "json" => assert_eq!(body["node"], shown),
-                    // A line of its own for each thing, so a name has none.
+                    // Each field has one line, so a name must not add lines.
                     "slack" => assert_eq!(body["text"].as_str().expect("text").lines().count(), 6, "{body}"),
                     "discord" => {
                         assert_eq!(body["content"].as_str().expect("text").lines().count(), 6, "{body}")
@@ -103,7 +103,7 @@ fn each_template_says_what_happened() {
         let body = json(&post("ok", "gotify"));
         assert_eq!((&body["title"], &body["message"]), (&title.into(), &message.into()));
 
-        // https://developer.pagerduty.com/docs/send-alert-event: what ends an alarm has the key of what began it.
+        // A resolve event has the key of its trigger: https://developer.pagerduty.com/docs/send-alert-event
         let began = json(&post("ok", "pagerduty"));
         assert_eq!(
             (&began["event_action"], &began["payload"]["summary"]),
@@ -116,7 +116,7 @@ fn each_template_says_what_happened() {
         assert_eq!((&ended["event_action"], &ended["dedup_key"]), (&"resolve".into(), &began["dedup_key"]));
         assert_eq!(hook.last().header("authorization"), "", "the key is in the text");
 
-        // ntfy: https://docs.ntfy.sh/publish/#publish-as-json; it goes to the root, the topic is in it.
+        // JSON goes to the root path, with the topic in the body: https://docs.ntfy.sh/publish/#publish-as-json
         let got = post("ok/my_topic", "ntfy");
         assert_eq!(got.path, "/ok/");
         let body = json(&got);
@@ -126,7 +126,7 @@ fn each_template_says_what_happened() {
 }
 
 #[test]
-fn nobody_is_called_by_a_name_and_a_long_one_is_cut() {
+fn a_name_causes_no_mention_and_a_long_one_is_truncated() {
     with_hook(|hook, shell| {
         let long = format!("<!channel>&{}", "\u{e9}".repeat(5000));
         for (template, key) in
@@ -153,7 +153,7 @@ fn card(body: &Value) -> String {
 }
 
 #[test]
-fn no_chat_takes_a_name_for_its_markup() {
+fn a_name_is_never_interpreted_as_markup() {
     with_hook(|hook, shell| {
         let text = |template: &str, key: &str| {
             let mut handler = hook.handler(shell, "ok", template);
@@ -169,7 +169,7 @@ fn no_chat_takes_a_name_for_its_markup() {
         let (shown, body) = text("slack", "text");
         assert!(shown.contains(r"*a* _b_ ~c~ `d` ||e|| [f](g) &lt;@1&gt; \h @everyone"), "{shown}");
         assert_eq!(body["mrkdwn"], false);
-        // Discord takes 2000 characters, backslashes among them.
+        // Discord accepts 2000 characters, including backslashes.
         let mut handler = hook.handler(shell, "ok", "discord");
         for name in ["NODE", "ADDR", "ADDR6", "STATE", "UP_NODES", "UP_ADDRS", "SELF", "CLUSTER"] {
             handler.env(format!("PICORED_{name}"), "*\u{e9}".repeat(2500));
@@ -185,7 +185,7 @@ fn no_chat_takes_a_name_for_its_markup() {
 }
 
 #[test]
-fn what_passes_is_told_as_what_it_is() {
+fn temporary_failures_are_reported_as_temporary() {
     with_hook(|hook, shell| {
         for (path, expected, word) in [
             ("429", 75, "accepts more in 7 s"),
@@ -196,7 +196,7 @@ fn what_passes_is_told_as_what_it_is() {
             assert!(exit == expected && said.contains(word), "{path}: {exit}: {said}");
             assert!(!said.contains("s3cret"), "{said}");
         }
-        // A connection that ends before TLS is there, as while a server restarts.
+        // The connection closes before the TLS handshake, as when a server restarts.
         let url = format!("https://127.0.0.1:{}/cut", hook.port);
         let (exit, said) = run(hook.handler(shell, "ok", "json").env("WEBHOOK_URL", url));
         assert_eq!(exit, 75, "{said}");
@@ -247,7 +247,7 @@ fn the_answer_decides_the_exit_code() {
 }
 
 #[test]
-fn a_server_that_throttles_takes_it_later() {
+fn a_throttled_request_succeeds_later() {
     with_hook(|hook, shell| {
         assert_eq!(run(&mut hook.handler(shell, "throttled", "json")).0, 75);
         assert_eq!(run(&mut hook.handler(shell, "throttled", "json")).0, 0);
@@ -255,7 +255,7 @@ fn a_server_that_throttles_takes_it_later() {
 }
 
 #[test]
-fn a_server_that_is_slow_or_never_ends_ends_with_75_and_in_time() {
+fn a_server_that_is_slow_or_never_ends_exits_with_75_in_time() {
     with_hook(|hook, shell| {
         for path in ["slow", "endless"] {
             let began = Instant::now();
@@ -325,7 +325,7 @@ fn a_dry_run_sends_nothing_and_a_curlrc_changes_nothing() {
 }
 
 #[test]
-fn wrong_settings_end_with_78_and_name_the_setting() {
+fn wrong_settings_exit_with_78_and_name_the_setting() {
     with_hook(|hook, shell| {
         for (name, value) in [
             ("WEBHOOK_URL", ""),
@@ -360,7 +360,7 @@ fn wrong_settings_end_with_78_and_name_the_setting() {
 }
 
 #[test]
-fn a_program_that_fails_is_no_wrong_setting() {
+fn a_failing_tool_is_not_reported_as_a_wrong_setting() {
     with_hook(|hook, shell| {
         let bin = failing(&["awk", "sed", "tail", "tr"]);
         for number in 0.. {
@@ -414,13 +414,13 @@ impl Request {
     }
 }
 
-/// The stand-in. Its threads end with the test's process.
+/// The mock server. Its threads end with the test process.
 struct Hook {
     port: u16,
     got: Arc<Mutex<Vec<Request>>>,
 }
 
-/// Runs `test` with a fresh stand-in for each shell.
+/// Runs `test` with a fresh mock for each shell.
 fn with_hook(test: impl Fn(&Hook, &Shell)) {
     for shell in shells() {
         if which("curl").is_none() {
@@ -501,7 +501,7 @@ fn serve(mut stream: TcpStream, got: &Mutex<Vec<Request>>) {
              endpoint returned HTTP error 429 with ContextId",
         )),
         "half" => drop(say("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf")),
-        // No answer, until the client has had enough.
+        // Stay silent until the client disconnects.
         "slow" => while stream.read(&mut [0; 64]).is_ok_and(|read| read > 0) {},
         "endless" => {
             say("HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n");

@@ -1,4 +1,4 @@
-//! The static program where there is nothing else: no libc, no /proc, no shell, nothing but resolv.conf.
+//! Tests the static program in a root that has only resolv.conf: no libc, no /proc and no shell.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,7 +33,7 @@ fn it_is_static_and_names_no_path_of_the_machine_it_was_built_on() {
     }
 }
 
-/// ELF, chapter 5: e_type 3 is position-independent; of the program headers 3 asks for an interpreter.
+/// In ELF, `e_type` 3 means position-independent, and a program header of type 3 requests an interpreter.
 fn assert_static_pie(bytes: &[u8]) {
     let headers =
         (0..number(bytes, 56, 2)).map(|n| number(bytes, number(bytes, 32, 8) + n * number(bytes, 54, 2), 4));
@@ -45,9 +45,9 @@ fn number(bytes: &[u8], at: usize, len: usize) -> usize {
     bytes[at..at + len].iter().rev().fold(0, |sum, byte| sum << 8 | usize::from(*byte))
 }
 
-/// The program for the other architecture, emulated: it starts, answers, and ends when it is told to.
+/// Under emulation, the program starts, answers and stops.
 #[test]
-fn for_aarch64_there_is_a_program_that_runs_or_a_word_on_what_is_missing() {
+fn the_aarch64_build_runs_or_reports_what_is_missing() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let built =
         Command::new(root.join("scripts/static")).env("ARCH", "aarch64").output().expect("sh is there");
@@ -67,7 +67,7 @@ fn for_aarch64_there_is_a_program_that_runs_or_a_word_on_what_is_missing() {
     at.show(&program, "/picored");
     let emulated = "qemu-aarch64-static /picored";
     assert!(at.run(&format!("{emulated} --version")).starts_with("picored "));
-    // What it checks is its own port: the emulator starts no other program of its architecture, as an exec check does.
+    // The node checks its own port. An exec check would start another aarch64 process, which the emulator cannot do.
     let config = json!({
         "node": "arm", "bind": "127.0.0.1:7946", "profile": "local",
         "keys": ["cGljb3JlZCBtZWFzdXJlcyBpdHMgb3duIG1lbW9yeSE="],
@@ -87,7 +87,7 @@ fn for_aarch64_there_is_a_program_that_runs_or_a_word_on_what_is_missing() {
     assert_eq!(end.trim(), "with 0");
 }
 
-/// Joins by a name that a real DNS server at 127.0.0.1 has, and answers what it is asked.
+/// The node joins by a host name, which a real DNS server at 127.0.0.1 resolves.
 #[test]
 fn in_an_empty_root_it_runs_and_resolves_and_answers() {
     let Some(program) = program() else { return };
@@ -122,7 +122,7 @@ fn in_an_empty_root_it_runs_and_resolves_and_answers() {
     wait_for("n1 to find n2 by its name", || ask(at, "n1", "members").filter(alive));
     let (code, said) = at.code("chroot /n1 /picored -c /picored.json status");
     assert!(code <= 1 && said.contains("n1"), "exit {code}: {said}");
-    // Its own restart needs no more either.
+    // A restart works in the empty root too.
     at.run("chroot /n1 /picored -c /picored.json restart");
     wait_for("n1 again", || ask(at, "n1", "members").filter(alive));
     at.run("chroot /n1 /picored -c /picored.json stop");

@@ -1,7 +1,7 @@
-//! The README's five minutes, word by word: its commands, its configuration, its lines for named.conf and dns.env.
+//! Follows the README's setup literally: its commands, its configuration, and its lines for named.conf and dns.env.
 //!
-//! What this adds is what the README takes for granted: web servers, a BIND, cron, somebody who puts key and secret
-//! into the files. It leaves out `make static` alone, which was done before.
+//! The test provides what the README assumes: web servers, BIND, cron, and an operator who fills in the key and the
+//! secret. It skips only `make static`, which must have run before.
 
 use std::path::Path;
 use std::time::Duration;
@@ -86,7 +86,7 @@ fn the_readme_leads_to_a_cluster_of_three() {
     let all = ["192.0.2.5", "198.51.100.7", "203.0.113.10"];
     wait_up_to(Duration::from_secs(240), "cron, and all three in DNS", || (dns(desk) == all).then_some(()));
     for server in SERVERS {
-        // When a minute begins, cron's `run --cron` is there for a moment, too.
+        // At the start of each minute, cron's `run --cron` briefly appears as a second process.
         let one = || (net.at(server).daemon().lines().count() == 1).then_some(());
         wait_for(&format!("{server} to have one picored"), one);
         assert!(net.at(server).try_run("test -e /var/run/crond.pid"), "{server}: by cron");
@@ -129,7 +129,7 @@ fn the_readme_leads_to_a_cluster_of_three() {
     }
 }
 
-/// Servers with nginx, cron and sshd, a machine for BIND, and the desk with the project.
+/// Creates servers with nginx, cron and sshd, a machine for BIND, and the operator's machine with the sources.
 fn furnished() -> Option<Net> {
     let mut net = Net::new(&PROGRAMS)?;
     for line in HOSTS.lines() {
@@ -145,7 +145,7 @@ fn furnished() -> Option<Net> {
         let at = net.at(server);
         at.write("/etc/nginx/site.key", &key);
         at.write("/etc/nginx/site.pem", &certificate);
-        // An authority that this server trusts signed it: itself.
+        // The certificate is self-signed, so make the server trust it.
         at.run("mkdir -p /etc/ssl/certs && cat /etc/nginx/site.pem >>/etc/ssl/certs/ca-certificates.crt");
         at.write("/etc/nginx/nginx.conf", NGINX);
         at.write("/usr/local/sbin/sendmail", SENDMAIL);
@@ -169,7 +169,7 @@ http { access_log off; ssl_certificate site.pem; ssl_certificate_key site.key;
 const CERTIFICATE: &str = "openssl req -x509 -newkey rsa:2048 -nodes -keyout ~/site.key -out ~/site.pem -days 90 \
     -subj /CN=www.example.com -addext subjectAltName=DNS:www.example.com 2>&1";
 
-/// Who gets mail on a server without a mail server: a file.
+/// A sendmail that writes to a file.
 const SENDMAIL: &str = "#!/bin/sh
 case $* in *-FCronDaemon*) exec cat >>/var/mail/cron ;; *) exec cat >>/var/mail/root ;; esac\n";
 

@@ -9,10 +9,10 @@ use crate::machines::{Machine, Net, wait_for};
 
 const HOSTS: &str = "192.0.2.1 desk\n192.0.2.11 n1\n192.0.2.12 n2\n192.0.2.13 n3";
 const SSHD: [&str; 7] = ["ssh", "sshd", "dropbear", "cron", "busybox", "ip", "nsenter"];
-/// Where a desk has the project.
+/// The location of the sources on the operator's machine, `desk`.
 const HOME: &str = "/srv/picored";
 
-/// A desk with the project and a program, and machines called `names` with sshd.
+/// Creates the operator's machine, and a server with sshd for each of `names`.
 fn net(names: &[&str]) -> Option<Net> {
     let mut net = Net::new(&SSHD)?;
     net.add("desk", "192.0.2.1");
@@ -40,7 +40,7 @@ fn install(desk: &Machine, words: &str) -> (i32, String) {
     desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/first {words}"))
 }
 
-/// Three members that know one another; fast, and with a log on disk.
+/// Configures a cluster of three with short timings and a log file.
 fn configure(machine: &Machine) {
     let config = json!({
         "join": ["n1", "n2", "n3"], "keys": ["AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="],
@@ -54,7 +54,7 @@ fn ask(machine: &Machine, words: &str) -> Option<Value> {
     serde_json::from_str(&said).ok()
 }
 
-/// The others that it says are alive.
+/// Returns how many other members this node sees as alive.
 fn alive(machine: &Machine) -> usize {
     let members = ask(machine, "members").unwrap_or_default();
     let states = members["members"].as_array().into_iter().flatten();
@@ -149,7 +149,7 @@ fn install_handlers_completes_a_program_from_cargo() {
 }
 
 #[test]
-fn an_upgrade_of_all_three_is_seen_by_none() {
+fn no_member_notices_an_upgrade_of_all_three() {
     let Some(net) = net(&["n1", "n2", "n3"]) else { return };
     let desk = net.at("desk");
     let servers = ["n1", "n2", "n3"].map(|name| net.at(name));
@@ -179,7 +179,7 @@ fn an_upgrade_of_all_three_is_seen_by_none() {
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1"));
     assert!(code == 0 && said.contains("is already running"), "{said}");
 
-    // What it looks like if one is gone: so long after, all there was to notice would have been noticed.
+    // Kill one node as a control. Once that is noticed, any failure during the upgrade would have been noticed too.
     servers[2].run(&format!("kill -9 {}", servers[2].daemon()));
     for server in &servers[..2] {
         let log = wait_for("n3 to be missed", || {
@@ -209,7 +209,8 @@ fn what_an_operator_changed_stays() {
         "cat /etc/picored.json /etc/picored/handlers/hosts /etc/picored/checks/https /etc/cron.d/picored";
     let before = server.run(kept);
 
-    // The same again says nothing of it; a new one comes beside it, what was not changed is replaced.
+    // Reinstalling the same version is silent. A new version is put beside an edited file, and replaces an unedited
+    // one.
     let (code, said) = install(desk, "n1");
     assert!(code == 0 && !said.contains("local changes"), "{said}");
     desk.run(&format!("mkdir /srv/next && cd {HOME} && cp -R etc scripts README.md LICENSE* /srv/next/"));
@@ -230,7 +231,7 @@ fn what_an_operator_changed_stays() {
     assert_eq!(server.run("ls /etc/cron.d"), "picored\n", "nothing else that cron would read");
     assert!(!server.try_run("test -e /etc/picored/handlers/mail.new"));
 
-    // Removed: what is the operator's stays, until it may go.
+    // Uninstalling keeps the operator's files, unless it purges.
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/uninstall n1"));
     assert!(code == 0 && said.contains("handlers/hosts has local changes and was kept"), "{said}");
     let left =
@@ -245,7 +246,7 @@ fn what_an_operator_changed_stays() {
     );
     assert!(!server.try_run("test -e /etc/cron.d/picored"));
 
-    // A place of its own, which an upgrade keeps. A removal that failed is no reason to do without cron.
+    // An upgrade keeps a custom prefix. A failed uninstall must not leave the server without its cron line.
     assert_eq!(install(desk, "--prefix /opt n1").0, 0);
     server.write("/srv/supervisor", "while :; do /opt/bin/picored run; done");
     server.run("setsid sh /srv/supervisor >/dev/null 2>&1 &");
@@ -256,7 +257,7 @@ fn what_an_operator_changed_stays() {
     let (code, said) = install(desk, "n1");
     assert!(code == 0 && server.try_run("grep -q /opt/bin/picored /etc/cron.d/picored"), "{said}");
     assert!(!server.try_run("test -e /usr/local/bin/picored"), "{said}");
-    // One that hangs does not outlive its files.
+    // Uninstalling also ends a hung daemon.
     server.run(&format!("kill -STOP {}", server.daemon()));
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/uninstall n1"));
     assert!(code == 0 && !server.try_run("pidof picored"), "{said}");
@@ -270,14 +271,14 @@ fn what_an_operator_changed_stays() {
 }
 
 #[test]
-fn what_cannot_run_there_changes_nothing() {
+fn an_upgrade_that_cannot_run_changes_nothing() {
     let Some(net) = net(&["n1", "n2"]) else { return };
     let (desk, server) = (net.at("desk"), net.at("n1"));
     assert_eq!(install(desk, "n1").0, 0);
     configure(server);
     server.run("picored run --cron");
     let before = (server.run("sha256sum /usr/local/bin/picored"), server.daemon());
-    // A program that does not run here, as one for another machine would not.
+    // A program that cannot run here, like one for another architecture.
     desk.run("head -c 1000 /usr/local/second >/usr/local/broken && chmod +x /usr/local/broken");
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/broken n1 n2"));
     assert!(
@@ -286,7 +287,7 @@ fn what_cannot_run_there_changes_nothing() {
     );
     assert_eq!((server.run("sha256sum /usr/local/bin/picored"), server.daemon()), before);
     assert!(!net.at("n2").try_run("test -e /usr/local/bin/picored"));
-    // A configuration with which the new one would not start: the one before runs on, and it is said.
+    // The new program refuses the configuration. The old daemon keeps running, and the script reports that.
     server.run("echo '{ \"nonsense\": 1 }' >/etc/picored.json");
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1 n2"));
     assert!(
@@ -294,11 +295,11 @@ fn what_cannot_run_there_changes_nothing() {
         "{said}"
     );
     assert!(server.try_run("pidof picored"));
-    // Put right, the same call does it.
+    // After the configuration is fixed, the same command succeeds.
     configure(server);
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1 n2"));
     assert!(code == 0 && said.contains("and restarted"), "{said}");
-    // Nobody there, no key there.
+    // No server listens, or the login is refused.
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install -p 23 n1"));
     assert!(code == 1 && said.contains("n1: ssh failed"), "{said}");
 }
@@ -319,7 +320,7 @@ fn it_runs_as_a_user_of_its_own() {
     });
     server.write("/etc/picored.json", &config.to_string());
     server.run("chown picored /etc/picored.json");
-    // The line as cron runs it, by the user that it names.
+    // Run the line as cron does, as the user that it names.
     let line = server.run("sed -n 's/^\\* \\* \\* \\* \\* picored //p' /etc/cron.d/picored");
     assert!(line.contains("picored run --cron"), "{line}");
     server.write("/srv/line", &line);
@@ -332,7 +333,7 @@ fn it_runs_as_a_user_of_its_own() {
     });
     assert_eq!(server.run("stat -c %U /var/lib/picored/records"), "picored\n");
     let before = server.daemon();
-    // An upgrade needs not be told again, and it is cron's line that says whose it is.
+    // An upgrade needs no `--user`, because it reads the user from the cron line.
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/second n1"));
     assert!(code == 0 && said.contains("and restarted"), "{said}");
     assert_eq!(server.run("sed -n 's/^\\* \\* \\* \\* \\* picored //p' /etc/cron.d/picored"), line);
@@ -343,7 +344,8 @@ fn it_runs_as_a_user_of_its_own() {
         "root said restart; it is who it was"
     );
 
-    // What the new one could not read keeps the old one, whatever root can read; its own handler is no reason.
+    // The old daemon stays if the user cannot read a file, even though root can. A handler that the user owns is
+    // accepted.
     let with_env =
         config.to_string().replace("\"debounce\"", "\"env_file\":\"/etc/picored/api.env\",\"debounce\"");
     server.write("/etc/picored.json", &with_env);
@@ -389,7 +391,7 @@ fn another_supervisor_stays_the_only_one() {
     assert!(!server.try_run("pidof picored || test -e /usr/local/bin/picored"));
 }
 
-/// The other side has busybox, dropbear and nothing else.
+/// The server has only BusyBox and dropbear.
 #[test]
 fn a_small_machine_is_enough() {
     let Some(mut net) = net(&[]) else { return };
@@ -397,7 +399,7 @@ fn a_small_machine_is_enough() {
     net.trust("desk", HOSTS);
     let (desk, server) = (net.at("desk"), net.at("n1"));
     server.run("sed -i 's|^root:.*|root:x:0:0:root:/root:/bin/sh|' /etc/passwd; mkdir -p /etc/dropbear && dropbear -R");
-    // The first key is made when the first asks.
+    // dropbear generates its host key at the first connection.
     wait_for("dropbear", || desk.try_run("ssh n1 true").then_some(()));
     let (code, said) = install(desk, "n1");
     assert!(code == 0 && said.contains("next: "), "{said}");
@@ -413,13 +415,13 @@ fn a_small_machine_is_enough() {
     assert!(code == 0 && said.contains("and restarted"), "{said}");
     assert_eq!(server.daemon(), before);
     assert_eq!(server.run("crontab -l | grep -c picored"), "1\n");
-    // What was done to the line stays, also where one folder of crontabs is a link to the other (Alpine, OpenWrt).
+    // Edits to the line are kept, even if one crontab folder is a link to the other (Alpine, OpenWrt).
     server.run("ln -s /var/spool/cron/crontabs /etc/crontabs; crontab -l | sed 's/^/# /' >/tmp/line; crontab /tmp/line");
     let (code, said) = install(desk, "n1");
     assert!(code == 0 && !said.contains("replacing the cron line"), "{said}");
     assert!(server.run("crontab -l").starts_with("# * * * * *"));
     server.run("rm /etc/crontabs; sed -i 's/^# //' /tmp/line; crontab /tmp/line");
-    // The line follows who it shall be, and comes back.
+    // The line moves to the crontab of the chosen user, and back.
     for (user, other) in [("nobody", "root"), ("root", "nobody")] {
         let (code, said) = install(desk, &format!("--user {user} n1"));
         assert!(
@@ -436,7 +438,7 @@ fn a_small_machine_is_enough() {
     assert_eq!(left, "", "{said}");
     assert!(server.try_run("test -e /etc/picored.json && test -e /var/lib/picored/state.json"));
 
-    // A user of its own, a /tmp from which nothing may be run, and a folder that busybox's crond does not read.
+    // A dedicated user, a /tmp mounted noexec, and a folder that BusyBox's crond does not read.
     server.run("mkdir /etc/cron.d; mount -t tmpfs -o noexec,mode=1777 tmp /tmp");
     server.run(
         "echo picored:x:998:998::/var/lib/picored:/bin/sh >>/etc/passwd; echo picored:x:998: >>/etc/group",

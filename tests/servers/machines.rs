@@ -1,6 +1,6 @@
-//! Machines for tests: each with its own processes, network, host name and files, on one link with the others.
+//! Test machines on a shared link. Each has its own processes, network, host name and files.
 //!
-//! The programs are this system's. All of it is below one process that ends with this one, however that ends.
+//! They use this system's programs. All descend from one process, which exits with the test however the test ends.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,17 +11,16 @@ use std::time::{Duration, Instant};
 
 use crate::skip::skip;
 
-/// A link, and what is on it.
+/// A link and its machines.
 pub struct Net {
     folder: PathBuf,
     space: Space,
     machines: Vec<Machine>,
 }
 
-/// One of them.
 pub struct Machine {
     pub name: String,
-    /// Its files, as its namespace of mounts has them.
+    /// The root of its files in its mount namespace.
     root: PathBuf,
     space: Space,
 }
@@ -29,12 +28,12 @@ pub struct Machine {
 /// The namespaces below one `unshare`.
 struct Space {
     unshare: Child,
-    /// The first process in them, as it is numbered here.
+    /// The ID of their first process, as the test sees it.
     first: u32,
 }
 
 impl Net {
-    /// Nothing where machines cannot be made, which is said loudly and fails in CI.
+    /// Returns `None` if machines cannot be created. The test is then skipped, or fails in CI.
     pub fn new(programs: &[&str]) -> Option<Net> {
         let missing: Vec<&str> = programs.iter().copied().filter(|name| which(name).is_none()).collect();
         if !rustix::process::geteuid().is_root() {
@@ -66,7 +65,7 @@ impl Net {
         self.add_with(name, address, &[]);
     }
 
-    /// A machine whose programs are busybox's and these.
+    /// Adds a machine that has only BusyBox and `programs`.
     pub fn add_small(&mut self, name: &str, address: &str, programs: &[&str]) {
         let files: Vec<String> =
             programs.iter().filter_map(|name| Some(which(name)?.display().to_string())).collect();
@@ -89,7 +88,8 @@ impl Net {
             "ip link add {name} type veth peer name eth0 netns {0}; ip link set {name} master link0 up",
             space.first
         );
-        // The machine's number is the one that this test sees, so from its processes; only the network is the link's.
+        // Enter only the link's network namespace, because the machine's process ID is valid in the test's PID
+        // namespace.
         let net = format!("--net=/proc/{}/ns/net", self.space.first);
         must(Command::new("nsenter").args([&net, "sh", "-ec", &pair]));
         let machine = Machine { name: name.into(), root, space };
@@ -101,7 +101,7 @@ impl Net {
         self.machines.iter().find(|machine| machine.name == name).expect("it was added")
     }
 
-    /// All know all by name, and `from` may go to all others as root, by ssh.
+    /// Lets all machines resolve each other's names, and lets `from` log in to the others as root.
     pub fn trust(&self, from: &str, hosts: &str) {
         let desk = self.at(from);
         desk.run("[ -e ~/.ssh/id_ed25519 ] || ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519");
@@ -125,7 +125,7 @@ impl Drop for Net {
 }
 
 impl Machine {
-    /// `words` as they must be called to run here, as root with the path that a login has.
+    /// Returns a command that runs its arguments on this machine, as root with a login's PATH.
     fn enter(&self) -> Command {
         let mut command = Command::new("nsenter");
         let target = format!("--target={}", self.space.first);
@@ -142,7 +142,7 @@ impl Machine {
         command.output().expect("nsenter starts")
     }
 
-    /// What a script prints, which must succeed.
+    /// Runs a script, which must succeed, and returns its output.
     pub fn run(&self, script: &str) -> String {
         let output = self.output(script);
         let (said, error) = (text(&output.stdout), text(&output.stderr));
@@ -160,14 +160,15 @@ impl Machine {
         (output.status.code().unwrap_or(-1), text(&output.stdout) + &text(&output.stderr))
     }
 
-    /// The process that is picored; not its children, which have its name until they are who they shall be.
+    /// Returns the daemon's process ID. It leaves out the daemon's children, which have the same name until they
+    /// exec.
     pub fn daemon(&self) -> String {
         let script = "all=$(pidof picored) || exit 0; for one in $all; do parent=$(cut -d' ' -f4 /proc/$one/stat) || continue; \
                       case \" $all \" in *\" $parent \"*) ;; *) echo $one ;; esac; done; true";
         self.run(script).trim_end().into()
     }
 
-    /// A file with this content; `~/` before its name is root's home there.
+    /// Writes a file. A leading `~/` means root's home on the machine.
     pub fn write(&self, path: &str, content: &str) {
         use std::io::Write as _;
         let script = "home=~root; case $0 in '~/'*) to=$home/${0#??} ;; *) to=$0 ;; esac
@@ -179,9 +180,9 @@ impl Machine {
         assert!(child.wait().expect("a child").success(), "{}: {path} could not be written", self.name);
     }
 
-    /// A file or folder of this system, at `to` there, where an empty one is made. Read only.
+    /// Mounts a file or folder of this system read-only at `to`.
     pub fn show(&self, from: &Path, to: &str) {
-        // The machine's first process changed its root, its mounts begin where this system's do.
+        // The machine's first process changed its root, but its mount namespace still starts at this system's root.
         let mounts = format!("--mount=/proc/{}/ns/mnt", self.space.first);
         let to = format!("{}{to}", self.root.display());
         let script = "if [ -d \"$0\" ]; then mkdir -p \"$1\"; else mkdir -p \"${1%/*}\"; : >\"$1\"; fi
@@ -191,7 +192,7 @@ impl Machine {
 }
 
 impl Space {
-    /// `depth`: how many namespaces of processes below this test's it is.
+    /// `depth` is the number of PID namespaces between the test and the new one.
     fn start(command: &mut Command, depth: usize) -> Space {
         let unshare = command.stdin(Stdio::piped()).spawn().expect("unshare and nsenter start");
         let mut first = 0;
@@ -202,14 +203,14 @@ impl Space {
         Space { unshare, first }
     }
 
-    /// Its first process reads until there is nothing to read any more, and all others end with it.
+    /// The first process exits when its input closes, and takes all others with it.
     fn end(&mut self) {
         drop(self.unshare.stdin.take());
         drop(self.unshare.wait());
     }
 }
 
-/// Among `pid` and those below it, the process that has number 1 in its own namespace.
+/// Finds the process that is PID 1 in its own namespace, among `pid` and its descendants.
 fn number_one(pid: u32, depth: usize) -> Option<u32> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let own = fs::read_to_string("/proc/self/status").ok()?;
@@ -226,7 +227,7 @@ fn numbers(status: &str) -> Vec<&str> {
     line.unwrap_or_default().split_whitespace().collect()
 }
 
-/// Of busyboxes the one that `scripts/setup` downloads comes first: it has crontab, as small systems have it.
+/// Prefers the BusyBox that `scripts/setup` downloads, because it includes crontab, as on small systems.
 pub fn which(program: &str) -> Option<PathBuf> {
     let complete = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/tools/busybox-static");
     if program == "busybox" && complete.is_file() {
@@ -245,7 +246,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// What `look` returns as soon as it returns something; a minute is the limit for all that is not told to take longer.
+/// Polls `look` for up to a minute, and returns its first result.
 pub fn wait_for<T>(what: &str, look: impl FnMut() -> Option<T>) -> T {
     wait_up_to(Duration::from_secs(60), what, look)
 }

@@ -1,6 +1,6 @@
-//! picored on servers as an operator sets them up: installed by ssh, from a package, by the README's five minutes.
+//! Installs picored as an operator does: over SSH, from a package, and by following the README.
 //!
-//! Each server is a machine in namespaces of its own, with a real sshd and a real cron. Takes root.
+//! Each server has its own namespaces, with a real sshd and a real cron. The tests need root.
 
 #[path = "../e2e/skip.rs"]
 mod skip;

@@ -1,4 +1,4 @@
-//! What `make dist` makes: a package for dpkg, and an archive that installs itself.
+//! Tests the Debian package and the archive from `make dist`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,7 +14,7 @@ const DPKG: [&str; 10] =
 const CONFIG: &str = r#"{ "bind": "192.0.2.11:7946", "keys": ["AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="],
     "profile": "local", "log": { "file": "/var/log/picored.log" } }"#;
 
-/// A folder that goes when it is not needed any more.
+/// A folder that is removed when dropped.
 struct Folder(PathBuf);
 
 impl Drop for Folder {
@@ -23,7 +23,7 @@ impl Drop for Folder {
     }
 }
 
-/// A machine with dpkg that has nothing installed, and a folder for what is made.
+/// Returns a machine with an empty dpkg database, and a folder for the packages.
 fn machine(name: &str) -> Option<(Net, Folder)> {
     let mut net = Net::new(&DPKG)?;
     net.add_small(name, "192.0.2.11", &DPKG[..6]);
@@ -33,13 +33,13 @@ fn machine(name: &str) -> Option<(Net, Folder)> {
     Some((net, Folder(folder)))
 }
 
-/// The static program where it is built, which `make dist` ships; what is tried here holds for another one as well.
+/// Prefers the static program, which `make dist` ships. The tests also work with another build.
 fn program() -> PathBuf {
     let built = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/static/picored-x86_64");
     if built.is_file() { built } else { env!("CARGO_BIN_EXE_picored").into() }
 }
 
-/// What scripts/dist makes of `program` as version 1.0.`n`, by a user with other habits each time.
+/// Packages `program` as version 1.0.`n`. `habits` is shell code that varies the builder's environment.
 fn dist(out: &Path, program: &Path, n: u8, habits: &str) {
     let script = format!("umask {habits}; OUT='{0}' VERSION=1.0.{n} ARCH=x86_64 scripts/dist", out.display());
     let mut command = Command::new("sh");
@@ -49,7 +49,7 @@ fn dist(out: &Path, program: &Path, n: u8, habits: &str) {
 }
 
 #[test]
-fn the_package_installs_upgrades_and_goes() {
+fn the_package_installs_upgrades_and_uninstalls() {
     let Some((net, folder)) = machine("deb") else { return };
     let at = net.at("deb");
     let (first, second) = (folder.0.join("first"), folder.0.join("second"));
@@ -62,7 +62,7 @@ fn the_package_installs_upgrades_and_goes() {
     dist(&second, &next, 2, "077");
     at.show(&folder.0, "/packages");
     at.run("mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates && : >/var/lib/dpkg/status");
-    // By its path: a busybox may take the word for its own.
+    // Use the full path, or BusyBox may run its own dpkg.
     let dpkg = "/bin/dpkg --force-bad-path --force-confold";
     at.run(&format!("{dpkg} -i /packages/first/*.deb"));
     let (code, said) = at.code("sh -c \"$(sed -n 's/^\\* \\* \\* \\* \\* root //p' /etc/cron.d/picored)\"");
