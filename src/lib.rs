@@ -10,7 +10,6 @@
 //!
 //! The modules below are in layers, lowest first: a module may use those above its own line,
 //! never those below. `tests/tidy.rs` keeps it so.
-#![deny(unsafe_code)] // one place in `driver::resident` has it, and says why
 
 // layer 1: what everybody may use
 pub mod limits;

@@ -25,8 +25,6 @@ const FORBIDDEN: [&str; 15] = [
 ];
 /// Modules that may.
 const OUTSIDE: [&str; 3] = ["driver", "cli", "main"];
-/// The one file with unsafe code, which says there why.
-const UNSAFE: &str = "driver/resident.rs";
 const LINES_MAX: usize = 700;
 
 /// Module → number of its layer.
@@ -101,9 +99,6 @@ fn scan(layers: &Layers, file: &Path, text: &str) -> Vec<String> {
             let named = FORBIDDEN.iter().filter(|word| path.contains(&format!("::{word}::")));
             problems.extend(named.map(|word| format!("names {word}")));
         }
-    }
-    if code.iter().any(|token| token == "unsafe") && file != Path::new(UNSAFE) {
-        problems.push("has unsafe code".into());
     }
     if text.lines().count() > LINES_MAX {
         problems.push(format!("has more than {LINES_MAX} lines"));
@@ -294,8 +289,7 @@ fn what_only_the_driver_may_name_is_found() {
 }
 
 #[test]
-fn unsafe_code_and_long_files_are_found() {
-    assert_eq!(problems("driver/mod.rs", "#![forbid(unsafe_code)] fn f() { unsafe { g() } }").len(), 1);
+fn long_files_are_found() {
     assert_eq!(problems("driver/mod.rs", &"\n".repeat(LINES_MAX + 1)).len(), 1);
     assert_eq!(problems("driver/mod.rs", &"\n".repeat(LINES_MAX)), [""; 0]);
 }

@@ -16,9 +16,8 @@ PROFILE = os.environ.get("PROFILE") or "lan"
 PORT = 7946
 CROWD_PORT = 7956
 KEY = "cGljb3JlZCBtZWFzdXJlcyBpdHMgb3duIG1lbW9yeSE="  # tests/crowd has it, too
-# picored releases unused pages every minute (driver::resident). Wait for the second time: a new node saves its state
-# after 60 s, which can fall just after the first.
-REST = 135
+# Seconds to wait before measuring, so that the gossip about the start has died down.
+REST = 10
 
 
 def address(i: int) -> str:

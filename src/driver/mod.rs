@@ -21,7 +21,6 @@ pub mod logwriter;
 pub mod net;
 pub mod notify;
 pub mod program;
-pub mod resident;
 mod routes;
 pub mod secrets;
 mod slots;
@@ -62,7 +61,9 @@ use storing::Storing;
 
 /// How often the core is told the date. A machine without a clock battery learns it some time after its start, and the
 /// state file must not hold the wrong one for long.
-const WALL_CLOCK_INTERVAL: Duration = Duration::from_secs(10);
+const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the driver looks for changes to its address, the routes, the control socket and the handlers' secrets.
+const RESCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// As much of the buffer as streams and pipes read into at once: what is never touched is no memory.
 const READ_SIZE: usize = 8 * 1024;
 /// Events taken from the kernel in one turn; the rest come in the next.
@@ -105,13 +106,12 @@ pub struct Driver {
     next_client: u32,
     /// TERM or INT came already.
     stopping: bool,
-    wall_clock_told: Instant,
+    last_housekeeping: Instant,
     /// See [`Sources::found`].
     found: Option<IpAddr>,
     /// The machine has this address instead, as it was seen the last time.
     moves_to: Option<IpAddr>,
-    given_back: Instant,
-    pages: resident::Pages,
+    last_rescan: Instant,
     notify: Notify,
     exit: Option<End>,
 }
@@ -163,11 +163,10 @@ impl Driver {
             accept_clients_again: true,
             next_client: 0,
             stopping: false,
-            wall_clock_told: Instant::ZERO,
+            last_housekeeping: Instant::ZERO,
             found,
             moves_to: None,
-            given_back: clock::now(),
-            pages: resident::Pages::default(),
+            last_rescan: clock::now(),
             notify,
             exit: None,
         }
@@ -215,7 +214,7 @@ impl Driver {
             }
             let now = clock::now(); // one moment for the whole turn
             self.renew_nonces();
-            self.tell_wall_clock(now);
+            self.housekeeping(now);
             for event in &events {
                 self.handle_event(now, event);
             }
@@ -348,27 +347,27 @@ impl Driver {
         self.stopping || self.signals.pending().any(ends)
     }
 
-    fn tell_wall_clock(&mut self, now: Instant) {
-        if now.since(self.wall_clock_told) >= WALL_CLOCK_INTERVAL {
-            self.wall_clock_told = now;
-            self.agent.handle_wall_clock(now, clock::unix_now());
-            let gives_back = now.since(self.given_back) >= resident::INTERVAL;
-            let is_refused = core::mem::take(&mut self.sockets.is_refused);
-            // Just before that, since it needs pages that nothing else does.
-            if gives_back || is_refused || self.moves_to.is_some() {
-                self.watch_address(now);
+    /// Does the periodic work. It has no deadline of its own, because the probes wake the loop often enough.
+    fn housekeeping(&mut self, now: Instant) {
+        if now.since(self.last_housekeeping) < HOUSEKEEPING_INTERVAL {
+            return;
+        }
+        self.last_housekeeping = now;
+        self.agent.handle_wall_clock(now, clock::unix_now());
+        let is_rescan_due = now.since(self.last_rescan) >= RESCAN_INTERVAL;
+        let is_refused = core::mem::take(&mut self.sockets.is_refused);
+        if is_rescan_due || is_refused || self.moves_to.is_some() {
+            self.watch_address(now);
+        }
+        if is_rescan_due || self.sockets.is_forged {
+            self.sockets.look_at_routes();
+        }
+        if is_rescan_due {
+            self.last_rescan = now;
+            if let Err(error) = self.restore_control() {
+                ::log::debug!("event=control-failed cannot recreate the control socket: {error}");
             }
-            if gives_back || self.sockets.is_forged {
-                self.sockets.look_at_routes();
-            }
-            if gives_back {
-                if let Err(error) = self.restore_control() {
-                    ::log::debug!("event=control-failed cannot recreate the control socket: {error}");
-                }
-                self.watch_secrets(now);
-                self.given_back = now;
-                self.pages.give_back();
-            }
+            self.watch_secrets(now);
         }
     }
 
