@@ -237,7 +237,7 @@ fn finish(ended: io::Result<End>, program: &Path) -> u8 {
     let code = match ended {
         Ok(End::Exit(code)) => code,
         Ok(End::Restart) => {
-            ::log::logger().flush();
+            log::finish();
             let error = program::replace(program);
             ::log::error!("event=ended the program cannot be started again: {error}");
             exit::SYSTEM
@@ -247,7 +247,7 @@ fn finish(ended: io::Result<End>, program: &Path) -> u8 {
             exit::SYSTEM
         }
     };
-    ::log::logger().flush();
+    log::finish();
     code
 }
 

@@ -1,9 +1,10 @@
 //! The log: one line per event, to a file of limited size or to stderr.
 //!
-//! Lines look like `2026-11-23T02:41:13.123Z INFO event=… key=value …`. A line that repeats is counted
-//! instead. Nothing here can stop the daemon, and neither a reader that hangs nor a full disk holds it up: what cannot be
-//! written is counted, and told when writing works again. Once the loop runs, files are another process's ([`Writer`]),
-//! since a disk may hang.
+//! Lines look like `2026-11-23T02:41:13.123Z INFO event=… key=value …`. env_logger filters and formats them, and
+//! [`Lines`] writes them. The agent throttles frequent events before they get here.
+//!
+//! Logging never blocks the loop. Lines that cannot be written are dropped and counted. Because a disk may hang, a child
+//! process ([`super::logwriter`]) writes to files once the loop runs.
 
 use core::time::Duration;
 use std::fs::File;
@@ -11,9 +12,9 @@ use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::Child;
-use std::sync::{Mutex, OnceLock};
+use std::sync::Mutex;
 
-use log::{Level, Metadata, Record};
+use log::{Level, LevelFilter};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 
@@ -21,12 +22,11 @@ use super::clock;
 use super::disk::{Answer, Disk};
 use super::files::reason;
 use super::logfile::{LogFile, never_waiting, write_all_or_fail};
-use super::logwriter::Writer;
+use super::logqueue::Queue;
 use crate::config;
 use crate::control::text::rfc3339;
-use crate::limits::LOG_REPEAT;
 
-static LOGGER: OnceLock<Logger> = OnceLock::new();
+static LINES: Mutex<Lines> = Mutex::new(Lines::new(Output::Stderr(None)));
 
 /// Opens the log that the configuration wants, and sends everything there that is logged from now on.
 ///
@@ -36,13 +36,13 @@ pub fn init(config: &config::Log) -> io::Result<()> {
         Some(path) => Output::File(LogFile::open(Path::new(&**path), config.max_size)?),
         None => Output::stderr(),
     };
-    take_over(config, Lines { opened: config.file.clone(), ..Lines::new(output) });
+    install(config, Lines { opened: config.file.clone(), ..Lines::new(output) });
     Ok(())
 }
 
 /// Where its file cannot be opened: to standard error, until it can be, which each line tries.
 pub fn init_without(config: &config::Log) {
-    take_over(config, Lines::to(config.file.as_deref().map(|path| (Path::new(path), config.max_size))));
+    install(config, Lines::to(config.file.as_deref().map(|path| (Path::new(path), config.max_size))));
 }
 
 /// The log's file, unless it could not be opened.
@@ -68,13 +68,32 @@ pub fn turn_to(config: &config::Log) {
     }
 }
 
-fn take_over(config: &config::Log, new: Lines) {
-    let logger = LOGGER.get_or_init(|| Logger(Mutex::new(Lines::new(Output::Stderr(None)))));
-    if let Ok(mut lines) = logger.0.lock() {
-        lines.turn_to(clock::unix_now(), new);
+fn install(config: &config::Log, new: Lines) {
+    if let Some(mut lines) = lock() {
+        lines.turn_to(new);
     }
+    // Only the first call installs a logger, and its filter is fixed. So it filters by crate, and the level, which
+    // `picored log-level` can change, is left to `log`.
+    let _ = env_logger::Builder::new()
+        .filter_module("picored", LevelFilter::Trace)
+        .format(|out, record| format(out, clock::unix_now(), record.level(), &record.args().to_string()))
+        .target(env_logger::Target::Pipe(Box::new(Sink)))
+        .try_init();
     log::set_max_level(config.level);
-    let _ = log::set_logger(logger); // only the first time
+}
+
+fn format(out: &mut dyn Write, now: Duration, level: Level, text: &str) -> io::Result<()> {
+    // The text may come from a peer. It must not add lines or send escape sequences to a terminal.
+    writeln!(out, "{} {level} {}", rfc3339(now), text.replace(char::is_control, " "))
+}
+
+/// Waits briefly for queued lines to be written. Call this before the process exits or restarts.
+pub fn finish() {
+    if let Some(mut lines) = lock()
+        && let Output::Queue(queue) = &mut lines.output
+    {
+        queue.finish();
+    }
 }
 
 /// The loop begins: from now on no write to a file is waited for.
@@ -88,20 +107,20 @@ pub fn leave_files() {
 pub fn handle_child() {
     if let Some(mut lines) = lock() {
         lines.left.retain_mut(|child| matches!(child.try_wait(), Ok(None)));
-        if let Output::Apart(writer) = &mut lines.output {
-            writer.start();
+        if let Output::Queue(queue) = &mut lines.output {
+            queue.start();
         }
     }
 }
 
 fn lock() -> Option<std::sync::MutexGuard<'static, Lines>> {
-    LOGGER.get()?.0.lock().ok()
+    LINES.lock().ok()
 }
 
 /// Why lines are lost at present, as far as the process that writes them could tell it.
 pub fn problem() -> Option<String> {
     match &mut lock()?.output {
-        Output::Apart(writer) => writer.problem(),
+        Output::Queue(queue) => queue.problem(),
         _ => None,
     }
 }
@@ -117,38 +136,25 @@ pub fn complain_of_loss() {
     }
 }
 
-struct Logger(Mutex<Lines>);
+/// Passes env_logger's output to [`LINES`]. Each write is one whole line.
+struct Sink;
 
-impl log::Log for Logger {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        // Our own only: libraries have nothing to say to an operator.
-        metadata.target().starts_with("picored")
+impl Write for Sink {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if let Some(mut lines) = lock() {
+            lines.put(line);
+        }
+        Ok(line.len())
     }
-    fn log(&self, record: &Record<'_>) {
-        if !self.enabled(record.metadata()) {
-            return;
-        }
-        if let Ok(mut lines) = self.0.lock() {
-            lines.line(clock::unix_now(), record.level(), &record.args().to_string());
-        }
-    }
-    /// Before the end: waits for what is still to be written, for a moment.
-    fn flush(&self) {
-        if let Ok(mut lines) = self.0.lock() {
-            lines.tell_repeats(clock::unix_now());
-            if let Output::Apart(writer) = &mut lines.output {
-                writer.finish();
-            }
-        }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
-/// Counts what repeats and what is lost.
+/// Writes lines to the current output, and counts those that are lost.
 pub struct Lines {
     output: Output,
-    last: (Option<Level>, String),
-    repeats: u32,
-    repeats_since: Duration,
     lost: u32,
     /// Why the last of them was.
     lost_why: Option<io::Error>,
@@ -161,18 +167,8 @@ pub struct Lines {
 }
 
 impl Lines {
-    fn new(output: Output) -> Self {
-        Self {
-            output,
-            last: (None, String::new()),
-            repeats: 0,
-            repeats_since: Duration::ZERO,
-            lost: 0,
-            lost_why: None,
-            missing: None,
-            opened: None,
-            left: Vec::new(),
-        }
+    const fn new(output: Output) -> Self {
+        Self { output, lost: 0, lost_why: None, missing: None, opened: None, left: Vec::new() }
     }
 
     /// To a file, or to standard error as long as that cannot be opened.
@@ -182,12 +178,11 @@ impl Lines {
     }
 
     /// What could not be written so far is told there.
-    fn turn_to(&mut self, now: Duration, new: Self) {
-        self.tell_repeats(now);
+    fn turn_to(&mut self, new: Self) {
         let old = core::mem::replace(self, new);
         (self.lost, self.left) = (old.lost, old.left);
-        if let Output::Apart(writer) = old.output {
-            self.left.extend(writer.into_process());
+        if let Output::Queue(queue) = old.output {
+            self.left.extend(queue.into_process());
         }
     }
 
@@ -199,55 +194,19 @@ impl Lines {
             _ => return,
         };
         // Without sockets all goes on as it did at the start.
-        if let Ok(writer) = Writer::new(file) {
-            self.output = Output::Apart(writer);
+        if let Ok(queue) = Queue::new(file) {
+            self.output = Output::Queue(queue);
         }
-    }
-
-    fn line(&mut self, now: Duration, level: Level, text: &str) {
-        if self.last.0 == Some(level) && self.last.1 == text {
-            self.repeats += 1;
-            // The date may jump either way; the difference is what counts.
-            if now.abs_diff(self.repeats_since) >= LOG_REPEAT {
-                self.tell_repeats(now);
-                self.repeats_since = now;
-            }
-            return;
-        }
-        self.tell_repeats(now);
-        self.last = (Some(level), text.to_owned());
-        self.repeats_since = now;
-        self.write(now, level, text);
-    }
-
-    fn tell_repeats(&mut self, now: Duration) {
-        let (count, level) = (core::mem::take(&mut self.repeats), self.last.0.unwrap_or(Level::Info));
-        match count {
-            0 => {}
-            1 => self.write(now, level, "last line repeated once"),
-            _ => self.write(now, level, &format!("last line repeated {count} times")),
-        }
-    }
-
-    fn write(&mut self, now: Duration, level: Level, text: &str) {
-        let mut line = rfc3339(now);
-        line.push(' ');
-        line.push_str(level.as_str());
-        line.push(' ');
-        // What others sent may be in a line: one event stays one line, and no terminal is told anything.
-        line.extend(text.chars().map(|c| if c.is_control() { ' ' } else { c }));
-        line.push('\n');
-        self.put(now, line.as_bytes());
     }
 
     /// A whole line, with what was lost before it.
-    fn put(&mut self, now: Duration, line: &[u8]) {
+    fn put(&mut self, line: &[u8]) {
         match self.missing.as_ref().map(|(path, max_size)| LogFile::open(path, *max_size)) {
             Some(Ok(file)) => (self.output, self.missing) = (Output::File(file), None),
             Some(Err(error)) => self.lost_why = Some(error),
             None => {}
         }
-        match self.output.write(now, self.lost, line) {
+        match self.output.write(self.lost, line) {
             Ok(()) => self.lost = 0,
             Err(error) => {
                 // Without a line this is only another try to tell what was lost.
@@ -260,7 +219,7 @@ impl Lines {
     /// A line of another process, which lost so many before it.
     pub fn put_for(&mut self, lost: u32, line: &[u8]) {
         self.lost = self.lost.saturating_add(lost);
-        self.put(clock::unix_now(), line);
+        self.put(line);
     }
 
     pub fn has_lost(&self) -> bool {
@@ -286,7 +245,7 @@ enum Output {
     Stderr(Option<File>),
     File(LogFile),
     /// A file, by way of another process.
-    Apart(Writer),
+    Queue(Queue),
 }
 
 impl Output {
@@ -296,11 +255,11 @@ impl Output {
     }
 
     /// A line, and before it how many were lost.
-    fn write(&mut self, now: Duration, lost: u32, line: &[u8]) -> io::Result<()> {
+    fn write(&mut self, lost: u32, line: &[u8]) -> io::Result<()> {
         let mut text = Vec::new();
         if lost > 0 {
-            text = format!("{} WARN event=log-lost lines={lost} lines could not be written\n", rfc3339(now))
-                .into();
+            let notice = format!("event=log-lost lines={lost} lines could not be written");
+            format(&mut text, clock::unix_now(), Level::Warn, &notice)?;
         }
         text.extend_from_slice(line);
         match self {
@@ -308,7 +267,7 @@ impl Output {
             Self::Stderr(Some(terminal)) => write_all_or_fail(terminal, &text).0,
             Self::Stderr(None) => write_stderr(&text),
             // It says so itself, when it can write again.
-            Self::Apart(writer) => writer.write(lost, line),
+            Self::Queue(queue) => queue.write(lost, line),
         }
     }
 }
@@ -345,18 +304,10 @@ mod tests {
     }
 
     #[test]
-    fn repeated_lines_are_counted() {
-        let (mut lines, path) = lines("repeat", 1 << 20);
-        for _ in 0..13 {
-            lines.line(Duration::ZERO, Level::Info, "event=same");
-        }
-        lines.line(Duration::ZERO, Level::Warn, "event=other\nand\x1b[0m more");
-        let text = std::fs::read_to_string(&path).unwrap();
-        let _ = std::fs::remove_file(path);
-        let expected = "1970-01-01T00:00:00.000Z INFO event=same\n\
-                        1970-01-01T00:00:00.000Z INFO last line repeated 12 times\n\
-                        1970-01-01T00:00:00.000Z WARN event=other and [0m more\n";
-        assert_eq!(text, expected);
+    fn a_line_has_time_level_and_text_without_control_characters() {
+        let mut line = Vec::new();
+        format(&mut line, Duration::ZERO, Level::Warn, "event=other\nand\x1b[0m more").unwrap();
+        assert_eq!(line, b"1970-01-01T00:00:00.000Z WARN event=other and [0m more\n");
     }
 
     #[test]
@@ -364,31 +315,20 @@ mod tests {
         let folder = std::env::temp_dir().join(format!("picored-log-{}-without", std::process::id()));
         let path = folder.join("log");
         let mut lines = Lines::to(Some((&path, 1 << 20)));
-        lines.line(Duration::ZERO, Level::Info, "event=one");
+        lines.put(b"event=one\n");
         std::fs::create_dir(&folder).unwrap();
-        lines.line(Duration::ZERO, Level::Info, "event=two");
-        lines.line(Duration::ZERO, Level::Info, "event=three");
+        lines.put(b"event=two\n");
+        lines.put(b"event=three\n");
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::remove_dir_all(&folder).unwrap();
         assert_eq!(text.matches("event=").count(), 2, "{text}");
     }
 
     #[test]
-    fn lines_that_repeat_for_long_are_told_now_and_then() {
-        let (mut lines, path) = lines("long", 1 << 20);
-        for sec in 0..150 {
-            lines.line(Duration::from_secs(sec), Level::Info, "event=same");
-        }
-        let text = std::fs::read_to_string(&path).unwrap();
-        let _ = std::fs::remove_file(path);
-        assert_eq!(text.matches("last line repeated 60 times").count(), 2, "{text}");
-    }
-
-    #[test]
     fn a_file_keeps_one_predecessor_and_its_size() {
         let (mut lines, path) = lines("size", 1_000);
         for n in 0..200 {
-            lines.line(Duration::ZERO, Level::Info, &format!("event=line n={n}"));
+            lines.put(format!("event=line n={n}\n").as_bytes());
         }
         let old = PathBuf::from(format!("{}.1", path.display()));
         let (new_size, old_size) =
@@ -404,13 +344,13 @@ mod tests {
         let full = LogFile::open(Path::new("/dev/full"), u64::MAX).unwrap();
         let (good, path) = lines("full", 1 << 20);
         let mut lines = Lines::new(Output::File(full));
-        lines.line(Duration::ZERO, Level::Info, "one");
-        lines.line(Duration::ZERO, Level::Info, "two");
-        lines.turn_to(Duration::ZERO, good);
-        lines.line(Duration::ZERO, Level::Info, "three");
+        lines.put(b"one\n");
+        lines.put(b"two\n");
+        lines.turn_to(good);
+        lines.put(b"three\n");
         let text = std::fs::read_to_string(&path).unwrap();
         let _ = std::fs::remove_file(path);
         assert!(text.contains("event=log-lost lines=2"), "{text}");
-        assert!(text.ends_with("INFO three\n"), "{text}");
+        assert!(text.ends_with("written\nthree\n"), "{text}");
     }
 }

@@ -17,6 +17,7 @@ mod loading;
 pub mod lock;
 pub mod log;
 pub mod logfile;
+mod logqueue;
 pub mod logwriter;
 pub mod net;
 pub mod notify;

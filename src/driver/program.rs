@@ -51,7 +51,7 @@ pub fn replace(path: &Path) -> io::Error {
     // The try left SIGPIPE to its default, which would end us if nobody reads what we log.
     core::mem::forget(Signals::new([Signal::PIPE.as_raw()]));
     ::log::error!("event=restart-failed {}: {error}; restarting the current version instead", path.display());
-    ::log::logger().flush();
+    super::log::finish();
     become_it(Path::new(RUNNING), path)
 }
 

@@ -36,7 +36,6 @@ impl Read {
     fn log_much(&self, times: u32) -> Duration {
         let mut longest = Duration::ZERO;
         for _ in 0..times {
-            // Each another one: a line that repeats is counted instead.
             let i = self.1.replace(self.1.get() + 1);
             let reason = format!("{i} {}", "x".repeat(180));
             let request = json!({ "cmd": "maint", "to": "on", "reason": reason });
