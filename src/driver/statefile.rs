@@ -6,6 +6,8 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde::Deserialize;
+
 use super::files::{read_bounded, reason};
 use super::keyfile::{draft, folder, give_to_owner};
 use crate::agent::state::Saved;
@@ -119,10 +121,7 @@ impl StateFile {
                 return found;
             }
         };
-        // Rests of writes that a kill cut short. They are nobody else's, and the lock is ours.
-        for name in [&path, &beside(&path, "previous"), &beside(&path, "unread")] {
-            let _ = fs::remove_file(draft(name));
-        }
+        remove_drafts(&path);
         if path != self.path && matches!(folder(&path).try_exists(), Ok(false)) {
             // A disk that is not mounted yet: what it holds is not to be written over when it is.
             self.unread = true;
@@ -134,12 +133,19 @@ impl StateFile {
             ));
             return found;
         }
-        match self.read_one(&path) {
-            Ok(Some(saved)) => return Found { saved: Some(saved), ..found },
-            Ok(None) => {}
+        self.read_current(&path, &mut found);
+        if found.saved.is_none() {
+            self.read_previous(&beside(&path, "previous"), &mut found);
+        }
+        found
+    }
+
+    fn read_current(&mut self, path: &Path, found: &mut Found) {
+        match self.read_one(path) {
+            Ok(saved) => found.saved = saved,
             Err(Useless::Damaged(why)) => {
-                let damaged = beside(&path, "damaged");
-                let kept = match fs::rename(&path, &damaged) {
+                let damaged = beside(path, "damaged");
+                let kept = match fs::rename(path, &damaged) {
                     Ok(()) => format!("it was set aside as {}", damaged.display()),
                     Err(error) => format!("it could not be set aside: {}", reason(&error)),
                 };
@@ -147,7 +153,7 @@ impl StateFile {
             }
             Err(Useless::Unread(why)) => {
                 self.unread = true;
-                let kept = beside(&path, "unread");
+                let kept = beside(path, "unread");
                 found.warnings.push(format!(
                     "{}: cannot be read: {why}; it will be renamed to {} when the state is next saved",
                     path.display(),
@@ -155,8 +161,6 @@ impl StateFile {
                 ));
             }
         }
-        self.read_previous(&beside(&path, "previous"), &mut found);
-        found
     }
 
     fn read_previous(&self, previous: &Path, found: &mut Found) {
@@ -230,6 +234,9 @@ impl StateFile {
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
         let mut doubts = Vec::new();
+        if let Err(error) = self.keep_format1(path, text) {
+            doubts.push(format!("the state in format 1 could not be kept: {}", reason(&error)));
+        }
         if self.unread {
             self.keep_unread(path)?;
         } else if let Err(error) = self.keep_previous(path) {
@@ -241,6 +248,14 @@ impl StateFile {
             doubts.push(format!("its directory could not be synced to the disk: {}", reason(&error)));
         }
         Ok(doubts)
+    }
+
+    /// Keeps the last file in format 1 as `NAME.format1`. An operator needs it to go back to version 0.1.
+    fn keep_format1(&self, path: &Path, new_text: &str) -> io::Result<()> {
+        if (self.disk.read)(path).is_ok_and(|old| is_format1(&old)) && !is_format1(new_text) {
+            self.keep(path, &beside(path, "format1"))?;
+        }
+        Ok(())
     }
 
     fn keep_previous(&self, path: &Path) -> io::Result<()> {
@@ -268,6 +283,22 @@ impl StateFile {
         // Where there are no links, and it cannot be copied since it cannot be read, its name is all that can be kept.
         self.keep(path, &unread).or_else(|_| fs::rename(path, &unread))
     }
+}
+
+/// Removes the temporary files of interrupted writes. The daemon holds the lock, so no other process uses them.
+fn remove_drafts(path: &Path) {
+    let _ = fs::remove_file(draft(path));
+    for suffix in ["previous", "unread", "format1"] {
+        let _ = fs::remove_file(draft(&beside(path, suffix)));
+    }
+}
+
+fn is_format1(text: &str) -> bool {
+    #[derive(Deserialize)]
+    struct Header {
+        v: u32,
+    }
+    serde_json::from_str::<Header>(text).is_ok_and(|header| header.v == 1)
 }
 
 /// The file that a link leads to in the end, be it there or not. (`canonicalize` tells only what is there.)
@@ -325,7 +356,9 @@ mod tests {
     }
 
     fn state(node: &str) -> String {
-        Saved { v: 1, node: node.into(), ..Saved::default() }.text()
+        r#"{"v":1,"node":"NODE","membership":{"incarnation":4,"at":1798012800,"members":[],"forgotten":[]},
+            "delivery":{"handlers":[]},"safety":{"voters":[],"seen":[]},"overrides":{"words":[]},"verdicts":[]}"#
+            .replace("NODE", node)
     }
 
     fn read(path: &Path) -> Found {
@@ -359,12 +392,31 @@ mod tests {
     }
 
     #[test]
+    fn the_last_state_in_format_1_is_kept_for_a_downgrade() {
+        let folder = test_folder("format1");
+        let (path, kept) = (folder.join("state.json"), folder.join("state.json.format1"));
+        let newer = r#"{"v":2}"#;
+        write(&path, newer).unwrap();
+        write(&path, newer).unwrap();
+        assert!(!kept.exists());
+        // The second round is another upgrade after a downgrade.
+        for name in ["a", "b"] {
+            for text in [&state(name), newer, newer, newer] {
+                assert_eq!(write(&path, text), Ok(None));
+            }
+            assert_eq!(fs::read_to_string(&kept).unwrap(), state(name));
+            assert_eq!(fs::metadata(&kept).unwrap().mode() & 0o777, 0o600);
+        }
+        fs::remove_dir_all(&folder).unwrap();
+    }
+
+    #[test]
     fn a_damaged_state_is_set_aside_and_the_previous_one_used() {
         let folder = test_folder("damaged");
         let path = folder.join("state.json");
         let whole = state("b");
         let too_long = "x".repeat(STATE_FILE_MAX + 1);
-        for bad in ["", "\0\0\0", whole.split_at(20).0, "{\"v\": 2, \"node\": \"b\"}", &too_long] {
+        for bad in ["", "\0\0\0", whole.split_at(20).0, "{\"v\": 99, \"node\": \"b\"}", &too_long] {
             write(&path, &state("a")).unwrap();
             write(&path, &whole).unwrap();
             fs::write(&path, bad).unwrap();
