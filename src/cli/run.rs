@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal};
 use signal_hook_mio::v1_0::Signals;
 
 use crate::agent::Agent;
+use crate::agent::state::Saved;
 use crate::cli::client::{self, Named};
 use crate::cli::hanging::{answers, ask, end_hanging, hanging, silent, still_holds};
 use crate::cli::{complain, exit};
@@ -23,8 +24,8 @@ use crate::driver::files;
 use crate::driver::lock::{self, Lock, StateLock};
 use crate::driver::statefile::{Found, StateFile};
 use crate::driver::{
-    Driver, End, Ended, Failure, Opened, Reader, Reloader, Sources, children, clock, keyfile, log, logwriter,
-    notify, program,
+    Driver, End, Failure, Opened, Poller, Reader, Reloader, Sources, children, clock, keyfile, log,
+    logwriter, notify, program,
 };
 use crate::membership::Target;
 use crate::rng::Seed;
@@ -41,13 +42,8 @@ const COMPLAINT_MAX: u64 = 64 * 1024;
 /// Runs the daemon until it ends, or, for cron, starts one in the background unless there is one.
 /// Gives the exit code; what a person must know was printed.
 pub fn run(config_path: &Path, cron: bool) -> u8 {
-    if cron {
-        return run_for_cron(config_path);
-    }
-    match load(config_path) {
-        Ok(config) => serve(config_path, config),
-        Err(code) => code,
-    }
+    let (Ok(code) | Err(code)) = if cron { run_for_cron(config_path) } else { serve(config_path) };
+    code
 }
 
 /// `Err`: the exit code; what is wrong was printed.
@@ -73,22 +69,78 @@ fn fail(code: u8, text: &str) -> u8 {
     code
 }
 
-fn serve(config_path: &Path, mut config: Config) -> u8 {
-    // Where files may not grow beyond a limit, a write is to fail, not to end us. Whoever listens may go: the signal has a
-    // handler from now on.
+/// Starts the daemon and runs it. Both variants hold the exit code; `Err` means that it did not start.
+fn serve(config_path: &Path) -> Result<u8, u8> {
+    // Exceeding a file size limit should fail the write, not kill the process. The handler outlives `Signals`.
     drop(Signals::new([Signal::XFSZ.as_raw()]));
     let program = program::path();
+    program::name_process(&program);
     children::reap_inherited();
-    let to_file = config.log.file.is_some();
-    let (log_file, state_file) = (config.log.file.clone(), config.state.clone());
-    let log_file = Path::new(log_file.as_deref().unwrap_or("/dev/null"));
-    let [log_hangs, state_hangs] =
-        children::hang([(logwriter::LOG, log_file), ("state", Path::new(&*state_file))]);
+    let mut poller = None;
+    let (ended, lock) = loop {
+        let host_name = files::host_name();
+        let mut config = load(config_path)?;
+        let logs_to_file = config.log.file.is_some();
+        let not_started = |Failure { code, text }| {
+            ::log::error!("event=not-started {text}");
+            // The operator who started the daemon is watching stderr.
+            if logs_to_file { fail(code, &text) } else { code }
+        };
+        let (lock, mut state) = open_files(&mut config)?;
+        let saved = read_state(&mut state).map_err(not_started)?;
+        let join = known_peers(&config, saved.as_ref());
+        let current = poller.map_or_else(Poller::new, Ok).map_err(not_started)?;
+        match Sources::open(current, config_path, &config, host_name, &join).map_err(not_started)? {
+            Opened::StartOver(kept) => poller = Some(kept),
+            Opened::Ended(ended) => break (ended, lock),
+            Opened::Ready(sources, advertise) => {
+                config.agent.membership.advertise = advertise;
+                let agent = new_agent(&config, saved).map_err(not_started)?;
+                let reader =
+                    Reader { reload: reloader(config_path.into(), config), path: config_path.into() };
+                break (Driver::new(*sources, agent, children::trampoline(), state, reader).run(), lock);
+            }
+        }
+    };
+    let code = finish(ended.how, &program);
+    // The lock goes first, because a client that waits for the exit may start the next daemon at once.
+    drop(lock);
+    drop(ended.clients);
+    Ok(code)
+}
+
+/// Opens the log and locks the state. A file whose disk hangs is skipped.
+fn open_files(config: &mut Config) -> Result<(StateLock, StateFile), u8> {
+    let logs_to_file = config.log.file.is_some();
+    let log_file = Path::new(config.log.file.as_deref().unwrap_or("/dev/null"));
+    let path = PathBuf::from(&*config.state);
+    let [log_hangs, state_hangs] = children::hang([(logwriter::LOG, log_file), ("state", &path)]);
+    open_log(config, log_hangs);
+    let (lock, state) = match state_hangs {
+        true => (StateLock::none(&path), StateFile::hanging(path)),
+        false => (lock_state(&path)?, StateFile::new(path)),
+    };
+    if let Some(warning) = &lock.warning {
+        ::log::warn!("event=lock {warning}");
+        if logs_to_file {
+            complain(warning); // the log is usually on the same disk
+        }
+    }
+    for note in &config.notes {
+        ::log::warn!("event=config path={} {}", note.path, note.text);
+    }
+    if let Some(path) = &config.agent.keys_file {
+        keyfile::clear_rest(Path::new(&**path));
+    }
+    Ok((lock, state))
+}
+
+fn open_log(config: &mut Config, log_hangs: bool) {
     if log_hangs {
         log::turn_to(&config.log);
         complain(&format!(
             "log.file {}: the disk hangs; logging resumes when it responds",
-            log_file.display()
+            config.log.file.as_deref().unwrap_or_default()
         ));
     } else if let Err(error) = log::init(&config.log) {
         log::init_without(&config.log);
@@ -104,117 +156,53 @@ fn serve(config_path: &Path, mut config: Config) -> u8 {
              init, for example with docker run --init"
         );
     }
-    // Held until all is over.
-    let state = Path::new(&*config.state);
-    let lock =
-        match if state_hangs { Ok(Lock::Locked(StateLock::none(state))) } else { lock::lock_state(state) } {
-            Ok(Lock::Locked(lock)) => lock,
-            Ok(Lock::Held { pid }) => return fail(exit::ALREADY_RUNNING, &held(&config, pid)),
-            Err(text) => return fail(exit::SYSTEM, &text),
-        };
-    if let Some(warning) = &lock.warning {
-        ::log::warn!("event=lock {warning}");
-        if to_file {
-            complain(warning); // the log's disk is mostly the same one
-        }
-    }
-    for note in &config.notes {
-        ::log::warn!("event=config path={} {}", note.path, note.text);
-    }
-    match open(config_path, config, state_hangs) {
-        Ok(opened) => {
-            let Ended { how, clients } = match opened {
-                Begun::Runs(driver) => driver.run(),
-                Begun::Ended(ended) => ended,
-            };
-            let code = finish(how, &program);
-            // In this order: who waits for our end may start the next one at once.
-            drop(lock);
-            drop(clients);
-            code
-        }
-        Err(Failure { code, text }) => {
-            ::log::error!("event=not-started {text}");
-            // Whoever started it looks here, not into the log.
-            if to_file { fail(code, &text) } else { code }
+}
+
+fn lock_state(path: &Path) -> Result<StateLock, u8> {
+    match lock::lock_state(path).map_err(|text| fail(exit::SYSTEM, &text))? {
+        Lock::Locked(lock) => Ok(lock),
+        Lock::Held { pid } => {
+            let process = pid.map_or(String::new(), |pid| format!(" (process {pid})"));
+            let text = format!("another picored{process} runs with the state {}", path.display());
+            Err(fail(exit::ALREADY_RUNNING, &text))
         }
     }
 }
 
-fn held(config: &Config, pid: Option<u32>) -> String {
-    let who = pid.map_or(String::new(), |pid| format!(" (process {pid})"));
-    format!("another picored{who} runs with the state {}", config.state)
-}
-
-/// What comes of starting.
-enum Begun {
-    Runs(Box<Driver>),
-    /// It was told something else while it waited.
-    Ended(Ended),
-}
-
-/// Everything between the configuration and the loop.
-fn open(config_path: &Path, mut config: Config, state_hangs: bool) -> Result<Begun, Failure> {
-    let check = checker(config_path.to_owned());
-    let host_name = files::host_name();
-    let state = PathBuf::from(&*config.state);
-    let mut state = if state_hangs { StateFile::hanging(state) } else { StateFile::new(state) };
+fn read_state(state: &mut StateFile) -> Result<Option<Saved>, Failure> {
     if let Some(text) = state.problem() {
         return Err(Failure { code: exit::CONFIGURATION, text });
-    }
-    if let Some(path) = &config.agent.keys_file {
-        keyfile::clear_rest(Path::new(&**path));
     }
     let Found { saved, warnings } = state.read();
     let event = if state.is_unread() { "state-unread" } else { "state-damaged" };
     for warning in warnings {
         ::log::warn!("event={event} {warning}");
     }
-    // Servers that met on a private network stay there, whatever address `join` has of each.
-    let mut join = config.agent.membership.join.clone();
-    let met = saved.iter().flat_map(|saved| saved.membership.addrs());
-    join.extend(met.filter(|addr| is_private(addr.ip())).take(1).map(Target::Addr));
-    let control = Path::new(&*config.control);
-    let (sources, advertise) =
-        match Sources::open(&config.bind, config.advertise, &join, control, &mut || check())? {
-            Opened::Ready(sources, advertise) => (*sources, advertise),
-            Opened::Stop(clients) => {
-                return Ok(Begun::Ended(Ended { how: Ok(End::Exit(exit::DONE)), clients }));
-            }
-            Opened::Restart(clients) => {
-                ::log::info!("event=restart the configuration was reloaded during startup");
-                return Ok(Begun::Ended(Ended { how: Ok(End::Restart), clients }));
-            }
-        };
-    // Often it comes with the address, and the state is kept for a node by its name.
-    if files::host_name() != host_name {
-        ::log::info!("event=restart the host name changed while picored waited for its address");
-        return Ok(Begun::Ended(Ended { how: Ok(End::Restart), clients: Vec::new() }));
-    }
-    config.agent.membership.advertise = advertise;
-    // Where it is configured, that is among the notes.
-    if let Some(text) =
-        config::private_default(&config.agent, advertise.ip()).filter(|_| config.advertise.is_none())
+    Ok(saved)
+}
+
+/// Returns the peers that decide which address to advertise. A saved peer with a private address counts too, so that a
+/// cluster that formed on a private network stays there.
+fn known_peers(config: &Config, saved: Option<&Saved>) -> Vec<Target> {
+    let private = saved.iter().flat_map(|saved| saved.membership.addrs()).find(|addr| is_private(addr.ip()));
+    config.agent.membership.join.iter().cloned().chain(private.map(Target::Addr)).collect()
+}
+
+fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
+    // For a configured address, this warning is already among the configuration's notes.
+    if config.advertise.is_none()
+        && let Some(text) = config::private_default(&config.agent, config.agent.membership.advertise.ip())
     {
         ::log::warn!("event=config path=publish {text}");
     }
     let seed = seed()
         .map_err(|error| Failure { code: exit::SYSTEM, text: format!("no random numbers: {error}") })?;
-    let now = clock::now();
-    let agent = Agent::with_state(config.agent.clone(), seed, now, clock::unix_now(), saved);
-    let path = config_path.to_owned();
-    let reader = Reader { reload: reloader(path.clone(), config), check: Box::new(move || Ok(path.clone())) };
-    Ok(Begun::Runs(Box::new(Driver::new(sources, agent, children::trampoline(), state, reader))))
-}
-
-/// Whether the file as it is then is one to start with.
-fn checker(config_path: PathBuf) -> impl Fn() -> Result<(), String> {
-    move || files::load(&config_path).map(drop).map_err(|failure| failure.without_name(""))
+    Ok(Agent::with_state(config.agent.clone(), seed, clock::now(), clock::unix_now(), saved))
 }
 
 /// What `reload` takes over: the file as it was just read, held against what runs.
 fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
-    Box::new(move |(mut disk, words)| {
+    Box::new(move |mut disk, words| {
         let new = files::load_from(&config_path, &mut disk)
             .map_err(|failure| failure.without_name(", nothing was changed"))?;
         // Before anything is taken over: all or nothing.
@@ -236,9 +224,9 @@ fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
 fn finish(ended: io::Result<End>, program: &Path) -> u8 {
     let code = match ended {
         Ok(End::Exit(code)) => code,
-        Ok(End::Restart) => {
+        Ok(End::Restart(which)) => {
             log::finish();
-            let error = program::replace(program);
+            let error = program::replace(which, program);
             ::log::error!("event=ended the program cannot be started again: {error}");
             exit::SYSTEM
         }
@@ -262,54 +250,43 @@ fn seed() -> Result<Seed, getrandom::Error> {
 ///
 /// What is wrong with the file matters to one that is to start, not to one that runs. One that hangs is ended only for
 /// a file that another can start with.
-fn run_for_cron(config_path: &Path) -> u8 {
+fn run_for_cron(config_path: &Path) -> Result<u8, u8> {
     let named = client::named(config_path);
-    // First, since the lock is on a disk that may hang under a healthy daemon.
+    // Ask before touching the lock, because its disk may hang while the daemon is healthy.
     if answers(&named) {
-        return exit::DONE;
+        return Ok(exit::DONE);
     }
-    let mut hangs = None;
-    // Nothing is made for what may only be a guess.
-    if lock::lock_path(&named.state).exists() {
-        match lock::lock_state(&named.state) {
-            Ok(Lock::Locked(lock)) => drop(lock), // the daemon takes it; of two started at once the second one ends
-            Ok(Lock::Held { pid }) => match hanging(&named, pid) {
-                Some(pid) => hangs = Some(pid),
-                None => return exit::DONE,
-            },
-            Err(text) => return fail(exit::SYSTEM, &text),
+    // The path may be a guess, so do not create the lock file. A free lock is released again for the daemon.
+    let mut hung = None;
+    if lock::lock_path(&named.state).exists()
+        && let Lock::Held { pid } =
+            lock::lock_state(&named.state).map_err(|text| fail(exit::SYSTEM, &text))?
+    {
+        let Some(pid) = hanging(&named, pid) else { return Ok(exit::DONE) };
+        hung = Some(pid);
+    } else if connect(&named.control).and_then(ask).is_ok_and(|answered| answered) {
+        return Ok(exit::DONE); // a daemon runs without this lock: its state was removed or moved
+    }
+    let config = load(config_path).inspect_err(|_| {
+        if let Some(pid) = hung {
+            complain(&format!("{}; it was left running, because a new one could not start", silent(pid)));
         }
-    }
-    // One that runs without its lock: its state was removed, or has another place in the file since.
-    if hangs.is_none() && connect(&named.control).and_then(ask).is_ok_and(|answered| answered) {
-        return exit::DONE;
-    }
-    let config = match load(config_path) {
-        Ok(config) => config,
-        Err(code) => {
-            if let Some(pid) = hangs {
-                complain(&format!("{}; it was left running, because a new one could not start", silent(pid)));
-            }
-            return code;
-        }
-    };
-    if let Some(pid) = hangs {
-        // The file was changed while the daemon was asked, which was perhaps another one's: cron comes again.
-        if (Path::new(&*config.control), Path::new(&*config.state)) != (&named.control, &named.state) {
-            return exit::DONE;
+    })?;
+    let loaded = Named { control: PathBuf::from(&*config.control), state: PathBuf::from(&*config.state) };
+    if let Some(pid) = hung {
+        // The file changed meanwhile, so this may be the wrong daemon. Leave it to the next cron run.
+        if (&loaded.control, &loaded.state) != (&named.control, &named.state) {
+            return Ok(exit::DONE);
         }
         if !end_hanging(&named, pid) {
-            return fail(exit::SYSTEM, &format!("{}, and it cannot be killed", silent(pid)));
+            return Err(fail(exit::SYSTEM, &format!("{}, and it cannot be killed", silent(pid))));
         }
         complain(&format!("{}; it was killed, and a new one is starting", silent(pid)));
     }
-    let named =
-        Named { control: Path::new(&*config.control).into(), state: Path::new(&*config.state).into() };
-    let started = std::path::absolute(config_path).and_then(|path| start_detached(path.as_os_str()));
-    match started {
-        Ok(child) => watch_start(child, &named),
-        Err(error) => fail(exit::SYSTEM, &format!("cannot start in the background: {error}")),
-    }
+    let child = std::path::absolute(config_path)
+        .and_then(|path| start_detached(path.as_os_str()))
+        .map_err(|error| fail(exit::SYSTEM, &format!("cannot start in the background: {error}")))?;
+    Ok(watch_start(child, &loaded))
 }
 
 fn start_detached(config_path: &OsStr) -> io::Result<Child> {

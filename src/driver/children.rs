@@ -21,7 +21,6 @@ use rustix::process::{
     Pid, WaitId, WaitIdOptions, WaitOptions, kill_process, kill_process_group, wait, waitid,
 };
 
-use super::loading::KeysToWrite;
 use super::secrets::Shown;
 use super::statefile::StateFile;
 use super::unsent::Unsent;
@@ -129,9 +128,8 @@ impl<'a> Job<'a> {
         Self { args, env: &[], stdin: Vec::new() }
     }
 
-    pub fn read(config: &Path) -> Self {
-        let log = OsString::from(&*super::log::opened().unwrap_or_default());
-        let args = [STORE.into(), READ.into(), config.to_owned().into_os_string(), log];
+    pub fn read(config: &Path, open_log: &str) -> Self {
+        let args = [STORE.into(), READ.into(), config.to_owned().into_os_string(), open_log.into()];
         Self { args: args.map(Cow::from).to_vec(), env: &[], stdin: Vec::new() }
     }
 
@@ -140,9 +138,9 @@ impl<'a> Job<'a> {
         Self { args, env: &[], stdin: Vec::new() }
     }
 
-    pub fn keys(next: &KeysToWrite) -> Self {
-        let args = [STORE, KEYS, &*next.path].map(|arg| OsString::from(arg).into()).to_vec();
-        let stdin = [keys::file_text(&next.keys), keys::file_text(&next.known)].join("\0").into_bytes();
+    pub fn keys(path: &str, ring: &KeyRing, known: &KeyRing) -> Self {
+        let args = [STORE, KEYS, path].map(|arg| OsString::from(arg).into()).to_vec();
+        let stdin = [keys::file_text(ring), keys::file_text(known)].join("\0").into_bytes();
         Self { args, env: &[], stdin }
     }
 

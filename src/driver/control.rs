@@ -15,10 +15,12 @@ use rustix::fs::{Mode, statfs};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use super::children::STORE;
+use super::program::Program;
 use super::slots::{CONTROL, Slot, token};
 use super::unsent::Unsent;
 use super::{Driver, small, usage};
 use crate::agent::ClientId;
+use crate::control::Request;
 use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX, REQUEST_MAX};
 use crate::time::Instant;
 
@@ -62,9 +64,7 @@ impl Control {
     fn is_there(&self) -> bool {
         self.file.is_some() && file(&self.path) == self.file
     }
-}
 
-impl Control {
     /// Before the end: the disk with the file may hang, so a child removes it, and is waited for for a moment only.
     pub fn remove(&mut self, trampoline: &Path) {
         let Some((device, inode)) = self.file else { return };
@@ -286,6 +286,9 @@ impl Driver {
                 Ok(Some(line)) => {
                     let (rss_kib, descriptors) = usage::read();
                     client.asked = true;
+                    if let Ok(Request::Restart) = Request::parse(&line) {
+                        self.restart_as = Program::OnDisk;
+                    }
                     self.agent.handle_usage(rss_kib, descriptors);
                     self.agent.handle_log(now, super::log::problem());
                     self.agent.handle_request_by(now, id, uid, &line);

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use super::Driver;
 use super::children::{Job, Purpose};
 use super::disk::Disk;
-use super::files;
 use super::slots::Slot;
+use super::{files, log};
 use crate::agent::ClientId;
 use crate::check::attempt::Exit;
 use crate::delivery::Signal;
@@ -57,10 +57,10 @@ impl Driver {
 
     fn start_reader(&mut self, now: Instant, askers: Vec<Asker>) {
         let purpose = Purpose::Read { until: Some(now + DISK_MAX) };
-        let started = (self.reader.check)().and_then(|path| {
-            self.start_child(Job::read(&path), purpose)
-                .map_err(|error| format!("no process can be started to read the configuration: {error}"))
-        });
+        let job = Job::read(&self.reader.path, &log::opened().unwrap_or_default());
+        let started = self
+            .start_child(job, purpose)
+            .map_err(|error| format!("no process can be started to read the configuration: {error}"));
         self.loading.asked = askers;
         if let Err(why) = started {
             self.answer_askers(now, &Err(why));
@@ -92,13 +92,13 @@ impl Driver {
             Asker::Reload(client) => {
                 let words = self.agent.words_of_others();
                 let follows = |why| format!("{why}; nothing was changed");
-                let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)((disk, &words)));
+                let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)(disk, &words));
                 self.agent.handle_reload(now, client, result);
                 self.notify.ready(&self.ready_text());
             }
             Asker::Restart => {
                 let result = disk.and_then(|mut disk| {
-                    let loaded = files::load_from(&(self.reader.check)()?, &mut disk);
+                    let loaded = files::load_from(&self.reader.path, &mut disk);
                     loaded.map(drop).map_err(|failure| failure.without_name(""))
                 });
                 self.restart_for_address(now, result);
@@ -127,7 +127,7 @@ impl Driver {
             let started = match writer {
                 Some(_) => Err(hangs(DISK_MAX)),
                 None => self
-                    .start_child(Job::keys(&next), purpose)
+                    .start_child(Job::keys(&next.path, &next.keys, &next.known), purpose)
                     .map_err(|error| format!("no process can be started to write them: {error}")),
             };
             match started {
@@ -190,7 +190,6 @@ pub fn hangs(since: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
-    use std::path::PathBuf;
     use std::rc::Rc;
 
     use super::*;
@@ -202,8 +201,7 @@ mod tests {
         let (mut driver, now) = (driver(), Instant::ZERO);
         let reloads = Rc::new(Cell::new(0));
         let count = Rc::clone(&reloads);
-        driver.reader.check = Box::new(|| Ok(PathBuf::from("/etc/picored.json")));
-        driver.reader.reload = Box::new(move |_| {
+        driver.reader.reload = Box::new(move |_, _| {
             count.set(count.get() + 1);
             Err("as it was".into())
         });

@@ -54,9 +54,10 @@ use disk::Disk;
 use loading::{Asker, KeysToWrite, Loading};
 use net::Sockets;
 use notify::Notify;
+use program::Program;
 use secrets::Preparing;
 use slots::{CONTROL, LISTENER, SIGNALS, Slot, Slots, UDP};
-pub use sources::{ALREADY_RUNNING, Failure, Opened, SYSTEM_ERROR, Sources};
+pub use sources::{ALREADY_RUNNING, Failure, Opened, Poller, SYSTEM_ERROR, Sources};
 use statefile::StateFile;
 use storing::Storing;
 
@@ -71,15 +72,14 @@ const READ_SIZE: usize = 8 * 1024;
 const EVENTS_PER_TURN: usize = 64;
 
 /// See [`Reader::reload`].
-pub type Reloader = Box<dyn FnMut((Disk, &[(String, String)])) -> Result<Box<Reload>, String>>;
+pub type Reloader = Box<dyn FnMut(Disk, &[(String, String)]) -> Result<Box<Reload>, String>>;
 
 /// The configuration's file. Errors are complete, and for a person.
 pub struct Reader {
     /// Takes over what a child has just read, the log's part itself. Is told the tags that must have room beside what the
     /// configuration makes this node say.
     pub reload: Reloader,
-    /// Its name, for who reads it and checks it.
-    pub check: Box<dyn Fn() -> Result<PathBuf, String>>,
+    pub path: PathBuf,
 }
 
 /// The agent and its descriptors.
@@ -114,6 +114,8 @@ pub struct Driver {
     moves_to: Option<IpAddr>,
     last_rescan: Instant,
     notify: Notify,
+    /// An automatic restart must not pick up a program that the operator has not asked for yet.
+    restart_as: Program,
     exit: Option<End>,
 }
 
@@ -122,8 +124,8 @@ pub struct Driver {
 pub enum End {
     /// The process ends, with this exit code.
     Exit(u8),
-    /// The process goes on as the program that is now on disk. No child is left.
-    Restart,
+    /// The process executes this program. All children have been killed.
+    Restart(Program),
 }
 
 /// What is left when all is closed but the connections of the clients.
@@ -169,6 +171,7 @@ impl Driver {
             moves_to: None,
             last_rescan: clock::now(),
             notify,
+            restart_as: Program::Running,
             exit: None,
         }
     }
@@ -176,7 +179,7 @@ impl Driver {
     /// Runs until the agent says that the process ends.
     pub fn run(mut self) -> Ended {
         let mut how = self.run_loop();
-        if let Ok(End::Restart) = how {
+        if let Ok(End::Restart(_)) = how {
             self.end_children();
             // The next program would not know of a signal that this one has caught.
             if self.is_told_to_stop() {
@@ -186,7 +189,7 @@ impl Driver {
                 self.notify.reloading(); // the next program says when it is ready
             }
         }
-        if !matches!(how, Ok(End::Restart)) {
+        if !matches!(how, Ok(End::Restart(_))) {
             self.notify.stopping();
         }
         self.control.remove(&self.trampoline);
@@ -478,13 +481,11 @@ impl Driver {
             Action::Reload { client } => self.reload(now, Some(client)),
             Action::LogLevel { level } => ::log::set_max_level(level),
             Action::Persist { text } => self.store(now, text),
-            Action::Restart => self.end(now, End::Restart),
+            Action::Restart => self.end(now, End::Restart(self.restart_as)),
             Action::Exit { code } => self.end(now, End::Exit(code)),
         }
     }
-}
 
-impl Driver {
     fn end(&mut self, now: Instant, end: End) {
         self.finish_storing(now);
         self.exit = Some(end);

@@ -1,8 +1,8 @@
 //! The program's own file: where it is, and how the process goes on as what is there by then.
 
 use std::env;
+use std::ffi::CString;
 use std::io;
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -14,23 +14,36 @@ use signal_hook_mio::v1_0::Signals;
 /// Names what runs, even if its file was replaced or removed since.
 const RUNNING: &str = "/proc/self/exe";
 
-/// The path that this program was started by: a link in it is kept, for that is what an upgrade may turn. To be asked
-/// at the start, while the file there is still the one that runs.
+/// The program that a restart executes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Program {
+    /// The one that is running, even if its file was replaced.
+    Running,
+    /// The file that is now at [`path`]. Only `picored restart` asks for this.
+    OnDisk,
+}
+
+/// Returns the path that this program was started by. Links are not resolved, because an upgrade may repoint them.
+/// Call this at start-up, before the file can be replaced.
 pub fn path() -> PathBuf {
-    let named = env::args_os().next().unwrap_or_default();
-    let named = Path::new(&named);
+    let named = PathBuf::from(env::args_os().next().unwrap_or_default());
     let found = match named.components().count() {
-        0 => None,
+        // `replace` passes the path on in this form. The file there need not be the running program.
+        _ if named.is_absolute() => Some(named),
         1 => env::var_os("PATH").and_then(|folders| {
-            env::split_paths(&folders).map(|folder| folder.join(named)).find(|path| is_running(path))
+            env::split_paths(&folders).map(|folder| folder.join(&named)).find(|path| is_running(path))
         }),
-        _ => std::path::absolute(named).ok().filter(|path| is_running(path)),
+        _ => Some(named).filter(|path| path.is_file()),
     };
-    // Where its file was replaced before it started, the kernel has no path for it any more: it had this one.
-    let is_gone = |path: &PathBuf| path.as_os_str().as_bytes().ends_with(b" (deleted)") && !path.exists();
-    let named = || std::path::absolute(named).ok().filter(|path| path.exists());
-    let found = found.or_else(|| env::current_exe().ok().filter(|path| !is_gone(path)));
-    found.or_else(named).unwrap_or_else(|| RUNNING.into())
+    let found = found.and_then(|path| std::path::absolute(path).ok());
+    found.or_else(|| env::current_exe().ok().filter(|path| path.exists())).unwrap_or_else(|| RUNNING.into())
+}
+
+/// Sets the name that `ps` and `pgrep` see. A process that was started through [`RUNNING`] would be called "exe".
+pub fn name_process(path: &Path) {
+    if let Some(name) = path.file_name().and_then(|name| CString::new(name.as_encoded_bytes()).ok()) {
+        let _ = rustix::thread::set_name(&name);
+    }
 }
 
 fn is_running(path: &Path) -> bool {
@@ -43,18 +56,21 @@ fn is_running(path: &Path) -> bool {
     }
 }
 
-/// Becomes the program at `path`, with the same arguments. All descriptors but the standard ones close with that.
-///
-/// If that fails it goes on as the program that runs, from its start. Returns only if that fails as well: why.
-pub fn replace(path: &Path) -> io::Error {
-    let error = become_it(path, path);
+/// Executes `program` with the same arguments, which closes all descriptors but the standard ones. If the file on disk
+/// cannot be executed, the running program starts again. Returns only if that fails too.
+pub fn replace(program: Program, path: &Path) -> io::Error {
+    // Without /proc, the file on disk is the only choice.
+    if program == Program::Running && Path::new(RUNNING).exists() {
+        return exec(Path::new(RUNNING), path);
+    }
+    let error = exec(path, path);
     // The try left SIGPIPE to its default, which would end us if nobody reads what we log.
     core::mem::forget(Signals::new([Signal::PIPE.as_raw()]));
     ::log::error!("event=restart-failed {}: {error}; restarting the current version instead", path.display());
     super::log::finish();
-    become_it(Path::new(RUNNING), path)
+    exec(Path::new(RUNNING), path)
 }
 
-fn become_it(program: &Path, called: &Path) -> io::Error {
+fn exec(program: &Path, called: &Path) -> io::Error {
     Command::new(program).arg0(called).args(env::args_os().skip(1)).exec()
 }

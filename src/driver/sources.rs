@@ -1,6 +1,7 @@
 //! What the loop listens to, opened at the start.
 
 use core::net::{IpAddr, SocketAddr};
+use core::ops::ControlFlow::{self, Break, Continue};
 use core::time::Duration;
 use std::io;
 use std::path::Path;
@@ -9,12 +10,13 @@ use mio::{Events, Interest, Poll};
 use rustix::process::Signal;
 use signal_hook_mio::v1_0::Signals;
 
-use super::advertise;
-use super::clock;
 use super::control::{Client, Control};
 use super::net::{BindError, Sockets};
 use super::notify::Notify;
+use super::program::Program;
 use super::slots::{CONTROL, LISTENER, SIGNALS, UDP};
+use super::{End, Ended, advertise, clock, files};
+use crate::config::Config;
 use crate::control::{Done, Reloaded, Request, error_line, reply_line};
 use crate::limits::CLIENTS_MAX;
 use crate::membership::Target;
@@ -50,67 +52,64 @@ impl Failure {
     }
 }
 
-/// How it came out.
+/// The poll, with the signals registered. It is kept when the start-up begins again, so that no signal gets lost.
+pub struct Poller {
+    poll: Poll,
+    signals: Signals,
+}
+
+impl Poller {
+    pub fn new() -> Result<Self, Failure> {
+        let poll = Poll::new().map_err(|error| Failure::system("cannot open epoll", &error))?;
+        let signals = signals(&poll).map_err(|error| Failure::system("cannot catch signals", &error))?;
+        Ok(Self { poll, signals })
+    }
+}
+
+/// The result of [`Sources::open`].
 pub enum Opened {
+    /// Holds the address to advertise.
     Ready(Box<Sources>, SocketAddr),
-    /// TERM, INT or `picored stop` came while it waited. Who asked is told of the end by the end of its connection.
-    Stop(Vec<Client>),
-    /// HUP, `picored reload` or `restart` came while it waited, and the configuration, read anew, is one to start with.
-    Restart(Vec<Client>),
+    /// The operator stopped or restarted the daemon while it waited.
+    Ended(Ended),
+    /// The configuration must be loaded again.
+    StartOver(Poller),
 }
 
 impl Sources {
-    /// Opens everything and finds the address to advertise, waiting for both if need be. The control socket comes
-    /// first: who waits says so there. `reload`: whether the configuration, read anew, is one to start with.
+    /// Opens the sockets and finds the address to advertise, waiting for the network if necessary. The control socket
+    /// comes first, so that the operator can ask what the daemon is waiting for.
+    ///
+    /// `host_name` is the name that the machine had when `config` was loaded.
     pub fn open(
-        bind: &[SocketAddr],
-        advertise: Option<SocketAddr>,
+        poller: Poller,
+        config_path: &Path,
+        config: &Config,
+        host_name: Option<String>,
         join: &[Target],
-        control: &Path,
-        reload: &mut dyn FnMut() -> Result<(), String>,
     ) -> Result<Opened, Failure> {
-        let poll = Poll::new().map_err(|error| Failure::system("cannot open epoll", &error))?;
-        let signals = signals(&poll).map_err(|error| Failure::system("cannot catch signals", &error))?;
-        let mut control = Control::bind(control).map_err(|error| control_failure(control, &error))?;
-        (poll.registry().register(&mut control.listener, CONTROL, Interest::READABLE))
-            .map_err(|error| Failure::system("cannot listen", &error))?;
-        let mut waiting = Waiting {
-            poll,
-            signals,
-            control,
-            clients: Vec::new(),
-            notify: Notify::from_env(clock::now()),
-            reload,
-        };
-        let mut sockets = match waiting.wait_for(|| bind_once(bind))? {
-            Waited::Done(sockets) => sockets,
-            Waited::Stop => return Ok(waiting.stop()),
-            Waited::Restart => return Ok(Opened::Restart(waiting.clients)),
+        let mut waiting = Waiting::new(poller, config_path, Path::new(&*config.control))?;
+        let mut sockets = match waiting.wait_for(|| bind_once(&config.bind))? {
+            Continue(sockets) => sockets,
+            Break(interrupt) => return Ok(waiting.end(interrupt)),
         };
         let local = sockets.local;
-        let is_found = advertise.is_none() && local.ip().is_unspecified();
-        // An address without a port (or port 0, in tests) gets the one that is bound.
-        let advertise = advertise.map(|addr| match addr.port() {
-            0 => SocketAddr::new(addr.ip(), local.port()),
-            _ => addr,
-        });
-        let advertise = match waiting.wait_for(|| find_advertise(advertise, local, join))? {
-            Waited::Done(advertise) => advertise,
-            Waited::Stop => return Ok(waiting.stop()),
-            Waited::Restart => return Ok(Opened::Restart(waiting.clients)),
+        let advertise = match waiting.wait_for(|| Ok(find_advertise(config.advertise, local, join)))? {
+            Continue(advertise) => advertise,
+            Break(interrupt) => return Ok(waiting.end(interrupt)),
         };
-        let Waiting { poll, signals, control, notify, .. } = waiting;
-        let found = Some(advertise.ip()).filter(|_| is_found);
-        let other = advertise::default_advertise(local).filter(|other| is_found && *other != advertise);
-        if let Some(other) = other {
-            ::log::info!(
-                "event=advertise addr={advertise} advertising this address from \"join\", because the \
-                 default route's address, {}, is private",
-                other.ip()
-            );
+        // DHCP often sets the host name together with the address, and the node's name defaults to it.
+        if files::host_name() != host_name {
+            ::log::info!("event=restart the host name changed while picored waited for its address");
+            return Ok(Opened::StartOver(waiting.poller));
+        }
+        let found = (config.advertise.is_none() && local.ip().is_unspecified()).then(|| advertise.ip());
+        if found.is_some() {
+            explain_choice(advertise, local);
         }
         sockets.join = join.to_vec();
         sockets.send_from(advertise.ip());
+        let Waiting { poller: Poller { poll, signals }, control, notify, .. } = waiting;
         let mut sources = Self { poll, signals, sockets, control, notify, found };
         sources.register().map_err(|error| Failure::system("cannot register sockets", &error))?;
         Ok(Opened::Ready(Box::new(sources), advertise))
@@ -144,73 +143,106 @@ fn bind_once(bind: &[SocketAddr]) -> Result<Result<Sockets, String>, Failure> {
 /// After the start of the machine, or of the container. What is advertised stays, and may be what is published.
 const IPV4_COMES_WITHIN: Duration = Duration::from_secs(60);
 
+/// Returns the address to advertise, or the reason why there is none yet.
 fn find_advertise(
-    advertise: Option<SocketAddr>,
+    configured: Option<SocketAddr>,
     local: SocketAddr,
     join: &[Target],
-) -> Result<Result<SocketAddr, String>, Failure> {
-    let found = advertise.or_else(|| advertise::find_advertise(local, join));
-    let is_fallback = advertise.is_none()
-        && local.ip().is_unspecified()
-        && advertise::default_advertise(local).is_some_and(|at| at.is_ipv6());
-    if is_fallback && clock::now().since(clock::started()) < IPV4_COMES_WITHIN {
-        return Ok(Err(
+) -> Result<SocketAddr, String> {
+    if let Some(addr) = configured {
+        return Ok(if addr.port() == 0 { SocketAddr::new(addr.ip(), local.port()) } else { addr });
+    }
+    let found = advertise::find_advertise(local, join);
+    let is_ipv6_only =
+        local.ip().is_unspecified() && advertise::default_advertise(local).is_some_and(|at| at.is_ipv6());
+    if is_ipv6_only && clock::now().since(clock::started()) < IPV4_COMES_WITHIN {
+        return Err(
             "no address to advertise yet: only IPv6 has a default route; waiting for IPv4 until one minute \
              after boot (set \"advertise\" to skip this)"
                 .into(),
-        ));
+        );
     }
-    Ok(found.ok_or_else(|| {
-        "no address to advertise: no default route (yet), and \"advertise\" is not set".into()
-    }))
+    found
+        .ok_or_else(|| "no address to advertise: no default route (yet), and \"advertise\" is not set".into())
 }
 
-/// What can be heard while something is waited for.
+fn explain_choice(advertise: SocketAddr, local: SocketAddr) {
+    if let Some(default) = advertise::default_advertise(local).filter(|default| *default != advertise) {
+        ::log::info!(
+            "event=advertise addr={advertise} advertising this address from \"join\", because the \
+             default route's address, {}, is private",
+            default.ip()
+        );
+    }
+}
+
+/// Handles signals and the control socket while the daemon waits for the network.
 struct Waiting<'a> {
-    poll: Poll,
-    signals: Signals,
+    poller: Poller,
     control: Control,
     clients: Vec<Client>,
-    /// Who waits is alive: a watchdog that runs on from before a restart must not end it.
+    /// systemd's watchdog keeps running across a restart, so it must be fed here too.
     notify: Notify,
-    reload: &'a mut dyn FnMut() -> Result<(), String>,
+    config_path: &'a Path,
 }
 
-enum Waited<T> {
-    Done(T),
-    Stop,
+/// A request that ends the wait. If several arrive together, the greatest wins.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Interrupt {
+    Reload,
     Restart,
+    Stop,
 }
 
-impl Waiting<'_> {
-    fn stop(mut self) -> Opened {
-        self.notify.stopping();
-        Opened::Stop(self.clients)
+impl<'a> Waiting<'a> {
+    fn new(poller: Poller, config_path: &'a Path, socket: &Path) -> Result<Self, Failure> {
+        let mut control = Control::bind(socket).map_err(|error| control_failure(socket, &error))?;
+        (poller.poll.registry().register(&mut control.listener, CONTROL, Interest::READABLE))
+            .map_err(|error| Failure::system("cannot listen", &error))?;
+        Ok(Self { poller, control, clients: Vec::new(), notify: Notify::from_env(clock::now()), config_path })
     }
 
-    /// Tries until it works, says once why it does not, and whenever it is asked.
+    fn end(mut self, interrupt: Interrupt) -> Opened {
+        let how = match interrupt {
+            Interrupt::Reload => {
+                ::log::info!("event=restart the configuration was reloaded during startup");
+                return Opened::StartOver(self.poller);
+            }
+            Interrupt::Restart => {
+                ::log::info!("event=restart a restart was requested during startup");
+                End::Restart(Program::OnDisk)
+            }
+            Interrupt::Stop => {
+                self.notify.stopping();
+                End::Exit(0)
+            }
+        };
+        Opened::Ended(Ended { how: Ok(how), clients: self.clients })
+    }
+
+    /// Repeats `attempt` until it succeeds. It returns `Ok(Err(why))` to be tried again.
     fn wait_for<T>(
         &mut self,
         mut attempt: impl FnMut() -> Result<Result<T, String>, Failure>,
-    ) -> Result<Waited<T>, Failure> {
-        let mut told = false;
+    ) -> Result<ControlFlow<Interrupt, T>, Failure> {
+        let mut is_logged = false;
         loop {
             let why = match attempt()? {
-                Ok(done) => return Ok(Waited::Done(done)),
+                Ok(done) => return Ok(Continue(done)),
                 Err(why) => why,
             };
-            if !core::mem::replace(&mut told, true) {
+            if !core::mem::replace(&mut is_logged, true) {
                 ::log::warn!("event=waiting {why}; trying again every {} s", RETRY.as_secs());
                 self.notify.status(&format!("waiting: {why}"));
             }
-            if let Some(over) = self.sleep(&why)? {
-                return Ok(over);
+            if let Some(interrupt) = self.sleep(&why)? {
+                return Ok(Break(interrupt));
             }
         }
     }
 
-    /// Until it is time to try again, or `Some`: until somebody wants something else.
-    fn sleep<T>(&mut self, why: &str) -> Result<Option<Waited<T>>, Failure> {
+    /// Sleeps until the next attempt is due or the wait is interrupted.
+    fn sleep(&mut self, why: &str) -> Result<Option<Interrupt>, Failure> {
         let until = clock::now() + RETRY;
         let mut events = Events::with_capacity(4);
         loop {
@@ -221,99 +253,84 @@ impl Waiting<'_> {
                 return Ok(None);
             }
             let left = self.notify.next_deadline().map_or(left, |at| left.min(at.since(now)));
-            match self.poll.poll(&mut events, Some(left)) {
+            match self.poller.poll.poll(&mut events, Some(left)) {
                 Err(error) if error.kind() != io::ErrorKind::Interrupted => {
                     return Err(Failure::system("cannot wait", &error));
                 }
                 _ => {}
             }
-            let signals: Vec<i32> = self.signals.pending().collect();
-            let came = |wanted: Signal| signals.contains(&wanted.as_raw());
-            if came(Signal::TERM) || came(Signal::INT) {
-                return Ok(Some(Waited::Stop));
-            }
-            let wanted = self.answer(why);
-            if wanted == Some(Wanted::Stop) {
-                return Ok(Some(Waited::Stop));
-            }
-            if wanted == Some(Wanted::Restart) || came(Signal::HUP) && read_anew(self.reload).is_ok() {
-                // The next program would not know of a signal that this one has caught meanwhile.
-                let ends = |signal| [Signal::TERM, Signal::INT].map(Signal::as_raw).contains(&signal);
-                let over = if self.signals.pending().any(ends) { Waited::Stop } else { Waited::Restart };
-                return Ok(Some(over));
+            self.accept_clients();
+            // Signals come last, because a restart would lose one that is still pending.
+            if let Some(interrupt) = self.answer_clients(why).max(self.handle_signals()) {
+                return Ok(Some(interrupt));
             }
         }
     }
 
-    /// Everybody is told what is waited for, unless it is to stop or to read the configuration anew.
-    fn answer(&mut self, why: &str) -> Option<Wanted> {
+    fn handle_signals(&mut self) -> Option<Interrupt> {
+        let interrupt = |signal| match Signal::from_named_raw(signal)? {
+            Signal::TERM | Signal::INT => Some(Interrupt::Stop),
+            Signal::HUP if check_config(self.config_path).is_ok() => Some(Interrupt::Reload),
+            _ => None,
+        };
+        self.poller.signals.pending().filter_map(interrupt).max()
+    }
+
+    fn accept_clients(&mut self) {
         while let Ok((socket, _)) = self.control.listener.accept() {
             if self.clients.len() >= CLIENTS_MAX {
                 self.clients.remove(0);
             }
             let mut client = Client::new(0, socket);
-            if client.register(self.poll.registry(), CONTROL).is_ok() {
+            if client.register(self.poller.poll.registry(), CONTROL).is_ok() {
                 self.clients.push(client);
             }
         }
-        let error = format!("picored has not started yet: {why}; it tries again every {} s", RETRY.as_secs());
+    }
+
+    fn answer_clients(&mut self, why: &str) -> Option<Interrupt> {
         let mut scratch = [0; 1024];
-        let (mut stop, mut restart) = (false, false);
-        let reload = &mut *self.reload;
+        let mut interrupt = None;
         self.clients.retain_mut(|client| {
-            loop {
-                let line = match client.next_line(&mut scratch) {
-                    Ok(None) => return true,
-                    Ok(Some(line)) => line,
-                    Err(_) => return false,
-                };
-                let reply = match Request::parse(&line) {
-                    Ok(Request::Stop) => {
-                        stop = true;
-                        reply_line(&Done { message: "stopping".into() })
+            while let Ok(line) = client.next_line(&mut scratch) {
+                let Some(line) = line else { return true };
+                let reply = match answer(&line, self.config_path, why) {
+                    Ok((wanted, reply)) => {
+                        interrupt = interrupt.max(Some(wanted));
+                        reply
                     }
-                    Ok(request @ (Request::Reload | Request::Restart)) => match read_anew(reload) {
-                        Ok(()) => {
-                            restart = true;
-                            restarting(&request)
-                        }
-                        Err(error) => error_line(&error),
-                    },
-                    _ => error_line(&error),
+                    Err(error) => error_line(&error),
                 };
                 if client.reply(&reply, false).is_err() {
-                    return false;
+                    break;
                 }
             }
+            false
         });
-        match (stop, restart) {
-            (true, _) => Some(Wanted::Stop),
-            (false, true) => Some(Wanted::Restart),
-            (false, false) => None,
-        }
+        interrupt
     }
 }
 
-/// What a client asked for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Wanted {
-    Stop,
-    Restart,
-}
-
-/// What who asked for it expects to hear: both come to the same here.
-fn restarting(request: &Request) -> String {
-    match request {
-        Request::Reload => {
-            let all = "everything (picored was still starting, and starts over)".to_owned();
-            reply_line(&Reloaded { changed: vec![all], ..Reloaded::default() })
+/// Accepts `stop`, `restart` and `reload`. Any other request is refused with the reason for the wait.
+fn answer(request: &[u8], config_path: &Path, why: &str) -> Result<(Interrupt, String), String> {
+    match Request::parse(request) {
+        Ok(Request::Stop) => Ok((Interrupt::Stop, reply_line(&Done { message: "stopping".into() }))),
+        Ok(Request::Restart) => {
+            check_config(config_path)?;
+            Ok((Interrupt::Restart, reply_line(&Done { message: "restarting".into() })))
         }
-        _ => reply_line(&Done { message: "restarting".into() }),
+        Ok(Request::Reload) => {
+            check_config(config_path)?;
+            let changed = vec!["everything (picored was still starting, and starts over)".to_owned()];
+            Ok((Interrupt::Reload, reply_line(&Reloaded { changed, ..Reloaded::default() })))
+        }
+        _ => Err(format!("picored has not started yet: {why}; it tries again every {} s", RETRY.as_secs())),
     }
 }
 
-fn read_anew(reload: &mut dyn FnMut() -> Result<(), String>) -> Result<(), String> {
-    reload().inspect_err(|error| ::log::warn!("event=reload-failed {error}"))
+fn check_config(path: &Path) -> Result<(), String> {
+    let checked = files::load(path).map(drop).map_err(|failure| failure.without_name(""));
+    checked.inspect_err(|error| ::log::warn!("event=reload-failed {error}"))
 }
 
 fn control_failure(path: &Path, error: &io::Error) -> Failure {
@@ -328,51 +345,5 @@ fn control_failure(path: &Path, error: &io::Error) -> Failure {
             text: format!("control socket {path}: the file exists and is not a socket"),
         },
         _ => Failure::system(&format!("control socket {path}"), error),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io::{BufRead, BufReader, Write};
-    use std::os::unix::net::UnixStream;
-    use std::time::Instant;
-
-    use super::*;
-
-    /// What comes of `cmd`, sent while an address is waited for that is not there: 192.0.2.0/24 is for documentation.
-    fn waiting(cmd: &'static str, reload: &mut dyn FnMut() -> Result<(), String>) -> (Opened, String) {
-        let path = std::env::temp_dir().join(format!("picored-sources-{}-{cmd}", std::process::id()));
-        let there = path.clone();
-        let client = std::thread::spawn(move || {
-            let began = Instant::now();
-            let mut socket = loop {
-                match UnixStream::connect(&there) {
-                    Ok(socket) => break socket,
-                    Err(error) => assert!(began.elapsed() < Duration::from_secs(60), "{error}"),
-                }
-                std::thread::sleep(Duration::from_millis(5));
-            };
-            writeln!(socket, "{{\"cmd\":\"{cmd}\"}}").unwrap();
-            let mut reply = String::new();
-            BufReader::new(socket).read_line(&mut reply).unwrap();
-            reply
-        });
-        let bind = [SocketAddr::from(([192, 0, 2, 77], 7946))];
-        let opened =
-            Sources::open(&bind, None, &[], &path, reload).unwrap_or_else(|failure| panic!("{failure:?}"));
-        (opened, client.join().unwrap())
-    }
-
-    #[test]
-    fn who_waits_reads_the_configuration_anew_when_asked_to() {
-        let mut reloads = 0;
-        let (opened, reply) = waiting("restart", &mut || {
-            reloads += 1;
-            Ok(())
-        });
-        // The client, once answered, may be gone already.
-        assert!(matches!(opened, Opened::Restart(_)));
-        assert!(reply.contains("restarting"), "{reply}");
-        assert_eq!(reloads, 1);
     }
 }

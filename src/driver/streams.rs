@@ -342,7 +342,7 @@ pub(super) mod tests {
             agent,
             PathBuf::new(),
             StateFile::new(PathBuf::new()),
-            Reader { reload: Box::new(|_| Err("no file".into())), check: Box::new(|| Err("no file".into())) },
+            Reader { reload: Box::new(|_, _| Err("no file".into())), path: PathBuf::new() },
         )
     }
 

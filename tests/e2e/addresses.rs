@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,6 +12,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::daemon::{Daemon, Folder, free_addr, picored, skip, wait_for};
+use crate::host::{assert_restart_runs_the_new_program, install, replace_program};
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -96,6 +98,10 @@ fn what_a_server_sends_comes_from_the_address_that_it_advertises() {
 
 /// picored on a machine of its own, whose network `script` sets up. `None`: that takes root.
 fn machine(script: &str) -> Option<Command> {
+    machine_with(script, Path::new(picored()))
+}
+
+fn machine_with(script: &str, program: &Path) -> Option<Command> {
     let may = Command::new("unshare").args(["--net", "ip", "link", "add", "eth0", "type", "veth"]).output();
     if !may.is_ok_and(|output| output.status.success()) {
         skip("no namespaces: this takes root, unshare and ip");
@@ -103,7 +109,7 @@ fn machine(script: &str) -> Option<Command> {
     }
     let script = format!("set -e; ip link set lo up; {script}; exec \"$0\" \"$@\"");
     let mut command = Command::new("unshare");
-    command.args(["--net", "--mount", "--uts", "sh", "-c", &script]).arg(picored());
+    command.args(["--net", "--mount", "--uts", "sh", "-c", &script]).arg(program);
     Some(command)
 }
 
@@ -258,15 +264,16 @@ fn packets_come_from_the_advertised_ipv6_address() {
 
 /// Goal: a server that gets another address tells it, also where any address may be bound, as beside keepalived.
 #[test]
-fn a_new_address_is_found_and_told() {
+fn an_address_change_restarts_the_running_program() {
     let network = format!(
         "{CARDS}; echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind; ip addr add 192.0.2.5/24 dev eth0; \
          ip route add default via 192.0.2.1"
     );
-    let Some(command) = machine(&network) else { return };
     let extra = json!({ "bind": "0.0.0.0:7946", "join": ["198.51.100.7"], "insecure": true });
     let mut node = Daemon::new("fra1", extra);
+    let Some(command) = machine_with(&network, &install(&node)) else { return };
     node.start_as(command);
+    replace_program(&node);
     assert_eq!(advertised(&node).as_deref(), Some("192.0.2.5:7946"));
     let script =
         "ip addr flush dev eth0; ip addr add 192.0.2.6/24 dev eth0; ip route add default via 192.0.2.1";
@@ -275,4 +282,7 @@ fn a_new_address_is_found_and_told() {
     assert!(moved.as_ref().is_ok_and(|output| output.status.success()), "{moved:?}");
     // Looked at once nothing can be sent from the old one, and again 10 s later.
     wait_for("the new address", SOON, || advertised(&node).as_deref() == Some("192.0.2.6:7946"));
+    let name = std::fs::read_to_string(format!("/proc/{}/comm", node.pid())).expect("it runs");
+    assert_eq!(name, "picored\n");
+    assert_restart_runs_the_new_program(&mut node);
 }

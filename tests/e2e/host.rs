@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{Shutdown, UdpSocket};
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -113,6 +114,51 @@ fn who_waits_for_its_address_reads_the_file_anew_when_asked_to() {
     assert!(daemon.is_running());
 }
 
+/// Installs the program as a link in the daemon's folder.
+pub fn install(daemon: &Daemon) -> PathBuf {
+    let path = daemon.folder.file("picored");
+    std::os::unix::fs::symlink(std::fs::canonicalize(picored()).expect("built"), &path).expect("own folder");
+    path
+}
+
+/// Replaces the installed program with one that exits with 42.
+pub fn replace_program(daemon: &Daemon) {
+    let new = daemon.folder.script("new", "#!/bin/sh\nexit 42\n");
+    std::fs::rename(new, daemon.folder.file("picored")).expect("own folder");
+}
+
+pub fn assert_restart_runs_the_new_program(daemon: &mut Daemon) {
+    let mut socket = UnixStream::connect(daemon.folder.file("picored.sock")).expect("the daemon listens");
+    socket.write_all(b"{\"cmd\":\"restart\"}\n").expect("the daemon reads");
+    assert_eq!(daemon.wait(SOON), Some(42));
+}
+
+#[test]
+fn a_waiting_daemon_runs_a_new_program_only_on_restart() {
+    let mut daemon = Daemon::new("n1", json!({ "bind": "192.0.2.77:7946", "insecure": true }));
+    daemon.spawn_as(Command::new(install(&daemon)));
+    let starts = || daemon.log().matches("event=waiting").count();
+    wait_for("it to wait", SOON, || starts() == 1);
+    replace_program(&daemon);
+    daemon.signal(rustix::process::Signal::HUP);
+    wait_for("it to start over after HUP", SOON, || starts() == 2);
+    assert!(daemon.run(&["reload"]).status.success());
+    wait_for("it to start over after reload", SOON, || starts() == 3);
+    assert_restart_runs_the_new_program(&mut daemon);
+}
+
+#[test]
+fn a_stop_signal_is_not_lost_while_the_daemon_starts_over() {
+    let mut daemon = Daemon::new("n1", json!({ "bind": "192.0.2.77:7946", "insecure": true }));
+    daemon.spawn();
+    wait_for("it to wait", SOON, || daemon.log().contains("event=waiting"));
+    let mut socket = UnixStream::connect(daemon.folder.file("picored.sock")).expect("the daemon listens");
+    socket.write_all(b"{\"cmd\":\"reload\"}\n").expect("the daemon reads");
+    std::io::read_to_string(socket).expect("the connection closes when the daemon starts over");
+    daemon.signal(rustix::process::Signal::TERM);
+    assert_eq!(daemon.wait(SOON), Some(0));
+}
+
 #[test]
 fn who_waits_for_its_address_can_be_stopped() {
     for command in [true, false] {
@@ -149,9 +195,10 @@ fn who_waits_for_its_address_takes_the_name_that_comes_with_it() {
         "-c",
         "ip link set lo up; echo localhost >/proc/sys/kernel/hostname; exec \"$0\" \"$@\"",
     ]);
-    command.arg(picored());
+    command.arg(install(&daemon));
     daemon.spawn_as(command);
     wait_for("it to wait", SOON, || daemon.log().contains("event=waiting"));
+    replace_program(&daemon);
     let script = "echo par7 >/proc/sys/kernel/hostname; ip addr add 192.0.2.77/32 dev lo";
     let target = daemon.pid().to_string();
     let come = Command::new("nsenter").args(["-t", &target, "-n", "-u", "sh", "-c", script]).output();
