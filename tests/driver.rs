@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 use mio::{Events, Poll, Token};
 use picored::check::attempt::{ExecTarget, Exit};
 use picored::delivery::{Run, Signal};
-use picored::driver::children::{Child, Job, Purpose, resolved};
-use picored::driver::secrets::Shown;
+use picored::driver::children::{Child, Job, Purpose, Shown, resolved};
 
 const TRAMPOLINE: &str = env!("CARGO_BIN_EXE_picored");
 const CHILD: Token = Token(9);

@@ -2,7 +2,6 @@
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use super::net::Sockets;
 use super::routes::{self, Address};
 use crate::config::address::is_private;
 use crate::membership::Target;
@@ -106,10 +105,9 @@ pub fn about_private(found: IpAddr, local: SocketAddr, join: &[IpAddr]) -> Optio
 
 /// The address that [`find_advertise`] gives now, if the machine does not have `old` any more (a new lease, or a move by its
 /// provider), or `old` was taken for want of one that `join` names. `None` also while there is none of that family.
-pub fn new_address(old: IpAddr, sockets: &Sockets) -> Option<IpAddr> {
-    let new = find_advertise(sockets.local, &sockets.join)?.ip();
-    let is_named =
-        || is_private(old) && !is_private(new) && addrs(&sockets.join).any(|addr| addr.ip() == new);
+pub fn new_address(old: IpAddr, local: SocketAddr, join: &[Target]) -> Option<IpAddr> {
+    let new = find_advertise(local, join)?.ip();
+    let is_named = || is_private(old) && !is_private(new) && addrs(join).any(|addr| addr.ip() == new);
     (may_replace(old, new) && (is_named() || !is_own(old))).then_some(new)
 }
 

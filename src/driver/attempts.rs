@@ -7,9 +7,9 @@ use std::path::Path;
 use mio::net::{TcpStream, UnixStream};
 use mio::{Interest, Registry, Token};
 
-use super::slots::{Slot, token};
+use super::slots::token;
 use super::unsent::write_some;
-use super::{Driver, net, small};
+use super::{Driver, Slot, net, small};
 use crate::agent::AttemptId;
 use crate::check::attempt::{HttpTarget, Outcome, Target};
 use crate::check::http::Exchange;

@@ -21,12 +21,12 @@ use rustix::process::{
     Pid, WaitId, WaitIdOptions, WaitOptions, kill_process, kill_process_group, wait, waitid,
 };
 
-use super::secrets::Shown;
 use super::statefile::StateFile;
 use super::unsent::Unsent;
 use crate::agent::AttemptId;
 use crate::check::attempt::{ExecTarget, Exit};
 use crate::config::keys;
+use crate::delivery::secrets::Secrets;
 use crate::delivery::{Run, RunId, Signal};
 use crate::limits::{CONFIG_FILE_MAX, HANDLERS_MAX, MEMBERS_MAX, OUTPUT_MAX};
 use crate::membership::{QueryId, ResolveId};
@@ -100,6 +100,26 @@ impl Purpose {
             Self::Secrets { handler, until } if **handler == *whose => Some(until.is_none()),
             _ => None,
         }
+    }
+}
+
+/// What is kept of a run's output.
+#[derive(Default)]
+pub struct Shown {
+    pub(super) handler: Box<str>,
+    pub(super) secrets: Secrets,
+    pub(super) problem: Option<String>,
+}
+
+impl Shown {
+    /// Without secrets, and with what was wrong with their file.
+    pub fn output(&self, output: &[u8]) -> Vec<u8> {
+        let mut shown = self.secrets.mask(output);
+        if let Some(problem) = &self.problem {
+            let end = if shown.last().is_none_or(|&byte| byte == b'\n') { "" } else { "\n" };
+            shown.extend(format!("{end}picored: {problem}\n").into_bytes());
+        }
+        shown
     }
 }
 

@@ -16,9 +16,9 @@ use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use super::children::STORE;
 use super::program::Program;
-use super::slots::{CONTROL, Slot, token};
+use super::slots::{CONTROL, token};
 use super::unsent::Unsent;
-use super::{Driver, small, usage};
+use super::{Driver, Slot, small, usage};
 use crate::agent::ClientId;
 use crate::control::Request;
 use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX, REQUEST_MAX};

@@ -4,8 +4,8 @@ use core::time::Duration;
 use std::io;
 
 use super::children::{Child, Job, Purpose, resolved, stored};
-use super::slots::{Slot, token};
-use super::{Driver, small};
+use super::slots::token;
+use super::{Driver, Slot, small};
 use crate::agent::AttemptId;
 use crate::check::attempt::{ExecTarget, Exit, Outcome, exec_outcome};
 use crate::delivery::{Run, RunId, Signal};

@@ -3,11 +3,9 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use super::Driver;
 use super::children::{Job, Purpose};
 use super::disk::Disk;
-use super::slots::Slot;
-use super::{files, log};
+use super::{Driver, Slot, files, log};
 use crate::agent::ClientId;
 use crate::check::attempt::Exit;
 use crate::delivery::Signal;

@@ -23,7 +23,7 @@ pub mod net;
 pub mod notify;
 pub mod program;
 mod routes;
-pub mod secrets;
+mod secrets;
 mod slots;
 mod sources;
 pub mod statefile;
@@ -48,7 +48,8 @@ use crate::delivery::Signal;
 use crate::limits::{PACKET_IN_MAX, PACKET_OUT_MAX, PACKETS_PER_TURN};
 use crate::membership;
 use crate::time::{Instant, earliest};
-use children::Purpose;
+use attempts::Attempt;
+use children::{Child, Purpose};
 use control::{Client, Control};
 use disk::Disk;
 use loading::{Asker, KeysToWrite, Loading};
@@ -56,10 +57,11 @@ use net::Sockets;
 use notify::Notify;
 use program::Program;
 use secrets::Preparing;
-use slots::{CONTROL, LISTENER, SIGNALS, Slot, Slots, UDP};
+use slots::{CONTROL, LISTENER, SIGNALS, Slots, UDP};
 pub use sources::{ALREADY_RUNNING, Failure, Opened, Poller, SYSTEM_ERROR, Sources};
 use statefile::StateFile;
 use storing::Storing;
+use streams::Stream;
 
 /// How often the core is told the date. A machine without a clock battery learns it some time after its start, and the
 /// state file must not hold the wrong one for long.
@@ -89,7 +91,7 @@ pub struct Driver {
     signals: Signals,
     sockets: Sockets,
     control: Control,
-    slots: Slots,
+    slots: Slots<Slot>,
     trampoline: PathBuf,
     state: StateFile,
     storing: Storing,
@@ -117,6 +119,14 @@ pub struct Driver {
     /// An automatic restart must not pick up a program that the operator has not asked for yet.
     restart_as: Program,
     exit: Option<End>,
+}
+
+/// What a slot holds. A child has one even without pipes.
+enum Slot {
+    Stream(Stream),
+    Attempt(Attempt),
+    Client(Client),
+    Child(Box<Child>),
 }
 
 /// How the loop ends.
@@ -152,7 +162,7 @@ impl Driver {
             signals,
             sockets,
             control,
-            slots: Slots::default(),
+            slots: Slots::new(),
             trampoline,
             state,
             storing: Storing::default(),
@@ -193,7 +203,11 @@ impl Driver {
             self.notify.stopping();
         }
         self.control.remove(&self.trampoline);
-        Ended { how, clients: self.slots.into_clients() }
+        let clients = self.slots.into_values().filter_map(|slot| match slot {
+            Slot::Client(client) => Some(client),
+            _ => None,
+        });
+        Ended { how, clients: clients.collect() }
     }
 
     fn run_loop(&mut self) -> io::Result<End> {
@@ -379,7 +393,7 @@ impl Driver {
     /// anew tells the new one, and nobody notices more of it than that.
     fn watch_address(&mut self, now: Instant) {
         let Some(old) = self.found else { return };
-        let new = advertise::new_address(old, &self.sockets);
+        let new = advertise::new_address(old, self.sockets.local, &self.sockets.join);
         let before = core::mem::replace(&mut self.moves_to, new);
         // Seen twice: an interface that is set up anew may have another one for a moment.
         if new.is_some() && before == new {

@@ -3,14 +3,13 @@
 
 use core::time::Duration;
 
-use super::Driver;
-use super::children::{Job, Purpose};
+use super::children::{Job, Purpose, Shown};
 use super::disk::Disk;
 use super::loading::hangs;
-use super::slots::Slot;
+use super::{Driver, Slot};
 use crate::check::attempt::Exit;
+use crate::delivery::secrets;
 use crate::delivery::secrets::file::{self, Variables};
-use crate::delivery::secrets::{self, Secrets};
 use crate::delivery::{Run, RunId};
 use crate::time::Instant;
 
@@ -40,26 +39,6 @@ impl Preparing {
     fn set_failed(&mut self, handler: &str, has_failed: bool) {
         self.failed.retain(|name| **name != *handler);
         self.failed.extend(has_failed.then(|| handler.into()));
-    }
-}
-
-/// What is kept of a run's output.
-#[derive(Default)]
-pub struct Shown {
-    handler: Box<str>,
-    secrets: Secrets,
-    problem: Option<String>,
-}
-
-impl Shown {
-    /// Without secrets, and with what was wrong with their file.
-    pub fn output(&self, output: &[u8]) -> Vec<u8> {
-        let mut shown = self.secrets.mask(output);
-        if let Some(problem) = &self.problem {
-            let end = if shown.last().is_none_or(|&byte| byte == b'\n') { "" } else { "\n" };
-            shown.extend(format!("{end}picored: {problem}\n").into_bytes());
-        }
-        shown
     }
 }
 

@@ -2,10 +2,6 @@
 
 use mio::Token;
 
-use super::attempts::Attempt;
-use super::children::Child;
-use super::control::Client;
-use super::streams::Stream;
 use crate::limits::{ATTEMPTS_MAX, CHILDREN_MAX, CLIENTS_MAX, STREAMS_MAX};
 
 /// The datagram socket.
@@ -22,27 +18,16 @@ const FIRST: usize = 8;
 /// Everything at once.
 pub const SLOTS_MAX: usize = STREAMS_MAX + ATTEMPTS_MAX + CLIENTS_MAX + CHILDREN_MAX;
 
-/// What a slot holds. A child has one even without pipes.
-pub enum Slot {
-    Stream(Stream),
-    Attempt(Attempt),
-    Client(Client),
-    Child(Box<Child>),
-}
-
 /// A table of at most [`SLOTS_MAX`] entries. An entry that is closed leaves its number unused until
 /// [`Slots::release_closed`], so that an event already fetched cannot reach a newcomer.
-#[derive(Default)]
-pub struct Slots {
-    slots: Vec<Entry>,
+pub struct Slots<T> {
+    slots: Vec<Entry<T>>,
 }
 
-#[derive(Default)]
-enum Entry {
-    #[default]
+enum Entry<T> {
     Free,
     Closed,
-    Used(Slot),
+    Used(T),
 }
 
 /// The token of slot `index`.
@@ -55,7 +40,11 @@ pub fn index(token: Token) -> Option<usize> {
     token.0.checked_sub(FIRST)
 }
 
-impl Slots {
+impl<T> Slots<T> {
+    pub fn new() -> Self {
+        Self { slots: Vec::new() }
+    }
+
     /// A number for a newcomer. `None`: the table is full.
     pub fn vacant(&mut self) -> Option<usize> {
         if let Some(free) = self.slots.iter().position(|entry| matches!(entry, Entry::Free)) {
@@ -69,13 +58,13 @@ impl Slots {
     }
 
     /// Puts `slot` where [`Slots::vacant`] said.
-    pub fn put(&mut self, index: usize, slot: Slot) {
+    pub fn put(&mut self, index: usize, slot: T) {
         if let Some(entry) = self.slots.get_mut(index) {
             *entry = Entry::Used(slot);
         }
     }
 
-    pub fn get_mut(&mut self, index: usize) -> Option<&mut Slot> {
+    pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
         match self.slots.get_mut(index)? {
             Entry::Used(slot) => Some(slot),
             _ => None,
@@ -83,7 +72,7 @@ impl Slots {
     }
 
     /// Takes it out; its descriptor closes when the caller drops it.
-    pub fn close(&mut self, index: usize) -> Option<Slot> {
+    pub fn close(&mut self, index: usize) -> Option<T> {
         let entry = self.slots.get_mut(index)?;
         if !matches!(entry, Entry::Used(_)) {
             return None;
@@ -106,7 +95,7 @@ impl Slots {
         }
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (usize, &Slot)> {
+    pub fn iter(&self) -> impl Iterator<Item = (usize, &T)> {
         self.slots.iter().enumerate().filter_map(|(index, entry)| match entry {
             Entry::Used(slot) => Some((index, slot)),
             _ => None,
@@ -114,21 +103,19 @@ impl Slots {
     }
 
     /// The first slot that `is` says is wanted.
-    pub fn find(&self, is: impl Fn(&Slot) -> bool) -> Option<usize> {
+    pub fn find(&self, is: impl Fn(&T) -> bool) -> Option<usize> {
         self.iter().find(|(_, slot)| is(slot)).map(|(index, _)| index)
     }
 
-    pub fn count(&self, is: impl Fn(&Slot) -> bool) -> usize {
+    pub fn count(&self, is: impl Fn(&T) -> bool) -> usize {
         self.iter().filter(|(_, slot)| is(slot)).count()
     }
 
-    /// Closes all but the clients.
-    pub fn into_clients(self) -> Vec<Client> {
-        let client = |entry| match entry {
-            Entry::Used(Slot::Client(client)) => Some(client),
+    pub fn into_values(self) -> impl Iterator<Item = T> {
+        self.slots.into_iter().filter_map(|entry| match entry {
+            Entry::Used(slot) => Some(slot),
             _ => None,
-        };
-        self.slots.into_iter().filter_map(client).collect()
+        })
     }
 
     /// One past the last number in use.
@@ -141,16 +128,11 @@ impl Slots {
 mod tests {
     use super::*;
 
-    fn client(id: u32) -> Slot {
-        let (socket, _) = mio::net::UnixStream::pair().expect("a socket pair");
-        Slot::Client(Client::new(id, socket))
-    }
-
     #[test]
     fn a_closed_slot_is_not_given_away_before_the_turn_ends() {
-        let mut slots = Slots::default();
+        let mut slots = Slots::<u32>::new();
         let first = slots.vacant().unwrap();
-        slots.put(first, client(1));
+        slots.put(first, 1);
         assert!(slots.close(first).is_some());
         assert!(slots.close(first).is_none() && slots.get_mut(first).is_none());
         assert_ne!(slots.vacant(), Some(first));
@@ -160,7 +142,7 @@ mod tests {
 
     #[test]
     fn the_table_ends_at_its_limit() {
-        let mut slots = Slots::default();
+        let mut slots = Slots::<u32>::new();
         for n in 0..SLOTS_MAX {
             let index = slots.vacant().unwrap();
             slots.slots[index] = Entry::Closed;

@@ -5,8 +5,7 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use super::children::{Child, Job, Purpose, stored};
-use super::slots::Slot;
-use super::{Driver, small};
+use super::{Driver, Slot, small};
 use crate::check::attempt::Exit;
 use crate::delivery::{Run, RunId, Signal};
 use crate::time::Instant;

@@ -8,9 +8,9 @@ use std::net::Shutdown;
 use mio::net::TcpStream;
 use mio::{Interest, Token};
 
-use super::slots::{Slot, token};
+use super::slots::token;
 use super::unsent::Unsent;
-use super::{Driver, net, small};
+use super::{Driver, Slot, net, small};
 use crate::limits::{OWN_STREAMS, STREAM_MAX, STREAMS_MAX};
 use crate::membership::{StreamEvent, StreamId};
 use crate::time::Instant;
