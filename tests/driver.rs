@@ -1,7 +1,4 @@
-//! Children for real: what handlers do wrong in practice, and what must not come of it.
-//!
-//! The trampoline is the built binary. No test sleeps for a fixed time: each waits for what it claims, and
-//! gives up after a generous limit.
+//! Tests the driver with real child processes that misbehave. The trampoline is the built binary.
 
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
@@ -10,7 +7,7 @@ use std::time::{Duration, Instant};
 use mio::{Events, Poll, Token};
 use picored::check::attempt::{ExecTarget, Exit};
 use picored::delivery::{Run, Signal};
-use picored::driver::children::{Child, Job, Purpose, Shown, resolved};
+use picored::driver::children::{Child, Job, OutputFilter, Purpose, resolved};
 
 const TRAMPOLINE: &str = env!("CARGO_BIN_EXE_picored");
 const CHILD: Token = Token(9);
@@ -65,7 +62,7 @@ impl Running {
         String::from_utf8_lossy(self.child.output()).into_owned()
     }
 
-    /// Until it has printed `text`.
+    /// Runs the child until it has printed `text`.
     fn until_it_says(&mut self, text: &str) {
         while !self.output().contains(text) {
             assert_eq!(self.turn(), None, "{}", self.output());
@@ -84,7 +81,7 @@ fn run(argv: &[&str]) -> Run {
 }
 
 fn start(argv: &[&str]) -> Running {
-    Running::start(Job::run(&mut run(argv)), Purpose::Run { id: 1, shown: Shown::default() })
+    Running::start(Job::run(&mut run(argv)), Purpose::Run { id: 1, filter: OutputFilter::default() })
 }
 
 fn shell(script: &str) -> Running {
@@ -112,7 +109,7 @@ fn descriptors() -> usize {
     std::fs::read_dir("/proc/self/fd").unwrap().count()
 }
 
-/// What may be open in a child: 0 to 2, and what was open here without close-on-exec before any test.
+/// Returns the descriptors that a child may have: 0 to 2, and any that the test inherited without close-on-exec.
 fn inherited() -> Vec<u32> {
     let open = std::fs::read_dir("/proc/self/fdinfo").unwrap().flatten();
     let passed_on = open.filter_map(|entry| {
@@ -163,11 +160,12 @@ fn a_program_gets_its_environment_and_nothing_else() {
 }
 
 #[test]
-fn a_name_that_no_variable_can_hold_stops_no_run() {
+fn a_nul_in_a_variable_does_not_prevent_the_run() {
     let _alone = alone();
     let mut run = run(&["/bin/sh", "-c", "echo \"$PICORED_NODE\""]);
     run.env.push(("PICORED_NODE".into(), "a\0b\tc".into()));
-    let mut child = Running::start(Job::run(&mut run), Purpose::Run { id: 1, shown: Shown::default() });
+    let mut child =
+        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     assert_eq!(child.end(), Exit::Code(0));
     assert_eq!(child.output(), "a\u{fffd}b\tc\n");
 }
@@ -177,7 +175,8 @@ fn stdin_arrives_whole_and_is_closed() {
     let _alone = alone();
     let mut run = run(&["/bin/sh", "-c", "sleep 0.1; wc -c"]);
     run.stdin = vec![b'x'; 300_000]; // more than a pipe holds
-    let mut child = Running::start(Job::run(&mut run), Purpose::Run { id: 1, shown: Shown::default() });
+    let mut child =
+        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     assert_eq!(child.end(), Exit::Code(0));
     assert_eq!(child.output().trim(), "300000");
 }
@@ -187,7 +186,8 @@ fn a_program_that_does_not_read_its_stdin_is_no_problem() {
     let _alone = alone();
     let mut run = run(&["/bin/true"]);
     run.stdin = vec![b'x'; 300_000];
-    let mut child = Running::start(Job::run(&mut run), Purpose::Run { id: 1, shown: Shown::default() });
+    let mut child =
+        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     assert_eq!(child.end(), Exit::Code(0));
 }
 
@@ -203,7 +203,7 @@ fn a_program_that_hangs_is_ended_with_its_group() {
 }
 
 #[test]
-fn one_that_ignores_term_is_killed() {
+fn a_program_that_ignores_term_is_killed() {
     let _alone = alone();
     let mut child = shell("trap '' TERM; echo ready; while :; do sleep 0.01; done");
     child.until_it_says("ready");
@@ -226,7 +226,7 @@ fn a_signal_right_after_the_start_is_not_lost() {
 }
 
 #[test]
-fn what_a_program_leaves_running_dies_with_it() {
+fn background_processes_die_with_the_program() {
     let _alone = alone();
     let mut child = shell("sleep 1000 & echo $!");
     assert_eq!(child.end(), Exit::Code(0));
@@ -272,7 +272,7 @@ fn a_check_keeps_the_start_of_its_output() {
 }
 
 #[test]
-fn programs_that_cannot_be_run_say_so_in_the_way_of_shells() {
+fn programs_that_cannot_run_get_the_shells_exit_codes() {
     let _alone = alone();
     for (argv, code, says) in [
         (&["/no/such/program"][..], 127, "no such file"),
@@ -300,7 +300,7 @@ fn a_trampoline_that_is_not_there_is_an_error_at_once() {
     let spawned = Child::spawn(
         Path::new("/no/such/picored"),
         Job::run(&mut run),
-        Purpose::Run { id: 1, shown: Shown::default() },
+        Purpose::Run { id: 1, filter: OutputFilter::default() },
     );
     assert_eq!(spawned.err().unwrap().kind(), std::io::ErrorKind::NotFound);
     assert_eq!(descriptors(), before);
@@ -311,7 +311,8 @@ fn another_user_has_its_groups_and_home() {
     let _alone = alone();
     let mut run = run(&["/bin/sh", "-c", "id -un; id -G; echo $HOME; id -G nobody"]);
     run.user = Some("nobody".into());
-    let mut child = Running::start(Job::run(&mut run), Purpose::Run { id: 1, shown: Shown::default() });
+    let mut child =
+        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     let (exit, output) = (child.end(), child.output());
     match exit {
         Exit::Code(0) => {
@@ -324,17 +325,18 @@ fn another_user_has_its_groups_and_home() {
             );
             assert_eq!(output.lines().nth(1), output.lines().nth(3), "its groups: {output}");
         }
-        // Not root: it cannot, and says so.
+        // Only root can change the user.
         exit => assert!(exit == Exit::Code(126) && output.contains("does not run as root"), "{output}"),
     }
 }
 
 #[test]
-fn an_unknown_user_is_never_run_as_oneself() {
+fn an_unknown_user_fails_the_run() {
     let _alone = alone();
     let mut run = run(&["/bin/echo", "ran"]);
     run.user = Some("no-such-user".into());
-    let mut child = Running::start(Job::run(&mut run), Purpose::Run { id: 1, shown: Shown::default() });
+    let mut child =
+        Running::start(Job::run(&mut run), Purpose::Run { id: 1, filter: OutputFilter::default() });
     assert_eq!(child.end(), Exit::Code(126));
     assert!(child.output().contains("not in /etc/passwd"), "{}", child.output());
 }
@@ -347,9 +349,12 @@ fn signals_that_our_parent_ignored_work_again() {
     std::fs::write(&trampoline, format!("#!/bin/sh\ntrap '' HUP INT USR1\nexec {TRAMPOLINE} \"$@\"\n"))
         .unwrap();
     std::fs::set_permissions(&trampoline, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
-    let child =
-        Child::spawn(&trampoline, Job::run(&mut run), Purpose::Run { id: 1, shown: Shown::default() })
-            .unwrap();
+    let child = Child::spawn(
+        &trampoline,
+        Job::run(&mut run),
+        Purpose::Run { id: 1, filter: OutputFilter::default() },
+    )
+    .unwrap();
     let poll = Poll::new().unwrap();
     let mut child =
         Running { child, poll, scratch: vec![0; 4096], started: Instant::now(), longest: Duration::ZERO };

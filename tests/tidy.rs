@@ -1,11 +1,11 @@
-//! Keeps the house as `src/lib.rs` describes it: modules use only what is above them, only `driver` and
-//! `cli` touch the operating system, files stay readable. Works on text: no comments, no strings.
+//! Enforces the structure that `src/lib.rs` describes. Modules use only lower layers, only `driver` and `cli` use the
+//! operating system, and files stay short. The scan ignores comments and strings.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What only [`OUTSIDE`] may name: clock, entropy, random order, files, processes, sockets.
+/// What only [`IO_MODULES`] may name: clock, entropy, random order, files, processes, sockets.
 const FORBIDDEN: [&str; 15] = [
     "std::time::Instant",
     "SystemTime",
@@ -23,8 +23,8 @@ const FORBIDDEN: [&str; 15] = [
     "rustix",
     "getrandom",
 ];
-/// Modules that may.
-const OUTSIDE: [&str; 3] = ["driver", "cli", "main"];
+/// The modules that may use the operating system.
+const IO_MODULES: [&str; 3] = ["driver", "cli", "main"];
 const LINES_MAX: usize = 700;
 
 /// Module → number of its layer.
@@ -94,7 +94,7 @@ fn scan(layers: &Layers, file: &Path, text: &str) -> Vec<String> {
             problems.push(format!("{module} (layer {ours}) uses {used} (layer {theirs})"));
         }
     }
-    if !OUTSIDE.contains(&module) {
+    if !IO_MODULES.contains(&module) {
         for path in paths(&code).iter().map(|path| format!("::{}::", path.join("::"))) {
             let named = FORBIDDEN.iter().filter(|word| path.contains(&format!("::{word}::")));
             problems.extend(named.map(|word| format!("names {word}")));
@@ -203,7 +203,7 @@ fn without_tests(code: &[String]) -> Vec<String> {
 fn paths(code: &[String]) -> Vec<Vec<String>> {
     let is_word = |token: &String| token.starts_with(|c: char| c.is_alphabetic() || c == '_');
     let mut paths = Vec::new();
-    // What stands before each open group; an ordinary block starts with nothing.
+    // The prefix of each open group. An ordinary block has an empty one.
     let mut groups: Vec<Vec<String>> = Vec::new();
     let mut path: Vec<String> = Vec::new();
     let mut joined = false;
@@ -237,7 +237,7 @@ fn problems(file: &str, text: &str) -> Vec<String> {
 }
 
 #[test]
-fn paths_that_point_down_the_table_are_found() {
+fn uses_of_higher_layers_are_found() {
     for bad in [
         "use crate::view::Instance;",
         "use crate::{rng::Rng, view::Instance};",
@@ -259,7 +259,7 @@ fn paths_that_point_down_the_table_are_found() {
 }
 
 #[test]
-fn paths_that_may_be_are_not_found() {
+fn allowed_paths_are_accepted() {
     for good in [
         "use crate::{wire::{A, B}, check::App}; use crate::time::Instant;",
         "// use crate::view;\n/* crate::view /* */ crate::view */ const A: &str = \"crate::view\";",
@@ -274,7 +274,7 @@ fn paths_that_may_be_are_not_found() {
 }
 
 #[test]
-fn what_only_the_driver_may_name_is_found() {
+fn io_outside_the_driver_is_found() {
     for word in FORBIDDEN {
         assert_eq!(problems("wire/mod.rs", &format!("fn f() {{ let x = {word}::g(); }}")).len(), 1, "{word}");
         assert_eq!(problems("driver/mod.rs", &format!("use {word};")), [""; 0]);

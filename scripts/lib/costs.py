@@ -97,7 +97,7 @@ def counted_by_perf(said: str) -> int | None:
 
 
 def strace(pids: str, seconds: float) -> int | None:
-    """It slows what it watches, which makes no other calls because of that."""
+    """Tracing slows the process down, but does not change its system calls."""
     done = subprocess.run(
         ["timeout", "--signal=INT", str(seconds), "strace", "-f", "-c", "-p", pids], capture_output=True, text=True
     )

@@ -79,7 +79,7 @@ def app_state(apps: list[dict[str, str]]) -> str:
     return next((app["state"] for app in apps if app["name"] == "web"), "none")
 
 
-# Events that every node has of its own, at about the same time: not news after the first.
+# Every node raises these events at about the same time, so only the first is shown.
 OWN_BUSINESS = {"config", "started", "settled", "join", "join-failed", "publish", "guard-over"}
 
 

@@ -88,7 +88,7 @@ def of_samples(samples: Sequence[float | None], limit: int | None = None) -> Fig
 
 
 def percentile(values: Sequence[float], percent: int) -> float:
-    """The least of the values that so many of a hundred do not exceed."""
+    """Returns the percentile by the nearest-rank method."""
     return values[max(0, math.ceil(len(values) * percent / 100) - 1)]
 
 
@@ -97,7 +97,7 @@ def number(value: float, digits: int) -> str:
 
 
 def ratio(value: float | None, own: float | None) -> str:
-    """How many times picored's, or nothing where that says nothing."""
+    """Returns the ratio to picored's figure, or nothing if it is meaningless."""
     if not own or value is None:
         return ""
     times = value / own
@@ -129,7 +129,7 @@ def table(result: Comparison) -> str:
 
 
 def section(result: Result) -> str:
-    """What stands between the markers: of which run, and the table."""
+    """Returns the text between the markers: the caption and the table."""
     machine, repeats = result["machine"], result["settings"]
     versions = "; ".join(
         f"{result['titles'][kind]} {version}" for kind, version in result["versions"].items() if kind != OWN

@@ -83,7 +83,7 @@ class Picored(Kind):
         return output(self.program, "--version")
 
     def argv(self, node: Node, join: list[str], drill: bool) -> list[str]:
-        """In the drills there is an event handler, too: it is what Serf's are."""
+        """The failure tests add an event handler, which corresponds to Serf's handlers."""
         write = f">>{node.folder}/told"
         sync = script(node.folder / "sync", f'echo "$(date +%s.%N) sync $PICORED_UP_ADDRS" {write}')
         event = script(node.folder / "event", f'echo "$(date +%s.%N) event $PICORED_NODE" {write}')
@@ -193,7 +193,7 @@ class Memberlist(Kind):
         found = re.match(r'\{.*"event":"(ready|join|leave)"', line)
         if not found:
             return None
-        # What left and what failed are one to it; nobody leaves here.
+        # memberlist reports leaving and failing alike, and no node leaves here.
         return json.loads(line).get("name", ""), {"ready": READY, "join": ALIVE, "leave": FAILED}[found[1]]
 
 
@@ -290,7 +290,7 @@ class Listener:
         self.selector.register(process.stdout, selectors.EVENT_READ, [node, process, b""])
 
     def wait(self, condition: Callable[[], bool], seconds: float) -> bool:
-        """Whether it came true; looked at after each line that anybody writes."""
+        """Returns whether the condition came true. It is checked after each log line."""
         with self.news:
             return self.news.wait_for(condition, seconds)
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 WIDTH, HEIGHT = 360, 260  # of one panel
 LEFT, RIGHT, TOP, BOTTOM = 48, 24, 64, 38
-# Okabe and Ito's, which all can tell apart; dashes for who prints it in grey.
+# Okabe and Ito's colour-blind-safe palette, with dashes for greyscale printing.
 STYLES = [("#0072b2", ""), ("#d55e00", "6 3"), ("#009e73", "2 3")]
 
 Lines = Sequence[tuple[str, Sequence[float]]]

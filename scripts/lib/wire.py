@@ -99,7 +99,7 @@ class Wire:
 
     @contextlib.contextmanager
     def within(self, i: int) -> Iterator[None]:
-        """What this thread starts or opens meanwhile is at node `i`."""
+        """Enters the network namespace of node `i` for this thread."""
         enter(self.spaces[i])
         try:
             yield
@@ -122,7 +122,7 @@ class Wire:
         return False
 
     def lose(self, percent: int) -> None:
-        """From now on each node loses so many of a hundred packets that reach it."""
+        """Makes each node drop this percentage of its incoming packets."""
         for i in self.spaces:
             with self.within(i):
                 subprocess.run(
@@ -144,7 +144,7 @@ class Wire:
     def close(self) -> None:
         for space in self.spaces.values():
             os.close(space)
-        # The links by name, for a namespace without a name goes when the kernel has time.
+        # Delete the links explicitly, because the kernel removes an unnamed namespace only later.
         ip(
             "".join(f"link del v{self.number}-{i}\nnetns del {self.number}-{i}\n" for i in self.spaces)
             + f"link del b{self.number}\n"

@@ -1,4 +1,4 @@
-//! `picored run`: from the configuration file to the loop, in the foreground or for cron.
+//! `picored run`: starts the daemon, in the foreground or from cron.
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
@@ -30,32 +30,30 @@ use crate::driver::{
 use crate::membership::Target;
 use crate::rng::Seed;
 
-/// The word for the detached daemon: `__daemon CONFIG`.
+/// The internal command that runs the detached daemon: `__daemon CONFIG`.
 pub const DAEMON: &str = "__daemon";
 
-/// A detached daemon that has not failed by then waits for the network, or runs.
+/// How long `run --cron` watches a new daemon. One that has not failed by then is running or waiting for the network.
 const START_MAX: Duration = Duration::from_secs(3);
 const START_POLL: Duration = Duration::from_millis(20);
-/// As much of its complaints as is passed on.
-const COMPLAINT_MAX: u64 = 64 * 1024;
+/// The most bytes of the daemon's stderr that are passed on to cron.
+const STDERR_MAX: u64 = 64 * 1024;
 
-/// Runs the daemon until it ends, or, for cron, starts one in the background unless there is one.
-/// Gives the exit code; what a person must know was printed.
+/// Runs the daemon and returns the exit code. With `cron`, starts one in the background unless one is running.
 pub fn run(config_path: &Path, cron: bool) -> u8 {
     let (Ok(code) | Err(code)) = if cron { run_for_cron(config_path) } else { serve(config_path) };
     code
 }
 
-/// `Err`: the exit code; what is wrong was printed.
+/// On failure, prints the problems and returns the exit code.
 fn load(config_path: &Path) -> Result<Config, u8> {
     files::load(config_path).map_err(|failure| {
-        // Complete, and several lines if there are several problems.
         let _ = writeln!(io::stderr(), "{}", failure.text(", not started"));
         exit::CONFIGURATION
     })
 }
 
-/// What [`run`] started for cron: cuts itself loose and is the daemon.
+/// Detaches from cron's session and runs the daemon.
 pub fn daemon(config_path: &Path) -> u8 {
     // Fails only if we lead a session already.
     let _ = rustix::process::setsid();
@@ -63,7 +61,7 @@ pub fn daemon(config_path: &Path) -> u8 {
     run(config_path, false)
 }
 
-/// Says why, and gives the exit code.
+/// Prints `text` and returns `code`.
 fn fail(code: u8, text: &str) -> u8 {
     complain(text);
     code
@@ -114,7 +112,7 @@ fn open_files(config: &mut Config) -> Result<(StateLock, StateFile), u8> {
     let logs_to_file = config.log.file.is_some();
     let log_file = Path::new(config.log.file.as_deref().unwrap_or("/dev/null"));
     let path = PathBuf::from(&*config.state);
-    let [log_hangs, state_hangs] = children::hang([(logwriter::LOG, log_file), ("state", &path)]);
+    let [log_hangs, state_hangs] = children::find_hung_disks([(logwriter::LOG, log_file), ("state", &path)]);
     open_log(config, log_hangs);
     let (lock, state) = match state_hangs {
         true => (StateLock::none(&path), StateFile::hanging(path)),
@@ -130,21 +128,21 @@ fn open_files(config: &mut Config) -> Result<(StateLock, StateFile), u8> {
         ::log::warn!("event=config path={} {}", note.path, note.text);
     }
     if let Some(path) = &config.agent.keys_file {
-        keyfile::clear_rest(Path::new(&**path));
+        keyfile::remove_temp_file(Path::new(&**path));
     }
     Ok((lock, state))
 }
 
 fn open_log(config: &mut Config, log_hangs: bool) {
     if log_hangs {
-        log::turn_to(&config.log);
+        log::switch_to(&config.log);
         complain(&format!(
             "log.file {}: the disk hangs; logging resumes when it responds",
             config.log.file.as_deref().unwrap_or_default()
         ));
     } else if let Err(error) = log::init(&config.log) {
-        log::init_without(&config.log);
-        // Not in effect, and like no other one, so that the next reload takes up what the file says then.
+        log::init_unopened(&config.log);
+        // No valid configuration has these values, so the next reload sees a change and tries the file again.
         let file = config.log.file.take().unwrap_or_default();
         config.log.max_size = 0;
         ::log::warn!("event=log-failed file={file} {error}; logging to standard error");
@@ -200,12 +198,12 @@ fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
     Ok(Agent::with_state(config.agent.clone(), seed, clock::now(), clock::unix_now(), saved))
 }
 
-/// What `reload` takes over: the file as it was just read, held against what runs.
+/// Returns the function that compares a reloaded file with the running configuration.
 fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
     Box::new(move |mut disk, words| {
         let new = files::load_from(&config_path, &mut disk)
             .map_err(|failure| failure.without_name(", nothing was changed"))?;
-        // Before anything is taken over: all or nothing.
+        // Check everything first, so that a failed reload changes nothing.
         if let Some(problem) = running.reload_problem(&new, words) {
             return Err(format!("{}: {problem}; nothing was changed", config_path.display()));
         }
@@ -214,13 +212,13 @@ fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
         let log = (new.log != running.log).then(|| new.log.clone());
         let reload = running.reload(new);
         if let Some(log) = log {
-            log::turn_to(&log);
+            log::switch_to(&log);
         }
         Ok(Box::new(reload))
     })
 }
 
-/// Does not return if the process goes on as another program.
+/// Returns the exit code. After a successful restart it does not return.
 fn finish(ended: io::Result<End>, program: &Path) -> u8 {
     let code = match ended {
         Ok(End::Exit(code)) => code,
@@ -239,17 +237,15 @@ fn finish(ended: io::Result<End>, program: &Path) -> u8 {
     code
 }
 
-/// From the kernel.
 fn seed() -> Result<Seed, getrandom::Error> {
     let mut nonce = [0; 12];
     getrandom::fill(&mut nonce)?;
     Ok(Seed { rng: getrandom::u64()?, nonce })
 }
 
-/// Silent and well if a daemon runs and answers; starts one if there is none or it hangs.
+/// Starts a daemon if none is running, and replaces one that hangs. Prints nothing if all is well.
 ///
-/// What is wrong with the file matters to one that is to start, not to one that runs. One that hangs is ended only for
-/// a file that another can start with.
+/// An invalid configuration matters only when a daemon must start. A hung daemon is then left running.
 fn run_for_cron(config_path: &Path) -> Result<u8, u8> {
     let named = client::named(config_path);
     // Ask before touching the lock, because its disk may hang while the daemon is healthy.
@@ -291,7 +287,7 @@ fn run_for_cron(config_path: &Path) -> Result<u8, u8> {
 
 fn start_detached(config_path: &OsStr) -> io::Result<Child> {
     let mut command = Command::new(children::trampoline());
-    // Cron's own manager, if it tells its children of it, has nothing to do with us.
+    // These variables are meant for cron itself.
     for name in notify::VARIABLES {
         command.env_remove(name);
     }
@@ -300,54 +296,54 @@ fn start_detached(config_path: &OsStr) -> io::Result<Child> {
         .args([OsStr::new(DAEMON), config_path])
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(Stdio::piped()) // heard only until it has started
+        .stderr(Stdio::piped()) // read only during start-up
         .spawn()
 }
 
-/// What keeps it from starting is said here, where cron mails it.
+/// Prints start-up errors, so that cron mails them.
 fn watch_start(mut child: Child, named: &Named) -> u8 {
     let start = Instant::now();
     while start.elapsed() < START_MAX {
         match child.try_wait() {
             Ok(Some(status)) => {
                 let code = status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(exit::SYSTEM);
-                return pass_on(child, code);
+                return forward_failure(child, code);
             }
-            // The socket alone says little: what it listens to besides is opened after that.
+            // Wait for an answer, because the control socket opens before the gossip port does.
             Ok(None) if connect(&named.control).and_then(ask).is_ok_and(|answered| answered) => break,
             _ => thread::sleep(START_POLL),
         }
     }
-    // Who answered may be another cron job's, and ours be about to end, for that reason and no other.
+    // The answer may have come from another cron job's daemon. Ours is then about to exit, which is not worth a mail.
     if Pid::from_raw(child.id().cast_signed()).is_some_and(|pid| still_holds(named, pid)) {
-        pass_complaints_on(child);
+        forward_warnings(child);
     }
     exit::DONE
 }
 
-/// What it complained of and runs nevertheless; its log, if that goes there as well, is not for a mail.
-fn pass_complaints_on(child: Child) {
+/// Prints the warnings of a daemon that did start. Log lines on its stderr are left out.
+fn forward_warnings(child: Child) {
     let Some(stderr) = child.stderr else { return };
     let pipe = Receiver::from(stderr);
-    // It has the other end: there is no end of file to wait for.
+    // The daemon keeps the pipe open, so a blocking read would never end.
     if pipe.set_nonblocking(true).is_err() {
         return;
     }
     let mut text = Vec::new();
-    let _ = pipe.take(COMPLAINT_MAX).read_to_end(&mut text);
+    let _ = pipe.take(STDERR_MAX).read_to_end(&mut text);
     for line in text.split_inclusive(|&byte| byte == b'\n').filter(|line| line.starts_with(b"picored: ")) {
         let _ = io::stderr().write_all(line);
     }
 }
 
-fn pass_on(child: Child, code: u8) -> u8 {
+fn forward_failure(child: Child, code: u8) -> u8 {
     // Another cron job was faster: nothing is wrong.
     if code == exit::DONE || code == exit::ALREADY_RUNNING {
         return exit::DONE;
     }
     let mut text = Vec::new();
     if let Some(stderr) = child.stderr {
-        let _ = stderr.take(COMPLAINT_MAX).read_to_end(&mut text);
+        let _ = stderr.take(STDERR_MAX).read_to_end(&mut text);
     }
     let _ = io::stderr().write_all(&text);
     code

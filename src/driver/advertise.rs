@@ -1,4 +1,4 @@
-//! Which address of this machine the others are told, where the configuration does not say.
+//! Chooses the address to advertise when the configuration names none.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -6,27 +6,26 @@ use super::routes::{self, Address};
 use crate::config::address::is_private;
 use crate::membership::Target;
 
-/// The address that others reach us at, if the operator did not say: where we are bound or, bound to all
-/// addresses, the source address of the default route. The kernel takes it from the interface which that
-/// route uses, so a container bridge or a tunnel is named only if all traffic goes through it.
-/// `None`: there is no such route (yet).
+/// Returns the bound address or, for a wildcard, the source address of the default route. So a container bridge or a
+/// tunnel is chosen only if all traffic goes through it. Returns `None` if there is no default route.
 pub fn default_advertise(local: SocketAddr) -> Option<SocketAddr> {
     if !local.ip().is_unspecified() {
         return Some(local);
     }
-    let v4 = source_address(anybody(false));
-    // Bound to [::] we hear both; IPv4 first, since more peers can reach it.
+    let v4 = source_address(internet_address(false));
+    // A socket on [::] receives both families. Prefer IPv4, because more peers can reach it.
     let v6 = || {
-        let found = local.is_ipv6().then(|| source_address(anybody(true))).flatten()?;
-        Some(lasting(found, &routes::addresses()))
+        let found = local.is_ipv6().then(|| source_address(internet_address(true))).flatten()?;
+        Some(prefer_stable(found, &routes::addresses()))
     };
-    let ip = v4.filter(|ip| !is_makeshift(*ip)).or_else(v6).or(v4)?;
+    let ip = v4.filter(|ip| !is_self_assigned(*ip)).or_else(v6).or(v4)?;
     Some(SocketAddr::new(ip, local.port()))
 }
 
-/// The address to advertise if the operator did not say: [`default_advertise`]. Where that is a private one, `join` tells
-/// whether the others know this machine by a public one: it names that among others that are public, too. An address that
-/// moves between servers is mostly named alone, and one that several have (anycast) not at all.
+/// Returns the address to advertise, which is usually [`default_advertise`].
+///
+/// If that is private, and `join` lists several addresses that are all public, the one that belongs to this machine
+/// wins. A single entry does not count, because it is often a floating address.
 pub fn find_advertise(local: SocketAddr, join: &[Target]) -> Option<SocketAddr> {
     let found = default_advertise(local)?;
     let joined: Vec<SocketAddr> = addrs(join).collect();
@@ -46,42 +45,41 @@ fn addrs(join: &[Target]) -> impl Iterator<Item = SocketAddr> {
     })
 }
 
-/// Whether this machine has the address: what goes there is then from there, too. To bind it would not show it: beside
-/// keepalived that often works with any.
+/// Returns whether this machine has the address. Binding it would prove nothing, because keepalived setups often allow
+/// binding any address.
 pub fn is_own(ip: IpAddr) -> bool {
     source_address(ip) == Some(ip)
 }
 
-/// Somebody on the internet: an address for documentation, which no route but the default one leads to.
-pub fn anybody(is_ipv6: bool) -> IpAddr {
+/// Returns a documentation address, which only the default route leads to.
+pub fn internet_address(is_ipv6: bool) -> IpAddr {
     match is_ipv6 {
         true => Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into(),
         false => Ipv4Addr::new(198, 51, 100, 1).into(),
     }
 }
 
-/// What a machine gives itself: without DHCP (RFC 3927), or for IPv4 over IPv6 alone (RFC 7335).
-fn is_makeshift(ip: IpAddr) -> bool {
+/// Recognises link-local addresses (RFC 3927) and those for IPv4 over an IPv6-only network (RFC 7335).
+fn is_self_assigned(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V4(ip) if ip.is_link_local() || ip.octets()[..3] == [192, 0, 0])
 }
 
-/// With privacy extensions the kernel sends from an address that it makes anew each day: another one of the same network, if
-/// there is one that stays.
-fn lasting(found: IpAddr, known: &[Address]) -> IpAddr {
+/// Replaces a temporary address (IPv6 privacy extensions) with a stable one of the same network, if there is one.
+fn prefer_stable(found: IpAddr, known: &[Address]) -> IpAddr {
     let network = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => ip.to_ipv6_mapped().to_bits(),
         IpAddr::V6(ip) => ip.to_bits() >> 64,
     };
-    let Some(passing) = known.iter().find(|own| own.ip == found && own.passes) else { return found };
+    let Some(transient) = known.iter().find(|own| own.ip == found && own.is_transient) else { return found };
     let is_better = |own: &&Address| {
-        !own.passes && own.interface == passing.interface && network(own.ip) == network(found)
+        !own.is_transient && own.interface == transient.interface && network(own.ip) == network(found)
     };
     known.iter().find(is_better).map_or(found, |own| own.ip)
 }
 
-/// What to say where the address that was found is a private one, and the machine has public ones or `join` names some.
-pub fn about_private(found: IpAddr, local: SocketAddr, join: &[IpAddr]) -> Option<String> {
-    let is_public = |own: &Address| !own.passes && !is_private(own.ip) && !is_makeshift(own.ip);
+/// Returns a warning if the detected address is private although the machine or `join` has public ones.
+pub fn private_address_warning(found: IpAddr, local: SocketAddr, join: &[IpAddr]) -> Option<String> {
+    let is_public = |own: &Address| !own.is_transient && !is_private(own.ip) && !is_self_assigned(own.ip);
     let is_heard = |own: &Address| own.ip.is_ipv4() || local.is_ipv6();
     if !is_private(found) {
         return None;
@@ -103,16 +101,15 @@ pub fn about_private(found: IpAddr, local: SocketAddr, join: &[IpAddr]) -> Optio
     ))
 }
 
-/// The address that [`find_advertise`] gives now, if the machine does not have `old` any more (a new lease, or a move by its
-/// provider), or `old` was taken for want of one that `join` names. `None` also while there is none of that family.
+/// Returns the address that should replace `old`. That happens when the machine has lost `old`, or when `old` is
+/// private and a public address from `join` has appeared.
 pub fn new_address(old: IpAddr, local: SocketAddr, join: &[Target]) -> Option<IpAddr> {
     let new = find_advertise(local, join)?.ip();
     let is_named = || is_private(old) && !is_private(new) && addrs(join).any(|addr| addr.ip() == new);
     (may_replace(old, new) && (is_named() || !is_own(old))).then_some(new)
 }
 
-/// An interface that is down for a moment leaves those of the others: what the internet does not reach must not be published
-/// for that.
+/// While the public interface is briefly down, the node must not switch to a private address or the other family.
 fn may_replace(old: IpAddr, new: IpAddr) -> bool {
     new != old && new.is_ipv4() == old.is_ipv4() && (is_private(old) || !is_private(new))
 }
@@ -147,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_is_there_for_a_day_is_not_advertised_where_the_network_has_one_that_stays() {
+    fn a_stable_address_is_preferred_to_a_temporary_one() {
         let known = [
             ("2001:db8::1", 2, false),
             ("2001:db8:1::a", 3, true),
@@ -155,9 +152,12 @@ mod tests {
             ("2001:db8:1::c", 3, false),
             ("2001:db8:2::d", 4, true),
         ];
-        let known =
-            known.map(|(ip, interface, passes)| Address { ip: ip.parse().unwrap(), interface, passes });
-        let of = |ip: &str| lasting(ip.parse().unwrap(), &known).to_string();
+        let known = known.map(|(ip, interface, is_transient)| Address {
+            ip: ip.parse().unwrap(),
+            interface,
+            is_transient,
+        });
+        let of = |ip: &str| prefer_stable(ip.parse().unwrap(), &known).to_string();
         assert_eq!([of("2001:db8:1::a"), of("2001:db8:1::b")], ["2001:db8:1::c"; 2]);
         for stays in ["2001:db8::1", "2001:db8:2::d", "2001:db8:9::1", "192.0.2.1"] {
             assert_eq!(of(stays), stays);

@@ -1,4 +1,4 @@
-//! Attempts that are connections: tcp and unix (a connection is enough) and http. Deadlines are the core's.
+//! Runs TCP, Unix socket and HTTP checks. The agent enforces their timeouts.
 
 use core::net::SocketAddr;
 use std::io::{self, Read, Write};
@@ -9,7 +9,7 @@ use mio::{Interest, Registry, Token};
 
 use super::slots::token;
 use super::unsent::write_some;
-use super::{Driver, Slot, net, small};
+use super::{Driver, Slot, net, read_buffer};
 use crate::agent::AttemptId;
 use crate::check::attempt::{HttpTarget, Outcome, Target};
 use crate::check::http::Exchange;
@@ -19,12 +19,12 @@ use crate::time::Instant;
 /// Bytes read in one turn from one server.
 const READ_PER_TURN: usize = 128 * 1024;
 
-/// One connection on the way to a verdict.
+/// The connection of a running check.
 pub struct Attempt {
     pub id: AttemptId,
     socket: Socket,
     connected: bool,
-    /// `None`: the connection itself is what is tried.
+    /// `None` if connecting is the whole check.
     exchange: Option<Box<Exchange>>,
     /// How much of the request was written.
     sent: usize,
@@ -36,13 +36,13 @@ enum Socket {
 }
 
 impl Attempt {
-    /// Starts to connect. Errors are verdicts.
+    /// Starts to connect.
     fn open(id: AttemptId, target: &Target) -> io::Result<Self> {
         let (socket, exchange) = match target {
             Target::Tcp(addr) => (Socket::tcp(*addr)?, None),
             Target::Unix(path) => (Socket::Unix(UnixStream::connect(Path::new(&**path))?), None),
             Target::Http(http) => (Socket::tcp(http.addr)?, Some(Self::exchange(http))),
-            Target::Exec(_) => return Err(io::ErrorKind::Unsupported.into()), // a child, no connection
+            Target::Exec(_) => return Err(io::ErrorKind::Unsupported.into()), // runs as a child instead
         };
         Ok(Self { id, socket, connected: false, exchange, sent: 0 })
     }
@@ -51,7 +51,7 @@ impl Attempt {
         Box::new(Exchange::new(target))
     }
 
-    /// As far as it goes now. `Some`: the verdict.
+    /// Makes progress without blocking. Returns the result once there is one.
     fn advance(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) -> Option<Outcome> {
         match self.try_advance(registry, token, scratch) {
             Ok(outcome) => outcome,
@@ -65,7 +65,7 @@ impl Attempt {
         token: Token,
         scratch: &mut [u8],
     ) -> io::Result<Option<Outcome>> {
-        if !self.connected && !self.socket.connect_is_over()? {
+        if !self.connected && !self.socket.finish_connect()? {
             return Ok(None);
         }
         self.connected = true;
@@ -73,8 +73,8 @@ impl Attempt {
             return Ok(Some(Outcome::Pass("connected".into())));
         };
         let written = write_some(&mut self.socket, exchange.request(), &mut self.sent);
-        // A server may answer (`503`, say) and close without reading all of the request. One that closes without an answer
-        // does so with a reset or without, by chance.
+        // Read even if the write failed, because a server may answer and close without reading the whole request. A
+        // reset before any answer counts as an ordinary close, because only timing decides between the two.
         let outcome = match read(&mut self.socket, exchange, registry, token, scratch) {
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset && !exchange.is_answered() => {
                 Some(exchange.end())
@@ -89,7 +89,7 @@ impl Attempt {
     }
 }
 
-/// What it says that a connection could not be begun.
+/// Classifies an immediate error of `connect`.
 fn unopened(error: &io::Error) -> Outcome {
     match net::is_without_route(error) {
         true => Outcome::NotTried(net::error_text(error).into()),
@@ -97,14 +97,14 @@ fn unopened(error: &io::Error) -> Outcome {
     }
 }
 
-/// What an error says of what was tried, or of this machine.
+/// Classifies an error. A local problem says nothing about the target.
 fn failure(error: &io::Error) -> Outcome {
-    // A text of ours stays as it is, an error of the system is put in our words.
+    // Errors with their own message come from picored, not from the system.
     let (ours, text) = match error.get_ref() {
         Some(ours) => (true, ours.to_string()),
         None => (false, net::error_text(error)),
     };
-    match ours || net::is_own_fault(error) {
+    match ours || net::is_local_error(error) {
         true => Outcome::NotTried(text.into()),
         false => Outcome::Fail(text.into()),
     }
@@ -132,7 +132,7 @@ fn read(
             Err(error) => return Err(error),
         }
     }
-    // A body without end: the rest has its share in the next turn.
+    // The budget is used up. Continue in the next turn.
     socket.reregister(registry, token)?;
     Ok(None)
 }
@@ -158,10 +158,10 @@ impl Socket {
         }
     }
 
-    fn connect_is_over(&self) -> io::Result<bool> {
+    fn finish_connect(&self) -> io::Result<bool> {
         match self {
-            Self::Tcp(socket) => net::connect_is_over(socket),
-            Self::Unix(socket) => net::connect_is_over(socket),
+            Self::Tcp(socket) => net::finish_connect(socket),
+            Self::Unix(socket) => net::finish_connect(socket),
         }
     }
 }
@@ -212,7 +212,7 @@ impl Driver {
 
     pub(super) fn attempt_event(&mut self, now: Instant, index: usize) {
         let Some(Slot::Attempt(attempt)) = self.slots.get_mut(index) else { return };
-        let outcome = attempt.advance(self.poll.registry(), token(index), small(&mut self.scratch));
+        let outcome = attempt.advance(self.poll.registry(), token(index), read_buffer(&mut self.scratch));
         if let Some(outcome) = outcome {
             let id = attempt.id;
             self.slots.close(index);
@@ -229,7 +229,7 @@ mod tests {
     use mio::{Events, Poll};
     use std::time::{Duration, Instant};
 
-    fn verdict(target: &Target) -> Outcome {
+    fn outcome_of(target: &Target) -> Outcome {
         let mut poll = Poll::new().unwrap();
         let mut attempt = match Attempt::open(1, target) {
             Ok(attempt) => attempt,
@@ -243,21 +243,21 @@ mod tests {
                 return outcome;
             }
         }
-        panic!("no verdict");
+        panic!("no result");
     }
 
     #[test]
     fn a_listener_passes_and_a_closed_port_is_refused() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let target = Target::Tcp(listener.local_addr().unwrap());
-        assert!(verdict(&target).passed());
+        assert!(outcome_of(&target).passed());
         drop(listener);
-        assert_eq!(verdict(&target), Outcome::Fail("connection refused".into()));
+        assert_eq!(outcome_of(&target), Outcome::Fail("connection refused".into()));
     }
 
-    /// Method: a connection that nobody accepts is one all the same, as with a server that hangs.
+    /// A connection that is never accepted looks like a hung server.
     #[test]
-    fn who_closes_the_connection_has_answered_and_who_is_silent_has_not() {
+    fn a_reset_counts_as_an_answer_and_silence_does_not() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let (addr, status) = (listener.local_addr().unwrap(), Vec::new());
         let http = HttpTarget { addr, host: "h".into(), path: "/".into(), status, body: Body::Any };
@@ -280,16 +280,16 @@ mod tests {
     fn a_unix_socket_passes_only_while_somebody_listens() {
         let path = std::env::temp_dir().join(format!("picored-attempt-{}", std::process::id()));
         let target = Target::Unix(path.to_str().unwrap().into());
-        assert_eq!(verdict(&target), Outcome::Fail("no such file".into()));
+        assert_eq!(outcome_of(&target), Outcome::Fail("no such file".into()));
         let listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
-        assert!(verdict(&target).passed());
+        assert!(outcome_of(&target).passed());
         drop(listener);
-        assert_eq!(verdict(&target), Outcome::Fail("connection refused".into()));
+        assert_eq!(outcome_of(&target), Outcome::Fail("connection refused".into()));
         let _ = std::fs::remove_file(path);
     }
 
     #[test]
-    fn what_this_machine_lacks_says_nothing_of_the_other_one() {
+    fn a_local_error_is_not_blamed_on_the_target() {
         use rustix::io::Errno;
         let of = |errno: Errno| failure(&io::Error::from(errno));
         for own in [
@@ -303,7 +303,7 @@ mod tests {
         ] {
             assert!(matches!(of(own), Outcome::NotTried(_)), "{own}");
         }
-        // Of a connection that was begun it is a router's word that there is no way.
+        // After the connect has started, "unreachable" comes from a router.
         for others in [Errno::CONNREFUSED, Errno::TIMEDOUT, Errno::HOSTUNREACH, Errno::NETUNREACH] {
             assert!(matches!(of(others), Outcome::Fail(_)), "{others}");
         }
@@ -317,8 +317,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_connection_is_a_failure_and_not_lost() {
+    fn an_exec_target_cannot_be_opened_as_a_connection() {
         let exec = ExecTarget { argv: vec!["/bin/true".into()], warn_ok: false };
-        assert!(!verdict(&Target::Exec(exec.into())).passed());
+        assert!(!outcome_of(&Target::Exec(exec.into())).passed());
     }
 }

@@ -1,8 +1,8 @@
-//! One child process: start, feed, read, signal, reap. Handlers, exec checks and look-ups alike.
+//! Starts, feeds, reads, signals and reaps a child process: a handler, an exec check, a DNS look-up or file I/O.
 //!
-//! A child is started through a short-lived picored (`cli/child.rs`) that makes it leader of its own
-//! session and hence of its process group, so that a signal reaches whatever it started in turn. Here the
-//! process is waited for, not the end of its output: a grandchild may hold that open as long as it likes.
+//! Every child starts as picored itself (the trampoline, `cli/child.rs`). Handlers and checks get their own session
+//! there, so a signal also reaches their descendants. The driver waits for the process to exit, not for the end of its
+//! output, which a grandchild may hold open.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -33,30 +33,30 @@ use crate::membership::{QueryId, ResolveId};
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 
-/// The word that makes picored become another program: `__exec [--check] [--user NAME] -- PROGRAM [ARGUMENT…]`.
+/// The internal command that executes a program: `__exec [--check] [--user NAME] -- PROGRAM [ARGUMENT…]`.
 pub const EXEC: &str = "__exec";
-/// The word that makes it look a host name up: `__resolve HOST`.
+/// The internal command that resolves a host name: `__resolve HOST`.
 pub const RESOLVE: &str = "__resolve";
-/// The word that makes it work with files: `__store DAEMON LENGTH UNREAD PATH` writes the state, which it reads from its
-/// standard input; for others see [`super::logwriter`].
+/// The internal command for file I/O. `__store DAEMON LENGTH UNREAD PATH` writes the state from stdin. Subcommands such
+/// as [`READ`] handle the other files.
 pub const STORE: &str = "__store";
 
-/// Every child finds its programs here, as in a login shell of root.
+/// The `PATH` of every child, as in root's login shell.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// As much of the start of a check's output as is looked at.
+/// How many bytes of a check's output are kept.
 const HEAD_MAX: usize = 1024;
-/// A disk that has not answered by then is done without at the start. Without the state it is forgotten what a person took
-/// out, and the others call a server failed that is away for long.
+/// How long the start-up waits for a disk. Starting without the state loses the operator's overrides, but a long wait
+/// makes the peers declare this node failed.
 const HANGS_AFTER: Duration = Duration::from_secs(15);
 const HANGS_POLL: Duration = Duration::from_millis(1);
-/// The configuration, the file of each handler, the key file and the users of the system.
+/// Room for the configuration, each handler's secrets, the key file and /etc/passwd.
 const ANSWERS_MAX: usize = (HANDLERS_MAX + 3) * CONFIG_FILE_MAX;
-/// Output read in one turn, so that one that prints without end delays nobody's deadline.
+/// Limits the output read in one turn, so that a child that prints endlessly cannot delay the loop.
 const READ_PER_TURN: usize = 256 * 1024;
-/// Output that is waiting in the pipe when the process ends; the kernel's limit for a pipe.
+/// The most output that can remain in the pipe after an exit. This is the kernel's limit.
 const REST_MAX: usize = 1024 * 1024;
 
-/// Whose child it is.
+/// Why a child was started. `until` is its deadline, and becomes `None` when it is killed for missing it.
 pub enum Purpose {
     Check {
         id: AttemptId,
@@ -64,28 +64,27 @@ pub enum Purpose {
     },
     Run {
         id: RunId,
-        shown: Shown,
+        filter: OutputFilter,
     },
-    /// Killed at `until`; `None`: that was done.
     Resolve {
         id: ResolveId,
         until: Option<Instant>,
     },
-    /// Waited for until then, and when it is late, killed; `None`: that was done.
+    /// Writes the state. At the first deadline it becomes late, and at the second it is killed.
     Store {
         until: Option<Instant>,
         is_late: bool,
     },
-    /// Of the configuration. `None`: it was late, and killed.
+    /// Reads the configuration.
     Read {
         until: Option<Instant>,
     },
-    /// The same, for a handler.
+    /// Reads a handler's `env_file`.
     Secrets {
         handler: Box<str>,
         until: Option<Instant>,
     },
-    /// The same.
+    /// Writes the key file.
     Keys {
         id: QueryId,
         keys: KeyRing,
@@ -94,7 +93,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// `Some` if it does: whether it is late.
+    /// If this child reads the handler's secrets, returns whether it has missed its deadline.
     pub fn reads_secrets_of(&self, whose: &str) -> Option<bool> {
         match self {
             Self::Secrets { handler, until } if **handler == *whose => Some(until.is_none()),
@@ -103,16 +102,16 @@ impl Purpose {
     }
 }
 
-/// What is kept of a run's output.
+/// Prepares a handler's output for display.
 #[derive(Default)]
-pub struct Shown {
+pub struct OutputFilter {
     pub(super) handler: Box<str>,
     pub(super) secrets: Secrets,
     pub(super) problem: Option<String>,
 }
 
-impl Shown {
-    /// Without secrets, and with what was wrong with their file.
+impl OutputFilter {
+    /// Masks the secrets, and appends any problem with their file.
     pub fn output(&self, output: &[u8]) -> Vec<u8> {
         let mut shown = self.secrets.mask(output);
         if let Some(problem) = &self.problem {
@@ -123,7 +122,7 @@ impl Shown {
     }
 }
 
-/// What to start, complete.
+/// The arguments, environment and input of a child.
 pub struct Job<'a> {
     /// Arguments for the trampoline.
     args: Vec<Cow<'a, OsStr>>,
@@ -172,14 +171,13 @@ impl<'a> Job<'a> {
     }
 }
 
-/// What [`STORE`] is told first, if not to write the state: to read the configuration, `read FILE LOG`, and print what the
-/// disk says ([`super::disk`]). The log is the one that is open.
+/// `__store read FILE OPEN_LOG` reads the configuration and prints a recording ([`super::disk`]).
 pub const READ: &str = "read";
-/// The same: to open what the daemon is about to write to, `try log FILE` or `try state FILE`.
+/// `__store try log|state FILE` opens the file, to find out whether its disk hangs.
 pub const TRY: &str = "try";
-/// The same: to print what a file of secrets holds, `secrets FILE`.
+/// `__store secrets FILE` reads a handler's secrets and prints a recording.
 pub const SECRETS: &str = "secrets";
-/// The same: to write the keys on its standard input into their file, if that holds what stands there behind a NUL.
+/// `__store keys FILE` replaces the key file. Stdin holds the new keys, a NUL, and the keys expected in the file.
 pub const KEYS: &str = "keys";
 
 fn exec_args<'a>(user: Option<&'a str>, argv: &'a [Box<str>]) -> Vec<Cow<'a, OsStr>> {
@@ -188,7 +186,7 @@ fn exec_args<'a>(user: Option<&'a str>, argv: &'a [Box<str>]) -> Vec<Cow<'a, OsS
     args.map(|arg| OsStr::new(arg).into()).collect()
 }
 
-/// The program that children are started through: this one.
+/// Returns the path of the running program, through which all children start.
 pub fn trampoline() -> PathBuf {
     // The link names the running program even if its file was replaced or removed by an upgrade.
     let link = Path::new("/proc/self/exe");
@@ -198,9 +196,8 @@ pub fn trampoline() -> PathBuf {
     std::env::current_exe().unwrap_or_else(|_| std::env::args_os().next().unwrap_or_default().into())
 }
 
-/// Whether the disks of these files hang, each given with what it is ([`TRY`]). At the start, which may wait, but not for
-/// ever.
-pub fn hang<const N: usize>(files: [(&str, &Path); N]) -> [bool; N] {
+/// Returns for each file whether its disk hangs (see [`TRY`]). This blocks, so it is for start-up only.
+pub fn find_hung_disks<const N: usize>(files: [(&str, &Path); N]) -> [bool; N] {
     let mut children = files.map(|(what, path)| {
         let mut command = Command::new(trampoline());
         command.arg0("picored").env_clear().args([STORE, TRY, what]).arg(path).spawn().ok()
@@ -233,21 +230,20 @@ struct Input {
 }
 
 impl Child {
-    /// Starts it. Nothing is left behind on an error.
+    /// Starts the child. An error leaves no process or descriptor behind.
     pub fn spawn(trampoline: &Path, job: Job<'_>, purpose: Purpose) -> io::Result<Self> {
         let (read, write) = pipe_with(PipeFlags::CLOEXEC)?;
         let mut command = Command::new(trampoline);
         command.arg0("picored").args(&job.args);
         command.env_clear().env("PATH", PATH).env("LANG", "C");
-        // memberlist lets a member have any name, and the system no variable with a NUL in it: one such member must not
-        // keep the handlers of the others from running.
+        // A member's name may contain a NUL, but a variable may not. Such a member must not stop handlers from running.
         command.envs(job.env.iter().map(|(name, value)| (&**name, value.replace('\0', "\u{fffd}"))));
         if let Purpose::Resolve { .. } = purpose {
-            // glibc waits 5 s for each nameserver: of three, two that are gone would take all the time that there is.
+            // glibc waits 5 s per name server by default, so two dead ones would use up the whole deadline.
             command.env("RES_OPTIONS", "timeout:2");
         }
         command.stdout(write.try_clone()?).stderr(write);
-        // Nothing to read is a pipe that nobody writes to: an empty root has no /dev/null.
+        // Use a closed pipe for empty input, because a minimal container may have no /dev/null.
         command.stdin(match job.stdin.is_empty() {
             true => Stdio::from(pipe_with(PipeFlags::CLOEXEC)?.0),
             false => Stdio::piped(),
@@ -255,7 +251,7 @@ impl Child {
         let output = receiver(read)?;
         let mut process = command.spawn()?;
         let input = process.stdin.take().map(Sender::from).and_then(|pipe| {
-            // Without it the child would be fed blockingly; rather not at all.
+            // Drop the input rather than block the loop.
             pipe.set_nonblocking(true).ok()?;
             Some(Input { pipe, bytes: job.stdin.into() })
         });
@@ -269,7 +265,7 @@ impl Child {
         Ok(Self { purpose, process, input, output: Some(output), kept })
     }
 
-    /// Both pipes speak with one token: [`Child::handle_ready`] looks at both.
+    /// Registers both pipes with the same token.
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         if let Some(output) = &mut self.output {
             registry.register(output, token, Interest::READABLE)?;
@@ -280,10 +276,9 @@ impl Child {
         Ok(())
     }
 
-    /// Writes and reads what is possible now. With more to read than one turn allows, the readiness is
-    /// asked for again.
+    /// Writes and reads without blocking. Output beyond one turn's budget raises another event.
     pub fn handle_ready(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) {
-        if self.input.as_mut().is_some_and(Input::write_is_over) {
+        if self.input.as_mut().is_some_and(Input::feed) {
             self.input = None;
         }
         match self.read(scratch, READ_PER_TURN) {
@@ -316,20 +311,20 @@ impl Child {
         Reading::More
     }
 
-    /// To its whole group.
+    /// Signals the child's process group.
     pub fn signal(&self, signal: Signal) {
         let signal = match signal {
             Signal::Term => rustix::process::Signal::TERM,
             Signal::Kill => rustix::process::Signal::KILL,
         };
         let Some(pid) = self.pid() else { return };
-        // No such group: it was started just now and has not made its session yet, so it is alone.
+        // A child that has just started has no group yet, and no descendants either.
         if kill_process_group(pid, signal).is_err() {
             let _ = kill_process(pid, signal);
         }
     }
 
-    /// A look-up that takes too long.
+    /// Kills a look-up that has missed its deadline.
     pub fn give_up(&mut self) {
         if let Purpose::Resolve { until, .. } = &mut self.purpose {
             *until = None;
@@ -337,14 +332,14 @@ impl Child {
         self.signal(Signal::Kill);
     }
 
-    /// `Some`: it has ended, what it left running in its group was killed, and its output is complete.
+    /// If the child has exited, kills the rest of its group, reads the remaining output and returns the status.
     pub fn reap(&mut self, scratch: &mut [u8]) -> Option<Exit> {
         let pid = self.pid()?;
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         if let Ok(None) = waitid(WaitId::Pid(pid), options) {
             return None;
         }
-        // Before it is reaped: until then its number cannot become somebody else's.
+        // Kill before reaping, while the process id cannot be reused.
         let _ = kill_process_group(pid, rustix::process::Signal::KILL);
         let exit = match self.process.try_wait() {
             Ok(Some(status)) => exit(status),
@@ -356,7 +351,7 @@ impl Child {
         Some(exit)
     }
 
-    /// What it printed: the end of a handler's output, the start of others'.
+    /// Returns the end of a handler's output, or the start of any other child's.
     pub fn output(&mut self) -> &[u8] {
         self.kept.bytes()
     }
@@ -366,13 +361,12 @@ impl Child {
     }
 }
 
-/// Children that this process has from the program that it was before, and that have ended: nobody else reaps them.
-/// Only before it has any of its own.
+/// Reaps exited children from before a restart. Call this before starting new ones.
 pub fn reap_inherited() {
     while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
 }
 
-/// Ends with the daemon: nobody would reap or time it out. (It is not waited for.)
+/// Kills the child, because nothing would enforce its timeout any more.
 impl Drop for Child {
     fn drop(&mut self) {
         if let Ok(None) = self.process.try_wait() {
@@ -382,8 +376,8 @@ impl Drop for Child {
 }
 
 impl Input {
-    /// True: all was written, or the child does not want it. Closing is what it waits for.
-    fn write_is_over(&mut self) -> bool {
+    /// Writes without blocking. Returns true if all is written or the child has closed its stdin.
+    fn feed(&mut self) -> bool {
         self.bytes.write_to(&mut self.pipe).unwrap_or(true) // EPIPE is fine
     }
 }
@@ -399,7 +393,7 @@ enum Reading {
 
 /// The part of the output that is kept.
 enum Kept {
-    /// As many of its first bytes.
+    /// The first bytes, up to this limit.
     Start(Vec<u8>, usize),
     /// Its last [`OUTPUT_MAX`] bytes (up to twice as many in between).
     End(Vec<u8>),
@@ -453,7 +447,7 @@ fn exit(status: ExitStatus) -> Exit {
     }
 }
 
-/// What a look-up printed: addresses, or why there are none.
+/// Parses the result of a look-up.
 pub fn resolved(exit: &Exit, output: &[u8]) -> Result<Vec<IpAddr>, String> {
     let text = String::from_utf8_lossy(output);
     if *exit != Exit::Code(0) {
@@ -468,7 +462,7 @@ pub fn resolved(exit: &Exit, output: &[u8]) -> Result<Vec<IpAddr>, String> {
     Ok(text.lines().filter_map(|line| line.parse().ok()).take(MEMBERS_MAX).collect())
 }
 
-/// What was said of a state: a remark if it is stored (see [`StateFile::write`]), or why it is not.
+/// Parses the result of a child that wrote a file. `Ok` may hold a warning (see [`StateFile::write`]).
 pub fn stored(exit: &Exit, output: &[u8]) -> Result<Option<String>, String> {
     let text = String::from_utf8_lossy(output).trim_end().to_owned();
     match exit {
@@ -489,9 +483,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_state_is_stored_when_its_writer_said_so_however_that_ended() {
+    fn a_state_counts_as_stored_once_the_writer_confirms_it() {
         assert_eq!(stored(&Exit::Code(0), b"\n"), Ok(None));
-        assert!(stored(&Exit::Signal(9), b"\n").is_ok_and(|doubt| doubt.is_some()));
+        assert!(stored(&Exit::Signal(9), b"\n").is_ok_and(|warning| warning.is_some()));
         assert!(stored(&Exit::Signal(9), b"").is_err());
         assert_eq!(stored(&Exit::Code(1), b"no room\n"), Err("no room".into()));
     }
@@ -518,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn a_look_up_gives_addresses_or_a_reason() {
+    fn a_look_up_returns_addresses_or_a_reason() {
         let found = resolved(&Exit::Code(0), b"192.0.2.1\n2001:db8::1\nrubbish\n").unwrap();
         assert_eq!(found, ["192.0.2.1".parse::<IpAddr>().unwrap(), "2001:db8::1".parse().unwrap()]);
         assert_eq!(resolved(&Exit::Code(1), b"no such name\n").unwrap_err(), "no such name");

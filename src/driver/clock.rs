@@ -1,4 +1,4 @@
-//! The clocks: one for deadlines, one for people.
+//! The monotonic clock for deadlines, and the wall clock.
 
 use core::time::Duration;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -7,12 +7,12 @@ use rustix::time::{ClockId, Timespec, clock_gettime};
 
 use crate::time::Instant;
 
-/// `CLOCK_BOOTTIME`: goes on while the machine is suspended, so that a gap shows as lateness.
+/// Reads `CLOCK_BOOTTIME`. It includes suspended time, so the agent notices a suspension as a late loop.
 pub fn now() -> Instant {
     Instant::BOOT + duration(clock_gettime(ClockId::Boottime))
 }
 
-/// When the first process started: in a container the clock counts from the start of the machine that it is on.
+/// Returns when process 1 started. In a container that is later than the host's boot.
 pub fn started() -> Instant {
     // proc_pid_stat(5): the 20th field after the name, in hundredths of a second on all that we run on.
     let stat = std::fs::read_to_string("/proc/1/stat").unwrap_or_default();
@@ -20,10 +20,9 @@ pub fn started() -> Instant {
     Instant::BOOT + Duration::from_millis(10 * ticks.unwrap_or(0))
 }
 
-/// The date: since 1970, UTC. For people and the log; nothing is decided by it. Asked for by way of the C library, as
-/// other programs do it, so that a test can set it for one process.
+/// Returns the time since 1970, UTC. It goes through the C library, so that a test can fake it for one process.
 pub fn unix_now() -> Duration {
-    // A date before 1970 is a machine without a clock battery: the epoch will do.
+    // A machine without a clock battery may report a date before 1970.
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 

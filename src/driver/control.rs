@@ -18,15 +18,15 @@ use super::children::STORE;
 use super::program::Program;
 use super::slots::{CONTROL, token};
 use super::unsent::Unsent;
-use super::{Driver, Slot, small, usage};
+use super::{Driver, Slot, read_buffer, usage};
 use crate::agent::ClientId;
 use crate::control::Request;
 use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX, REQUEST_MAX};
 use crate::time::Instant;
 
-/// What [`STORE`] is told first: to remove the socket's file.
+/// `__store socket FILE DEVICE INODE` removes the socket's file.
 pub const SOCKET: &str = "socket";
-/// So long that is waited for.
+/// How long the daemon waits for that removal.
 const REMOVE_MAX: Duration = Duration::from_secs(1);
 const REMOVE_POLL: Duration = Duration::from_millis(1);
 /// NFS, SMB (two), FUSE, Ceph and 9P, as statfs(2) numbers them.
@@ -34,20 +34,18 @@ const REMOTE: [u32; 6] = [0x6969, 0xFF53_4D42, 0xFE53_4D42, 0x6573_5546, 0x00C3_
 /// Requests of one client that are handled in one turn.
 const REQUESTS_PER_TURN: usize = 16;
 
-/// The listener; its file goes with it.
+/// The listening socket. Dropping it removes its file.
 pub struct Control {
     pub listener: UnixListener,
     path: PathBuf,
-    /// Device and inode of the file, to know it again.
+    /// The device and inode that identify the file.
     file: Option<(u64, u64)>,
-    /// On a file system where even a look at it may hang. (Elsewhere the kernel keeps what is in use in memory.)
+    /// The file is on a network file system, where even `stat` may hang.
     is_remote: bool,
 }
 
 impl Control {
-    /// Only the owner may connect. A socket that nobody answers any more is replaced.
-    ///
-    /// Errors: `AddrInUse` if somebody answers; else what the system says.
+    /// Binds the socket with mode 600, replacing a stale one. Fails with `AddrInUse` if a daemon listens there.
     pub fn bind(path: &Path) -> io::Result<Self> {
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder)?;
@@ -65,7 +63,7 @@ impl Control {
         self.file.is_some() && file(&self.path) == self.file
     }
 
-    /// Before the end: the disk with the file may hang, so a child removes it, and is waited for for a moment only.
+    /// Removes the file before the daemon exits. A child does that, because the disk may hang.
     pub fn remove(&mut self, trampoline: &Path) {
         let Some((device, inode)) = self.file else { return };
         let mut command = Command::new(trampoline);
@@ -81,7 +79,7 @@ impl Control {
     }
 }
 
-/// What the child does: `FILE DEVICE INODE`. Another one's file stays.
+/// Implements [`SOCKET`]. A file that another daemon has created meanwhile stays.
 pub fn remove_file(mut args: impl Iterator<Item = OsString>) {
     let path = PathBuf::from(args.next().unwrap_or_default());
     let number = |text: OsString| text.to_str()?.parse().ok();
@@ -93,7 +91,7 @@ pub fn remove_file(mut args: impl Iterator<Item = OsString>) {
 
 impl Drop for Control {
     fn drop(&mut self) {
-        // Another one's, by now: it stays.
+        // The path may belong to another daemon by now.
         if self.is_there() {
             let _ = std::fs::remove_file(&self.path);
         }
@@ -130,14 +128,14 @@ fn remove_stale(path: &Path) -> io::Result<()> {
     match connect(path).map_err(|error| error.kind()) {
         Err(io::ErrorKind::ConnectionRefused) => std::fs::remove_file(path),
         Err(io::ErrorKind::NotFound) => Ok(()), // gone meanwhile
-        // Another user's, who may not be asked: root's, of a start by mistake that did not end well.
+        // A daemon that was started as root by mistake may have left this socket.
         Err(io::ErrorKind::PermissionDenied) if !is_listened_at(path) => std::fs::remove_file(path),
         Ok(_) | Err(io::ErrorKind::WouldBlock) => Err(io::ErrorKind::AddrInUse.into()),
         Err(other) => Err(other.into()),
     }
 }
 
-/// As the kernel tells everybody; where it tells nothing, somebody may.
+/// Looks the socket up in the kernel's list. Without that list, assumes that it is in use.
 fn is_listened_at(path: &Path) -> bool {
     let Ok(sockets) = std::fs::read("/proc/net/unix") else { return true };
     let end = format!(" {}", path.display());
@@ -147,29 +145,39 @@ fn is_listened_at(path: &Path) -> bool {
 /// One connection.
 pub struct Client {
     pub id: ClientId,
-    /// The user that the kernel says it is.
+    /// The peer's user id, from the kernel.
     uid: Option<u32>,
     socket: UnixStream,
     request: Vec<u8>,
     unsent: Unsent,
-    /// It asked something; the last line of a reply is to come.
+    /// The client has sent a request.
     asked: bool,
-    /// It says nothing more, but may still listen.
-    silent: bool,
-    /// It does not listen any more either.
+    /// The client has closed its sending side, but may still read.
+    half_closed: bool,
+    /// The client has closed both directions.
     hung_up: bool,
-    /// Closed once all is sent.
+    /// Close the connection once `unsent` is empty.
     last: bool,
 }
 
 impl Client {
     pub fn new(id: ClientId, socket: UnixStream) -> Self {
-        let (asked, silent, hung_up, last) = (false, false, false, false);
+        let (asked, half_closed, hung_up, last) = (false, false, false, false);
         let uid = rustix::net::sockopt::socket_peercred(&socket).ok().map(|peer| peer.uid.as_raw());
-        Self { id, uid, socket, request: Vec::new(), unsent: Unsent::default(), asked, silent, hung_up, last }
+        Self {
+            id,
+            uid,
+            socket,
+            request: Vec::new(),
+            unsent: Unsent::default(),
+            asked,
+            half_closed,
+            hung_up,
+            last,
+        }
     }
 
-    /// The next whole line that came; `Err`: it is gone, or says too much.
+    /// Returns the next complete line. Fails if the client has closed the connection or the line is too long.
     pub(super) fn next_line(&mut self, scratch: &mut [u8]) -> io::Result<Option<Vec<u8>>> {
         loop {
             if let Some(end) = self.request.iter().position(|&byte| byte == b'\n') {
@@ -199,7 +207,7 @@ impl Client {
         self.flush()
     }
 
-    /// Writes what is possible now. `Err`: it is over with this one.
+    /// Writes without blocking. An error means that the connection should be closed.
     fn flush(&mut self) -> io::Result<()> {
         match self.unsent.write_to(&mut self.socket)? && self.last {
             true => Err(io::ErrorKind::ConnectionAborted.into()),
@@ -213,7 +221,7 @@ impl Client {
 }
 
 impl Driver {
-    /// If somebody removed the socket's file (a cleaner of /tmp, say), makes it anew: nobody could reach us.
+    /// Recreates the socket if its file was removed, for example by a cleaner of /tmp.
     pub(super) fn restore_control(&mut self) -> io::Result<()> {
         if self.control.is_remote || self.control.is_there() {
             return Ok(());
@@ -226,7 +234,7 @@ impl Driver {
     }
 
     pub(super) fn accept_clients(&mut self, now: Instant) {
-        // As many as there can be: more in one turn would only push each other out.
+        // More clients in one turn would only evict each other.
         for _ in 0..CLIENTS_MAX {
             match self.control.listener.accept() {
                 Ok((socket, _)) => self.accept_client(now, socket),
@@ -235,7 +243,7 @@ impl Driver {
                     self.accept_clients_again = false;
                     return;
                 }
-                Err(_) => break, // no descriptor left: later
+                Err(_) => break, // out of descriptors; retry in a later turn
             }
         }
         self.accept_clients_again = true;
@@ -251,7 +259,7 @@ impl Driver {
         }
     }
 
-    /// The oldest goes if there are too many. Their numbers grow, however often they wrap around.
+    /// Evicts the oldest client if there are too many. Ids are sequential and may wrap around.
     fn make_room(&mut self, now: Instant) {
         let next = self.next_client;
         let clients = self.slots.iter().filter_map(|(index, slot)| match slot {
@@ -266,7 +274,7 @@ impl Driver {
         }
     }
 
-    /// `hung_up`: its socket is closed altogether, not only for writing. What came before that is still done.
+    /// `hung_up` means that the client has closed both directions. Requests that it sent before are still handled.
     pub(super) fn client_event(&mut self, now: Instant, index: usize, hung_up: bool) {
         if let Some(Slot::Client(client)) = self.slots.get_mut(index) {
             client.hung_up |= hung_up;
@@ -274,14 +282,14 @@ impl Driver {
         for _ in 0..REQUESTS_PER_TURN {
             let Some(Slot::Client(client)) = self.slots.get_mut(index) else { return };
             let (id, uid) = (client.id, client.uid);
-            let is_deaf = client.hung_up && (client.last || client.silent);
-            if is_deaf || client.flush().is_err() {
+            let is_gone = client.hung_up && (client.last || client.half_closed);
+            if is_gone || client.flush().is_err() {
                 return self.lose_client(index);
             }
-            if client.last || client.silent {
-                return; // it is told the rest, and not listened to
+            if client.last || client.half_closed {
+                return; // only replies remain to be sent
             }
-            match client.next_line(small(&mut self.scratch)) {
+            match client.next_line(read_buffer(&mut self.scratch)) {
                 Ok(None) => return,
                 Ok(Some(line)) => {
                     let (rss_kib, descriptors) = usage::read();
@@ -302,18 +310,17 @@ impl Driver {
         let _ = self.poll.registry().reregister(&mut client.socket, token(index), both);
     }
 
-    /// It asks nothing more, for this reason. What it is still owed it gets first, as fast as it takes that; who only
-    /// closed its own direction after a question, all lines that are still to come.
+    /// Stops reading from a client. Queued replies are still sent. A client that only closed its sending side after a
+    /// request also gets the replies that come later.
     fn end_client(&mut self, index: usize, why: io::ErrorKind) {
         let Some(Slot::Client(client)) = self.slots.get_mut(index) else { return };
         let is_end = why == io::ErrorKind::UnexpectedEof;
         if is_end && client.asked && !client.hung_up {
-            client.silent = true;
+            client.half_closed = true;
             return;
         }
         client.last = true;
         match client.flush() {
-            // What is to come is not owed to it.
             Ok(()) => self.agent.handle_client_gone(client.id),
             Err(_) => self.lose_client(index),
         }
@@ -365,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_of_another_one_is_left_alone() {
+    fn another_daemons_socket_is_not_removed() {
         let path = path("others");
         let first = Control::bind(&path).unwrap();
         std::fs::remove_file(&path).unwrap();
@@ -378,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn connecting_to_one_that_hangs_does_not_hang() {
+    fn connecting_to_a_hung_daemon_does_not_block() {
         let path = path("hangs");
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         let family = AddressFamily::UNIX;

@@ -1,26 +1,27 @@
-//! What the disk says: asked by this process where it may wait, or by a child for the loop, which may not.
+//! Records and replays file reads, so that the loop never waits for a disk.
 //!
-//! A child does the same as the loop will do, and notes each answer. The loop, asking the same questions, is told these.
+//! A child loads the configuration and records the result of each read. The loop then runs the same code on the
+//! recording.
 
-/// What was read, or why it could not be, for a person.
+/// The text that was read, or an error message.
 pub type Answer = Result<String, String>;
 
 pub enum Disk {
-    Here,
-    /// The same, and each answer is noted.
+    Direct,
+    /// Reads from the disk and records each result.
     Noted(Vec<u8>),
-    /// By a child that noted them; where we are among them.
-    Told(Vec<u8>, usize),
+    /// Returns the results of a recording, from this offset.
+    Replay(Vec<u8>, usize),
 }
 
-/// In front of each answer: which it is, and its length.
+/// Each recorded result starts with one of these bytes, followed by its length.
 const GOOD: u8 = b'+';
 const BAD: u8 = b'-';
 
 impl Disk {
     pub fn ask(&mut self, question: impl FnOnce() -> Answer) -> Answer {
         match self {
-            Self::Here => question(),
+            Self::Direct => question(),
             Self::Noted(notes) => {
                 let answer = question();
                 let (kind, text) = match &answer {
@@ -32,7 +33,7 @@ impl Disk {
                 notes.extend(text.as_bytes());
                 answer
             }
-            Self::Told(notes, at) => {
+            Self::Replay(notes, at) => {
                 next(notes, at).unwrap_or_else(|| Err("the process that reads the file failed".into()))
             }
         }
@@ -53,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_told_the_answers_hears_what_was_asked_for_him() {
+    fn a_replay_returns_the_recorded_results() {
         let answers = [Ok("a\nb".to_owned()), Err("no such file".to_owned()), Ok(String::new())];
         let mut noted = Disk::Noted(Vec::new());
         for answer in &answers {
@@ -61,7 +62,7 @@ mod tests {
         }
         let Disk::Noted(notes) = noted else { unreachable!() };
         for length in [notes.len(), notes.len() - 1] {
-            let mut told = Disk::Told(notes[..length].to_vec(), 0);
+            let mut told = Disk::Replay(notes[..length].to_vec(), 0);
             let heard = answers.each_ref().map(|_| told.ask(|| unreachable!("the loop asks no disk")));
             assert_eq!(heard == answers, length == notes.len());
             assert!(told.ask(|| unreachable!()).is_err(), "there are no more");

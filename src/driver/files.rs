@@ -1,4 +1,4 @@
-//! Files: the configuration and secrets beside it, with their permissions; the programs that it names.
+//! Loads the configuration and its secrets, and checks their permissions and those of the programs it names.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,16 +13,15 @@ use super::disk::Disk;
 use crate::config::{Config, Problem};
 use crate::limits::CONFIG_FILE_MAX;
 
-/// A longer program is not looked through for what it sources.
+/// Longer scripts are not searched for the files that they source.
 const SCRIPT_MAX: usize = 64 * 1024;
-/// Permission bits: others may read; others may write; anybody may execute.
+/// Permission bits for group and others.
 const READABLE: u32 = 0o044;
-/// See [`READABLE`].
 const WRITABLE: u32 = 0o022;
-/// See [`READABLE`].
+/// Permission bits for anybody.
 const EXECUTABLE: u32 = 0o111;
 
-/// Why there is no configuration. Its text is complete, and for a person.
+/// Why the configuration could not be loaded.
 #[derive(Debug)]
 pub struct LoadError {
     pub path: PathBuf,
@@ -53,7 +52,7 @@ impl LoadError {
 }
 
 impl LoadError {
-    /// As [`LoadError::text`], for where it is clear who speaks.
+    /// Like [`LoadError::text`], without the prefix "picored: ".
     pub fn without_name(&self, follows: &str) -> String {
         let text = self.text(follows);
         text.strip_prefix("picored: ").unwrap_or(&text).to_owned()
@@ -68,15 +67,15 @@ impl fmt::Display for LoadError {
 
 impl std::error::Error for LoadError {}
 
-/// Reads and checks the configuration, the secrets and the programs that it names.
+/// Reads and checks the configuration, its secrets and the programs that it names.
 ///
-/// A program that root must not run is a problem; one that is not there (yet) is a note, since its
-/// runs fail, and are retried, as those of any other program (`check-config` is stricter).
+/// A program that is unsafe for root is an error. A missing program is only a note, because it may be installed later.
+/// `check-config` is stricter.
 pub fn load(path: &Path) -> Result<Config, LoadError> {
-    load_from(path, &mut Disk::Here)
+    load_from(path, &mut Disk::Direct)
 }
 
-/// [`load`], with what `disk` says.
+/// Like [`load`], but reads through `disk`.
 pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
     let (mut config, programs) = load_parts_from(path, disk)?;
     let (unsafe_ones, missing): (Vec<_>, Vec<_>) = programs.into_iter().partition(|found| found.1);
@@ -90,9 +89,9 @@ pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
     Ok(config)
 }
 
-/// The configuration, and what is wrong with the programs that it names; `true`: it is unsafe.
+/// Returns the configuration and the problems with its programs. `true` marks an unsafe program.
 pub(crate) fn load_parts(path: &Path) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
-    load_parts_from(path, &mut Disk::Here)
+    load_parts_from(path, &mut Disk::Direct)
 }
 
 fn load_parts_from(path: &Path, disk: &mut Disk) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
@@ -114,8 +113,8 @@ fn load_parts_from(path: &Path, disk: &mut Disk) -> Result<(Config, Vec<(Problem
     let writable = writable.ok().filter(|text| !text.is_empty());
     config.notes.extend(writable.map(|text| Problem { line: 0, column: 0, path: String::new(), text }));
     let wrong = |problem: &Problem| {
-        // Nothing is wrong where there is nothing to say.
-        let found = disk.ask(|| match look_at_program(Path::new(&problem.text), root) {
+        // An empty text means that the program is fine.
+        let found = disk.ask(|| match inspect_program(Path::new(&problem.text), root) {
             Ok(()) => Ok(String::new()),
             Err(Flaw::Unusable(why)) => Ok(why),
             Err(Flaw::Unsafe(why)) => Err(why),
@@ -129,7 +128,7 @@ fn load_parts_from(path: &Path, disk: &mut Disk) -> Result<(Config, Vec<(Problem
     Ok((config, programs))
 }
 
-/// Users that handlers run as and that `passwd` does not have: their runs fail, and are not tried again.
+/// Finds handlers whose user does not exist. Their runs would fail without a retry.
 fn unknown_users(config: &Config, passwd: &str) -> impl Iterator<Item = Problem> {
     let is_known = |user: &str| passwd.lines().any(|line| line.split(':').next() == Some(user));
     config.agent.handlers.iter().filter_map(move |handler| {
@@ -139,7 +138,7 @@ fn unknown_users(config: &Config, passwd: &str) -> impl Iterator<Item = Problem>
     })
 }
 
-/// Who may write the file decides what runs: worth saying, where root runs it.
+/// Warns about a world-writable configuration, which lets any user choose what root runs.
 fn writable_by_others(path: &Path) -> Option<String> {
     let mode = fs::metadata(path).ok()?.mode() & 0o7777;
     (mode & 0o002 != 0).then(|| {
@@ -147,11 +146,11 @@ fn writable_by_others(path: &Path) -> Option<String> {
     })
 }
 
-/// The text of the configuration, and whether it may hold secrets: why not, if others may read it.
+/// Returns the configuration's text. The inner error says why the file must not contain secrets.
 pub fn read_config(path: &Path) -> Result<(String, Result<(), String>), String> {
     let (text, metadata) = read_bounded(path, CONFIG_FILE_MAX).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => {
-            // Not written to its place at once: cron would start what is not edited yet.
+            // Suggest editing elsewhere, or cron would start picored with the unedited file.
             let path = path.display();
             format!(
                 "there is no such file; create one with: (umask 077; picored init > picored.json), edit \
@@ -173,8 +172,7 @@ pub fn read_secret(path: &str) -> Result<String, String> {
     Ok(text)
 }
 
-/// The whole of a regular file, if it is text of `max` bytes at most; without the byte order mark that some editors put
-/// before it.
+/// Reads a regular UTF-8 file of at most `max` bytes, and strips any byte order mark.
 pub fn read_bounded(path: &Path, max: usize) -> io::Result<(String, Metadata)> {
     // A named pipe would block here for ever.
     let flags = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();
@@ -226,18 +224,17 @@ enum Flaw {
     Unusable(String),
 }
 
-/// Whether picored, as the user that it runs as, can and may run this program.
+/// Checks that picored can and may run this program.
 ///
-/// It must be an executable regular file. As root neither it nor its folder may be writable by
-/// others than root: group and others count, a sticky folder such as /tmp too (`interfaces`, 4.2). The same goes for
-/// what a script names that lies beside it and ends in `.sh`: that is what it runs as a part of itself.
+/// It must be an executable regular file. If picored runs as root, only root may have write access to the file and its
+/// directory, even a sticky one such as /tmp. The same applies to the `.sh` files beside it that it sources.
 pub fn check_program(path: &Path) -> Result<(), String> {
-    look_at_program(path, rustix::process::geteuid().is_root()).map_err(|flaw| match flaw {
+    inspect_program(path, rustix::process::geteuid().is_root()).map_err(|flaw| match flaw {
         Flaw::Unsafe(why) | Flaw::Unusable(why) => why,
     })
 }
 
-fn look_at_program(path: &Path, root: bool) -> Result<(), Flaw> {
+fn inspect_program(path: &Path, root: bool) -> Result<(), Flaw> {
     let metadata = fs::metadata(path).map_err(|error| {
         let how = match () {
             () if path.to_string_lossy().contains(' ') => {
@@ -252,8 +249,8 @@ fn look_at_program(path: &Path, root: bool) -> Result<(), Flaw> {
         return Err(unusable(path, "is not a regular file"));
     }
     if root {
-        is_roots(path)?;
-        sourced(path).iter().try_for_each(|part| is_roots(part))?;
+        check_root_only(path)?;
+        sourced(path).iter().try_for_each(|part| check_root_only(part))?;
     }
     if metadata.mode() & EXECUTABLE == 0 || rustix::fs::access(path, Access::EXEC_OK).is_err() {
         return Err(unusable(path, "is not executable (chmod +x)"));
@@ -261,17 +258,17 @@ fn look_at_program(path: &Path, root: bool) -> Result<(), Flaw> {
     Ok(())
 }
 
-/// The file, the folder where its name stands, and the one where the file does, if it is a link.
-fn is_roots(path: &Path) -> Result<(), Flaw> {
+/// Checks the file, its directory and, for a link, the directory of its target.
+fn check_root_only(path: &Path) -> Result<(), Flaw> {
     let real = fs::canonicalize(path).map_err(|error| unusable(path, &reason(&error)))?;
     for path in [Some(path), path.parent(), real.parent()].into_iter().flatten() {
         let metadata = fs::metadata(path).map_err(|error| unusable(path, &reason(&error)))?;
-        only_roots(path, &metadata)?;
+        check_owner_and_mode(path, &metadata)?;
     }
     Ok(())
 }
 
-/// The words of a script, and of the parts that it reads: what stands there it may know.
+/// Returns the words in a script and in the files that it sources. They include the variables that it uses.
 pub fn words_of(script: &Path) -> BTreeSet<String> {
     let mut words = BTreeSet::new();
     for part in [script.to_owned()].into_iter().chain(sourced(script)) {
@@ -283,7 +280,7 @@ pub fn words_of(script: &Path) -> BTreeSet<String> {
     words
 }
 
-/// The files beside a script whose names, which end in `.sh`, stand in its text.
+/// Returns the `.sh` files beside a script that its text mentions.
 fn sourced(script: &Path) -> Vec<PathBuf> {
     let text = read_bounded(script, SCRIPT_MAX).map(|(text, _)| text).unwrap_or_default();
     if !text.starts_with("#!") {
@@ -300,10 +297,10 @@ fn unusable(path: &Path, why: &str) -> Flaw {
     Flaw::Unusable(format!("{}: {why}", path.display()))
 }
 
-fn only_roots(path: &Path, metadata: &Metadata) -> Result<(), Flaw> {
+fn check_owner_and_mode(path: &Path, metadata: &Metadata) -> Result<(), Flaw> {
     let (mode, owner) = (metadata.mode(), metadata.uid());
     let path = path.display();
-    // root's own group is no other.
+    // Write access for the group root is fine.
     let writable = if metadata.gid() == 0 { WRITABLE & 0o002 } else { WRITABLE };
     if mode & writable != 0 {
         let mode = mode & 0o7777;
@@ -319,7 +316,7 @@ fn only_roots(path: &Path, metadata: &Metadata) -> Result<(), Flaw> {
     Ok(())
 }
 
-/// This machine's name as the kernel has it, domain and all.
+/// Returns the kernel's host name, including any domain.
 pub fn host_name() -> Option<String> {
     let name =
         fs::read_to_string("/proc/sys/kernel/hostname").or_else(|_| fs::read_to_string("/etc/hostname"));
@@ -373,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn all_problems_are_told_at_once_to_a_person() {
+    fn all_problems_are_reported_at_once() {
         let folder = Folder::new();
         let path = folder.file("c.json", "{\"insecure\": true,\n \"nodee\": 1,\n \"apps\": []}", 0o644);
         let said = load(&path).err().unwrap().to_string();
@@ -396,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_must_be_its_owners_alone_and_small() {
+    fn a_secrets_file_must_be_private_and_small() {
         let folder = Folder::new();
         let path = folder.file("s", "A=1\n", 0o600);
         let read = |path: &Path| read_secret(path.to_str().unwrap());
@@ -422,18 +419,17 @@ mod tests {
         assert!(check_program(&folder.0).unwrap_err().contains("regular file"));
         assert!(check_program(Path::new("/nonexistent")).unwrap_err().contains("no such file"));
         folder.set_mode("p", 0o757);
-        assert!(matches!(look_at_program(path, true), Err(Flaw::Unsafe(_))));
-        assert!(look_at_program(path, false).is_ok());
+        assert!(matches!(inspect_program(path, true), Err(Flaw::Unsafe(_))));
+        assert!(inspect_program(path, false).is_ok());
         folder.set_mode("p", 0o755);
         folder.set_mode("", 0o1777);
-        assert!(matches!(look_at_program(path, true), Err(Flaw::Unsafe(_))), "a sticky folder");
+        assert!(matches!(inspect_program(path, true), Err(Flaw::Unsafe(_))), "a sticky folder");
     }
 
-    /// Method: of the files beside a script only the one that it names counts.
     #[test]
-    fn root_runs_no_script_whose_part_others_may_write() {
+    fn root_refuses_a_script_that_sources_a_writable_file() {
         if !rustix::process::geteuid().is_root() {
-            return; // Only root's own files are fine at first.
+            return; // the test needs files that root owns
         }
         let folder = Folder::new();
         let script = "#!/bin/sh\nlib=${0%/*}/dns-api-2.sh\n. \"$lib\"\n. /none/there.sh\n";

@@ -1,11 +1,11 @@
-//! The driver's children: how many, whose, and what becomes of their results.
+//! Starts the driver's children, limits their number and dispatches their results.
 
 use core::time::Duration;
 use std::io;
 
 use super::children::{Child, Job, Purpose, resolved, stored};
 use super::slots::token;
-use super::{Driver, Slot, small};
+use super::{Driver, Slot, read_buffer};
 use crate::agent::AttemptId;
 use crate::check::attempt::{ExecTarget, Exit, Outcome, exec_outcome};
 use crate::delivery::{Run, RunId, Signal};
@@ -13,22 +13,21 @@ use crate::limits::CHILDREN_MAX;
 use crate::membership::ResolveId;
 use crate::time::Instant;
 
-/// A look-up that takes longer is killed: twice what resolvers wait for one server.
+/// A look-up that takes longer is killed. This is twice the usual timeout for one name server.
 const RESOLVE_MAX: Duration = Duration::from_secs(10);
-/// So long children that were killed are waited for, and looked at again in between.
+/// How long a restart waits for killed children.
 const KILL_MAX: Duration = Duration::from_secs(2);
 const KILL_POLL: Duration = Duration::from_millis(2);
 
 impl Driver {
     pub(super) fn start_run(&mut self, now: Instant, id: RunId, run: &mut Run) {
-        let shown = self.shown(&run.handler);
-        if let Err(error) = self.start_child(Job::run(run), Purpose::Run { id, shown }) {
+        let filter = self.output_filter(&run.handler);
+        if let Err(error) = self.start_child(Job::run(run), Purpose::Run { id, filter }) {
             self.agent.handle_exit(now, id, not_started(&error), &[]);
         }
     }
 
     pub(super) fn start_check(&mut self, now: Instant, id: AttemptId, target: Box<ExecTarget>) {
-        // Its own copy: the job borrows what the child keeps for the verdict.
         let purpose = Purpose::Check { id, target: target.clone() };
         if let Err(error) = self.start_child(Job::check(&target), purpose) {
             let outcome = exec_outcome(&target, &not_started(&error), &[]);
@@ -45,7 +44,7 @@ impl Driver {
 
     pub(super) fn start_child(&mut self, job: Job<'_>, purpose: Purpose) -> io::Result<()> {
         let full = || io::Error::other("too many child processes");
-        // The state is stored whatever hangs.
+        // The state writer has a reserved place, so that hung children cannot keep it out.
         let room = CHILDREN_MAX + usize::from(matches!(purpose, Purpose::Store { .. }));
         if self.slots.count(|slot| matches!(slot, Slot::Child(_))) >= room {
             return Err(full());
@@ -53,7 +52,7 @@ impl Driver {
         let index = self.slots.vacant().ok_or_else(full)?;
         let mut child = Child::spawn(&self.trampoline, job, purpose)?;
         if let Err(error) = child.register(self.poll.registry(), token(index)) {
-            // Nobody would hear it. It must be reaped all the same, and that is when its failure is told.
+            // The child still gets a slot, so that it is reaped and its failure is reported.
             ::log::warn!(
                 "event=child-failed cannot read the output of a child process, so it is killed: {error}"
             );
@@ -65,15 +64,15 @@ impl Driver {
 
     pub(super) fn child_event(&mut self, index: usize) {
         if let Some(Slot::Child(child)) = self.slots.get_mut(index) {
-            child.handle_ready(self.poll.registry(), token(index), small(&mut self.scratch));
+            child.handle_ready(self.poll.registry(), token(index), read_buffer(&mut self.scratch));
         }
     }
 
-    /// A child has ended, or several: signals do not count.
+    /// Checks every child, because one SIGCHLD may stand for several exits.
     pub(super) fn reap(&mut self, now: Instant) {
         for index in 0..self.slots.end() {
             let Some(Slot::Child(child)) = self.slots.get_mut(index) else { continue };
-            if let Some(exit) = child.reap(small(&mut self.scratch))
+            if let Some(exit) = child.reap(read_buffer(&mut self.scratch))
                 && let Some(Slot::Child(child)) = self.slots.close(index)
             {
                 self.child_ended(now, *child, exit);
@@ -85,9 +84,9 @@ impl Driver {
     pub(super) fn child_ended(&mut self, now: Instant, mut child: Child, exit: Exit) {
         let output = child.output().to_vec();
         match &child.purpose {
-            Purpose::Run { id, shown } => {
-                self.note_end(shown, &exit);
-                self.agent.handle_exit(now, *id, exit, &shown.output(&output));
+            Purpose::Run { id, filter } => {
+                self.note_end(filter, &exit);
+                self.agent.handle_exit(now, *id, exit, &filter.output(&output));
             }
             Purpose::Check { id, target } => {
                 let outcome: Outcome = exec_outcome(target, &exit, &output);
@@ -103,12 +102,11 @@ impl Driver {
                 self.keys_written(now, *id, keys.clone(), stored(&exit, &output));
             }
             Purpose::Secrets { handler, until: Some(_) } => self.secrets_read(now, handler, &exit, &output),
-            Purpose::Keys { .. } | Purpose::Secrets { .. } => {} // that was late, and said
+            Purpose::Keys { .. } | Purpose::Secrets { .. } => {} // already reported as timed out
         }
     }
 
-    /// Before the process becomes another program, which would not know them: each is killed and waited for. One that
-    /// even KILL does not end at once is left behind.
+    /// Kills and reaps all children before a restart. A child that outlasts [`KILL_MAX`] is left behind.
     pub(super) fn end_children(&mut self) {
         let start = std::time::Instant::now();
         for (_, slot) in self.slots.iter() {
@@ -119,7 +117,7 @@ impl Driver {
         loop {
             for index in 0..self.slots.end() {
                 let Some(Slot::Child(child)) = self.slots.get_mut(index) else { continue };
-                if child.reap(small(&mut self.scratch)).is_some() {
+                if child.reap(read_buffer(&mut self.scratch)).is_some() {
                     self.slots.close(index);
                 }
             }
@@ -138,7 +136,7 @@ impl Driver {
         self.signal_child(signal, |purpose| matches!(purpose, Purpose::Run { id: its, .. } if *its == id));
     }
 
-    /// A connection is closed and not heard of again; a child gets the signal and is reported when it ends.
+    /// Closes the attempt's connection without a result, or signals its child, whose exit is reported as usual.
     pub(super) fn abort_attempt(&mut self, id: AttemptId, signal: Signal) {
         if let Some(index) =
             self.slots.find(|slot| matches!(slot, Slot::Attempt(attempt) if attempt.id == id))

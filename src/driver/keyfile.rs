@@ -11,29 +11,27 @@ use crate::config::keys;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::wire::crypt::KeyRing;
 
-/// Replaces the file as a whole, or not at all; its owner stays, and of its mode what its owner may do. A link is
-/// followed. `known` is what the file held when it was last read or written: what a person wrote there since is
-/// not replaced.
+/// Replaces the file atomically, keeping its owner and the owner's permissions. Follows links.
 ///
-/// `Ok`: it is written; with a text, for a person, if a power cut may still undo that. Errors: what the system says,
-/// with the file's name, for a person.
+/// `known` is what the file held when it was last read or written. If the operator has edited it since, the write
+/// fails. Returns a warning if a power cut could still undo the write.
 pub fn write(path: &Path, keys: &KeyRing, known: &KeyRing) -> Result<Option<String>, String> {
     let named = |error: io::Error| format!("{}: {error}", path.display());
     let file = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     is_known(&file, keys, known).map_err(named)?;
     replace(&file, &keys::file_text(keys)).map_err(named)?;
-    // The name, too, is to outlive a power cut.
+    // Make the rename durable.
     let synced = File::open(folder(&file)).and_then(|folder| folder.sync_all());
     Ok(synced
         .err()
         .map(|error| format!("written, but its directory could not be synced to the disk: {}", named(error))))
 }
 
-/// At the start: a kill in the middle of a write has left a part of the keys.
-pub fn clear_rest(path: &Path) {
-    let draft = draft(&fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()));
-    if draft.exists() {
-        let _ = fs::remove_file(draft);
+/// Removes the temporary file of an interrupted write, which may contain keys.
+pub fn remove_temp_file(path: &Path) {
+    let temp_path = temp_path(&fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()));
+    if temp_path.exists() {
+        let _ = fs::remove_file(temp_path);
     }
 }
 
@@ -55,8 +53,8 @@ pub(super) fn folder(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Nobody else's: what has this name is a rest of a try that was cut short.
-pub(super) fn draft(path: &Path) -> PathBuf {
+/// Returns the temporary file that is written before it replaces `path`.
+pub(super) fn temp_path(path: &Path) -> PathBuf {
     let mut name = OsString::from(".");
     name.push(path.file_name().unwrap_or_default());
     name.push(".picored-tmp");
@@ -64,7 +62,7 @@ pub(super) fn draft(path: &Path) -> PathBuf {
 }
 
 fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let new = draft(path);
+    let new = temp_path(path);
     match fs::remove_file(&new) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -81,26 +79,26 @@ fn write_new(path: &Path, text: &str, old: Option<Metadata>) -> io::Result<()> {
     if let Some(old) = old {
         let own = file.metadata()?;
         keep_owner((own.uid(), own.gid()), (old.uid(), old.gid()), &mut |uid, gid| fchown(&file, uid, gid))?;
-        // Never more than its owner, whatever the old one allowed: these are new keys.
+        // Only the owner may read the new keys, whatever the old file allowed.
         file.set_permissions(Permissions::from_mode(old.mode() & 0o700))?;
     }
     file.write_all(text.as_bytes())?;
     file.sync_all()
 }
 
-/// What root makes in the place of another user's file, or in that one's folder, is that one's: it could not read it
-/// the next time that it runs as itself.
+/// Gives `file` to the owner of `path` or of its directory. Otherwise one run as root would leave files that picored's
+/// usual user cannot read.
 pub(super) fn give_to_owner(file: &File, path: &Path) {
     let old = fs::metadata(path).or_else(|_| fs::metadata(folder(path)));
     if let (Ok(own), Ok(old)) = (file.metadata(), old)
         && own.uid() != old.uid()
     {
-        // Others than root cannot, and need not.
+        // Only root can do this, and only root needs to.
         let _ = fchown(file, Some(old.uid()), Some(old.gid()));
     }
 }
 
-/// The group may do nothing with the file, so that it cannot be kept, as in the hands of others than root, is no harm.
+/// Failing to keep the group is harmless, because the group has no access to the file.
 fn keep_owner(
     own: (u32, u32),
     old: (u32, u32),
@@ -136,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_alone_is_replaced_its_owner_s_mode_stays_and_links_stay_links() {
+    fn a_write_keeps_links_and_the_owners_permissions() {
         let folder = test_folder("replace");
         let (file, link) = (folder.join("keys"), folder.join("link"));
         std::os::unix::fs::symlink(&file, &link).unwrap();
@@ -156,19 +154,19 @@ mod tests {
     }
 
     #[test]
-    fn what_a_kill_left_of_the_keys_goes_at_the_next_start() {
+    fn a_leftover_temporary_file_is_removed() {
         let folder = test_folder("rest");
         let file = folder.join("keys");
         write_with_mode(&file, "[]", 0o600);
         std::os::unix::fs::symlink(&file, folder.join("link")).unwrap();
         fs::write(folder.join(".keys.picored-tmp"), "a rest").unwrap();
-        clear_rest(&folder.join("link"));
+        remove_temp_file(&folder.join("link"));
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 2);
         fs::remove_dir_all(&folder).unwrap();
     }
 
     #[test]
-    fn what_a_person_wrote_since_is_not_replaced() {
+    fn an_operators_edit_is_not_overwritten() {
         let folder = test_folder("staged");
         let file = folder.join("keys");
         for staged in ["[\"AgICAgICAgICAgICAgICAg==\", \"AAAAAAAAAAAAAAAAAAAAAA==\"]", "[half a"] {
@@ -177,7 +175,7 @@ mod tests {
             assert!(said.starts_with(file.to_str().unwrap()) && said.contains("not reloaded"), "{said}");
             assert_eq!(fs::read_to_string(&file).unwrap(), staged);
         }
-        // What is to be there may be there already, and no file is nobody's work.
+        // The write succeeds if the file already has the new keys, or is missing.
         write_with_mode(&file, "[\"AAAAAAAAAAAAAAAAAAAAAA==\", \"AQEBAQEBAQEBAQEBAQEBAQ==\"]", 0o600);
         assert_eq!(write(&file, &ring(&[0, 1]), &ring(&[0])), Ok(None));
         fs::remove_file(&file).unwrap();

@@ -1,4 +1,4 @@
-//! The configuration is read anew by a child, and so is what else the loop wants of files: no disk is waited for.
+//! Reads the configuration and writes the key file through children, so that the loop never waits for a disk.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -13,28 +13,28 @@ use crate::membership::QueryId;
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 
-/// A disk that has not answered by then hangs. Clients wait for 10 s.
+/// After this time the disk counts as hung. It must be shorter than the command line's timeout.
 const DISK_MAX: Duration = Duration::from_secs(7);
 
-/// Who wants the configuration to be read.
-pub enum Asker {
+/// Why the configuration is read.
+pub enum ReadRequest {
     /// `picored reload`, or HUP.
     Reload(Option<ClientId>),
-    /// The server has another address, and starts anew if a start would find the file well.
+    /// The server's address has changed. The daemon restarts only if the file is valid.
     Restart,
 }
 
 #[derive(Default)]
 pub struct Loading {
-    /// They get what the child reads that runs.
-    asked: Vec<Asker>,
-    /// They came later: it may have read the file as it was before.
-    next: Vec<Asker>,
-    /// One after the other.
+    /// Requests that the running child will answer.
+    asked: Vec<ReadRequest>,
+    /// Later requests. They need a new child, because the running one may have read an older file.
+    next: Vec<ReadRequest>,
+    /// Pending writes of the key file, which run one at a time.
     keys: VecDeque<KeysToWrite>,
 }
 
-/// The gossip keys in use, for their file.
+/// A pending write of the key file.
 pub struct KeysToWrite {
     pub id: QueryId,
     pub path: Box<str>,
@@ -44,24 +44,24 @@ pub struct KeysToWrite {
 }
 
 impl Driver {
-    /// Whoever asks is answered when the file was read, or when the disk hangs.
-    pub(super) fn read_config(&mut self, now: Instant, asker: Asker) {
+    /// The request is answered when the file has been read or the disk has timed out.
+    pub(super) fn read_config(&mut self, now: Instant, request: ReadRequest) {
         match self.slots.find(is_reader) {
-            Some(_) if self.loading.asked.is_empty() => self.answer_asker(now, asker, Err(hangs(DISK_MAX))),
-            Some(_) => self.loading.next.push(asker),
-            None => self.start_reader(now, vec![asker]),
+            Some(_) if self.loading.asked.is_empty() => self.answer_read(now, request, Err(hangs(DISK_MAX))),
+            Some(_) => self.loading.next.push(request),
+            None => self.start_reader(now, vec![request]),
         }
     }
 
-    fn start_reader(&mut self, now: Instant, askers: Vec<Asker>) {
+    fn start_reader(&mut self, now: Instant, requests: Vec<ReadRequest>) {
         let purpose = Purpose::Read { until: Some(now + DISK_MAX) };
         let job = Job::read(&self.reader.path, &log::opened().unwrap_or_default());
         let started = self
             .start_child(job, purpose)
             .map_err(|error| format!("no process can be started to read the configuration: {error}"));
-        self.loading.asked = askers;
+        self.loading.asked = requests;
         if let Err(why) = started {
-            self.answer_askers(now, &Err(why));
+            self.answer_reads(now, &Err(why));
         }
     }
 
@@ -70,31 +70,31 @@ impl Driver {
             Exit::Code(0) => Ok(output.to_vec()),
             exit => Err(format!("the process that reads it ended too early ({exit:?})")),
         };
-        self.answer_askers(now, &notes);
+        self.answer_reads(now, &notes);
         let next = core::mem::take(&mut self.loading.next);
         if !next.is_empty() {
             self.start_reader(now, next);
         }
     }
 
-    fn answer_askers(&mut self, now: Instant, notes: &Result<Vec<u8>, String>) {
-        for asker in core::mem::take(&mut self.loading.asked) {
-            self.answer_asker(now, asker, notes.clone());
+    fn answer_reads(&mut self, now: Instant, notes: &Result<Vec<u8>, String>) {
+        for request in core::mem::take(&mut self.loading.asked) {
+            self.answer_read(now, request, notes.clone());
         }
         self.drain(now);
     }
 
-    fn answer_asker(&mut self, now: Instant, asker: Asker, notes: Result<Vec<u8>, String>) {
-        let disk = notes.map(|notes| Disk::Told(notes, 0));
-        match asker {
-            Asker::Reload(client) => {
+    fn answer_read(&mut self, now: Instant, request: ReadRequest, notes: Result<Vec<u8>, String>) {
+        let disk = notes.map(|notes| Disk::Replay(notes, 0));
+        match request {
+            ReadRequest::Reload(client) => {
                 let words = self.agent.words_of_others();
                 let follows = |why| format!("{why}; nothing was changed");
                 let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)(disk, &words));
                 self.agent.handle_reload(now, client, result);
                 self.notify.ready(&self.ready_text());
             }
-            Asker::Restart => {
+            ReadRequest::Restart => {
                 let result = disk.and_then(|mut disk| {
                     let loaded = files::load_from(&self.reader.path, &mut disk);
                     loaded.map(drop).map_err(|failure| failure.without_name(""))
@@ -149,8 +149,8 @@ impl Driver {
         self.write_next_keys(now);
     }
 
-    /// A child that works with files takes too long. Whoever waits is answered; it goes on if not even KILL ends it, and
-    /// until then nobody else waits for one.
+    /// Kills a child whose file I/O has timed out, and fails its requests. A hung disk can keep the child alive.
+    /// Further requests then fail at once until it has exited.
     pub(super) fn disk_timeout(&mut self, now: Instant, index: usize) {
         let Some(Slot::Child(child)) = self.slots.get_mut(index) else { return };
         child.signal(Signal::Kill);
@@ -158,7 +158,7 @@ impl Driver {
             Purpose::Read { until } => {
                 *until = None;
                 self.loading.asked.append(&mut self.loading.next);
-                self.answer_askers(now, &Err(hangs(DISK_MAX)));
+                self.answer_reads(now, &Err(hangs(DISK_MAX)));
             }
             Purpose::Secrets { handler, until } => {
                 *until = None;
@@ -193,9 +193,9 @@ mod tests {
     use super::*;
     use crate::driver::streams::tests::driver;
 
-    /// Method: `yes` is the child that never ends, `true` the one that has read.
+    /// `yes` stands in for a reader that hangs, and `true` for one that succeeds.
     #[test]
-    fn a_reload_is_answered_though_the_disk_hangs_and_reads_what_is_there_when_it_is_asked_for() {
+    fn a_reload_times_out_on_a_hung_disk_and_never_uses_an_earlier_read() {
         let (mut driver, now) = (driver(), Instant::ZERO);
         let reloads = Rc::new(Cell::new(0));
         let count = Rc::clone(&reloads);
@@ -205,13 +205,13 @@ mod tests {
         });
         driver.trampoline = "/usr/bin/yes".into();
         for _ in 0..3 {
-            driver.read_config(now, Asker::Reload(None));
+            driver.read_config(now, ReadRequest::Reload(None));
         }
         assert_eq!((driver.loading.asked.len(), driver.loading.next.len()), (1, 2));
         driver.handle_timeouts(now + DISK_MAX);
         assert_eq!((driver.loading.asked.len(), driver.loading.next.len(), reloads.get()), (0, 0, 0));
-        // While it has not ended, nobody waits for a second one.
-        driver.read_config(now + DISK_MAX, Asker::Reload(None));
+        // While the killed reader exists, requests fail at once.
+        driver.read_config(now + DISK_MAX, ReadRequest::Reload(None));
         assert!(driver.loading.asked.is_empty() && driver.loading.next.is_empty());
         let until = |driver: &mut Driver, done: &dyn Fn(&Driver) -> bool| {
             let start = std::time::Instant::now();
@@ -223,10 +223,10 @@ mod tests {
         };
         until(&mut driver, &|driver| driver.slots.find(is_reader).is_none());
         driver.slots.release_closed();
-        // Who comes later is not told what was read before.
+        // A later request gets a read of its own.
         driver.trampoline = "/usr/bin/true".into();
-        driver.read_config(now + DISK_MAX, Asker::Reload(None));
-        driver.read_config(now + DISK_MAX, Asker::Reload(None));
+        driver.read_config(now + DISK_MAX, ReadRequest::Reload(None));
+        driver.read_config(now + DISK_MAX, ReadRequest::Reload(None));
         assert_eq!((driver.loading.asked.len(), driver.loading.next.len()), (1, 1));
         until(&mut driver, &|_| reloads.get() == 2);
     }

@@ -1,4 +1,4 @@
-//! The lock on the state: of two daemons with one state the second is refused, also where nothing can be written.
+//! Keeps two daemons from using the same state file, even on a full or read-only disk.
 
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Read, Write};
@@ -11,26 +11,26 @@ use super::files::reason;
 use super::keyfile::folder;
 use super::statefile::make_folder;
 
-/// What came of locking.
 #[derive(Debug)]
 pub enum Lock {
-    /// It is ours until the process ends or this is dropped.
     Locked(StateLock),
-    /// Another picored has it; its process id, if it can be told for certain.
-    Held { pid: Option<u32> },
+    /// Another picored holds the lock. `pid` is set only if it is certain.
+    Held {
+        pid: Option<u32>,
+    },
 }
 
-/// The lock on the state. It goes with the process, however that ends: nothing stale can remain.
+/// The lock on the state. The kernel releases it when the process ends, so it cannot become stale.
 #[derive(Debug)]
 pub struct StateLock {
-    /// The lock file and its folder; as much of that as there is.
+    /// The locked file or directory.
     _files: Vec<File>,
     /// Why it is weaker than it should be.
     pub warning: Option<String>,
 }
 
 impl StateLock {
-    /// Of a state whose disk hangs.
+    /// Returns a placeholder for a state whose disk hangs.
     pub fn none(state: &Path) -> Self {
         let path = lock_path(state);
         let warning =
@@ -39,10 +39,10 @@ impl StateLock {
     }
 }
 
-/// Locks `<state>.lock`, in which the holder's process id stands. Makes the folder (0700) if it is missing.
+/// Locks `<state>.lock` and writes the process id into it. Creates the directory if it is missing.
 ///
-/// Where no lock file can be made the folder is locked; only there, since other programs lock it for files of theirs. Where
-/// not even that is there, the control socket is what refuses a second daemon.
+/// If the file cannot be created, the directory is locked instead. That is only a fallback, because other programs may
+/// want to lock it too. Without a directory, only the control socket keeps a second daemon out.
 pub fn lock_state(state: &Path) -> Result<Lock, String> {
     let path = lock_path(state);
     let failed = |error: io::Error| format!("{}: cannot be locked: {}", path.display(), reason(&error));
@@ -52,7 +52,7 @@ pub fn lock_state(state: &Path) -> Result<Lock, String> {
     let opened = make_folder(folder(&path)).and_then(|()| open(&path, true));
     let (file, mut problem) = match opened {
         Ok(file) => (Some(file), None),
-        // Who made it before the folder was read-only may still hold it.
+        // Another daemon may have locked the file before the disk became read-only.
         Err(error) => (open(&path, false).ok(), Some(weaker(&error, "made"))),
     };
     let mut files = Vec::new();
@@ -61,7 +61,7 @@ pub fn lock_state(state: &Path) -> Result<Lock, String> {
         if !try_lock(&file, FlockOperation::NonBlockingLockExclusive).map_err(failed)? {
             return Ok(Lock::Held { pid: holder(&mut file) });
         }
-        // Over what stands there, and without it if the disk is full: the lock is what counts.
+        // This may fail on a full disk. The lock also works without the process id.
         let pid = format!("{}\n", std::process::id());
         if let Err(error) = file.write_all(pid.as_bytes()).and_then(|()| file.set_len(pid.len() as u64)) {
             problem = problem.or_else(|| Some(weaker(&error, "written")));
@@ -83,32 +83,33 @@ pub fn lock_state(state: &Path) -> Result<Lock, String> {
     Ok(Lock::Locked(StateLock { _files: files, warning: problem }))
 }
 
-/// Opens the lock file and changes nothing of it: where the disk hangs, that does.
+/// Touches the lock file without changing it. This blocks if the disk hangs.
 pub fn try_file(state: &Path) {
     let path = lock_path(state);
     let opened = make_folder(folder(&path)).and_then(|()| open(&path, true));
     let _ = opened.and_then(|file| file.set_permissions(file.metadata()?.permissions()));
 }
 
-/// Not truncated: the holder's process id stands there. No link is followed: the folder may be another user's, and this root.
+/// Does not truncate, because the file holds a process id. Does not follow links, because root may be opening a file in
+/// another user's directory.
 fn open(path: &Path, write: bool) -> io::Result<File> {
     let flags = OFlags::NOFOLLOW.bits().cast_signed();
     let mut options = OpenOptions::new();
     options.read(true).write(write).create(write).truncate(false).mode(0o600).custom_flags(flags).open(path)
 }
 
-/// What root makes by mistake must not lock out the user that picored runs as otherwise.
+/// An accidental run as root must not lock out picored's usual user.
 fn give_to_folders_owner(file: &File, path: &Path) {
     if let (Ok(own), Ok(folder)) = (file.metadata(), fs::metadata(folder(path)))
         && own.uid() != folder.uid()
         && own.nlink() == 1
     {
-        // Others than root cannot, and need not.
+        // Only root can do this, and only root needs to.
         let _ = fchown(file, Some(folder.uid()), Some(folder.gid()));
     }
 }
 
-/// False: somebody else has it.
+/// Returns false if another process holds the lock.
 fn try_lock(file: &File, how: FlockOperation) -> io::Result<bool> {
     match rustix::fs::flock(file, how) {
         Ok(()) => Ok(true),
@@ -124,13 +125,13 @@ pub fn lock_path(state: &Path) -> PathBuf {
     path.into()
 }
 
-/// Who holds the lock on the state, if that can be told. Takes no lock itself: who starts just now would be refused.
+/// Returns the process that holds the lock. It does not try the lock, which could make a starting daemon fail.
 pub fn holder_of(state: &Path) -> Option<u32> {
     holder(&mut open(&lock_path(state), false).ok()?)
 }
 
-/// The process that stands in the file, if it really has it open: on a disk that is full or read-only an old number or
-/// none may stand there. Then the one of whom the kernel says so.
+/// Returns the process named in the file if it has the file open, and otherwise asks the kernel. On a full or read-only
+/// disk, the file may be out of date.
 fn holder(file: &mut File) -> Option<u32> {
     let metadata = file.metadata().ok()?;
     let mut text = String::new();
@@ -139,8 +140,8 @@ fn holder(file: &mut File) -> Option<u32> {
     written.or_else(|| locker(&metadata))
 }
 
-/// From lines like `1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`: a process and the file's number. The disk's is
-/// not what programs see of it on every file system.
+/// Parses lines like `1: FLOCK ADVISORY WRITE 1234 fd:01:5678 0 EOF`. It ignores the device, because some file systems
+/// report a different one to `stat`.
 fn locker(file: &Metadata) -> Option<u32> {
     let locks = fs::read_to_string("/proc/locks").ok()?;
     let end = format!(":{}", file.ino());
@@ -201,12 +202,12 @@ mod tests {
     #[test]
     fn without_a_lock_file_the_folder_is_locked_alone() {
         let folder = test_folder("folder");
-        // So long that the lock file's would be too long, for root, too.
+        // The lock file's name becomes too long, so even root cannot create it.
         let state = folder.join("x".repeat(252));
         let lock = locked(&state);
         assert!(lock.warning.as_ref().is_some_and(|text| text.contains("cannot be made")), "{lock:?}");
         assert!(matches!(lock_state(&state), Ok(Lock::Held { pid: None })));
-        // Not even by one that can make its file: it may be the same one, by now.
+        // A daemon that can create its lock file is refused too, because it may use the same state.
         assert!(matches!(lock_state(&folder.join("state.json")), Ok(Lock::Held { pid: None })));
         drop(lock);
         drop(locked(&state));
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_its_lock_file_leaves_the_folder_to_others() {
+    fn with_a_lock_file_the_directory_stays_unlocked() {
         let folder = test_folder("others");
         let state = folder.join("state.json");
         let _lock = locked(&state);
@@ -229,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_stands_in_the_lock_file_its_holder_is_named() {
+    fn the_holder_is_found_despite_a_wrong_pid_in_the_file() {
         let folder = test_folder("old");
         let state = folder.join("state.json");
         let lock = locked(&state);

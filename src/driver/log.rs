@@ -21,16 +21,14 @@ use rustix::fs::{FileType, fstat};
 use super::clock;
 use super::disk::{Answer, Disk};
 use super::files::reason;
-use super::logfile::{LogFile, never_waiting, write_all_or_fail};
+use super::logfile::{LogFile, nonblocking_options, write_all_or_fail};
 use super::logqueue::Queue;
 use crate::config;
 use crate::control::text::rfc3339;
 
 static LINES: Mutex<Lines> = Mutex::new(Lines::new(Output::Stderr(None)));
 
-/// Opens the log that the configuration wants, and sends everything there that is logged from now on.
-///
-/// Errors: the file cannot be opened.
+/// Opens the configured log and starts using it. Fails if the file cannot be opened.
 pub fn init(config: &config::Log) -> io::Result<()> {
     let output = match &config.file {
         Some(path) => Output::File(LogFile::open(Path::new(&**path), config.max_size)?),
@@ -40,8 +38,8 @@ pub fn init(config: &config::Log) -> io::Result<()> {
     Ok(())
 }
 
-/// Where its file cannot be opened: to standard error, until it can be, which each line tries.
-pub fn init_without(config: &config::Log) {
+/// Starts logging without opening the file. Each line tries to open it, and goes to stderr if that fails.
+pub fn init_unopened(config: &config::Log) {
     install(config, Lines::to(config.file.as_deref().map(|path| (Path::new(path), config.max_size))));
 }
 
@@ -50,7 +48,7 @@ pub fn opened() -> Option<Box<str>> {
     lock()?.opened.clone()
 }
 
-/// Whether a reload can turn to this file: what is in use already is not tried, for its disk may hang.
+/// Checks that a reload can switch to `file`. The file in use is not checked, because its disk may hang.
 pub fn try_file(file: Option<&str>, opened: &str, disk: &mut Disk) -> Answer {
     let new = file.filter(|path| *path != opened);
     disk.ask(|| match new.map(|path| (path, LogFile::open(Path::new(path), u64::MAX))) {
@@ -59,18 +57,18 @@ pub fn try_file(file: Option<&str>, opened: &str, disk: &mut Disk) -> Answer {
     })
 }
 
-/// What a reload wants; see [`try_file`].
-pub fn turn_to(config: &config::Log) {
-    init_without(config);
+/// Switches to another log without touching the disk.
+pub fn switch_to(config: &config::Log) {
+    init_unopened(config);
     if let Some(mut lines) = lock() {
         lines.opened.clone_from(&config.file);
-        lines.leave_files();
+        lines.use_writer();
     }
 }
 
 fn install(config: &config::Log, new: Lines) {
     if let Some(mut lines) = lock() {
-        lines.turn_to(new);
+        lines.switch_to(new);
     }
     // Only the first call installs a logger, and its filter is fixed. So it filters by crate, and the level, which
     // `picored log-level` can change, is left to `log`.
@@ -96,14 +94,14 @@ pub fn finish() {
     }
 }
 
-/// The loop begins: from now on no write to a file is waited for.
-pub fn leave_files() {
+/// Hands file writes over to the log writer. Call this when the loop starts.
+pub fn use_writer() {
     if let Some(mut lines) = lock() {
-        lines.leave_files();
+        lines.use_writer();
     }
 }
 
-/// A child has ended, and may have been one that wrote.
+/// Reaps log writers after a SIGCHLD, and starts a new one if lines are waiting.
 pub fn handle_child() {
     if let Some(mut lines) = lock() {
         lines.left.retain_mut(|child| matches!(child.try_wait(), Ok(None)));
@@ -117,7 +115,7 @@ fn lock() -> Option<std::sync::MutexGuard<'static, Lines>> {
     LINES.lock().ok()
 }
 
-/// Why lines are lost at present, as far as the process that writes them could tell it.
+/// Returns the log writer's current error.
 pub fn problem() -> Option<String> {
     match &mut lock()?.output {
         Output::Queue(queue) => queue.problem(),
@@ -125,8 +123,8 @@ pub fn problem() -> Option<String> {
     }
 }
 
-/// For who started it: the log itself cannot tell that it cannot be written.
-pub fn complain_of_loss() {
+/// Reports on stderr if lines were lost during start-up.
+pub fn report_lost_lines() {
     let Some(lines) = lock() else { return };
     if let (1.., Some(why), Output::File(log)) = (lines.lost, &lines.lost_why, &lines.output) {
         let (path, why) = (log.path.display(), reason(why));
@@ -156,13 +154,13 @@ impl Write for Sink {
 pub struct Lines {
     output: Output,
     lost: u32,
-    /// Why the last of them was.
+    /// The most recent error.
     lost_why: Option<io::Error>,
-    /// The file that they should go to, and its greatest size.
+    /// The configured file and its size limit, while it is not open.
     missing: Option<(PathBuf, u64)>,
     /// See [`opened`].
     opened: Option<Box<str>>,
-    /// Processes that write what is left for a log that is not in use any more.
+    /// Writers that are still finishing a previous log.
     left: Vec<Child>,
 }
 
@@ -171,14 +169,14 @@ impl Lines {
         Self { output, lost: 0, lost_why: None, missing: None, opened: None, left: Vec::new() }
     }
 
-    /// To a file, or to standard error as long as that cannot be opened.
+    /// Writes to `file`, or to stderr while that cannot be opened.
     pub fn to(file: Option<(&Path, u64)>) -> Self {
         let missing = file.map(|(path, max_size)| (path.to_owned(), max_size));
         Self { missing, ..Self::new(Output::stderr()) }
     }
 
-    /// What could not be written so far is told there.
-    fn turn_to(&mut self, new: Self) {
+    /// Switches to `new`, which inherits the count of lost lines.
+    fn switch_to(&mut self, new: Self) {
         let old = core::mem::replace(self, new);
         (self.lost, self.left) = (old.lost, old.left);
         if let Output::Queue(queue) = old.output {
@@ -186,20 +184,19 @@ impl Lines {
         }
     }
 
-    fn leave_files(&mut self) {
+    fn use_writer(&mut self) {
         let file = match &self.output {
             Output::File(log) if !log.is_pipe() => Some((log.path.clone(), log.max_size)),
             Output::Stderr(_) if self.missing.is_some() => self.missing.take(),
             Output::Stderr(None) if is_file(io::stderr()) => None,
             _ => return,
         };
-        // Without sockets all goes on as it did at the start.
+        // If the queue cannot be created, keep writing directly.
         if let Ok(queue) = Queue::new(file) {
             self.output = Output::Queue(queue);
         }
     }
 
-    /// A whole line, with what was lost before it.
     fn put(&mut self, line: &[u8]) {
         match self.missing.as_ref().map(|(path, max_size)| LogFile::open(path, *max_size)) {
             Some(Ok(file)) => (self.output, self.missing) = (Output::File(file), None),
@@ -209,15 +206,15 @@ impl Lines {
         match self.output.write(self.lost, line) {
             Ok(()) => self.lost = 0,
             Err(error) => {
-                // Without a line this is only another try to tell what was lost.
+                // An empty line is only another attempt to report earlier losses.
                 self.lost = self.lost.saturating_add(u32::from(!line.is_empty()));
                 self.lost_why = Some(error);
             }
         }
     }
 
-    /// A line of another process, which lost so many before it.
-    pub fn put_for(&mut self, lost: u32, line: &[u8]) {
+    /// Writes a line from the daemon's queue. The daemon dropped `lost` lines before it.
+    pub fn put_queued(&mut self, lost: u32, line: &[u8]) {
         self.lost = self.lost.saturating_add(lost);
         self.put(line);
     }
@@ -226,7 +223,7 @@ impl Lines {
         self.lost > 0
     }
 
-    /// For a person: which file, and why lines that should be there are not.
+    /// Returns the file's name and the reason why it cannot be written.
     pub fn problem(&self) -> Option<String> {
         let lost_why = self.lost_why.as_ref();
         let (path, why) = match (&self.missing, &self.output) {
@@ -241,20 +238,22 @@ impl Lines {
 }
 
 enum Output {
-    /// If it is a terminal: that, opened anew, so that it never blocks and others who write to it may.
+    /// A terminal is opened a second time, so that non-blocking mode does not affect other programs.
     Stderr(Option<File>),
     File(LogFile),
-    /// A file, by way of another process.
+    /// A file that the log writer writes.
     Queue(Queue),
 }
 
 impl Output {
     fn stderr() -> Self {
         let is_terminal = io::stderr().is_terminal();
-        Self::Stderr(is_terminal.then(|| never_waiting().write(true).open("/proc/self/fd/2").ok()).flatten())
+        Self::Stderr(
+            is_terminal.then(|| nonblocking_options().write(true).open("/proc/self/fd/2").ok()).flatten(),
+        )
     }
 
-    /// A line, and before it how many were lost.
+    /// Writes `line`, after a notice if lines were lost before it.
     fn write(&mut self, lost: u32, line: &[u8]) -> io::Result<()> {
         let mut text = Vec::new();
         if lost > 0 {
@@ -266,7 +265,7 @@ impl Output {
             Self::File(file) => file.write(&text),
             Self::Stderr(Some(terminal)) => write_all_or_fail(terminal, &text).0,
             Self::Stderr(None) => write_stderr(&text),
-            // It says so itself, when it can write again.
+            // The log writer adds the notice itself.
             Self::Queue(queue) => queue.write(lost, line),
         }
     }
@@ -276,8 +275,7 @@ fn is_file(output: impl AsFd) -> bool {
     fstat(output).is_ok_and(|found| FileType::from_raw_mode(found.st_mode).is_file())
 }
 
-/// Writes only if that does not block: a reader that hangs must not hang us. A pipe that is writable takes
-/// at least 4 KiB at once, so longer lines are cut there.
+/// Writes only if that will not block. A writable pipe accepts at least 4 KiB, so longer lines are cut to that size.
 fn write_stderr(line: &[u8]) -> io::Result<()> {
     const ATOMIC_MAX: usize = 4096; // PIPE_BUF
     let stderr = io::stderr();
@@ -325,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_keeps_one_predecessor_and_its_size() {
+    fn the_file_is_rotated_at_its_size_limit() {
         let (mut lines, path) = lines("size", 1_000);
         for n in 0..200 {
             lines.put(format!("event=line n={n}\n").as_bytes());
@@ -340,13 +338,13 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_written_is_counted_and_told() {
+    fn lost_lines_are_counted_and_reported() {
         let full = LogFile::open(Path::new("/dev/full"), u64::MAX).unwrap();
         let (good, path) = lines("full", 1 << 20);
         let mut lines = Lines::new(Output::File(full));
         lines.put(b"one\n");
         lines.put(b"two\n");
-        lines.turn_to(good);
+        lines.switch_to(good);
         lines.put(b"three\n");
         let text = std::fs::read_to_string(&path).unwrap();
         let _ = std::fs::remove_file(path);

@@ -1,4 +1,4 @@
-//! The log's file: of limited size, with one predecessor, and found again where somebody moved it away.
+//! The log file. It rotates at its size limit, and is reopened if another program moves it.
 
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Write};
@@ -13,14 +13,14 @@ use super::unsent::write_some;
 /// A file that becomes `NAME.1` when it has grown to its limit.
 pub struct LogFile {
     pub path: PathBuf,
-    /// Where a link led when it was opened: that is what grows, and has its predecessor beside it.
+    /// The path with links resolved. Rotation renames this file, not the link.
     real: PathBuf,
     file: Option<File>,
     size: u64,
     pub max_size: u64,
-    /// The last line was written in part: the disk is, or was, full.
+    /// The last line was only partly written, because the disk was full.
     torn: bool,
-    /// Why what has the name now cannot be written: this file had it before.
+    /// The open file was moved, and opening `path` again failed with this error.
     pub displaced: Option<io::Error>,
 }
 
@@ -32,13 +32,13 @@ impl LogFile {
         Ok(Self { path, real, file: Some(file), size, max_size, torn: false, displaced: None })
     }
 
-    /// See [`is_pipe`]. Writing to one never waits.
+    /// Writes to a named pipe never block, so they need no log writer.
     pub fn is_pipe(&self) -> bool {
         is_pipe(&self.path)
     }
 
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
-        self.follow_name();
+        self.reopen_if_moved();
         let grown = self.size.saturating_add(line.len() as u64);
         if grown > self.max_size && self.size > 0 {
             self.make_room()?;
@@ -58,9 +58,9 @@ impl LogFile {
         result
     }
 
-    /// What has the name is the log: where somebody moved the file away (logrotate, a person), a new one is begun, and if
-    /// that cannot be, the old one stays in use. Others may also have emptied it.
-    fn follow_name(&mut self) {
+    /// Reopens the path if the file was moved, for example by logrotate. If that fails, the old file stays in use. Also
+    /// updates the size, because another program may have truncated the file.
+    fn reopen_if_moved(&mut self) {
         let Some(Ok(open)) = self.file.as_ref().map(File::metadata) else { return };
         let is_same = |found: Metadata| (found.dev(), found.ino()) == (open.dev(), open.ino());
         self.displaced = None;
@@ -77,14 +77,13 @@ impl LogFile {
         self.size = if open.is_file() { open.len() } else { 0 };
     }
 
-    /// If the file cannot be moved away it starts anew, for its size still holds; if it cannot even be emptied
-    /// (`chattr +a`) it takes no more.
+    /// Rotates the file, or truncates it if it cannot be renamed. Fails if neither works (`chattr +a`).
     fn make_room(&mut self) -> io::Result<()> {
         let mut old = self.real.clone().into_os_string();
         old.push(".1");
         match std::fs::rename(&self.real, &old) {
-            Ok(()) => self.file = None, // opened at the next write, and again then if that fails
-            // A person moved it: what has the name next is a new one.
+            Ok(()) => self.file = None, // `write` opens the new file
+            // Another program has already moved it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => self.file = None,
             Err(_) => {
                 if let Some(file) = &self.file {
@@ -97,12 +96,12 @@ impl LogFile {
     }
 }
 
-/// A named pipe, whose reader ends when the last one who writes closes it.
+/// Returns whether `path` is a named pipe. Its reader sees the end of the file when the last writer closes it.
 pub fn is_pipe(path: &Path) -> bool {
     std::fs::metadata(path).is_ok_and(|found| found.file_type().is_fifo())
 }
 
-/// All of it, or what went and an error. Never waits where `to` does not.
+/// Also returns the number of bytes written. A write that would block is an error.
 pub fn write_all_or_fail(to: &mut File, line: &[u8]) -> (io::Result<()>, usize) {
     let mut written = 0;
     let done = match write_some(to, line, &mut written) {
@@ -113,17 +112,18 @@ pub fn write_all_or_fail(to: &mut File, line: &[u8]) -> (io::Result<()>, usize) 
     (done, written)
 }
 
-/// A named pipe without a reader is an error, one with a full pipe loses lines. And a terminal does not become ours.
-pub fn never_waiting() -> OpenOptions {
+/// With these options, opening a pipe without a reader fails, and so does writing to a full one. A terminal does not
+/// become the controlling terminal.
+pub fn nonblocking_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.custom_flags((OFlags::NONBLOCK | OFlags::NOCTTY).bits().cast_signed());
     options
 }
 
 fn append(path: &Path) -> io::Result<File> {
-    let mut options = never_waiting();
+    let mut options = nonblocking_options();
     options.append(true).mode(0o640);
-    // A file that was made through a link is not given to anybody.
+    // Never change the owner of a file that is reached through a link.
     match options.clone().create_new(true).open(path) {
         Ok(file) => {
             give_to_owner(&file, folder(path));
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_link_stays_one_and_the_predecessor_is_beside_what_it_names() {
+    fn rotation_renames_the_target_of_a_link() {
         let folder = std::env::temp_dir().join(format!("picored-log-{}-link", std::process::id()));
         std::fs::create_dir_all(folder.join("disk")).unwrap();
         std::os::unix::fs::symlink("disk/real", folder.join("log")).unwrap();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_moved_away_starts_anew_and_one_that_cannot_be_emptied_takes_no_more() {
+    fn the_size_limit_holds_when_rotation_fails() {
         let path = std::env::temp_dir().join(format!("picored-log-{}-stays", std::process::id()));
         let in_the_way = PathBuf::from(format!("{}.1", path.display()));
         std::fs::create_dir_all(in_the_way.join("x")).unwrap();
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_the_name_is_the_log_and_may_be_emptied_by_others() {
+    fn the_log_survives_being_moved_or_truncated() {
         let path = std::env::temp_dir().join(format!("picored-log-{}-name", std::process::id()));
         let moved = path.with_extension("moved");
         let mut file = LogFile::open(&path, 100).unwrap();
@@ -199,7 +199,7 @@ mod tests {
         std::fs::write(&path, "").unwrap();
         file.write(b"anew\n").unwrap();
         assert_eq!(read(&path), "anew\n");
-        // What cannot be there is no reason to forget what is open.
+        // If the path cannot be opened, the old file stays in use.
         std::fs::remove_file(&path).unwrap();
         std::fs::create_dir(&path).unwrap();
         file.write(b"still\n").unwrap();

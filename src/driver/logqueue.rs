@@ -17,29 +17,28 @@ use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, 
 
 use super::children::{STORE, trampoline};
 
-/// The word behind [`STORE`]: `__store log [PATH MAX_SIZE]`, with the socket as its standard input.
+/// `__store log [PATH MAX_SIZE]` runs the log writer, with the socket as its stdin.
 pub const LOG: &str = "log";
 
-/// So long the last lines are waited for at the end of the daemon.
+/// How long an exiting daemon waits for its last lines to be written.
 const LAST_MAX: Duration = Duration::from_secs(2);
 const LAST_POLL: Duration = Duration::from_millis(1);
-/// So long a full socket is waited for, once until there is room again: its process may just be starting.
+/// How long to wait when the queue first fills up, because the writer may just be starting.
 const FULL_MAX: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 /// A longer line is cut.
 pub const LINE_MAX: usize = 64 * 1024;
-/// What the daemon is told when lines can be written again.
-pub const WELL: &str = "+";
-/// As much of what it is told is kept.
-pub const WHY_MAX: usize = 512;
-/// Before each line stands how many were lost before it.
+/// The writer sends this instead of an error message when writing works.
+pub const NO_ERROR: &str = "+";
+/// The longest error message from the writer.
+pub const ERROR_MAX: usize = 512;
+/// Each message starts with the number of lines that were lost before it.
 pub const HEAD: usize = size_of::<u32>();
 
-/// The daemon's side.
 pub struct Queue {
     lines: OwnedFd,
-    /// The other end, which each process gets in turn: what nobody has written yet stays there.
+    /// The writers' end. Keeping it open preserves unwritten lines between writers.
     waiting: OwnedFd,
-    /// With its greatest size; `None`: standard error.
+    /// The path and size limit, or `None` for stderr.
     file: Option<(PathBuf, u64)>,
     process: Option<Child>,
     is_full: bool,
@@ -53,7 +52,7 @@ impl Queue {
         Ok(Self { lines, waiting, file, process: None, is_full: false, problem: None })
     }
 
-    /// `lost`: how many lines were lost before this one. Errors: it is lost, too.
+    /// Queues a line. `lost` is the number of lines that were dropped before it.
     pub fn write(&mut self, lost: u32, line: &[u8]) -> io::Result<()> {
         let mut message = lost.to_ne_bytes().to_vec();
         match line.get(..LINE_MAX) {
@@ -72,29 +71,29 @@ impl Queue {
         Ok(())
     }
 
-    /// Why lines are lost at present.
+    /// Returns the writer's current error.
     pub fn problem(&mut self) -> Option<String> {
-        let mut told = [0; WHY_MAX];
-        while let Ok((length, _)) = recv(&self.lines, &mut told[..], RecvFlags::DONTWAIT) {
-            let why = String::from_utf8_lossy(told.get(..length).unwrap_or_default());
-            self.problem = (why != WELL).then(|| why.into_owned());
+        let mut reported = [0; ERROR_MAX];
+        while let Ok((length, _)) = recv(&self.lines, &mut reported[..], RecvFlags::DONTWAIT) {
+            let why = String::from_utf8_lossy(reported.get(..length).unwrap_or_default());
+            self.problem = (why != NO_ERROR).then(|| why.into_owned());
         }
         self.problem.clone()
     }
 
-    /// To be called when a child has ended: one that ended may have missed the last line.
+    /// Starts a writer if lines are waiting and none is running.
     pub fn start(&mut self) {
         if self.is_running() || !self.has_lines() {
             return;
         }
-        self.problem(); // what was told so far takes no room
+        self.problem(); // drains the previous writer's reports
         let Ok(waiting) = self.waiting.try_clone() else { return };
         let mut command = Command::new(trampoline());
         command.arg0("picored").args([STORE, LOG]).env_clear().stdin(Stdio::from(waiting));
         if let Some((path, max_size)) = &self.file {
             command.arg(path).arg(max_size.to_string());
         }
-        // Where it cannot be started the next line tries it again.
+        // If this fails, the next line tries again.
         self.process = command.spawn().ok();
     }
 
@@ -106,12 +105,12 @@ impl Queue {
         ioctl_fionread(&self.waiting).is_ok_and(|bytes| bytes > 0)
     }
 
-    /// Waits for the last lines, unless the disk hangs: then their process stays, and writes them when it can.
+    /// Waits for the queue to empty. If the disk hangs, the writer stays behind and finishes later.
     pub fn finish(&mut self) {
         let began = Instant::now();
         while began.elapsed() < LAST_MAX && (self.has_lines() || self.is_running()) {
             self.start();
-            // It has nothing to do, and the program that a restart puts in our place would not know this child.
+            // Kill an idle writer, because nothing would reap it after a restart.
             if !self.has_lines() {
                 let _ = self.process.as_mut().map(Child::kill);
             }
@@ -119,7 +118,7 @@ impl Queue {
         }
     }
 
-    /// What is left is still written, by the process that is to be waited for.
+    /// Closes the queue. Returns the writer of the remaining lines, which the caller must reap.
     pub fn into_process(mut self) -> Option<Child> {
         self.start();
         self.process

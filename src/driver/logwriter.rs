@@ -14,27 +14,27 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 
 use super::log::Lines;
 pub use super::logqueue::LOG;
-use super::logqueue::{HEAD, LINE_MAX, WELL, WHY_MAX};
+use super::logqueue::{ERROR_MAX, HEAD, LINE_MAX, NO_ERROR};
 use crate::control::text::cut;
 
-/// A process that has nothing to write for so long ends. Events come in groups.
+/// An idle writer waits this long before it exits, because events come in bursts.
 const QUIET: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
-/// A process that lost lines tries so often to tell it, also if no other ones come.
+/// How often an idle writer tries to log that it has lost lines.
 const LOST_RETRY: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
 
-/// The process itself: writes what comes, until nothing does or the daemon is gone. `args`: see [`LOG`].
+/// Runs the writer. See [`LOG`] for the arguments.
 pub fn run(mut args: impl Iterator<Item = OsString>) {
     let stdin = io::stdin();
     let path = args.next();
     let max_size = args.next().and_then(|size| size.to_str()?.parse().ok()).unwrap_or(u64::MAX);
     let mut log = Lines::to(path.as_deref().map(|path| (Path::new(path), max_size)));
     let mut message = vec![0; HEAD + LINE_MAX];
-    let mut told = String::new();
+    let mut reported = String::new();
     loop {
-        // What was lost is known here alone, until it is told.
-        let patience = if log.has_lost() { LOST_RETRY } else { QUIET };
-        match poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&patience)) {
-            Ok(0) if log.has_lost() => log.put_for(0, b""),
+        // Only this process knows how many lines it lost, so it stays until it has logged that.
+        let timeout = if log.has_lost() { LOST_RETRY } else { QUIET };
+        match poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&timeout)) {
+            Ok(0) if log.has_lost() => log.put_queued(0, b""),
             Ok(0) => return,
             Err(Errno::INTR) => continue,
             _ => {
@@ -45,14 +45,14 @@ pub fn run(mut args: impl Iterator<Item = OsString>) {
                 else {
                     return; // the daemon has ended
                 };
-                log.put_for(u32::from_ne_bytes(*lost), line);
+                log.put_queued(u32::from_ne_bytes(*lost), line);
                 let _ = recv(stdin.as_fd(), &mut [0][..], RecvFlags::DONTWAIT);
             }
         }
-        let why = log.problem().unwrap_or(WELL.into());
-        if why != told {
-            let _ = send(&stdin, cut(&why, WHY_MAX).as_bytes(), SendFlags::DONTWAIT | SendFlags::NOSIGNAL);
-            told = why;
+        let why = log.problem().unwrap_or(NO_ERROR.into());
+        if why != reported {
+            let _ = send(&stdin, cut(&why, ERROR_MAX).as_bytes(), SendFlags::DONTWAIT | SendFlags::NOSIGNAL);
+            reported = why;
         }
     }
 }

@@ -1,8 +1,10 @@
-//! The loop, and everything that touches the operating system. It decides nothing.
+//! The event loop and all I/O. The [`Agent`] makes the decisions.
 //!
-//! One turn: sleep until a descriptor is ready or a deadline has come, tell the [`Agent`] one thing after
-//! the other, and after each do all that it asks for. mio is edge-triggered: what is ready is read until it
-//! would block, or its readiness is remembered, or it is registered anew to be told again.
+//! In each turn the loop sleeps until a descriptor is ready or a deadline is due. It passes the inputs to the agent one
+//! at a time, and performs all resulting actions after each.
+//!
+//! mio is edge-triggered. Code that stops reading before `WouldBlock` must remember that, or register the descriptor
+//! again.
 
 pub mod advertise;
 mod attempts;
@@ -52,7 +54,7 @@ use attempts::Attempt;
 use children::{Child, Purpose};
 use control::{Client, Control};
 use disk::Disk;
-use loading::{Asker, KeysToWrite, Loading};
+use loading::{KeysToWrite, Loading, ReadRequest};
 use net::Sockets;
 use notify::Notify;
 use program::Program;
@@ -63,12 +65,12 @@ use statefile::StateFile;
 use storing::Storing;
 use streams::Stream;
 
-/// How often the core is told the date. A machine without a clock battery learns it some time after its start, and the
-/// state file must not hold the wrong one for long.
+/// How often the agent gets the wall clock. A machine without a clock battery learns the date only after booting, and
+/// the state file should not keep a wrong one for long.
 const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the driver looks for changes to its address, the routes, the control socket and the handlers' secrets.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(60);
-/// As much of the buffer as streams and pipes read into at once: what is never touched is no memory.
+/// Streams and pipes use only this much of the buffer, so the rest need not become resident.
 const READ_SIZE: usize = 8 * 1024;
 /// Events taken from the kernel in one turn; the rest come in the next.
 const EVENTS_PER_TURN: usize = 64;
@@ -76,10 +78,10 @@ const EVENTS_PER_TURN: usize = 64;
 /// See [`Reader::reload`].
 pub type Reloader = Box<dyn FnMut(Disk, &[(String, String)]) -> Result<Box<Reload>, String>>;
 
-/// The configuration's file. Errors are complete, and for a person.
+/// What the driver needs to reload the configuration.
 pub struct Reader {
-    /// Takes over what a child has just read, the log's part itself. Is told the tags that must have room beside what the
-    /// configuration makes this node say.
+    /// Parses the files that a child has read, applies the log settings, and returns the changes for the agent. The
+    /// second argument lists tags that must still fit beside the configured ones.
     pub reload: Reloader,
     pub path: PathBuf,
 }
@@ -98,21 +100,21 @@ pub struct Driver {
     reader: Reader,
     loading: Loading,
     preparing: Preparing,
-    /// Whatever is read goes through here; a datagram fits whole.
+    /// The buffer for all reads. It holds the largest datagram.
     scratch: Box<[u8]>,
     packet: Vec<u8>,
     /// There may be more datagrams.
     udp_ready: bool,
-    /// There may be more connections; tried again each turn, without hurry.
+    /// More connections may be waiting. Each turn tries again, but the loop does not wake up for them.
     accept_again: bool,
     accept_clients_again: bool,
     next_client: u32,
-    /// TERM or INT came already.
+    /// TERM or INT has been received.
     stopping: bool,
     last_housekeeping: Instant,
     /// See [`Sources::found`].
     found: Option<IpAddr>,
-    /// The machine has this address instead, as it was seen the last time.
+    /// The address that the last check found in place of the advertised one.
     moves_to: Option<IpAddr>,
     last_rescan: Instant,
     notify: Notify,
@@ -121,7 +123,7 @@ pub struct Driver {
     exit: Option<End>,
 }
 
-/// What a slot holds. A child has one even without pipes.
+/// A connection or child process in the slot table.
 enum Slot {
     Stream(Stream),
     Attempt(Attempt),
@@ -138,11 +140,11 @@ pub enum End {
     Restart(Program),
 }
 
-/// What is left when all is closed but the connections of the clients.
+/// The result of the loop. Only the clients' connections are still open.
 pub struct Ended {
-    /// Errors: only of the kernel's polling itself.
+    /// An error means that polling failed.
     pub how: io::Result<End>,
-    /// `picored stop` is over when its connection closes, so that has to come last.
+    /// `picored stop` returns when its connection closes, so drop these last.
     pub clients: Vec<Client>,
 }
 
@@ -191,8 +193,8 @@ impl Driver {
         let mut how = self.run_loop();
         if let Ok(End::Restart(_)) = how {
             self.end_children();
-            // The next program would not know of a signal that this one has caught.
-            if self.is_told_to_stop() {
+            // A signal that was already caught would be lost in the restart.
+            if self.has_stop_signal() {
                 ::log::info!("event=stop a stop signal cancelled the restart");
                 how = Ok(End::Exit(0));
             } else {
@@ -213,12 +215,12 @@ impl Driver {
     fn run_loop(&mut self) -> io::Result<End> {
         let mut events = Events::with_capacity(EVENTS_PER_TURN);
         self.drain(clock::now());
-        log::complain_of_loss();
-        log::leave_files();
+        log::report_lost_lines();
+        log::use_writer();
         self.notify.ready(&self.ready_text());
         let join = self.agent.membership().join_entries().flat_map(|entry| entry.addrs);
         let join: Vec<IpAddr> = join.map(|addr| addr.ip()).collect();
-        let about = |found| advertise::about_private(found, self.sockets.local, &join);
+        let about = |found| advertise::private_address_warning(found, self.sockets.local, &join);
         if let Some(text) = self.found.and_then(about) {
             ::log::warn!("event=config path=advertise {text}");
         }
@@ -230,7 +232,7 @@ impl Driver {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 other => other?,
             }
-            let now = clock::now(); // one moment for the whole turn
+            let now = clock::now(); // the whole turn uses this time
             self.renew_nonces();
             self.housekeeping(now);
             for event in &events {
@@ -239,7 +241,7 @@ impl Driver {
             self.handle_readiness(now);
             self.handle_timeouts(now);
             self.slots.release_closed();
-            // Last: a turn that does not end is not told of.
+            // Feed the watchdog only after a complete turn.
             self.notify.handle_timeout(now);
             if self.agent.is_ending() {
                 self.notify.stopping();
@@ -247,7 +249,8 @@ impl Driver {
         }
     }
 
-    /// While this waited the machine may have been cloned. Without random bytes the agent counts on.
+    /// The machine may have been cloned while the loop slept. If the kernel returns no random bytes, the agent keeps
+    /// counting from its last nonce.
     fn renew_nonces(&mut self) {
         let mut start = [0; 12];
         if getrandom::fill(&mut start).is_ok() {
@@ -259,7 +262,7 @@ impl Driver {
         format!("serving at {}", self.sockets.local)
     }
 
-    /// How long nothing is due.
+    /// Returns how long the loop may sleep.
     fn wait(&self, now: Instant) -> Option<Duration> {
         if self.udp_ready {
             return Some(Duration::ZERO);
@@ -315,10 +318,10 @@ impl Driver {
                     self.udp_ready = false;
                     return;
                 }
-                Err(_) => errors += 1, // of an earlier datagram; the next one may be well
+                Err(_) => errors += 1, // caused by an earlier datagram
             }
         }
-        // Nothing but errors: not without a pause. The next datagram announces itself again.
+        // Do not spin on a socket that returns only errors. The next datagram raises a new event.
         self.udp_ready = errors < PACKETS_PER_TURN;
     }
 
@@ -340,16 +343,16 @@ impl Driver {
         }
     }
 
-    /// The control socket's file first: it is made anew whatever stands in the configuration.
+    /// Restores the control socket first, so that HUP repairs it even if the configuration is invalid.
     fn reload(&mut self, now: Instant, client: Option<ClientId>) {
         self.notify.reloading();
         if let Err(error) = self.restore_control() {
             ::log::warn!("event=control-failed cannot recreate the control socket: {error}");
         }
-        self.read_config(now, Asker::Reload(client));
+        self.read_config(now, ReadRequest::Reload(client));
     }
 
-    /// The first time asks, the second time does not.
+    /// The first signal stops the daemon gracefully, and the second at once.
     fn stop(&mut self, now: Instant, signal: i32) {
         if core::mem::replace(&mut self.stopping, true) {
             ::log::warn!("event=stop reason=second-signal exiting at once");
@@ -360,7 +363,7 @@ impl Driver {
         self.drain(now);
     }
 
-    fn is_told_to_stop(&mut self) -> bool {
+    fn has_stop_signal(&mut self) -> bool {
         let ends = |signal| matches!(Unix::from_named_raw(signal), Some(Unix::TERM | Unix::INT));
         self.stopping || self.signals.pending().any(ends)
     }
@@ -373,12 +376,12 @@ impl Driver {
         self.last_housekeeping = now;
         self.agent.handle_wall_clock(now, clock::unix_now());
         let is_rescan_due = now.since(self.last_rescan) >= RESCAN_INTERVAL;
-        let is_refused = core::mem::take(&mut self.sockets.is_refused);
-        if is_rescan_due || is_refused || self.moves_to.is_some() {
+        let source_failed = core::mem::take(&mut self.sockets.source_failed);
+        if is_rescan_due || source_failed || self.moves_to.is_some() {
             self.watch_address(now);
         }
-        if is_rescan_due || self.sockets.is_forged {
-            self.sockets.look_at_routes();
+        if is_rescan_due || self.sockets.looks_spoofed {
+            self.sockets.check_routes();
         }
         if is_rescan_due {
             self.last_rescan = now;
@@ -389,19 +392,19 @@ impl Driver {
         }
     }
 
-    /// A server that got another address would be called alive at the old one, for it answers whoever doubts it. Starting
-    /// anew tells the new one, and nobody notices more of it than that.
+    /// Restarts the daemon if its address has changed. Otherwise it would keep refuting suspicions, and its peers would
+    /// consider it alive at the old address.
     fn watch_address(&mut self, now: Instant) {
         let Some(old) = self.found else { return };
         let new = advertise::new_address(old, self.sockets.local, &self.sockets.join);
         let before = core::mem::replace(&mut self.moves_to, new);
-        // Seen twice: an interface that is set up anew may have another one for a moment.
+        // Require the same result twice, because an address may appear briefly while an interface is reconfigured.
         if new.is_some() && before == new {
-            self.read_config(now, Asker::Restart);
+            self.read_config(now, ReadRequest::Restart);
         }
     }
 
-    /// `check`: whether a start would find the configuration well.
+    /// `check` is the result of validating the configuration file.
     fn restart_for_address(&mut self, now: Instant, check: Result<(), String>) {
         let (Some(old), Some(new)) = (self.found, self.moves_to) else { return };
         match check.and_then(|()| self.agent.restart(now)) {
@@ -412,7 +415,7 @@ impl Driver {
                 );
                 self.drain(now);
             }
-            // Tried again as soon as that is seen twice more.
+            // `watch_address` tries again later.
             Err(error) => {
                 self.moves_to = None;
                 ::log::error!(
@@ -436,7 +439,7 @@ impl Driver {
         }
     }
 
-    /// The driver's own deadlines: ends of streams that the core has closed, and look-ups.
+    /// Returns the earliest deadline of a closing stream or a child.
     fn next_deadline(&self) -> Option<Instant> {
         earliest(self.slots.iter().map(|(_, slot)| deadline(slot)))
     }
@@ -455,7 +458,7 @@ impl Driver {
         }
     }
 
-    /// Does everything that the agent wants done. What fails at once is told it, and the drain goes on.
+    /// Sends the agent's packets and performs its actions until none is left.
     fn drain(&mut self, now: Instant) {
         loop {
             self.packet.clear();
@@ -507,7 +510,7 @@ impl Driver {
 }
 
 /// The part of the buffer that is for streams and pipes.
-fn small(scratch: &mut [u8]) -> &mut [u8] {
+fn read_buffer(scratch: &mut [u8]) -> &mut [u8] {
     let size = scratch.len().min(READ_SIZE);
     scratch.get_mut(..size).unwrap_or_default()
 }

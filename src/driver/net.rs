@@ -1,4 +1,4 @@
-//! The datagram socket and the stream listener: bind, addresses in and out.
+//! The gossip port: binding, the choice of source address, and the meaning of network errors.
 
 use core::fmt;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -12,7 +12,7 @@ use rustix::io::Errno;
 use rustix::net::sockopt;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, getpeername, getsockname};
 
-use super::advertise::{anybody, is_own};
+use super::advertise::{internet_address, is_own};
 use super::routes;
 use crate::config::address::is_private;
 use crate::membership::{SendError, Target};
@@ -23,18 +23,18 @@ pub struct Sockets {
     pub listener: TcpListener,
     /// Where they are bound.
     pub local: SocketAddr,
-    /// What the address to advertise depends on, where none is configured.
+    /// The peers that decide which address to advertise if none is configured.
     pub join: Vec<Target>,
-    /// Where packets and connections leave from, if it is the machine's.
+    /// The preferred source address of packets and connections.
     from: IpAddr,
-    /// See [`Sockets::look_at_routes`].
-    pub is_forged: bool,
-    /// Nothing could be sent from there lately: the machine may have another address now.
-    pub is_refused: bool,
+    /// See [`Sockets::check_routes`].
+    pub looks_spoofed: bool,
+    /// Sending from the preferred address has failed, so the machine may have a new one.
+    pub source_failed: bool,
 }
 
-/// What is bound to all addresses sends from whichever the kernel takes. The others' `allow` and firewalls know this node by
-/// the one that it advertises, so there is a second socket for that one. The kernel gives that what is sent there.
+/// The UDP sockets. A wildcard socket lets the kernel choose the source address, but the peers' `allow` and firewalls
+/// expect the advertised one. So `own` is bound to that address, and also receives the packets sent to it.
 pub struct Datagrams {
     all: UdpSocket,
     own: Option<UdpSocket>,
@@ -89,7 +89,7 @@ impl Sockets {
 
     fn bind_one(addr: SocketAddr) -> io::Result<Self> {
         let udp = std::net::UdpSocket::from(socket(addr, SocketType::DGRAM)?);
-        let local = udp.local_addr()?; // tells the port if none was asked for
+        let local = udp.local_addr()?; // the kernel has replaced port 0
         let stream = socket(local, SocketType::STREAM)?;
         rustix::net::listen(&stream, 128)?;
         Ok(Self {
@@ -98,33 +98,33 @@ impl Sockets {
             local,
             join: Vec::new(),
             from: local.ip(),
-            is_forged: false,
-            is_refused: false,
+            looks_spoofed: false,
+            source_failed: false,
         })
     }
 
-    /// This node is known by `advertise`: from now on it sends from there, if that is an address of this machine. Behind a NAT
-    /// it is none, and the kernel chooses. To be called before the sockets are registered.
+    /// Makes `advertise` the preferred source address. If the machine does not have it, as behind NAT, the kernel still
+    /// chooses. Call this before registering the sockets.
     pub fn send_from(&mut self, advertise: IpAddr) {
         if self.local.ip().is_unspecified() {
             self.from = advertise;
             self.udp.own = self.udp.bind_own(SocketAddr::new(advertise, self.local.port())).ok();
-            self.look_at_routes();
+            self.check_routes();
         }
     }
 
-    /// Where the way to the others is a tunnel, or a second line, packets from the address of another interface are dropped
-    /// there as forged. And of IPv6 the kernel sends from an address that the machine does not have (yet), too. To be called
-    /// again now and then, since routes and addresses change.
-    pub fn look_at_routes(&mut self) {
-        let is_forged =
+    /// Checks whether routers would drop packets from the preferred address as spoofed. That happens if they leave
+    /// through another interface, such as a tunnel, or if the machine lacks that IPv6 address. Call this periodically,
+    /// because routes change.
+    pub fn check_routes(&mut self) {
+        let looks_spoofed =
             |from: IpAddr| from.is_ipv6() && !is_own(from) || !is_private(from) && leaves_elsewhere(from);
-        self.is_forged = self.udp.own.is_some() && is_forged(self.from);
+        self.looks_spoofed = self.udp.own.is_some() && looks_spoofed(self.from);
     }
 
-    /// Whether what goes there says that it comes from the advertised address. If not, the kernel chooses.
+    /// Returns whether traffic to `to` should use the preferred source address.
     fn is_from_own(&self, to: IpAddr) -> bool {
-        !self.is_forged && is_same_reach(self.from, to)
+        !self.looks_spoofed && is_same_scope(self.from, to)
     }
 
     /// Begins a connection.
@@ -132,7 +132,7 @@ impl Sockets {
         if self.is_from_own(to.ip()) {
             match connect_from(self.from, to) {
                 Ok(stream) => return Ok(stream),
-                Err(_) => self.is_refused = true,
+                Err(_) => self.source_failed = true,
             }
         }
         TcpStream::connect(to)
@@ -143,7 +143,7 @@ impl Sockets {
         if let Some(own) = self.udp.own.as_ref().filter(|_| self.is_from_own(to.ip())) {
             match own.send_to(packet, to) {
                 Ok(_) => return Ok(()),
-                Err(_) => self.is_refused = true,
+                Err(_) => self.source_failed = true,
             }
         }
         let to = match (self.local, to.ip()) {
@@ -157,7 +157,7 @@ impl Sockets {
 }
 
 impl Datagrams {
-    /// One that came to any address.
+    /// Receives from either socket.
     pub fn recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let own = self.own.as_ref().map(|own| own.recv_from(buf));
         match own {
@@ -167,12 +167,12 @@ impl Datagrams {
         }
     }
 
-    /// The port is given twice for this alone: before and after it another program is refused.
+    /// Sets `SO_REUSEADDR` only during the bind, so that no other program can share the port later.
     fn bind_own(&self, addr: SocketAddr) -> io::Result<UdpSocket> {
         let family = if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         let own = rustix::net::socket_with(family, SocketType::DGRAM, flags, None)?;
-        // It may come later: after a boot, or with a floating address. Until then sending from there fails.
+        // The address may appear later, as a floating address does.
         match addr {
             SocketAddr::V4(_) => sockopt::set_ip_freebind(&own, true)?,
             SocketAddr::V6(_) => sockopt::set_ipv6_freebind(&own, true)?,
@@ -187,7 +187,7 @@ impl Datagrams {
     }
 }
 
-/// Both with one token.
+/// Both sockets share one token.
 impl Source for Datagrams {
     fn register(&mut self, registry: &Registry, token: Token, interests: Interest) -> io::Result<()> {
         self.own.iter_mut().try_for_each(|own| own.register(registry, token, interests))?;
@@ -203,21 +203,20 @@ impl Source for Datagrams {
     }
 }
 
-/// Whether a packet from `from` is one that whoever is at `to` can answer, and that no provider drops as forged: of a private
-/// network's address the internet knows nothing, and on a private network a public one is out of place. There the kernel's
-/// choice stays.
-fn is_same_reach(from: IpAddr, to: IpAddr) -> bool {
+/// Returns whether both addresses have the same family and scope (loopback, private or public). Across scopes, the
+/// receiver might be unable to answer, or a router might drop the packet.
+fn is_same_scope(from: IpAddr, to: IpAddr) -> bool {
     let reach = |ip: IpAddr| (ip.is_ipv4(), ip.is_loopback(), is_private(ip));
     reach(from.to_canonical()) == reach(to.to_canonical())
 }
 
-/// Whether packets from this address of the machine leave by another interface than the one that has it. Of one on `lo` that
-/// is as it should be.
+/// Returns whether packets from this address leave through an interface that does not have it. Addresses on loopback
+/// and dummy interfaces are meant for that, and do not count.
 fn leaves_elsewhere(from: IpAddr) -> bool {
     let own = routes::addresses().into_iter().find(|own| own.ip == from).map(|own| own.interface);
-    // Of IPv6 `lo` is the way where there is none.
-    own.zip(routes::interface_to(anybody(from.is_ipv6()), from))
-        .is_some_and(|(own, way)| own != way && !routes::is_inner(own) && !routes::is_inner(way))
+    // For IPv6, the kernel reports a missing route as a route through `lo`.
+    own.zip(routes::interface_to(internet_address(from.is_ipv6()), from))
+        .is_some_and(|(own, way)| own != way && !routes::is_local_only(own) && !routes::is_local_only(way))
 }
 
 fn connect_from(from: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
@@ -237,41 +236,41 @@ fn socket(addr: SocketAddr, kind: SocketType) -> io::Result<OwnedFd> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let fd = rustix::net::socket_with(family, kind, flags, None)?;
     if addr.is_ipv6() {
-        // Said in both cases: the system's default is the operator's, not ours.
+        // Always set this, because the system's default varies.
         sockopt::set_ipv6_v6only(&fd, !addr.ip().is_unspecified())?;
     }
     if kind == SocketType::STREAM {
-        // Connections of our predecessor that wait for their end must not keep us out.
+        // The previous process may have left connections in TIME_WAIT.
         sockopt::set_socket_reuseaddr(&fd, true)?;
     }
     rustix::net::bind(&fd, &addr)?;
     Ok(fd)
 }
 
-/// IPv4 addresses that a dual stack socket shows as mapped ones, as what they are.
+/// Converts an IPv4-mapped address to IPv4.
 pub fn normalise(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(addr.ip().to_canonical(), addr.port())
 }
 
-/// What the core should know of an error of `send_to`; `None`: nothing, the datagram is just lost.
+/// Classifies an error of `send_to` for the agent. `None` means ordinary packet loss.
 pub fn send_error(error: &io::Error) -> Option<SendError> {
     match Errno::from_io_error(error) {
         Some(Errno::NETUNREACH | Errno::HOSTUNREACH | Errno::NETDOWN) => Some(SendError::Unreachable),
         Some(Errno::PERM | Errno::ACCESS) => Some(SendError::NotPermitted),
         Some(Errno::NOBUFS | Errno::NOMEM) => Some(SendError::NoBuffers),
         Some(Errno::AGAIN | Errno::INTR) => None,
-        // The answer (ICMP) to an earlier datagram: the other machine is there, its port is not.
+        // This is the ICMP answer to an earlier datagram to a closed port.
         Some(Errno::CONNREFUSED) => None,
         _ => Some(SendError::Other),
     }
 }
 
-/// Whether a connection that was begun is made. Errors: it failed, and why.
-pub fn connect_is_over(socket: impl AsFd) -> io::Result<bool> {
+/// Returns whether a non-blocking connect has succeeded, or its error.
+pub fn finish_connect(socket: impl AsFd) -> io::Result<bool> {
     sockopt::socket_error(&socket)??;
     match getpeername(&socket) {
-        // A socket that connects to a local port where nobody listens can be given that very port and meets
-        // itself (TCP's simultaneous open): that is no server.
+        // A socket that connects to a closed local port may be assigned that same port. It then connects to itself (TCP
+        // simultaneous open).
         Ok(Some(peer)) if peer == getsockname(&socket)? => Err(io::ErrorKind::ConnectionRefused.into()),
         Ok(_) => Ok(true),
         Err(Errno::NOTCONN) => Ok(false),
@@ -279,7 +278,7 @@ pub fn connect_is_over(socket: impl AsFd) -> io::Result<bool> {
     }
 }
 
-/// An error of a connection, short and in lower case, for people.
+/// Returns a short, lower-case description of a connection error.
 pub fn error_text(error: &io::Error) -> String {
     use io::ErrorKind as Kind;
     let text = match error.kind() {
@@ -300,9 +299,8 @@ pub fn error_text(error: &io::Error) -> String {
     text.to_owned()
 }
 
-/// Whether it is about this machine and not about the other one: no descriptor, memory, buffer, port or address left, or
-/// the own firewall.
-pub fn is_own_fault(error: &io::Error) -> bool {
+/// Returns whether the error is local: this machine lacks a resource, or its firewall refused.
+pub fn is_local_error(error: &io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),
         Some(
@@ -317,8 +315,8 @@ pub fn is_own_fault(error: &io::Error) -> bool {
     )
 }
 
-/// Of a connection that could not even be begun: this machine has no way there (no IPv6, say). Nothing was sent, so it is
-/// no router's word; that one comes later, as the end of a connection that was begun.
+/// Returns whether an immediate error of `connect` means that this machine has no route. The same errors come from a
+/// router if they arrive later.
 pub fn is_without_route(error: &io::Error) -> bool {
     let without = [Errno::NETUNREACH, Errno::HOSTUNREACH, Errno::AFNOSUPPORT];
     Errno::from_io_error(error).is_some_and(|errno| without.contains(&errno))
@@ -336,7 +334,6 @@ fn other_text(error: &io::Error) -> String {
 pub mod tests {
     use super::*;
 
-    /// What the kernel now and then makes of a connection to a port that nobody listens on.
     pub fn connected_to_itself() -> std::net::TcpStream {
         let fd = socket(addr("127.0.0.1:0"), SocketType::STREAM).unwrap();
         let itself = SocketAddr::try_from(getsockname(&fd).unwrap()).unwrap();
@@ -346,13 +343,13 @@ pub mod tests {
     }
 
     #[test]
-    fn a_connection_is_over_once_there_is_a_peer_other_than_itself() {
+    fn a_connect_succeeds_only_with_a_real_peer() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let ours = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        assert!(connect_is_over(&ours).unwrap());
+        assert!(finish_connect(&ours).unwrap());
         let idle = socket(addr("127.0.0.1:0"), SocketType::STREAM).unwrap();
-        assert!(!connect_is_over(&idle).unwrap());
-        let error = connect_is_over(connected_to_itself()).unwrap_err();
+        assert!(!finish_connect(&idle).unwrap());
+        let error = finish_connect(connected_to_itself()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
     }
 
@@ -371,13 +368,13 @@ pub mod tests {
         assert_eq!(from.port(), sockets.local.port());
     }
 
-    /// A port that is free for datagrams may be taken for streams: then another one is.
+    /// Retries, because a free UDP port may be taken for TCP.
     fn bind_some_port(list: &[SocketAddr]) -> Sockets {
         (0..100).find_map(|_| Sockets::bind(list).ok()).expect("a port that is free for both")
     }
 
     #[test]
-    fn datagrams_and_streams_share_a_port_and_a_second_one_is_told() {
+    fn udp_and_tcp_share_a_port_and_a_second_bind_fails() {
         let first = bind_some_port(&[addr("127.0.0.1:0")]);
         assert_eq!(first.udp.all.local_addr().unwrap(), first.listener.local_addr().unwrap());
         let second = Sockets::bind(&[first.local, addr("127.0.0.1:0")]);
@@ -396,7 +393,7 @@ pub mod tests {
         assert_eq!(sockets.local.ip(), addr("127.0.0.1:0").ip());
     }
 
-    /// Method: all of 127.0.0.0/8 is this machine's; 192.0.2.0/24 is nobody's.
+    /// All of 127.0.0.0/8 is local, and 192.0.2.0/24 is not.
     #[test]
     fn packets_and_connections_leave_from_the_advertised_address_where_the_machine_has_it() {
         let peer = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -427,8 +424,8 @@ pub mod tests {
     }
 
     #[test]
-    fn a_private_network_gets_no_packets_from_a_public_address_nor_the_other_way_round() {
-        let same = |from: &str, to: &str| is_same_reach(from.parse().unwrap(), to.parse().unwrap());
+    fn source_and_destination_must_have_the_same_scope() {
+        let same = |from: &str, to: &str| is_same_scope(from.parse().unwrap(), to.parse().unwrap());
         assert!(same("192.0.2.1", "203.0.113.1") && same("10.0.0.1", "192.168.0.1"));
         assert!(same("192.0.2.1", "::ffff:203.0.113.1") && same("127.0.0.2", "127.0.0.1"));
         for (from, to) in [

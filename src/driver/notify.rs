@@ -1,8 +1,7 @@
-//! What a service manager is told, by systemd's `sd_notify` protocol: datagrams to the socket that it names.
+//! Reports to the service manager with systemd's `sd_notify` protocol.
 //!
-//! All of it is a courtesy: nothing waits for the socket, and what does not get through is lost. Without the variables
-//! (cron, a shell) nothing is opened, sent or woken for. Children do not have the variables; the program that a restart
-//! puts in our place does, and its process id is the same.
+//! Sending never blocks, and errors are ignored. Without `NOTIFY_SOCKET` this module does nothing. Children do not
+//! inherit the variables, but a restart keeps them and the process id.
 
 use core::time::Duration;
 use std::env;
@@ -16,33 +15,32 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::time::Instant;
 
-/// Where to.
 const SOCKET: &str = "NOTIFY_SOCKET";
-/// How often it wants to hear of us, in microseconds, and which process that is about.
+/// The watchdog's timeout in microseconds, and the process that it applies to.
 const WATCHDOG: &str = "WATCHDOG_USEC";
 const WATCHDOG_PID: &str = "WATCHDOG_PID";
-/// All of them, for who starts something that is not the service.
+/// The variables to remove when starting a process that is not the service.
 pub const VARIABLES: [&str; 3] = [SOCKET, WATCHDOG, WATCHDOG_PID];
-/// Not more often than this, however impatient the manager is.
+/// The shortest interval between watchdog pings.
 const PING_MIN: Duration = Duration::from_millis(10);
 /// One line of `systemctl status`.
 const STATUS_MAX: usize = 400;
 
-/// The manager's socket, and when it is to hear of us next.
+/// The manager's socket and the watchdog timer.
 pub struct Notify {
     socket: Option<UnixDatagram>,
-    /// Half of what it allows; `None`: it does not watch.
+    /// Half of the watchdog's timeout, if there is a watchdog.
     interval: Option<Duration>,
     next: Instant,
     is_stopping: bool,
 }
 
 impl Notify {
-    /// From the environment. What it cannot be used for is not an error: who does not hear of us says so itself.
+    /// Ignores unusable values. The manager itself reports a service that stays silent.
     pub fn from_env(now: Instant) -> Self {
         let socket = env::var_os(SOCKET).and_then(|name| open(&name).ok());
         let own = |pid: &str| pid.parse() == Ok(std::process::id());
-        // Without a process id it is meant for whoever has the variables.
+        // Without `WATCHDOG_PID`, the watchdog applies to this process.
         let is_own = env::var(WATCHDOG_PID).map_or(true, |pid| own(&pid));
         let usecs: Option<u64> = env::var(WATCHDOG).ok().and_then(|usecs| usecs.parse().ok());
         let interval = usecs
@@ -51,12 +49,12 @@ impl Notify {
         Self { socket, interval, next: now, is_stopping: false }
     }
 
-    /// When the manager is to hear of us; `None`: never.
+    /// Returns when the next watchdog ping is due.
     pub fn next_deadline(&self) -> Option<Instant> {
         self.interval.map(|_| self.next)
     }
 
-    /// To be called by the loop itself, so that one that hangs is silent.
+    /// Pings the watchdog. Only the loop may call this, so that the pings stop if it hangs.
     pub fn handle_timeout(&mut self, now: Instant) {
         if let Some(interval) = self.interval.filter(|_| now >= self.next) {
             self.next = now + interval;
@@ -64,17 +62,17 @@ impl Notify {
         }
     }
 
-    /// It serves, or it is done with [`Notify::reloading`].
+    /// Reports that the start or a reload is complete.
     pub fn ready(&self, status: &str) {
         self.send(&with_status("READY=1", status));
     }
 
-    /// Not there yet, or not any more, and why.
+    /// Sets the text that `systemctl status` shows.
     pub fn status(&self, status: &str) {
         self.send(&with_status("", status));
     }
 
-    /// [`Notify::ready`] follows, from this program or from the one that takes its place.
+    /// Reports a reload or restart. [`Notify::ready`] must follow.
     pub fn reloading(&self) {
         if self.socket.is_some() {
             let time = clock_gettime(ClockId::Monotonic);
@@ -83,7 +81,7 @@ impl Notify {
         }
     }
 
-    /// The first time only: it does not come back from there.
+    /// Reports the shutdown, once.
     pub fn stopping(&mut self) {
         if !core::mem::replace(&mut self.is_stopping, true) {
             self.send(&with_status("STOPPING=1", "stopping"));
@@ -97,7 +95,7 @@ impl Notify {
     }
 }
 
-/// A path, or a name without a file behind an `@`.
+/// `name` is a path, or `@` followed by an abstract socket name.
 fn open(name: &OsStr) -> io::Result<UnixDatagram> {
     let addr = match name.as_bytes() {
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
@@ -110,7 +108,7 @@ fn open(name: &OsStr) -> io::Result<UnixDatagram> {
     Ok(socket)
 }
 
-/// One line, whatever stands in `status`.
+/// Appends `status` as a single line.
 fn with_status(first: &str, status: &str) -> String {
     let status: String =
         status.chars().map(|c| if c.is_control() { ' ' } else { c }).take(STATUS_MAX).collect();
@@ -158,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_read_holds_nobody_up_and_is_not_told_too_often() {
+    fn pings_keep_their_interval_and_a_full_socket_does_not_block() {
         let (ours, theirs) = UnixDatagram::pair().unwrap();
         let mut notify = to(ours, Some(Duration::from_secs(5)));
         for millis in 0..30_000 {
@@ -167,7 +165,7 @@ mod tests {
         assert_eq!(notify.next_deadline(), Some(Instant::BOOT + Duration::from_secs(30)));
         theirs.set_nonblocking(true).unwrap();
         assert_eq!(std::iter::from_fn(|| theirs.recv(&mut [0; 16]).ok()).count(), 6);
-        // Its queue is full long before.
+        // This overfills the socket's queue.
         (0..10_000).for_each(|_| notify.status("x"));
     }
 }

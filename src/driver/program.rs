@@ -1,4 +1,4 @@
-//! The program's own file: where it is, and how the process goes on as what is there by then.
+//! Finds the program's own file, and restarts the process in place.
 
 use std::env;
 use std::ffi::CString;
@@ -11,7 +11,7 @@ use std::process::Command;
 use rustix::process::Signal;
 use signal_hook_mio::v1_0::Signals;
 
-/// Names what runs, even if its file was replaced or removed since.
+/// This link leads to the running program, even if its file was replaced or removed.
 const RUNNING: &str = "/proc/self/exe";
 
 /// The program that a restart executes.
@@ -50,7 +50,7 @@ fn is_running(path: &Path) -> bool {
     let file = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
     match (file(path), file(Path::new(RUNNING))) {
         (Some(found), Some(running)) => found == running,
-        // In a root without /proc nothing says what runs; who started it said this.
+        // Without /proc there is nothing to compare with.
         (found, None) => found.is_some(),
         (None, _) => false,
     }
@@ -64,7 +64,7 @@ pub fn replace(program: Program, path: &Path) -> io::Error {
         return exec(Path::new(RUNNING), path);
     }
     let error = exec(path, path);
-    // The try left SIGPIPE to its default, which would end us if nobody reads what we log.
+    // The failed exec has reset SIGPIPE, which would kill the process if the log's reader is gone.
     core::mem::forget(Signals::new([Signal::PIPE.as_raw()]));
     ::log::error!("event=restart-failed {}: {error}; restarting the current version instead", path.display());
     super::log::finish();

@@ -1,4 +1,4 @@
-//! This machine's addresses and routes, which the kernel tells by rtnetlink(7). Where it does not, nothing is known.
+//! Reads this machine's addresses and routes through rtnetlink(7). Errors lead to empty results.
 
 use core::net::IpAddr;
 
@@ -18,22 +18,22 @@ pub struct Address {
     pub ip: IpAddr,
     /// The index of its interface.
     pub interface: u32,
-    /// It is there for a while only, or not yet.
-    pub passes: bool,
+    /// The address is temporary, deprecated or not usable yet.
+    pub is_transient: bool,
 }
 
-/// All of them, in the order in which they were given.
+/// Returns all addresses, in the kernel's order.
 pub fn addresses() -> Vec<Address> {
-    // linux/rtnetlink.h: RTM_GETADDR; linux/if_addr.h: IFA_ADDRESS, which of a tunnel is the other end's, and IFA_LOCAL
+    // linux/rtnetlink.h: RTM_GETADDR; linux/if_addr.h: IFA_ADDRESS (the peer's address on a tunnel), IFA_LOCAL
     let (get, address, local) = (22, 1, 2);
     // IFA_F_TEMPORARY (of IPv4 that bit marks a second address), IFA_F_DADFAILED, IFA_F_DEPRECATED, IFA_F_TENTATIVE
-    const PASSING: u8 = 0x01 | 0x08 | 0x20 | 0x40;
+    const TRANSIENT: u8 = 0x01 | 0x08 | 0x20 | 0x40;
     let mut found = Vec::new();
     ask::<()>(get, DUMP, &[0; 8], &mut |body| {
         let (&[_, _, flags, _, interface @ ..], attributes) = body.split_first_chunk::<8>()?;
         let ip = ip(attribute(attributes, local).or_else(|| attribute(attributes, address))?)?;
-        let passes = ip.is_ipv6() && flags & PASSING != 0;
-        found.push(Address { ip, interface: u32::from_ne_bytes(interface), passes });
+        let is_transient = ip.is_ipv6() && flags & TRANSIENT != 0;
+        found.push(Address { ip, interface: u32::from_ne_bytes(interface), is_transient });
         None
     });
     found
@@ -55,8 +55,8 @@ pub fn interface_to(to: IpAddr, from: IpAddr) -> Option<u32> {
     ask(get, 0, &body, &mut |body| number(attribute(body.get(12..)?, interface)?))
 }
 
-/// Whether no other machine is behind it, as behind `lo` and those of the kind `dummy`.
-pub fn is_inner(interface: u32) -> bool {
+/// Returns whether the interface leads to no other machine, like `lo` and dummy interfaces.
+pub fn is_local_only(interface: u32) -> bool {
     // linux/rtnetlink.h: RTM_GETLINK; linux/if.h: IFF_LOOPBACK, IFF_POINTOPOINT, IFF_NOARP
     let (get, loopback, tunnel, alone) = (18, 0x08, 0x10, 0x80);
     let body = [0, interface, 0, 0].map(u32::to_ne_bytes);
@@ -64,9 +64,9 @@ pub fn is_inner(interface: u32) -> bool {
     flags & loopback != 0 || flags & (tunnel | alone) == alone
 }
 
-/// Asks the kernel, and gives what `read` makes of the first part of the answer of which it makes something.
+/// Sends a request and calls `read` on each message of the reply, until it returns `Some`.
 fn ask<T>(kind: u16, flags: u16, body: &[u8], read: &mut dyn FnMut(&[u8]) -> Option<T>) -> Option<T> {
-    let flag = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK; // what it answers is there at once
+    let flag = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK; // the kernel answers synchronously
     let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flag, None).ok()?;
     let mut message = u32::try_from(HEADER + body.len()).ok()?.to_ne_bytes().to_vec();
     message.extend([kind, REQUEST | flags, 0, 0, 0, 0].map(u16::to_ne_bytes).as_flattened());
@@ -115,12 +115,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kernel_tells_the_address_of_lo_and_that_what_is_for_it_stays_there() {
+    fn the_loopback_address_is_routed_through_lo() {
         let home: IpAddr = "127.0.0.1".parse().unwrap();
         let known = addresses();
         let lo = known.iter().find(|address| address.ip == home).expect("lo is up").interface;
         assert_eq!(interface_to(home, home), Some(lo));
-        assert!(is_inner(lo) && !is_inner(lo + 1000));
-        assert!(known.iter().all(|address| !address.ip.is_ipv4() || !address.passes));
+        assert!(is_local_only(lo) && !is_local_only(lo + 1000));
+        assert!(known.iter().all(|address| !address.ip.is_ipv4() || !address.is_transient));
     }
 }

@@ -1,9 +1,9 @@
-//! Before a handler runs, a child reads the file of its secrets: a token that was replaced there is used at once, without
-//! a reload. Where the file cannot be read or is of no use, the handler runs with what was read before, and says so.
+//! Reads a handler's `env_file` before each run, so that a new token works without a reload. If the file is unreadable
+//! or invalid, the handler runs with the previous values, and its output says so.
 
 use core::time::Duration;
 
-use super::children::{Job, Purpose, Shown};
+use super::children::{Job, OutputFilter, Purpose};
 use super::disk::Disk;
 use super::loading::hangs;
 use super::{Driver, Slot};
@@ -13,7 +13,7 @@ use crate::delivery::secrets::file::{self, Variables};
 use crate::delivery::{Run, RunId};
 use crate::time::Instant;
 
-/// So long the file is waited for. A handler that is late by more does harm, too.
+/// The longest that reading the file may delay a run.
 const SECRETS_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
@@ -43,7 +43,7 @@ impl Preparing {
 }
 
 impl Driver {
-    /// It begins when its secrets are known, and the state is stored.
+    /// Queues a run. It starts when its secrets have been read and the state has been stored.
     pub(super) fn prepare_run(&mut self, now: Instant, id: RunId, run: Box<Run>) {
         let handler = run.handler.clone();
         self.preparing.runs.push((id, run));
@@ -77,7 +77,7 @@ impl Driver {
     pub(super) fn secrets_read(&mut self, now: Instant, handler: &str, exit: &Exit, output: &[u8]) {
         let path = self.agent.secrets_of(handler).map_or(String::new(), |(path, _)| path.to_owned());
         let text = match exit {
-            Exit::Code(0) => Disk::Told(output.to_vec(), 0).ask(|| Err(String::new())),
+            Exit::Code(0) => Disk::Replay(output.to_vec(), 0).ask(|| Err(String::new())),
             exit => Err(format!("{path}: the process that reads it ended too early ({exit:?})")),
         };
         let variables = text.map(|text| file::read(&text)).and_then(|found| match found.wrong.first() {
@@ -121,20 +121,20 @@ impl Driver {
         }
     }
 
-    /// Of a run that begins now.
-    pub(super) fn shown(&self, handler: &str) -> Shown {
-        Shown {
+    /// Captures the secrets of a run that starts now, because they may change before it ends.
+    pub(super) fn output_filter(&self, handler: &str) -> OutputFilter {
+        OutputFilter {
             handler: handler.into(),
             secrets: self.agent.secrets_in_use(handler),
             problem: self.preparing.problem(handler).cloned(),
         }
     }
 
-    pub(super) fn note_end(&mut self, shown: &Shown, exit: &Exit) {
-        self.preparing.set_failed(&shown.handler, *exit != Exit::Code(0));
+    pub(super) fn note_end(&mut self, filter: &OutputFilter, exit: &Exit) {
+        self.preparing.set_failed(&filter.handler, *exit != Exit::Code(0));
     }
 
-    /// Now and then: whether there are new secrets for handlers that fail.
+    /// Looks for new secrets for the handlers that are failing.
     pub(super) fn watch_secrets(&mut self, now: Instant) {
         for handler in self.preparing.failed.clone() {
             self.read_secrets(now, &handler);

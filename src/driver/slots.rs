@@ -1,4 +1,4 @@
-//! Tokens, and the one table of everything that has a descriptor and comes and goes.
+//! mio's tokens, and the table that maps them to connections and children.
 
 use mio::Token;
 
@@ -15,11 +15,10 @@ pub const SIGNALS: Token = Token(3);
 /// `Token(FIRST + n)` is slot `n`.
 const FIRST: usize = 8;
 
-/// Everything at once.
 pub const SLOTS_MAX: usize = STREAMS_MAX + ATTEMPTS_MAX + CLIENTS_MAX + CHILDREN_MAX;
 
-/// A table of at most [`SLOTS_MAX`] entries. An entry that is closed leaves its number unused until
-/// [`Slots::release_closed`], so that an event already fetched cannot reach a newcomer.
+/// A table of at most [`SLOTS_MAX`] entries. A closed index is not reused before [`Slots::release_closed`], so that an
+/// event for the old entry cannot reach a new one.
 pub struct Slots<T> {
     slots: Vec<Entry<T>>,
 }
@@ -45,7 +44,7 @@ impl<T> Slots<T> {
         Self { slots: Vec::new() }
     }
 
-    /// A number for a newcomer. `None`: the table is full.
+    /// Returns a free index, or `None` if the table is full.
     pub fn vacant(&mut self) -> Option<usize> {
         if let Some(free) = self.slots.iter().position(|entry| matches!(entry, Entry::Free)) {
             return Some(free);
@@ -57,7 +56,7 @@ impl<T> Slots<T> {
         Some(self.slots.len() - 1)
     }
 
-    /// Puts `slot` where [`Slots::vacant`] said.
+    /// Fills an index that [`Slots::vacant`] returned.
     pub fn put(&mut self, index: usize, slot: T) {
         if let Some(entry) = self.slots.get_mut(index) {
             *entry = Entry::Used(slot);
@@ -71,7 +70,7 @@ impl<T> Slots<T> {
         }
     }
 
-    /// Takes it out; its descriptor closes when the caller drops it.
+    /// Removes the entry. Its descriptor closes when the caller drops it.
     pub fn close(&mut self, index: usize) -> Option<T> {
         let entry = self.slots.get_mut(index)?;
         if !matches!(entry, Entry::Used(_)) {
@@ -83,7 +82,7 @@ impl<T> Slots<T> {
         }
     }
 
-    /// At the end of a turn: the numbers of closed entries can be used again.
+    /// Frees the indexes of closed entries. Call this at the end of a turn.
     pub fn release_closed(&mut self) {
         for entry in &mut self.slots {
             if matches!(entry, Entry::Closed) {
@@ -102,7 +101,7 @@ impl<T> Slots<T> {
         })
     }
 
-    /// The first slot that `is` says is wanted.
+    /// Returns the index of the first matching entry.
     pub fn find(&self, is: impl Fn(&T) -> bool) -> Option<usize> {
         self.iter().find(|(_, slot)| is(slot)).map(|(index, _)| index)
     }
@@ -129,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_closed_slot_is_not_given_away_before_the_turn_ends() {
+    fn a_closed_slot_is_not_reused_in_the_same_turn() {
         let mut slots = Slots::<u32>::new();
         let first = slots.vacant().unwrap();
         slots.put(first, 1);

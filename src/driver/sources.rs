@@ -1,4 +1,4 @@
-//! What the loop listens to, opened at the start.
+//! Opens the loop's event sources at start-up, and waits for the network if it is not up yet.
 
 use core::net::{IpAddr, SocketAddr};
 use core::ops::ControlFlow::{self, Break, Continue};
@@ -21,11 +21,11 @@ use crate::control::{Done, Reloaded, Request, error_line, reply_line};
 use crate::limits::CLIENTS_MAX;
 use crate::membership::Target;
 
-/// An address that is not there yet (a network that is still coming up) is tried again after this.
+/// The pause between attempts while the network is coming up.
 const RETRY: Duration = Duration::from_secs(5);
-/// `EX_OSERR`: the system does not let us.
+/// `EX_OSERR`: a system call failed.
 pub const SYSTEM_ERROR: u8 = 71;
-/// `EX_TEMPFAIL`: one of us runs already.
+/// `EX_TEMPFAIL`: another picored is running.
 pub const ALREADY_RUNNING: u8 = 75;
 
 /// Sockets, signals, control socket, all registered.
@@ -39,7 +39,7 @@ pub struct Sources {
     pub(super) found: Option<IpAddr>,
 }
 
-/// Why the daemon cannot start: for a person, and the exit code.
+/// The message and exit code of a failed start.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Failure {
     pub code: u8,
@@ -119,7 +119,7 @@ impl Sources {
         let registry = self.poll.registry();
         registry.register(&mut self.sockets.udp, UDP, Interest::READABLE)?;
         registry.register(&mut self.sockets.listener, LISTENER, Interest::READABLE)?;
-        // Who connected meanwhile is told of once more.
+        // This raises a new event for clients that are already waiting.
         registry.reregister(&mut self.control.listener, CONTROL, Interest::READABLE)
     }
 }
@@ -131,7 +131,7 @@ fn signals(poll: &Poll) -> io::Result<Signals> {
     Ok(signals)
 }
 
-/// `Ok(Err)`: not yet, and why.
+/// Returns `Ok(Err(why))` if a later attempt may succeed.
 fn bind_once(bind: &[SocketAddr]) -> Result<Result<Sockets, String>, Failure> {
     match Sockets::bind(bind) {
         Ok(sockets) => Ok(Ok(sockets)),
@@ -140,7 +140,7 @@ fn bind_once(bind: &[SocketAddr]) -> Result<Result<Sockets, String>, Failure> {
     }
 }
 
-/// After the start of the machine, or of the container. What is advertised stays, and may be what is published.
+/// How long after boot to wait for IPv4 before settling for IPv6. The choice is final, and may end up in DNS.
 const IPV4_COMES_WITHIN: Duration = Duration::from_secs(60);
 
 /// Returns the address to advertise, or the reason why there is none yet.

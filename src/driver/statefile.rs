@@ -1,4 +1,4 @@
-//! The state file: read at the start, replaced as a whole, with the one before it kept beside it.
+//! Reads the state file at start-up and replaces it atomically. The previous version is kept as a fallback.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
@@ -9,14 +9,14 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::files::{read_bounded, reason};
-use super::keyfile::{draft, folder, give_to_owner};
+use super::keyfile::{folder, give_to_owner, temp_path};
 use crate::agent::state::Saved;
 use crate::limits::STATE_FILE_MAX;
 
-/// As many as the kernel follows.
+/// The kernel's limit on nested links.
 const LINKS_MAX: usize = 40;
 
-/// A file that the system did not read is asked for this many times in all, so far apart.
+/// How often a read is tried after an I/O error.
 const READS_MAX: u32 = 5;
 const READ_PAUSE: Duration = Duration::from_millis(200);
 
@@ -24,15 +24,14 @@ const READ_PAUSE: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub struct StateFile {
     path: PathBuf,
-    /// Something is there that could not be read, and may be well: it is not written over.
+    /// The file could not be read but may be intact, so it must not be overwritten.
     unread: bool,
-    /// The last one that was written is less safe than it should be: told once.
+    /// The last write had a warning, which is not logged again.
     doubtful: bool,
-    /// What not every file system does, and what can fail.
     disk: Disk,
 }
 
-/// As functions, so that tests can let them fail.
+/// File operations that tests replace to inject failures.
 #[derive(Clone, Copy, Debug)]
 struct Disk {
     read: fn(&Path) -> io::Result<String>,
@@ -53,17 +52,15 @@ const DISK: Disk = Disk {
 /// What was found at the start.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// `None`: there is nothing, or nothing of use.
+    /// `None` if there is no usable state.
     pub saved: Option<Saved>,
-    /// What a person should know of it.
     pub warnings: Vec<String>,
 }
 
-/// Why a file is of no use.
-enum Useless {
-    /// What stands in it: that will not change.
+enum ReadError {
+    /// The content is invalid.
     Damaged(String),
-    /// The system did not read it, which says nothing of what stands in it.
+    /// An I/O error occurred. The content may be intact.
     Unread(String),
 }
 
@@ -72,13 +69,13 @@ impl StateFile {
         Self { path, unread: false, doubtful: false, disk: DISK }
     }
 
-    /// Its disk hangs: it is not read, and set aside when the disk is back and a state is written.
+    /// Creates a state file whose disk hangs. It is not read, and the first write sets it aside.
     pub fn hanging(path: PathBuf) -> Self {
         Self { unread: true, ..Self::new(path) }
     }
 
-    /// As the daemon found it, which is told by an empty line on standard output as soon as the file is replaced: what
-    /// is left then may take long, and is not worth being done twice.
+    /// Creates the state file for the writer process. The writer prints an empty line as soon as it has replaced the
+    /// file. If it is killed during the slow directory sync after that, the daemon knows that the state was written.
     pub fn found(path: PathBuf, unread: bool) -> Self {
         let sync_folder = |folder: &Path| {
             let _ = io::stdout().write_all(b"\n");
@@ -91,23 +88,22 @@ impl StateFile {
         &self.path
     }
 
-    /// Why the state cannot be kept there: what has the name is no file. It is neither read nor replaced.
+    /// Returns an error message if the path exists and is not a regular file.
     pub fn problem(&self) -> Option<String> {
         if self.unread {
             return None;
         }
         let path = target(&self.path).ok()?;
-        a_file_or_nothing(&path).err().map(|error| format!("state: {}: {}", path.display(), reason(&error)))
+        check_file_type(&path).err().map(|error| format!("state: {}: {}", path.display(), reason(&error)))
     }
 
-    /// Something is there that could not be read, which is no damage.
     pub fn is_unread(&self) -> bool {
         self.unread
     }
 
-    /// Reads the state, or, where that is of no use, the one before it. A damaged file is set aside as `NAME.damaged`,
-    /// in place of an older one; one that cannot be read stays, and is set aside as `NAME.unread` when the first
-    /// state is written. A link is followed: all of these are beside the file that it names.
+    /// Reads the state, falling back to `NAME.previous`. A damaged file is renamed to `NAME.damaged`. An unreadable
+    /// file stays until the first write keeps it as `NAME.unread`. If the path is a link, these files are beside its
+    /// target.
     pub fn read(&mut self) -> Found {
         let mut found = Found::default();
         if self.unread {
@@ -121,9 +117,9 @@ impl StateFile {
                 return found;
             }
         };
-        remove_drafts(&path);
+        remove_temp_files(&path);
         if path != self.path && matches!(folder(&path).try_exists(), Ok(false)) {
-            // A disk that is not mounted yet: what it holds is not to be written over when it is.
+            // The disk may be mounted later, and its state must not be overwritten then.
             self.unread = true;
             found.warnings.push(format!(
                 "{}: the link points into a missing directory; starting without saved state. A state file \
@@ -143,7 +139,7 @@ impl StateFile {
     fn read_current(&mut self, path: &Path, found: &mut Found) {
         match self.read_one(path) {
             Ok(saved) => found.saved = saved,
-            Err(Useless::Damaged(why)) => {
+            Err(ReadError::Damaged(why)) => {
                 let damaged = beside(path, "damaged");
                 let kept = match fs::rename(path, &damaged) {
                     Ok(()) => format!("it was set aside as {}", damaged.display()),
@@ -151,7 +147,7 @@ impl StateFile {
                 };
                 found.warnings.push(format!("{}: {why}; {kept}", path.display()));
             }
-            Err(Useless::Unread(why)) => {
+            Err(ReadError::Unread(why)) => {
                 self.unread = true;
                 let kept = beside(path, "unread");
                 found.warnings.push(format!(
@@ -171,59 +167,59 @@ impl StateFile {
             }
             Ok(None) if found.warnings.is_empty() => {}
             Ok(None) => found.warnings.push("there is no previous state; starting without one".into()),
-            Err(Useless::Damaged(why) | Useless::Unread(why)) => {
+            Err(ReadError::Damaged(why) | ReadError::Unread(why)) => {
                 found.warnings.push(format!("{}: {why}; starting without saved state", previous.display()));
             }
         }
     }
 
-    fn read_one(&self, path: &Path) -> Result<Option<Saved>, Useless> {
+    fn read_one(&self, path: &Path) -> Result<Option<Saved>, ReadError> {
         let mut reads = 0;
         loop {
             reads += 1;
             match (self.disk.read)(path) {
-                Ok(text) => return Saved::parse(&text).map(Some).map_err(Useless::Damaged),
+                Ok(text) => return Saved::parse(&text).map(Some).map_err(ReadError::Damaged),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-                // Not the system's word: what was read is too long, or no text.
-                Err(error) if error.raw_os_error().is_none() => return Err(Useless::Damaged(reason(&error))),
-                Err(error) if reads >= READS_MAX => return Err(Useless::Unread(reason(&error))),
-                // No memory, no descriptor: it may be over soon.
+                // The file is too long or is not UTF-8.
+                Err(error) if error.raw_os_error().is_none() => {
+                    return Err(ReadError::Damaged(reason(&error)));
+                }
+                Err(error) if reads >= READS_MAX => return Err(ReadError::Unread(reason(&error))),
+                // A lack of memory or descriptors may pass.
                 Err(_) => std::thread::sleep(self.disk.pause),
             }
         }
     }
 
-    /// Replaces the file, or leaves all as it is: whatever fails, and whenever the machine stops, one whole state is
-    /// there. The file that it replaces is kept as `NAME.previous`, if that can be done. A link stays one.
+    /// Replaces the file atomically, even across a power cut, and keeps the old one as `NAME.previous`. Follows links.
     ///
-    /// `Ok`: it is written; with a text, for a person, if it is less safe there than it should be and was not so the
-    /// last time. Errors: what the system says, with the file's name.
+    /// Returns a warning if the backup or the directory sync failed, unless the last write had a warning too.
     pub fn write(&mut self, text: &str) -> Result<Option<String>, String> {
         let named = |path: &Path, error: &io::Error| format!("{}: {}", path.display(), reason(error));
         let file = target(&self.path).map_err(|error| named(&self.path, &error))?;
-        a_file_or_nothing(&file).map_err(|error| named(&file, &error))?;
-        // Somebody may have removed it. Where a link leads may be a disk that is not mounted: nothing is made there.
+        check_file_type(&file).map_err(|error| named(&file, &error))?;
+        // Recreate a removed directory, but not behind a link, which may point to an unmounted disk.
         if file == self.path {
             make_folder(folder(&file)).map_err(|error| named(&file, &error))?;
         }
-        let new = draft(&file);
-        let doubts = self.replace(&file, &new, text).map_err(|error| {
+        let new = temp_path(&file);
+        let warnings = self.replace(&file, &new, text).map_err(|error| {
             let _ = fs::remove_file(&new);
             named(&file, &error)
         })?;
-        let doubt =
-            (!doubts.is_empty()).then(|| format!("{}: written, but {}", file.display(), doubts.join("; ")));
-        Ok(self.written(doubt))
+        let warning = (!warnings.is_empty())
+            .then(|| format!("{}: written, but {}", file.display(), warnings.join("; ")));
+        Ok(self.written(warning))
     }
 
-    /// It was, perhaps by another process. Gives the doubt if that is news.
-    pub fn written(&mut self, doubt: Option<String>) -> Option<String> {
+    /// Records a successful write, possibly by a child. Returns the warning unless the last write had one too.
+    pub fn written(&mut self, warning: Option<String>) -> Option<String> {
         self.unread = false;
-        let was_doubtful = core::mem::replace(&mut self.doubtful, doubt.is_some());
-        doubt.filter(|_| !was_doubtful)
+        let was_doubtful = core::mem::replace(&mut self.doubtful, warning.is_some());
+        warning.filter(|_| !was_doubtful)
     }
 
-    /// Gives what could not be done besides.
+    /// Returns warnings about the optional steps that failed.
     fn replace(&mut self, path: &Path, new: &Path, text: &str) -> io::Result<Vec<String>> {
         if text.len() > STATE_FILE_MAX {
             return Err(io::Error::other(format!("would be longer than {STATE_FILE_MAX} bytes")));
@@ -233,21 +229,21 @@ impl StateFile {
         give_to_owner(&file, path);
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
-        let mut doubts = Vec::new();
+        let mut warnings = Vec::new();
         if let Err(error) = self.keep_format1(path, text) {
-            doubts.push(format!("the state in format 1 could not be kept: {}", reason(&error)));
+            warnings.push(format!("the state in format 1 could not be kept: {}", reason(&error)));
         }
         if self.unread {
             self.keep_unread(path)?;
         } else if let Err(error) = self.keep_previous(path) {
-            doubts.push(format!("the previous state could not be kept: {}", reason(&error)));
+            warnings.push(format!("the previous state could not be kept: {}", reason(&error)));
         }
         fs::rename(new, path)?;
-        // The name, too, is to outlive a power cut. Not every file system can promise that.
+        // Make the rename durable. Not every file system supports this.
         if let Err(error) = (self.disk.sync_folder)(folder(path)) {
-            doubts.push(format!("its directory could not be synced to the disk: {}", reason(&error)));
+            warnings.push(format!("its directory could not be synced to the disk: {}", reason(&error)));
         }
-        Ok(doubts)
+        Ok(warnings)
     }
 
     /// Keeps the last file in format 1 as `NAME.format1`. An operator needs it to go back to version 0.1.
@@ -262,34 +258,33 @@ impl StateFile {
         self.keep(path, &beside(path, "previous"))
     }
 
-    /// In one step, so that there is always one. The file has both names for a moment, or there is a copy of it where
-    /// the file system has no links.
+    /// Atomically replaces `kept_as` with a hard link to `path`, or with a copy if the file system has no links.
     fn keep(&self, path: &Path, kept_as: &Path) -> io::Result<()> {
-        let second = draft(kept_as);
+        let second = temp_path(kept_as);
         remove(&second)?;
         let kept = (self.disk.link)(path, &second).or_else(|_| (self.disk.copy)(path, &second));
         let kept = match kept {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()), // the first one
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()), // nothing to keep yet
             other => other.and_then(|()| fs::rename(&second, kept_as)),
         };
-        // Nothing was renamed if both were one file already, and a copy may be half a one.
+        // The temporary file remains after a failed copy, or if both names already were the same file.
         let removed = remove(&second);
         kept.and(removed)
     }
 
-    /// The previous one stays, too: it is the one that is known to be well.
+    /// Leaves `NAME.previous` alone, because that is the last state known to be good.
     fn keep_unread(&self, path: &Path) -> io::Result<()> {
         let unread = beside(path, "unread");
-        // Where there are no links, and it cannot be copied since it cannot be read, its name is all that can be kept.
+        // An unreadable file cannot be copied, so without hard links it must be renamed.
         self.keep(path, &unread).or_else(|_| fs::rename(path, &unread))
     }
 }
 
 /// Removes the temporary files of interrupted writes. The daemon holds the lock, so no other process uses them.
-fn remove_drafts(path: &Path) {
-    let _ = fs::remove_file(draft(path));
+fn remove_temp_files(path: &Path) {
+    let _ = fs::remove_file(temp_path(path));
     for suffix in ["previous", "unread", "format1"] {
-        let _ = fs::remove_file(draft(&beside(path, suffix)));
+        let _ = fs::remove_file(temp_path(&beside(path, suffix)));
     }
 }
 
@@ -301,20 +296,20 @@ fn is_format1(text: &str) -> bool {
     serde_json::from_str::<Header>(text).is_ok_and(|header| header.v == 1)
 }
 
-/// The file that a link leads to in the end, be it there or not. (`canonicalize` tells only what is there.)
+/// Resolves links. Unlike `canonicalize`, this also works if the target does not exist.
 fn target(path: &Path) -> io::Result<PathBuf> {
     let mut path = path.to_owned();
     for _ in 0..LINKS_MAX {
         match fs::read_link(&path) {
             Ok(next) => path = folder(&path).join(next),
-            Err(_) => return Ok(path), // no link, or nothing: whoever opens it is told which
+            Err(_) => return Ok(path), // not a link, or missing
         }
     }
     Err(io::Error::other("too many levels of symbolic links"))
 }
 
-/// An error for a folder, a device, a pipe: the name of a file is wanted, or one that nothing has.
-fn a_file_or_nothing(path: &Path) -> io::Result<()> {
+/// Fails for a directory, a device, a socket or a pipe.
+fn check_file_type(path: &Path) -> io::Result<()> {
     match fs::metadata(path) {
         Ok(found) if !found.is_file() => {
             Err(io::Error::other("not a regular file; name a regular file or a new path"))
@@ -330,7 +325,7 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// For its owner alone, if it is missing.
+/// Creates the directory with mode 700 if it is missing.
 pub(super) fn make_folder(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
@@ -425,7 +420,7 @@ mod tests {
             assert_eq!(fs::read_to_string(beside(&path, "damaged")).unwrap(), bad);
             // And again, with nothing written since.
             assert_eq!(node(&read(&path)), Some("a"));
-            // What is written next does not cost the previous one.
+            // The next write keeps the good backup.
             write(&path, &state("c")).unwrap();
             assert_eq!(fs::read_to_string(beside(&path, "previous")).unwrap(), state("a"));
         }
@@ -437,14 +432,14 @@ mod tests {
     }
 
     #[test]
-    fn a_link_is_followed_and_stays_one_and_what_is_beside_the_file_is_found() {
+    fn the_state_and_its_backups_are_at_the_target_of_a_link() {
         let folder = test_folder("link");
         let (disk, etc) = (folder.join("disk"), folder.join("etc"));
         fs::create_dir_all(&disk).unwrap();
         fs::create_dir_all(&etc).unwrap();
         let (file, link) = (disk.join("state.json"), etc.join("state.json"));
         std::os::unix::fs::symlink("../disk/state.json", &link).unwrap();
-        // Also while there is nothing at its end.
+        // The link is dangling at first.
         for name in ["a", "b"] {
             assert_eq!(write(&link, &state(name)), Ok(None));
             assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
@@ -460,7 +455,7 @@ mod tests {
         fs::remove_dir_all(&disk).unwrap();
         assert!(write(&link, &state("c")).unwrap_err().contains("no such file"));
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink() && !disk.exists());
-        // It is mounted later: what is on it stays, beside what is written then.
+        // The disk is mounted later, and its state is kept.
         let mut early = StateFile::new(link.clone());
         let found = early.read();
         assert_eq!((node(&found), found.warnings.len()), (None, 1), "{:?}", found.warnings);
@@ -477,7 +472,7 @@ mod tests {
             assert_eq!(fs::read_to_string(&file).unwrap(), state(name));
         }
         assert_eq!(fs::read_to_string(beside(&file, "unread")).unwrap(), state("b"));
-        // Links in a circle end somewhere.
+        // A loop of links is an error.
         let circle = etc.join("circle");
         std::os::unix::fs::symlink("circle", &circle).unwrap();
         assert!(write(&circle, &state("c")).unwrap_err().contains("too many levels"));
@@ -522,12 +517,12 @@ mod tests {
         assert_eq!(fs::read_to_string(&path).unwrap(), state("b"));
         assert!(!beside(&path, "damaged").exists());
         assert!(file.is_unread());
-        // What fails on the way leaves all as it is, to be tried again.
+        // A failed write changes nothing.
         fs::create_dir(beside(&path, "unread")).unwrap();
         assert!(file.write(&state("c")).is_err() && file.is_unread());
         assert_eq!(fs::read_to_string(&path).unwrap(), state("b"));
         fs::remove_dir(beside(&path, "unread")).unwrap();
-        // There is a state at any time.
+        // The state file exists at every moment.
         file.keep_unread(&path).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), state("b"), "it has both names");
         for name in ["c", "d"] {
@@ -541,7 +536,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_cannot_be_synced_is_a_doubt_told_once_and_no_failure() {
+    fn a_failed_directory_sync_warns_once() {
         let folder = test_folder("sync");
         let path = folder.join("state.json");
         let mut file = StateFile::new(path.clone());
@@ -550,15 +545,19 @@ mod tests {
             [(fails, "a", true), (fails, "b", false), (DISK, "c", false), (fails, "d", true)]
         {
             file.disk = disk;
-            let doubt = file.write(&state(name)).unwrap();
-            assert_eq!(doubt.is_some_and(|text| text.contains("could not be synced")), is_doubtful, "{name}");
+            let warning = file.write(&state(name)).unwrap();
+            assert_eq!(
+                warning.is_some_and(|text| text.contains("could not be synced")),
+                is_doubtful,
+                "{name}"
+            );
             assert_eq!(fs::read_to_string(&path).unwrap(), state(name));
         }
         fs::remove_dir_all(&folder).unwrap();
     }
 
     #[test]
-    fn without_links_the_previous_state_is_a_whole_copy_or_the_one_before() {
+    fn without_hard_links_the_backup_is_never_a_partial_copy() {
         let folder = test_folder("no-links");
         let path = folder.join("state.json");
         let previous = || fs::read_to_string(beside(&path, "previous")).unwrap_or_default();
@@ -573,15 +572,15 @@ mod tests {
             fs::write(new, "{")?;
             Err(rustix::io::Errno::NOSPC.into())
         };
-        let doubt = file.write(&state("d")).unwrap().unwrap();
-        assert!(doubt.contains("could not be kept"), "{doubt}");
+        let warning = file.write(&state("d")).unwrap().unwrap();
+        assert!(warning.contains("could not be kept"), "{warning}");
         assert_eq!((fs::read_to_string(&path).unwrap(), previous()), (state("d"), state("b")));
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 2, "no half copy is left");
         fs::remove_dir_all(&folder).unwrap();
     }
 
     #[test]
-    fn what_is_no_file_is_a_problem_and_is_not_replaced() {
+    fn only_a_regular_file_is_replaced() {
         let folder = test_folder("no-file");
         let path = folder.join("state.json");
         fs::create_dir_all(&folder).unwrap();
@@ -601,14 +600,14 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_written_leaves_the_old_state() {
+    fn a_failed_write_leaves_the_old_state() {
         let folder = test_folder("unwritable");
         let path = folder.join("state.json");
         write(&path, &state("a")).unwrap();
         let error = write(&path, &"x".repeat(STATE_FILE_MAX + 1)).unwrap_err();
         assert!(error.contains("state.json: would be longer"), "{error}");
-        // A folder has the name of the draft: nobody can write there.
-        fs::create_dir(draft(&path)).unwrap();
+        // A directory blocks the temporary file.
+        fs::create_dir(temp_path(&path)).unwrap();
         assert!(write(&path, &state("b")).is_err());
         assert_eq!(node(&read(&path)), Some("a"));
         fs::remove_dir_all(&folder).unwrap();

@@ -1,39 +1,39 @@
-//! The state is written by a child: a disk may take many seconds to say that a file is safe there, and the loop waits for
-//! nothing. Runs that must not come before that are held back, but for [`STORE_MAX`] at most.
+//! Writes the state through a child, because a disk may take many seconds to sync. A handler run waits until the states
+//! before it are stored, but for at most [`STORE_MAX`].
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
 use super::children::{Child, Job, Purpose, stored};
-use super::{Driver, Slot, small};
+use super::{Driver, Slot, read_buffer};
 use crate::check::attempt::Exit;
 use crate::delivery::{Run, RunId, Signal};
 use crate::time::Instant;
 
-/// So long the state is waited for. A handler that is late by more does harm, too.
+/// The longest that writing the state may delay a run.
 const STORE_MAX: Duration = Duration::from_secs(5);
-/// A writer that is late may go on for so long: killed it would have to begin anew, and the disk may be done soon.
+/// How long a late writer may continue. Killing it sooner would only start the same slow write again.
 const WRITER_MAX: Duration = Duration::from_secs(120);
-/// At the end the child is looked at again after this time.
+/// How often an exiting daemon polls the writer.
 const STORE_POLL: Duration = Duration::from_millis(1);
 
-/// What the driver knows of it. States are counted as the agent gives them out, and answered in that order.
+/// The pending writes. States are numbered in the order in which the agent submits them.
 #[derive(Default)]
 pub struct Storing {
     given: u64,
     answered: u64,
-    /// The one that is being written.
+    /// The number of the state that is being written.
     writing: u64,
-    /// It came while another one was being written, and takes the place of those that came before it.
+    /// The newest state that arrived during the current write. It supersedes older ones.
     next: Option<String>,
-    /// Since when `next` or a text that it replaced waits.
+    /// When the oldest state that `next` covers was submitted.
     since: Instant,
-    /// Runs, each with the state that is to be stored before it.
+    /// Waiting runs, each with the number of the state that must be stored first.
     runs: VecDeque<(u64, RunId, Box<Run>)>,
 }
 
 impl Driver {
-    /// The agent is told of each state once, in order.
+    /// The agent gets exactly one result for each state, in order.
     pub(super) fn store(&mut self, now: Instant, text: String) {
         self.storing.given += 1;
         let Some(is_late) = self.writer().map(is_late) else { return self.write(now, now, text) };
@@ -45,7 +45,7 @@ impl Driver {
         }
     }
 
-    /// `since`: when it, or one before it that it holds as well, was given out.
+    /// The writer's deadline counts from `since`.
     fn write(&mut self, now: Instant, since: Instant, text: String) {
         self.storing.writing = self.storing.given;
         let purpose = Purpose::Store { until: Some(since + STORE_MAX), is_late: false };
@@ -55,7 +55,7 @@ impl Driver {
         }
     }
 
-    /// For all up to this one that were not answered yet.
+    /// Reports `result` for all unanswered states up to this number.
     fn answer(&mut self, now: Instant, up_to: u64, result: &Result<(), String>) {
         while self.storing.answered < up_to {
             self.storing.answered += 1;
@@ -65,12 +65,12 @@ impl Driver {
 
     /// The child has ended.
     pub(super) fn store_ended(&mut self, now: Instant, exit: &Exit, output: &[u8]) {
-        let result = stored(exit, output).map(|doubt| {
-            if let Some(doubt) = self.state.written(doubt) {
-                ::log::warn!("event=state-doubtful {doubt}");
+        let result = stored(exit, output).map(|warning| {
+            if let Some(warning) = self.state.written(warning) {
+                ::log::warn!("event=state-doubtful {warning}");
             }
         });
-        // Of one that was late, that was said already.
+        // This does nothing for a late writer, whose timeout was already reported.
         self.answer(now, self.storing.writing, &result);
         if let Some(text) = self.storing.next.take() {
             let is_waited_for = self.storing.answered < self.storing.given;
@@ -93,7 +93,7 @@ impl Driver {
         self.drain(now);
     }
 
-    /// Starts it when the states that were given out before it are stored.
+    /// Starts the run once all earlier states are stored.
     pub(super) fn run_when_stored(&mut self, now: Instant, id: RunId, run: Box<Run>) {
         self.storing.runs.push_back((self.storing.given, id, run));
         self.release(now);
@@ -107,7 +107,7 @@ impl Driver {
         }
     }
 
-    /// True: it had not been started, and will not be.
+    /// Cancels a run that has not started. Returns whether there was one.
     pub(super) fn drop_held_run(&mut self, now: Instant, id: RunId) -> bool {
         if let Some(place) = self.preparing.runs.iter().position(|(its, _)| *its == id) {
             self.preparing.runs.remove(place);
@@ -121,12 +121,12 @@ impl Driver {
         true
     }
 
-    /// The process ends, so now the loop may wait: until the last state is stored.
+    /// Blocks until the last state is stored. Call this only before an exit or restart.
     pub(super) fn finish_storing(&mut self, now: Instant) {
         let mut start = std::time::Instant::now();
         self.preparing.runs.clear();
         self.storing.runs.clear();
-        // What it writes is old, and it has had its time.
+        // Make way for the newest state.
         if let Some(late) = self.writer().filter(|writer| is_late(writer)) {
             late.signal(Signal::Kill);
         }
@@ -140,13 +140,17 @@ impl Driver {
                 return;
             }
             let Some(Slot::Child(child)) = self.slots.get_mut(index) else { return };
-            child.handle_ready(self.poll.registry(), super::slots::token(index), small(&mut self.scratch));
-            match child.reap(small(&mut self.scratch)) {
+            child.handle_ready(
+                self.poll.registry(),
+                super::slots::token(index),
+                read_buffer(&mut self.scratch),
+            );
+            match child.reap(read_buffer(&mut self.scratch)) {
                 Some(exit) => {
                     if let Some(Slot::Child(child)) = self.slots.close(index) {
                         self.child_ended(now, *child, exit);
                     }
-                    // The next one has as much time.
+                    // The next writer gets the full time.
                     start = std::time::Instant::now();
                 }
                 None => std::thread::sleep(STORE_POLL),
@@ -154,7 +158,7 @@ impl Driver {
         }
     }
 
-    /// The child that writes the state: there is never a second one.
+    /// Returns the state writer. There is at most one.
     fn writer(&self) -> Option<&Child> {
         self.slots.iter().find_map(|(_, slot)| match slot {
             Slot::Child(child) if is_writer(slot) => Some(&**child),
@@ -183,7 +187,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// One whose children are `program`. `yes` does not end while nobody reads what it prints.
+    /// Returns a driver whose children all run `program`. `yes` never exits.
     fn driver_with(program: &str) -> Driver {
         let mut driver = driver();
         driver.trampoline = program.into();
@@ -210,7 +214,7 @@ mod tests {
         let (mut driver, now) = (driver_with("/usr/bin/yes"), Instant::ZERO);
         persist(&mut driver, now);
         run(&mut driver, now, 1);
-        // What comes while one is written waits for no longer than that.
+        // Later states share the first one's deadline.
         for n in 1..5 {
             persist(&mut driver, now + SECOND * n);
             run(&mut driver, now + SECOND * n, RunId::from(n) + 1);
@@ -220,7 +224,7 @@ mod tests {
         assert_eq!(counts(&driver), (1, 5));
         driver.handle_timeouts(now + STORE_MAX);
         assert_eq!(counts(&driver), (6, 0), "the handlers run");
-        // There is never a second one that writes, and nobody waits for the late one.
+        // No second writer starts, and runs do not wait for the late one.
         persist(&mut driver, now + STORE_MAX);
         run(&mut driver, now + STORE_MAX, 9);
         assert_eq!(counts(&driver), (7, 0));
@@ -228,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_is_held_back_and_ended_was_never_started() {
+    fn a_cancelled_run_never_starts() {
         let (mut driver, now) = (driver_with("/usr/bin/yes"), Instant::ZERO);
         persist(&mut driver, now);
         (1..4).for_each(|id| run(&mut driver, now, id));
@@ -241,7 +245,7 @@ mod tests {
         assert_eq!(counts(&driver), (2, 0));
     }
 
-    /// Method: `yes` is the writer that never ends, `true` the one that has written.
+    /// `yes` stands in for a writer that hangs, and `true` for one that succeeds.
     #[test]
     fn a_writer_that_never_ends_is_killed_and_the_newest_state_written() {
         let (mut driver, now) = (driver_with("/usr/bin/yes"), Instant::ZERO);

@@ -1,4 +1,4 @@
-//! Streams: memberlist's TCP exchanges. Connect, read, bounded writing, and an end that loses nothing.
+//! memberlist's TCP connections, with bounded buffers and a graceful close.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -10,17 +10,17 @@ use mio::{Interest, Token};
 
 use super::slots::token;
 use super::unsent::Unsent;
-use super::{Driver, Slot, net, small};
+use super::{Driver, Slot, net, read_buffer};
 use crate::limits::{OWN_STREAMS, STREAM_MAX, STREAMS_MAX};
 use crate::membership::{StreamEvent, StreamId};
 use crate::time::Instant;
 
 /// Bytes waiting to be written to one stream: the largest message twice, once as it is and once encrypted.
 const UNSENT_MAX: usize = 2 * STREAM_MAX;
-/// Once the core has closed a stream, the other side has this long to take what was sent.
+/// How long the peer has to accept the remaining bytes after the agent has closed a stream.
 const FLUSH_MAX: Duration = Duration::from_secs(10);
-/// And this long to read it before we are gone: bytes from it that meet a closed socket would be answered
-/// with a reset, which destroys what it has not read yet.
+/// How long the socket then stays open. A closed socket answers further bytes with a reset, which destroys data that
+/// the peer has not read yet.
 const LINGER: Duration = Duration::from_secs(1);
 /// Bytes read in one turn from one stream.
 const READ_PER_TURN: usize = 256 * 1024;
@@ -41,11 +41,11 @@ pub struct Stream {
 enum State {
     Connecting,
     Open,
-    /// The core has closed it and hears no more of it.
+    /// The agent has closed the stream and gets no more events for it.
     Flushing {
         until: Instant,
     },
-    /// All is sent and our direction closed; what still comes is discarded.
+    /// Everything is sent and the sending side is shut down. Incoming bytes are discarded.
     Lingering {
         until: Instant,
     },
@@ -56,7 +56,7 @@ impl Stream {
         Self { id, socket, state, unsent: Unsent::default(), ended: false }
     }
 
-    /// When it is closed whatever is still to come.
+    /// Returns when a closing stream is dropped at the latest.
     pub fn deadline(&self) -> Option<Instant> {
         match self.state {
             State::Flushing { until } | State::Lingering { until } => Some(until),
@@ -64,22 +64,21 @@ impl Stream {
         }
     }
 
-    /// Whether the core still knows it.
-    fn is_the_cores(&self) -> bool {
+    /// Returns false once the agent has closed the stream.
+    fn is_active(&self) -> bool {
         matches!(self.state, State::Connecting | State::Open)
     }
 
     /// True once the connection is made.
-    fn connect_is_over(&mut self) -> io::Result<bool> {
-        let over = net::connect_is_over(&self.socket)?;
+    fn finish_connect(&mut self) -> io::Result<bool> {
+        let over = net::finish_connect(&self.socket)?;
         if over {
             self.state = State::Open;
         }
         Ok(over)
     }
 
-    /// Writes what is possible now; after the last byte of a closed one, closes our direction.
-    /// True: it is over, drop it.
+    /// Writes without blocking, and shuts down a closing stream after its last byte. Returns true if it can be dropped.
     fn advance(&mut self, now: Instant) -> io::Result<bool> {
         if self.state == State::Connecting {
             return Ok(false);
@@ -91,7 +90,7 @@ impl Stream {
             self.socket.shutdown(Shutdown::Write)?;
             self.state = State::Lingering { until: now + LINGER };
         }
-        Ok(self.ended && !self.is_the_cores())
+        Ok(self.ended && !self.is_active())
     }
 
     fn send(&mut self, now: Instant, bytes: &[u8]) -> io::Result<()> {
@@ -120,7 +119,7 @@ impl Driver {
     }
 
     fn accept_stream(&mut self, now: Instant, socket: TcpStream, from: SocketAddr) {
-        // The core keeps some free as well, but knows nothing of those that it has closed and that linger.
+        // The agent also reserves outgoing streams, but it does not count lingering ones.
         if self.stream_count() >= STREAMS_MAX - OWN_STREAMS {
             self.agent.refuse_stream(now, from);
         } else if let Some(id) = self.agent.accept_stream(now, from) {
@@ -175,14 +174,13 @@ impl Driver {
     }
 
     fn stream_index(&self, id: StreamId) -> Option<usize> {
-        self.slots
-            .find(|slot| matches!(slot, Slot::Stream(stream) if stream.id == id && stream.is_the_cores()))
+        self.slots.find(|slot| matches!(slot, Slot::Stream(stream) if stream.id == id && stream.is_active()))
     }
 
     pub(super) fn stream_event(&mut self, now: Instant, index: usize) {
         let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
         if stream.state == State::Connecting {
-            match stream.connect_is_over() {
+            match stream.finish_connect() {
                 Ok(false) => return,
                 Ok(true) => {
                     let id = stream.id;
@@ -203,13 +201,13 @@ impl Driver {
     fn read_stream(&mut self, now: Instant, index: usize) {
         let mut budget = READ_PER_TURN;
         while budget > 0 {
-            // Looked up each time: the core may have closed it because of what it just read.
+            // Look the stream up each time, because the agent may have closed it.
             let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
             if stream.ended {
                 return;
             }
-            let (id, heard) = (stream.id, stream.is_the_cores());
-            match stream.socket.read(small(&mut self.scratch)) {
+            let (id, heard) = (stream.id, stream.is_active());
+            match stream.socket.read(read_buffer(&mut self.scratch)) {
                 Ok(0) => return self.end_stream(now, index),
                 Ok(n) => {
                     budget = budget.saturating_sub(n);
@@ -227,7 +225,7 @@ impl Driver {
         self.stream_again(index, token(index));
     }
 
-    /// More than one turn's share was there: registering again asks for its readiness once more.
+    /// Requests another event for a stream that has used up this turn's budget.
     fn stream_again(&mut self, index: usize, token: Token) {
         let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
         let both = Interest::READABLE | Interest::WRITABLE;
@@ -254,10 +252,10 @@ impl Driver {
         self.drain(now);
     }
 
-    /// The connection is gone; the core hears why, if it still cares.
+    /// Drops a failed connection, and reports the error unless the agent has already closed the stream.
     fn break_stream(&mut self, now: Instant, index: usize, error: &io::Error) {
         let Some(Slot::Stream(stream)) = self.slots.close(index) else { return };
-        if stream.is_the_cores() {
+        if stream.is_active() {
             self.agent.handle_stream(now, stream.id, StreamEvent::Closed(&net::error_text(error)));
         }
     }
@@ -292,7 +290,7 @@ pub(super) mod tests {
     fn a_connection_with_itself_is_no_peer() {
         let socket = net::tests::connected_to_itself();
         let mut stream = Stream::new(1, TcpStream::from_std(socket), State::Connecting);
-        assert_eq!(stream.connect_is_over().unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+        assert_eq!(stream.finish_connect().unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
     }
 
     #[test]
@@ -322,7 +320,7 @@ pub(super) mod tests {
         assert!(stream.unsent.waiting() <= UNSENT_MAX);
     }
 
-    /// A driver on loopback that hears no signals.
+    /// Returns a driver on loopback that handles no signals.
     pub(in crate::driver) fn driver() -> Driver {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let text = r#"{ "node": "a", "insecure": true }"#;
@@ -359,7 +357,7 @@ pub(super) mod tests {
                 _ => None,
             });
             for id in ids.collect::<Vec<_>>() {
-                driver.agent.handle_stream(now, id, StreamEvent::Data(b"rubbish")); // the core closes it
+                driver.agent.handle_stream(now, id, StreamEvent::Data(b"rubbish")); // the agent closes it
                 driver.drain(now);
             }
             assert_eq!(driver.stream_count(), STREAMS_MAX - OWN_STREAMS);

@@ -1,4 +1,4 @@
-//! What could not be written yet: to a client, a peer, a program's stdin, a server that is checked.
+//! A bounded buffer for non-blocking writes.
 
 use std::io::{self, Write};
 
@@ -21,18 +21,18 @@ impl Unsent {
         if self.waiting() + added > max {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        // What was sent goes first: a reader that is slow but never idle would make us grow for ever.
+        // Drop the sent bytes first. Otherwise a reader that never catches up would make the buffer grow for ever.
         self.bytes.drain(..self.sent);
         self.sent = 0;
         parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
         Ok(())
     }
 
-    /// Writes what is possible now. True: nothing waits any more.
+    /// Writes without blocking. Returns true if the buffer is now empty.
     pub fn write_to(&mut self, to: &mut impl Write) -> io::Result<bool> {
         let done = write_some(to, &self.bytes, &mut self.sent)?;
         if done {
-            *self = Self::default(); // given back: it may have been large
+            *self = Self::default(); // frees the buffer, which may be large
         }
         Ok(done)
     }
@@ -44,7 +44,7 @@ impl From<Vec<u8>> for Unsent {
     }
 }
 
-/// Writes of `bytes`, of which `sent` were written, what is possible now. True: that was all.
+/// Writes `bytes` from the offset `sent` without blocking, and advances the offset. Returns true at the end.
 pub fn write_some(to: &mut impl Write, bytes: &[u8], sent: &mut usize) -> io::Result<bool> {
     while let Some(rest) = bytes.get(*sent..).filter(|rest| !rest.is_empty()) {
         match to.write(rest) {
@@ -62,7 +62,7 @@ pub fn write_some(to: &mut impl Write, bytes: &[u8], sent: &mut usize) -> io::Re
 mod tests {
     use super::*;
 
-    /// Takes so many bytes, then would block.
+    /// Accepts `room` bytes and then would block.
     struct Slow {
         room: usize,
         got: Vec<u8>,
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn all_arrives_in_its_order_however_slowly() {
+    fn a_slow_reader_gets_all_bytes_in_order() {
         let (mut unsent, mut slow) = (Unsent::default(), Slow { room: 0, got: Vec::new() });
         for part in [&b"one "[..], b"two ", b"three"] {
             unsent.push(&[part], 100).unwrap();

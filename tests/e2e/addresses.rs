@@ -1,4 +1,4 @@
-//! Names and addresses: own ones, several of them, and how a dead server is told from one that serves.
+//! Tests which address a node advertises and sends from, and how peers verify a server's address.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
@@ -16,8 +16,8 @@ use crate::host::{assert_restart_runs_the_new_program, install, replace_program}
 
 const SOON: Duration = Duration::from_secs(60);
 
-/// A web server that closes requests which do not name its site, as `return 444` does in nginx. Once what it gives is true,
-/// it is somebody else's.
+/// Starts a web server that drops requests for other hosts, like nginx's `return 444`. Setting the returned flag turns
+/// it into a stranger's server, which answers 404.
 fn strict_web(addr: SocketAddr) -> Arc<AtomicBool> {
     let listener = TcpListener::bind(addr).expect("all of 127.0.0.0/8 is this machine's");
     let is_strangers = Arc::new(AtomicBool::new(false));
@@ -38,8 +38,7 @@ fn strict_web(addr: SocketAddr) -> Arc<AtomicBool> {
     is_strangers
 }
 
-/// Goal: where only picored dies the server stays in DNS; once a stranger has its address, it goes.
-/// Method: three servers, of which one loses its picored, and then its address to somebody whose web server knows no page.
+/// A server stays in DNS when only its picored dies. It is removed once a stranger's web server has its address.
 #[test]
 fn a_server_that_serves_stays_without_picored_and_a_strangers_answer_does_not_keep_it() {
     let folder = Folder::new();
@@ -78,10 +77,9 @@ fn a_server_that_serves_stays_without_picored_and_a_strangers_answer_does_not_ke
     wait_for("the stranger's address to be gone", SOON, || records() == "127.0.7.1 127.0.7.2");
 }
 
-/// Goal: the others' `allow` and firewalls know a server by the address that it advertises, whichever the kernel would take.
-/// Method: fra1 is bound to all addresses and advertises its second one; par1 hears that one alone.
+/// fra1 binds the wildcard address and advertises a secondary one. par1 allows only that one.
 #[test]
-fn what_a_server_sends_comes_from_the_address_that_it_advertises() {
+fn packets_come_from_the_advertised_address() {
     let second = SocketAddr::from(([127, 0, 7, 8], free_addr().port()));
     let other = SocketAddr::from(([127, 0, 7, 9], free_addr().port()));
     let all = SocketAddr::from(([0, 0, 0, 0], second.port()));
@@ -96,7 +94,7 @@ fn what_a_server_sends_comes_from_the_address_that_it_advertises() {
     assert!(!par1.log().contains("event=not-allowed"), "{}", par1.log());
 }
 
-/// picored on a machine of its own, whose network `script` sets up. `None`: that takes root.
+/// Returns a command that runs picored in new namespaces, which `script` sets up. Returns `None` without root.
 fn machine(script: &str) -> Option<Command> {
     machine_with(script, Path::new(picored()))
 }
@@ -121,9 +119,9 @@ fn advertised(node: &Daemon) -> Option<String> {
     Some(node.ask("members")?["members"][0]["address"].as_str()?.to_owned())
 }
 
-/// Goal: names that /etc/hosts gives this machine beside its host name are its own; one of the server that it is a copy of is not.
+/// An alias of the host name in /etc/hosts is the node's own name. A name left over from a cloned server is not.
 #[test]
-fn another_name_of_this_machine_is_told_from_that_of_the_server_it_is_a_copy_of() {
+fn an_alias_is_distinguished_from_the_name_of_a_cloned_server() {
     for (hosts, is_own) in [("127.0.1.1 one.example.com vps1", true), ("127.0.1.1 one.example.com", false)] {
         let mut node = Daemon::new(
             "n1",
@@ -144,7 +142,7 @@ fn another_name_of_this_machine_is_told_from_that_of_the_server_it_is_a_copy_of(
 }
 
 #[test]
-fn what_a_machine_has_for_itself_is_not_advertised() {
+fn a_self_assigned_address_is_not_advertised() {
     let v6 = "ip addr add 2001:db8::5/64 dev eth0 nodad; ip -6 route add default via fe80::1 dev eth0";
     for makeshift in ["192.0.0.1/32", "169.254.7.7/16"] {
         let network = format!("{CARDS}; {v6}; ip addr add {makeshift} dev wg0; ip route add default dev wg0");
@@ -156,9 +154,8 @@ fn what_a_machine_has_for_itself_is_not_advertised() {
     }
 }
 
-/// Goal: where the default route's address is a private one, `join` tells whether the others know a public one, or meet on the
-/// private network; and where it does not, the log names the public one.
-/// Method: an address on `lo` behind a private one, as providers' failover addresses, and a VPN for all that goes out.
+/// With a private default route, `join` decides whether to advertise the public address. If it does not, the log
+/// suggests that address. The networks imitate a provider's failover address on `lo`, and a VPN for all traffic.
 #[test]
 fn the_public_address_that_join_names_goes_before_a_private_default_route() {
     let lo = "ip addr add 203.0.113.10/32 dev lo; ip addr add 10.0.0.5/24 dev eth0; ip route add default via 10.0.0.1";
@@ -183,8 +180,7 @@ fn the_public_address_that_join_names_goes_before_a_private_default_route() {
     }
 }
 
-/// Goal: a cluster that meets on its private network goes on there after an update, and publishes what it did. Method: a state
-/// file of the first release, with another server in it.
+/// An upgrade must not move a cluster off its private network. The state file comes from the first release.
 #[test]
 fn servers_that_met_on_a_private_network_stay_there() {
     let network = "ip addr add 203.0.113.10/24 dev wg0; ip addr add 10.0.0.5/24 dev eth0; ip route add default via 10.0.0.1";
@@ -202,9 +198,9 @@ fn servers_that_met_on_a_private_network_stay_there() {
     assert!(node.log().contains("event=state-restored"), "{}", node.log());
 }
 
-/// As on AWS, Azure, Google's and Oracle's clouds: others see it at an address that it does not have.
+/// In most clouds, a server does not have its public address on any interface.
 #[test]
-fn behind_a_nat_the_log_asks_for_the_public_address_where_join_names_such() {
+fn behind_nat_the_log_asks_for_the_public_address() {
     let network = format!("{CARDS}; ip addr add 172.31.5.5/20 dev eth0; ip route add default via 172.31.0.1");
     for (join, is_said) in [("198.51.100.7", true), ("172.31.5.6", false)] {
         let Some(command) = machine(&network) else { return };
@@ -215,8 +211,7 @@ fn behind_a_nat_the_log_asks_for_the_public_address_where_join_names_such() {
     }
 }
 
-/// Goal: a server that sends all through a VPN, and is reached at its public address, is not cut off.
-/// Method: fra1's default route is a cable to par1, who drops what comes from there with the address of another card.
+/// fra1 sends all traffic through a VPN to par1, which drops packets from fra1's public address as spoofed.
 #[test]
 fn a_tunnel_gets_no_packets_from_the_address_of_another_card() {
     let network = "ip link add eth0 type veth peer name toeth0; ip link set eth0 up; ip link set toeth0 up; \
@@ -241,7 +236,7 @@ fn a_tunnel_gets_no_packets_from_the_address_of_another_card() {
     assert!(said.status.success(), "{}", String::from_utf8_lossy(&said.stdout));
 }
 
-/// The same of IPv6, where there is no way out to the internet.
+/// This network has no default route.
 #[test]
 fn packets_come_from_the_advertised_ipv6_address() {
     let network = "for n in 1 2 9; do ip addr add 2001:db8::$n/128 dev eth0 nodad; done";
@@ -262,7 +257,7 @@ fn packets_come_from_the_advertised_ipv6_address() {
     assert!(!par1.log().contains("event=not-allowed"), "{}", par1.log());
 }
 
-/// Goal: a server that gets another address tells it, also where any address may be bound, as beside keepalived.
+/// The change must be noticed even with `ip_nonlocal_bind`, which keepalived setups use.
 #[test]
 fn an_address_change_restarts_the_running_program() {
     let network = format!(
@@ -280,7 +275,7 @@ fn an_address_change_restarts_the_running_program() {
     let moved =
         Command::new("nsenter").args(["-t", &node.pid().to_string(), "-n", "sh", "-c", script]).output();
     assert!(moved.as_ref().is_ok_and(|output| output.status.success()), "{moved:?}");
-    // Looked at once nothing can be sent from the old one, and again 10 s later.
+    // The daemon checks its address after a failed send, and again 10 s later.
     wait_for("the new address", SOON, || advertised(&node).as_deref() == Some("192.0.2.6:7946"));
     let name = std::fs::read_to_string(format!("/proc/{}/comm", node.pid())).expect("it runs");
     assert_eq!(name, "picored\n");

@@ -1,4 +1,4 @@
-//! Nothing on the disk grows without limit: not by restarts, not by kills in the middle of a write, not by a full disk.
+//! Disk usage must stay bounded across restarts, interrupted writes and a full disk.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,10 +14,10 @@ use crate::daemon::{Daemon, picored, skip, wait_for};
 const SOON: Duration = Duration::from_secs(20);
 const LOG_MAX: u64 = 4096;
 
-/// Every name that picored may leave in the folders of state and log, and which of them are rests of a write.
+/// The files that picored may leave in the directories of state and log.
 const STATE: [&str; 5] =
     ["state.json", "state.json.previous", "state.json.damaged", "state.json.unread", "state.json.lock"];
-const RESTS: [&str; 3] =
+const TEMP_FILES: [&str; 3] =
     [".state.json.picored-tmp", ".state.json.previous.picored-tmp", ".state.json.unread.picored-tmp"];
 const LOG: [&str; 2] = ["picored.log", "picored.log.1"];
 
@@ -29,7 +29,7 @@ fn files(folder: &Path) -> BTreeMap<String, u64> {
     entries.filter_map(file).collect()
 }
 
-/// Every file is one that may be, and not larger than it may be.
+/// Asserts that only expected files exist, and that none exceeds its limit.
 fn assert_bounded(state: &Path, log: &Path, state_max: u64) {
     let names = |found: &BTreeMap<String, u64>, known: &[&str]| {
         let strangers: Vec<_> =
@@ -37,7 +37,7 @@ fn assert_bounded(state: &Path, log: &Path, state_max: u64) {
         assert!(strangers.is_empty(), "{strangers:?}");
     };
     let (states, logs) = (files(state), files(log));
-    names(&states, &[&STATE[..], &RESTS[..]].concat());
+    names(&states, &[&STATE[..], &TEMP_FILES[..]].concat());
     names(&logs, &LOG);
     assert!(states.values().all(|size| *size <= state_max), "{states:?}");
     assert!(logs.values().all(|size| *size <= LOG_MAX), "{logs:?}");
@@ -57,7 +57,7 @@ fn node() -> Daemon {
     node
 }
 
-/// Nobody may write more than 512 bytes of a file: that ends a write in the middle of the state.
+/// Limits files to 512 bytes, so that writing the state fails halfway.
 fn with_small_files() -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", "ulimit -f 1; exec \"$0\" \"$@\" >/dev/null 2>&1", picored()]);
@@ -71,7 +71,7 @@ fn restarts_and_kills_at_bad_moments_leave_a_bounded_number_of_files_and_bytes()
     let state_max = 64 * 1024;
     for round in 0..24u64 {
         node.start();
-        // A request makes a write; the kill comes while it is answered, at another moment each time.
+        // Each request causes a write, and each round kills the daemon at a different moment.
         let forced = ["down", "up"][(round % 2) as usize];
         let mut client = Command::new(picored());
         client.arg("-c").arg(node.config_path()).args(["app", "web", forced]);
@@ -80,12 +80,12 @@ fn restarts_and_kills_at_bad_moments_leave_a_bounded_number_of_files_and_bytes()
             .stderr(std::process::Stdio::null())
             .spawn()
             .expect("picored");
-        std::thread::sleep(Duration::from_micros(700 * round)); // not waiting for anything: the moment of the kill
+        std::thread::sleep(Duration::from_micros(700 * round)); // varies the moment of the kill
         node.kill();
         drop(client.wait());
         assert_bounded(&state, &log, state_max);
     }
-    // And writes that fail in the middle, for certain.
+    // Now make sure that writes fail halfway.
     let whole = fs::read_to_string(state.join("state.json")).expect("a state");
     let mut config: serde_json::Value =
         serde_json::from_str(&node.folder.read("picored.json")).expect("JSON");
@@ -95,29 +95,29 @@ fn restarts_and_kills_at_bad_moments_leave_a_bounded_number_of_files_and_bytes()
     for _ in 0..3 {
         node.spawn_as(with_small_files());
         wait_for("an answer", SOON, || {
-            // In JSON each takes two bytes: too long for certain, whatever else is known by then.
+            // Each quote takes two bytes in JSON, so the state exceeds the limit.
             let answer = node.run(&["maint", "on", "--reason", &"\"".repeat(190)]);
             String::from_utf8_lossy(&answer.stdout).contains("lost at the next restart")
         });
         node.kill();
         assert_bounded(&state, &log, state_max);
-        assert_eq!(files(&state).get(RESTS[0]), None, "half a state is left");
+        assert_eq!(files(&state).get(TEMP_FILES[0]), None, "half a state is left");
         assert!(
             fs::read_to_string(state.join("state.json"))
                 .is_ok_and(|text| text.ends_with(&whole[whole.len() - 1..]))
         );
     }
-    // Whatever a kill left, the next one clears away.
-    RESTS.iter().for_each(|name| fs::write(state.join(name), "half a st").expect("own folder"));
+    // The next start removes leftover temporary files.
+    TEMP_FILES.iter().for_each(|name| fs::write(state.join(name), "half a st").expect("own folder"));
     node.start();
     assert!(node.run(&["stop"]).status.success());
-    let left: Vec<String> = files(&state).into_keys().filter(|name| RESTS.contains(&name.as_str())).collect();
+    let left: Vec<String> =
+        files(&state).into_keys().filter(|name| TEMP_FILES.contains(&name.as_str())).collect();
     assert!(left.is_empty(), "{left:?}");
     assert!(!state.join("state.json.damaged").exists(), "no kill damages the state");
 }
 
-/// Goal: a disk that is full is not filled further, by no restart and no kill, and is used again when it has room.
-/// Method: state and log on a small file system of their own, filled by somebody else.
+/// State and log are on a small file system, which the test fills and later frees.
 #[test]
 fn a_full_disk_stays_bounded_over_restarts_and_is_used_again() {
     let mut node = node();
@@ -163,7 +163,7 @@ fn a_full_disk_stays_bounded_over_restarts_and_is_used_again() {
     assert!(fs::read_to_string(state.join("state.json")).is_ok_and(|text| text.contains("\"web\"")));
     assert!(fs::read_to_string(log.join("picored.log")).is_ok_and(|text| text.contains("event=log-lost")));
     let left = files(&state);
-    assert!(!left.keys().any(|name| RESTS.contains(&name.as_str())), "{left:?}");
+    assert!(!left.keys().any(|name| TEMP_FILES.contains(&name.as_str())), "{left:?}");
 }
 
 struct Mount(std::path::PathBuf);

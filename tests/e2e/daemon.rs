@@ -1,4 +1,4 @@
-//! One picored of a test: its folder, its configuration, its process, and questions to it.
+//! Configures, starts and queries a picored process for a test.
 
 #[path = "ports.rs"]
 mod ports;
@@ -74,7 +74,7 @@ pub struct Daemon {
 }
 
 impl Daemon {
-    /// A quick node on loopback. `extra` is laid over the defaults, key by key.
+    /// Creates a node on loopback with fast settings. The keys of `extra` replace the defaults.
     pub fn new(name: &str, extra: Value) -> Self {
         Self::at(name, free_addr(), extra)
     }
@@ -113,7 +113,7 @@ impl Daemon {
         self.start_as(Command::new(picored()));
     }
 
-    /// As [`Daemon::start`], by a command that is, or becomes, the program; the arguments are put behind it.
+    /// Like [`Daemon::start`], with a command that executes picored. The arguments are appended to it.
     pub fn start_as(&mut self, command: Command) {
         self.spawn_as(command);
         wait_for("the daemon to answer", Duration::from_secs(30), || {
@@ -154,7 +154,7 @@ impl Daemon {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
 
-    /// Its exit code, once it has ended by itself.
+    /// Waits for the daemon to exit and returns its exit code.
     pub fn wait(&mut self, limit: Duration) -> Option<i32> {
         wait_for("the daemon to end", limit, || !self.is_running());
         self.child.as_mut().and_then(|child| child.wait().ok()).and_then(|status| status.code())
@@ -210,13 +210,13 @@ impl Daemon {
         self.logged("log")
     }
 
-    /// A log in this node's folder, with all that was logged before.
+    /// Reads a log in this node's folder, after pending lines have been written.
     pub fn logged(&self, name: &str) -> String {
         self.wait_for_log();
         self.folder.read(name)
     }
 
-    /// Another process writes it, and sleeps when it is done.
+    /// Waits until the log writer is idle.
     pub fn wait_for_log(&self) {
         let began = Instant::now();
         while began.elapsed() < Duration::from_secs(5) && self.child.is_some() && self.writes_log() {
@@ -276,7 +276,7 @@ impl Drop for Daemon {
     }
 }
 
-/// A small system has no program for it.
+/// Sends a signal without `kill`, which a minimal system may lack.
 pub fn signal(pid: u32, which: Signal) {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).expect("a process id");
     kill_process(pid, which).expect("the process is there");
@@ -290,8 +290,8 @@ pub fn picored() -> &'static str {
     &PROGRAM
 }
 
-/// Waits until no handler of the nodes is busy and each knows of all what they say of themselves: what is killed
-/// then leaves no run behind whose end nobody heard of.
+/// Waits until all handlers are idle and all nodes agree on the tags. A node can then be killed without leaving a run
+/// whose result its peers do not know.
 pub fn wait_for_quiet(nodes: &[Daemon]) {
     wait_for("no run and equal knowledge", Duration::from_secs(30), || {
         let idle = |node: &Daemon| {
@@ -309,7 +309,7 @@ pub fn wait_for_quiet(nodes: &[Daemon]) {
     });
 }
 
-/// Looks again and again until it is so.
+/// Polls until `done` returns true, and panics after `limit`.
 pub fn wait_for(what: &str, limit: Duration, mut done: impl FnMut() -> bool) {
     let started = Instant::now();
     while !done() {

@@ -1,4 +1,4 @@
-//! Disks that are frozen, full, read-only or gone, and files as people write them.
+//! Tests frozen, full and read-only disks, and edited secrets.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -14,16 +14,15 @@ use serde_json::{Value, json};
 use crate::daemon::{Daemon, skip, wait_for};
 
 const SOON: Duration = Duration::from_secs(30);
-/// See `bad_programs`: what is looked for is a loop that waits for a disk.
+/// A loop that is later than this has waited for the disk.
 const LATE_MS: u64 = 2_000;
 
-/// What a disk does to those who write there.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Trouble {
     Full,
-    /// For good.
+    /// This cannot be undone.
     ReadOnly,
-    /// Each write waits, as on a file server that is gone or a volume that was detached: until [`Disk::mend`].
+    /// Writes block until [`Disk::mend`], as with a lost file server.
     Hangs,
 }
 
@@ -33,7 +32,7 @@ struct Disk {
 }
 
 impl Disk {
-    /// `None`, and said: that cannot be had here.
+    /// Returns `None` if the test must be skipped.
     fn new(folder: &Path) -> Option<Self> {
         let (image, path) = (folder.join("image"), folder.join("disk"));
         fs::create_dir(&path).expect("own folder");
@@ -124,10 +123,10 @@ impl Node {
     }
 }
 
-/// Goal: DNS follows the servers whatever the disk of state and log does, and a person is told.
-/// Method: an app is taken out while the disk is in trouble: before a run the state is to be stored.
+/// Takes an app out while the disk of state and log is failing. The handler must run although the state cannot be
+/// stored first.
 #[test]
-fn handlers_run_whatever_the_disk_does_and_a_person_is_told() {
+fn handlers_run_despite_disk_trouble_and_the_trouble_is_reported() {
     for trouble in [Trouble::Full, Trouble::ReadOnly, Trouble::Hangs] {
         let Some(node) = Node::start() else { return };
         node.disk.have(trouble);
@@ -155,14 +154,12 @@ fn handlers_run_whatever_the_disk_does_and_a_person_is_told() {
     }
 }
 
-/// Goal: while the disk hangs everything is answered in time; what happened then is in the log afterwards, and where that
-/// was too much, how much was lost.
+/// Requests are answered while the disk hangs. Afterwards the log has their lines, or the number that was lost.
 #[test]
-fn a_disk_that_hangs_holds_nobody_up_and_costs_lines_at_most() {
+fn a_hung_disk_delays_no_request_and_loses_only_log_lines() {
     let Some(node) = Node::start() else { return };
     node.disk.have(Trouble::Hangs);
     for n in 0..600 {
-        // Each another line: one that repeats is counted instead.
         let reason = format!("line-{n} {}", "x".repeat(150));
         let answer = ask(&node, &json!({ "cmd": "maint", "to": "on", "reason": reason }));
         assert!(answer.contains("message"), "{answer}");
@@ -185,7 +182,7 @@ fn a_disk_that_hangs_holds_nobody_up_and_costs_lines_at_most() {
     );
 }
 
-/// All of the answer to one request.
+/// Returns the whole reply to one request.
 fn ask(node: &Node, request: &Value) -> String {
     let mut socket = UnixStream::connect(node.disk.path.join("picored.sock")).expect("it listens");
     socket.set_read_timeout(Some(SOON)).expect("a socket");
@@ -195,7 +192,7 @@ fn ask(node: &Node, request: &Value) -> String {
     answer
 }
 
-/// Goal: neither the end nor the start waits for a disk that hangs, and what it holds is not lost.
+/// The state on the hung disk must not be lost.
 #[test]
 fn a_daemon_ends_and_starts_though_the_disk_hangs() {
     let Some(mut node) = Node::start() else { return };
@@ -203,7 +200,7 @@ fn a_daemon_ends_and_starts_though_the_disk_hangs() {
     node.disk.have(Trouble::Hangs);
     node.daemon.signal(Signal::TERM);
     assert_eq!(node.daemon.wait(SOON), Some(0));
-    // Elsewhere, since nobody can make a socket there.
+    // Move the control socket, which cannot be created on a hung disk.
     let config = node.daemon.folder.read("picored.json");
     let control = node.daemon.folder.file("picored.sock");
     let mut config: Value = serde_json::from_str(&config).expect("what was written");
@@ -221,9 +218,9 @@ fn a_daemon_ends_and_starts_though_the_disk_hangs() {
     });
 }
 
-/// Goal: a secret that was replaced in its file is used without a reload, and one that is of no use costs no run.
+/// A new secret works without a reload, and an invalid file does not prevent a run.
 #[test]
-fn a_secret_is_used_as_it_stands_in_its_file() {
+fn secrets_are_read_before_each_run() {
     let mut daemon = Daemon::new("a", json!({}));
     let (secrets, tokens) = (daemon.folder.file("dns.env"), daemon.folder.file("tokens"));
     let write = |text: &str, mode: u32| {

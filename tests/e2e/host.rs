@@ -1,4 +1,4 @@
-//! What the machine around it does: ports that are taken, files that are moved away, clients that hang up.
+//! Tests trouble on the host: taken ports, missing addresses, moved files and clients that hang up.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, UdpSocket};
@@ -14,7 +14,7 @@ use crate::daemon::{Daemon, picored, skip, wait_for};
 const SOON: Duration = Duration::from_secs(20);
 
 #[test]
-fn why_it_does_not_start_is_said_where_it_was_started_too() {
+fn a_failed_start_is_also_reported_on_stderr() {
     let taken = UdpSocket::bind("127.0.0.1:0").expect("a port on loopback");
     let addr = taken.local_addr().expect("a bound socket has an address");
     let daemon = Daemon::at("n1", addr, json!({}));
@@ -53,7 +53,7 @@ fn after_hup_the_log_and_the_control_socket_are_there_again() {
 }
 
 #[test]
-fn a_client_that_has_said_all_it_has_to_say_gets_its_whole_answer() {
+fn a_half_closed_client_gets_its_whole_answer() {
     let mut daemon = Daemon::new("n1", json!({}));
     daemon.start();
     let mut client = UnixStream::connect(daemon.folder.file("picored.sock")).expect("it listens");
@@ -68,7 +68,7 @@ fn a_client_that_has_said_all_it_has_to_say_gets_its_whole_answer() {
 
 /// An address that is not there: 192.0.2.0/24 is for documentation.
 #[test]
-fn who_waits_for_its_address_says_so_and_listens() {
+fn a_waiting_daemon_explains_why_and_handles_hup() {
     let said = |output: std::process::Output| String::from_utf8_lossy(&output.stdout).into_owned();
     let mut daemon = Daemon::new("n1", json!({ "bind": "192.0.2.77:7946", "insecure": true }));
     daemon.spawn();
@@ -98,7 +98,7 @@ fn who_waits_for_its_address_says_so_and_listens() {
 }
 
 #[test]
-fn who_waits_for_its_address_reads_the_file_anew_when_asked_to() {
+fn a_waiting_daemon_can_be_reloaded() {
     let mut daemon = Daemon::new("n1", json!({ "bind": "192.0.2.77:7946", "insecure": true }));
     daemon.spawn();
     wait_for("it to wait", SOON, || daemon.log().contains("event=waiting"));
@@ -160,7 +160,7 @@ fn a_stop_signal_is_not_lost_while_the_daemon_starts_over() {
 }
 
 #[test]
-fn who_waits_for_its_address_can_be_stopped() {
+fn a_waiting_daemon_can_be_stopped() {
     for command in [true, false] {
         let mut daemon = Daemon::new("n1", json!({ "bind": "192.0.2.77:7946", "insecure": true }));
         daemon.spawn();
@@ -175,9 +175,9 @@ fn who_waits_for_its_address_can_be_stopped() {
     }
 }
 
-/// Goal: DHCP gives the name with the address, and what the state holds is kept for a node by its name.
+/// DHCP sets the host name together with the address, and the saved state belongs to a node name.
 #[test]
-fn who_waits_for_its_address_takes_the_name_that_comes_with_it() {
+fn a_waiting_daemon_adopts_a_new_host_name() {
     let may = Command::new("unshare").args(["--net", "--uts", "true"]).output();
     if !may.is_ok_and(|output| output.status.success()) {
         return skip("no namespaces: this takes root and unshare");

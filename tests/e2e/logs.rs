@@ -1,5 +1,4 @@
-//! Who reads the log may hang or die: the daemon does not. With the real `logger` and `script`, and a syslog of the
-//! test's own.
+//! The daemon must survive a log reader that hangs or dies. These tests use the real `logger` and `script`.
 
 use std::cell::Cell;
 use std::fs;
@@ -18,7 +17,7 @@ const SOON: Duration = Duration::from_secs(20);
 /// An answer that takes longer was held up by the log. It waits up to 5 s for the disk, and a request ends after 20 s.
 const AT_ONCE: Duration = Duration::from_secs(15);
 
-/// A daemon that something else reads the log of, in processes beside it.
+/// A daemon whose log is read by other processes.
 struct Read(Daemon, Cell<u32>);
 
 impl Read {
@@ -31,8 +30,7 @@ impl Read {
         self.child(name).expect("it was there")
     }
 
-    /// Things that are logged at length, each asked for and answered while nobody may be reading. Returns the longest
-    /// that an answer took.
+    /// Sends requests that cause long log lines. Returns the time of the slowest answer.
     fn log_much(&self, times: u32) -> Duration {
         let mut longest = Duration::ZERO;
         for _ in 0..times {
@@ -68,7 +66,7 @@ fn with_an_app() -> Daemon {
     Daemon::new("n1", json!({ "apps": { "web": { "checks": [check] } } }))
 }
 
-/// What syslog gets: `/dev/log` of those who run behind [`private_dev`].
+/// The socket that [`private_dev`] installs as `/dev/log`.
 struct Syslog(UnixDatagram);
 
 impl Syslog {
@@ -96,8 +94,7 @@ impl Syslog {
     }
 }
 
-/// A shell's lines after which /dev has only what is needed, and a log that is the test's. `None`, and said: that
-/// cannot be had here.
+/// Returns a script that sets up a minimal /dev with the test's syslog, or `None` if the test must be skipped.
 fn private_dev(folder: &Folder) -> Option<String> {
     let possible = Command::new("unshare")
         .args(["-m", "--propagation", "private", "mount", "-t", "tmpfs", "tmpfs", "/mnt"])
@@ -126,9 +123,7 @@ fn unshared(first: &str, command: &str) -> Command {
     unshare
 }
 
-/// Goal: `picored run 2>&1 | logger -t picored` brings the log to syslog; a syslog that reads nothing and a logger that
-/// is dead stop nothing.
-/// Method: a /dev/log of the test's own that is read, then not, then again; then logger is killed.
+/// Runs `picored run 2>&1 | logger -t picored`. The syslog reads, pauses and resumes, and then `logger` is killed.
 #[test]
 fn a_hanging_and_a_dead_logger_stop_nothing() {
     let daemon = with_an_app();
@@ -156,9 +151,9 @@ fn a_hanging_and_a_dead_logger_stop_nothing() {
     assert!(read.0.ask("status").is_some() && read.child("picored") == Some(pid));
 }
 
-/// Goal: a limit of file sizes, as pam_limits and systemd set it, costs what a full disk does, and never the daemon.
+/// A file size limit, as set by pam_limits or systemd, must act like a full disk.
 #[test]
-fn a_limit_of_file_sizes_ends_nothing() {
+fn a_file_size_limit_does_not_kill_the_daemon() {
     let folder = Folder::new();
     let mut node = Daemon::new("n1", json!({ "log": { "file": folder.file("log") } }));
     let mut limited = Command::new("sh");
@@ -171,10 +166,9 @@ fn a_limit_of_file_sizes_ends_nothing() {
     });
 }
 
-/// Goal: who looks for what happened and finds an empty log is told why.
-/// Method: a folder has the log's name for a while, as a file that logrotate made for another user would.
+/// A directory blocks the log's path for a while, as a file that logrotate created for another user would.
 #[test]
-fn who_asks_is_told_that_the_log_is_not_written() {
+fn a_log_that_cannot_be_written_is_reported() {
     let folder = Folder::new();
     let log = folder.file("log");
     let mut node = Daemon::new("n1", json!({ "log": { "file": log } }));
@@ -198,7 +192,7 @@ fn is_zombie(read: &Read, name: &str) -> bool {
     read.0.children().iter().any(|(_, state, command)| command == name && *state == 'Z')
 }
 
-/// A terminal takes what it has room for and blocks for the rest: one whose reader hangs must not hang the daemon.
+/// A write to a full terminal normally blocks.
 #[test]
 fn a_terminal_whose_reader_hangs_stops_nothing() {
     if !Command::new("script").arg("--version").output().is_ok_and(|output| output.status.success()) {
@@ -227,9 +221,8 @@ fn line_of_the_manual() -> String {
     line.expect("the manual shows how the log comes to syslog").replace("\\-", "-")
 }
 
-/// Goal: the log comes to syslog from its file, past rotations; a logger that dies is started again by cron, one that
-/// runs is left alone, and one that hangs stops nothing.
-/// Method: the line of the manual page, run by hand as cron would.
+/// Runs the manual's cron line as cron would. It must follow rotations, restart a dead logger, and leave a running one
+/// alone.
 #[test]
 fn the_manual_s_line_for_syslog_survives_rotation_and_a_dead_logger() {
     let mut daemon = with_an_app();
@@ -253,7 +246,7 @@ fn the_manual_s_line_for_syslog_survives_rotation_and_a_dead_logger() {
     let cron = || Cron(unshared(&dev, &command).stdin(Stdio::null()).spawn().expect("sh"));
 
     let mut first = cron();
-    // What happens before tail reads is not told: as long as that may be, something new happens.
+    // `tail` misses lines from before its start, so keep logging until one arrives.
     syslog.wait_for("event=maint", || assert!(read.log_much(1) < AT_ONCE));
     assert_eq!(cron().0.wait().expect("it ends").code(), Some(1), "the second one leaves the first alone");
     let longest = read.log_much(100);
@@ -275,7 +268,7 @@ fn the_manual_s_line_for_syslog_survives_rotation_and_a_dead_logger() {
     syslog.wait_for("event=maint", || assert!(read.log_much(1) < AT_ONCE));
 }
 
-/// What cron started, with all that this started.
+/// A cron job and its descendants.
 struct Cron(Child);
 
 impl Drop for Cron {

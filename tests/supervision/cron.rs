@@ -8,9 +8,9 @@ use serde_json::json;
 use crate::daemon::wait_for;
 use crate::room::{BUSYBOX_STATIC, Room, SOON, can_test, config, shipped};
 
-/// Until cron's next look, and what it starts then, on a busy machine.
+/// The time until cron's next run, with a margin for a busy machine.
 const MINUTE: Duration = Duration::from_secs(60 + 20);
-/// As long as `run --cron` asks one that hangs.
+/// How long `run --cron` waits for a hung daemon.
 const ASKED: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy)]
@@ -27,10 +27,10 @@ impl Cron {
         }
     }
 
-    /// A room in which it runs, with `lines` as they stand in `/etc/cron.d/picored`.
+    /// Creates a room that runs this cron, with `lines` in the format of `/etc/cron.d/picored`.
     fn room(self, lines: &str, files: &[(&str, &str)], before: &str) -> Room {
         let lines = format!("MAILTO=root\n{lines}");
-        // A person's own table does not name the person; and busybox 1.35 crashes at words like @reboot.
+        // A user's crontab has no user column, and BusyBox 1.35 crashes on @reboot.
         let own = lines.replace("* * * * * root ", "* * * * * ").replace("@reboot", "#@reboot");
         let (path, table, daemon) = match self {
             Self::Debian => ("etc/cron.d/picored", &lines, "cron"),
@@ -44,7 +44,6 @@ impl Cron {
     }
 }
 
-/// Whatever its mail says, there is none.
 fn no_mail(room: &Room) {
     assert!(room.mails().is_empty(), "{:?}", room.mails());
 }
@@ -59,12 +58,12 @@ fn busyboxs_crond_starts_it_within_the_minute_and_again_after_kill() {
     starts_and_starts_again(Cron::Busybox);
 }
 
-/// As the README has it: the line is there, the configuration comes later.
+/// Follows the README's order: first the cron line, then the configuration.
 fn starts_and_starts_again(cron: Cron) {
     if !can_test(&[cron.program()]) {
         return;
     }
-    // Without the start of the machine, which would be quicker.
+    // Disable @reboot, so that the line for every minute is tested.
     let lines = shipped("etc/cron.d/picored").replace("@reboot", "#@reboot");
     let room = cron.room(&lines, &[], "");
     room.write("etc/picored.json", &config(json!({})));
@@ -129,7 +128,7 @@ fn many_at_once(cron: Cron) {
         .collect();
     let room = cron.room(&lines, &[("etc/picored.json", &config(json!({})))], "");
     let mut first = None;
-    // None runs in the first minute, all six race; in the second one runs.
+    // In the first minute all six lines race to start the daemon. In the second it is already running.
     for round in 1..=2 {
         let ended = || room.read("var/log/exits").lines().count();
         wait_for("all lines to end", MINUTE, || {
@@ -157,7 +156,7 @@ fn on_a_full_disk_it_runs_and_says_so_once() {
     let lines = shipped("etc/cron.d/picored") + "* * * * * root sleep 5; echo >>/var/spool/minutes\n";
     let room = Cron::Debian.room(&lines, &[("etc/picored.json", &config)], fill);
     wait_for("a daemon that answers", SOON, || room.status().is_some());
-    // The lock's file has no room for its number.
+    // The disk has no room for the process id in the lock file.
     let mut daemons = Vec::new();
     wait_for("it to be alone", SOON, || {
         daemons = room.daemons();

@@ -1,10 +1,10 @@
-//! Who starts picored, and starts it again: cron daemons, systemd's protocol, runit, s6, OpenRC. All of them real.
+//! Tests picored under real supervisors: cron, systemd, runit, s6 and OpenRC.
 //!
-//! The tests with cron take minutes, for cron does; they wait most of the time, so many run at once: `make supervision`.
+//! The cron tests mostly wait for the next minute, so `make supervision` runs many at once.
 
 mod cron;
 #[path = "../e2e/daemon.rs"]
-#[allow(dead_code)] // what the end-to-end tests use of it
+#[allow(dead_code)] // shared with the end-to-end tests
 mod daemon;
 mod managers;
 mod notify;

@@ -1,4 +1,4 @@
-//! runit, s6 and OpenRC with the files that are shipped for them, and what systemd says to its unit.
+//! Tests the shipped files for runit, s6, OpenRC and systemd.
 
 use std::fs;
 use std::process::Command;
@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::daemon::{Folder, picored, wait_for};
 use crate::room::{Room, SOON, can_test, config, shipped};
 
-/// Started, killed, back, stopped by `stop` within its words, and gone for good.
+/// Asserts that the supervisor restarts a killed daemon, and that its `stop` and `start` commands work.
 fn supervises(room: &Room, stop: &str, start: &str) {
     let (first, _) = room.wait_for_daemon(None, SOON);
     room.must(&format!("kill -KILL {first}"));
@@ -78,7 +78,7 @@ fn under_openrc() {
         &[
             ("etc/picored.json", &config(json!({}))),
             ("etc/init.d/picored", &shipped("etc/openrc/picored")),
-            // It is not the first process here, and does not look after mounts.
+            // OpenRC is not process 1 here, and does not manage mounts.
             ("etc/rc.conf", "rc_provide=\"net\"\n"),
         ],
         // The folders that `openrc sysinit` makes.
@@ -175,7 +175,7 @@ fn systemd_finds_nothing_wrong_with_the_unit() {
         (output.status.success(), String::from_utf8_lossy(&said).into_owned())
     };
     assert_eq!(analyze(&["verify"]), (true, String::new()));
-    // 0: may do nothing, 10: all.
+    // The exposure score goes from 0 (locked down) to 10 (unrestricted).
     let (ok, said) = analyze(&["security", "--offline=yes", "--threshold=40", "--no-pager"]);
     assert!(ok, "{said}");
     println!("{}", said.lines().last().unwrap_or_default());

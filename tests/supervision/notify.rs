@@ -1,4 +1,4 @@
-//! systemd's `sd_notify` protocol, as a manager's socket hears it.
+//! Tests the `sd_notify` messages that a service manager receives.
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::PermissionsExt;
@@ -92,7 +92,7 @@ fn the_manager_hears_of_readiness_reloads_restarts_and_the_end() {
     assert_eq!(manager.hears(), ready, "the program that took its place");
     assert_eq!(daemon.folder.read("state/state.json.lock").trim(), pid.to_string());
 
-    // Nothing is said without need: nobody watches it.
+    // Without a watchdog there are no pings.
     assert_eq!(manager.count(Duration::from_secs(2)), 0);
     daemon.signal(Signal::TERM);
     assert_eq!(manager.hears(), "STOPPING=1\nSTATUS=stopping");
@@ -101,7 +101,7 @@ fn the_manager_hears_of_readiness_reloads_restarts_and_the_end() {
 }
 
 #[test]
-fn who_waits_for_its_address_is_not_ready_and_says_why() {
+fn a_waiting_daemon_is_not_ready_and_reports_why() {
     let mut daemon = Daemon::new("n1", json!({ "bind": "192.0.2.77:7946", "insecure": true }));
     let path = daemon.folder.file("notify");
     let manager = Manager::at(&SocketAddr::from_pathname(&path).expect("a short path"));
@@ -120,7 +120,7 @@ fn who_waits_for_its_address_is_not_ready_and_says_why() {
 }
 
 #[test]
-fn the_watchdog_hears_twice_per_interval_of_a_loop_that_runs_and_nothing_of_one_that_hangs() {
+fn the_watchdog_is_pinged_twice_per_interval_unless_the_loop_hangs() {
     let name = format!("picored-supervision-{}", std::process::id());
     let manager = Manager::at(&SocketAddr::from_abstract_name(&name).expect("a short name"));
     let mut daemon = Daemon::new("n1", json!({}));
@@ -131,7 +131,7 @@ fn the_watchdog_hears_twice_per_interval_of_a_loop_that_runs_and_nothing_of_one_
     assert!(manager.hears_news().starts_with("READY=1"));
     for _ in 0..2 {
         assert_eq!(manager.hears(), "WATCHDOG=1");
-        // Four intervals are eight pings, and four would be one for each; a busy machine delays some over the edge.
+        // Four intervals should have eight pings, but a busy machine may delay some.
         let count = manager.count(WATCHDOG * 4);
         assert!((5..=9).contains(&count), "{count} pings in {:?}", WATCHDOG * 4);
         // After a restart as before.
@@ -151,7 +151,7 @@ fn the_watchdog_hears_twice_per_interval_of_a_loop_that_runs_and_nothing_of_one_
 }
 
 #[test]
-fn a_watchdog_that_is_meant_for_another_process_is_none_of_ours() {
+fn the_watchdog_of_another_process_is_ignored() {
     let mut daemon = Daemon::new("n1", json!({}));
     let path = daemon.folder.file("notify");
     let manager = Manager::at(&SocketAddr::from_pathname(&path).expect("a short path"));
@@ -163,11 +163,11 @@ fn a_watchdog_that_is_meant_for_another_process_is_none_of_ours() {
 }
 
 #[test]
-fn a_manager_that_does_not_read_or_is_not_there_is_no_matter() {
+fn a_hung_or_missing_manager_does_no_harm() {
     let mut daemon = Daemon::new("n1", json!({}));
     let path = daemon.folder.file("notify");
     let manager = Manager::at(&SocketAddr::from_pathname(&path).expect("a short path"));
-    // Full from the start, whatever the kernel holds for it (net.unix.max_dgram_qlen), and for each that sends.
+    // Fill the socket's queue first, whatever its size (net.unix.max_dgram_qlen).
     let fill = || {
         let socket = UnixDatagram::unbound().expect("a socket");
         socket.set_nonblocking(true).expect("any socket can be");

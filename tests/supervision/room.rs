@@ -1,6 +1,5 @@
-//! A room: a machine of a test's own, of this one's programs, with processes, network, /etc, /var and /run of its own.
-//!
-//! It is there as long as the test: its first process ends when its standard input does, and all others with that.
+//! A room is a small container for one test. It uses the host's programs, and has its own processes, network, /etc,
+//! /var and /run. It ends when the test closes the stdin of its first process.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,10 +13,10 @@ use serde_json::{Value, json};
 use crate::daemon::{Folder, picored, skip, wait_for};
 
 pub const STATE: &str = "var/lib/picored/state.json";
-/// What it waits for is done at once on an idle machine.
+/// A generous timeout for things that are immediate on an idle machine.
 pub const SOON: Duration = Duration::from_secs(30);
 
-/// As rooms have it: one with crond, which not every busybox is built with.
+/// A BusyBox build that includes crond.
 pub const BUSYBOX_STATIC: &str = "busybox-static";
 
 /// Where `scripts/setup` puts it.
@@ -33,12 +32,12 @@ pub struct Room {
     cgroup: Option<String>,
 }
 
-/// The file of the tree that is shipped.
+/// Reads a file from the source tree.
 pub fn shipped(path: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).expect("it is in the tree")
 }
 
-/// Whether all of `programs` are there, and rooms can be made; if not, that is said.
+/// Returns whether `programs` are installed and rooms can be created. If not, reports the test as skipped.
 pub fn can_test(programs: &[&str]) -> bool {
     for program in ["unshare", "nsenter", "ip"].iter().chain(programs) {
         let script = match *program {
@@ -69,7 +68,7 @@ impl Room {
         Self::open(files, &start, None)
     }
 
-    /// `start` becomes systemd; it is to look after `unit`.
+    /// Creates a room in which systemd runs `unit`.
     pub fn with_systemd(files: &[(&str, &str)], unit: &str) -> Self {
         let target = format!("[Unit]\nRequires={unit}\nAfter={unit}\nAllowIsolate=yes\n");
         let mut all = files.to_vec();
@@ -126,7 +125,7 @@ impl Room {
         fs::read_to_string(self.path(path)).unwrap_or_default()
     }
 
-    /// Complete at once, and for its owner only.
+    /// Writes a private file atomically.
     pub fn write(&self, path: &str, text: &str) {
         let new = self.path(&format!("{path}.new"));
         fs::write(&new, text).expect("the room's own file");
@@ -169,12 +168,12 @@ impl Room {
         serde_json::from_slice(&self.run("timeout 5 picored status --json -v").stdout).ok()
     }
 
-    /// The process, as the room counts it, of the daemon that has the lock on the state.
+    /// Returns the process id, within the room, of the daemon that holds the lock.
     pub fn holder(&self) -> Option<u32> {
         self.read(&format!("{STATE}.lock")).trim().parse().ok()
     }
 
-    /// The daemons (for cron `__daemon`, else `run`) that there are: process and state letter.
+    /// Returns the process ids of all daemons.
     pub fn daemons(&self) -> Vec<u32> {
         let processes = fs::read_dir(self.path("proc")).expect("the room is there").flatten();
         let mut found: Vec<u32> = processes
@@ -192,22 +191,22 @@ impl Room {
         found
     }
 
-    /// Waits until this is the only one: who lost a race to be it is there for a moment, and so is a child that has not
-    /// become its program yet.
+    /// Waits until this is the only daemon. The loser of a race, or a child before its exec, may briefly look like
+    /// another.
     pub fn wait_for_only(&self, daemon: u32) {
         wait_for(&format!("{daemon} to be the only daemon"), SOON, || self.daemons() == [daemon]);
     }
 
-    /// Waits for one that answers and is not `old`; gives its process and how long that took.
+    /// Waits for a daemon other than `old` to answer. Returns its process id and the time taken.
     pub fn wait_for_daemon(&self, old: Option<u32>, limit: Duration) -> (u32, Duration) {
         let began = Instant::now();
         let mut found = None;
         wait_for("a daemon that answers", limit, || {
             let exists = |pid: &u32| self.path(&format!("proc/{pid}")).exists();
             found = self.holder().filter(|pid| Some(*pid) != old && exists(pid));
-            // Asked again: who looks whether the lock is free, as `run --cron` does, has it for a moment, too.
+            // Check twice, because `run --cron` also takes the lock for a moment.
             if found.is_none() || self.status().is_none() || self.holder() != found {
-                thread::sleep(Duration::from_millis(200)); // minutes go by: without haste
+                thread::sleep(Duration::from_millis(200)); // this wait can take minutes
                 return false;
             }
             true
@@ -249,7 +248,7 @@ fn script(name: &str) -> String {
     format!("{}/tests/supervision/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
-/// As the first process: one of its signals is for it to halt at once, for when the test is no more.
+/// Runs systemd as process 1, and signals it to halt when the test ends.
 const SYSTEMD: &str = "exec 3<&0 </dev/null
 { cat <&3; kill -47 1; } >/dev/null 2>&1 &
 exec 3<&-
@@ -266,7 +265,7 @@ mount -t cgroup -o none,name=systemd cgroup /sys/fs/cgroup/systemd || {
 container=room exec /lib/systemd/systemd --system --unit=room.target --log-target=null --show-status=no
 ";
 
-/// A quick node on the room's loopback; `extra` is laid over that.
+/// Returns a fast configuration on the room's loopback. The keys of `extra` replace the defaults.
 pub fn config(extra: Value) -> String {
     let mut config = json!({
         "node": "a", "bind": "127.0.0.1:7946", "profile": "local", "safety": { "settle": "1s" },
