@@ -11,11 +11,9 @@ pub mod text;
 
 use std::collections::BTreeMap;
 
-#[cfg(test)]
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, event, level, target_text};
+pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, Switch, event, level, target_text, targets};
 
 /// The line of a reply: `body`, which must be a struct, with `"ok":true` before its fields.
 pub fn reply_line(body: &impl Serialize) -> String {
@@ -33,23 +31,21 @@ pub fn error_line(error: &str) -> String {
 }
 
 /// The request was not carried out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
     /// Why, and what to do instead.
     pub error: String,
 }
 
 /// The request was carried out (or, for `stop` and `leave`, has begun).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Done {
     pub message: String,
 }
 
 /// The configuration was read anew.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Reloaded {
     /// Keys of the file whose new values are in effect.
     pub changed: Vec<String>,
@@ -78,16 +74,16 @@ impl Reloaded {
 }
 
 /// What would be told, or is told now.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Synced {
     pub dry_run: bool,
     pub jobs: Vec<SyncJob>,
 }
 
 /// One app of one `sync` or `picored1` handler.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct SyncJob {
     pub handler: String,
     pub app: String,
@@ -107,8 +103,8 @@ pub struct SyncJob {
 }
 
 /// How a handler's rehearsal went.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Rehearsed {
     pub handler: String,
     pub argv: Vec<String>,
@@ -126,8 +122,8 @@ pub struct Rehearsed {
 }
 
 /// Why each address is published or not.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Why {
     pub node: String,
     /// `null` while gates 1 to 4 let this node act, else why they do not.
@@ -137,8 +133,8 @@ pub struct Why {
     pub apps: Vec<WhyApp>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct WhyApp {
     pub name: String,
     /// The gate that looks at the whole set and decided otherwise.
@@ -147,8 +143,8 @@ pub struct WhyApp {
     pub jobs: Vec<WhyJob>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct WhyAddress {
     pub address: String,
     /// Empty for one that belongs to no member.
@@ -161,8 +157,8 @@ pub struct WhyAddress {
 }
 
 /// A handler that tells the app.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct WhyJob {
     pub handler: String,
     pub runner: Option<String>,
@@ -173,23 +169,21 @@ pub struct WhyJob {
 }
 
 /// First line of the reply to `events`; that many event lines follow ([`EventLine`]), and more when following.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Events {
     pub events: usize,
 }
 
 /// First line of the reply to `ping-members` and `join`; that many lines follow ([`Pinged`], [`Joined`]), each as
 /// soon as it is known. A refusal in place of one says that the time for all of them is over.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trying {
     pub count: usize,
 }
 
 /// What got through to one member: how many milliseconds the answer took, or why there is none.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Pinged {
     pub node: String,
     pub address: String,
@@ -212,8 +206,8 @@ pub struct Pinged {
 }
 
 /// What came of one target of `join`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Joined {
     /// With its port.
     pub target: String,
@@ -223,8 +217,7 @@ pub struct Joined {
 }
 
 /// One event as a line of JSON. Beside these fields it has those of its kind: `node`, `app`, `handler`, `from`, ….
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(test, derive(Serialize, Deserialize))]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct EventLine {
     /// RFC 3339, UTC, with milliseconds; empty as long as the date is not known.
     pub time: String,
@@ -236,14 +229,14 @@ pub struct EventLine {
     pub message: String,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Members {
     pub members: Vec<Member>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Member {
     pub name: String,
     pub address: String,
@@ -267,8 +260,8 @@ pub struct Member {
     pub tags: BTreeMap<String, String>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct MaintElsewhere {
     /// The node where it was said.
     pub held_by: String,
@@ -276,8 +269,8 @@ pub struct MaintElsewhere {
     pub apps: String,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct MemberApp {
     pub name: String,
     /// `up`, `down`, `maint`, `unknown`.
@@ -285,8 +278,8 @@ pub struct MemberApp {
     pub forced: bool,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Status {
     /// 0 well, 1 degraded, 2 critical: the exit code of `picored status`.
     pub code: u8,
@@ -326,8 +319,8 @@ pub struct Status {
 }
 
 /// Gate 4.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Quorum {
     pub has: bool,
     /// Of the electorate.
@@ -336,8 +329,8 @@ pub struct Quorum {
 }
 
 /// What a person said of an app, and that it is in force.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Override {
     /// `null`: all of the node.
     pub app: Option<String>,
@@ -354,8 +347,8 @@ pub struct Override {
     pub reason: String,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct MemberCounts {
     pub known: usize,
     pub alive: usize,
@@ -365,8 +358,8 @@ pub struct MemberCounts {
 }
 
 /// How much later than asked for the loop came round.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Late {
     /// The most in the last one to two minutes.
     pub recent_max_ms: u64,
@@ -376,8 +369,8 @@ pub struct Late {
     pub count: u64,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct App {
     pub name: String,
     /// `none` for an app that has no checks here, hence no instance.
@@ -398,8 +391,8 @@ pub struct App {
     pub checks: Vec<Check>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Instance {
     pub node: String,
     pub member: String,
@@ -411,8 +404,8 @@ pub struct Instance {
     pub published: bool,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Check {
     /// `tcp 127.0.0.1:80`, `http://127.0.0.1:80/health`, `exec /usr/lib/…`.
     pub target: String,
@@ -425,8 +418,8 @@ pub struct Check {
     pub last_secs_ago: Option<u64>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Handler {
     pub name: String,
     pub app: Option<String>,
@@ -446,8 +439,8 @@ pub struct Handler {
     pub last_run: Option<LastRun>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct LastRun {
     pub started: u64,
     pub started_secs_ago: u64,
@@ -461,8 +454,8 @@ pub struct LastRun {
     pub output: Option<String>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[cfg_attr(test, derive(Deserialize), serde(default))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Counters {
     pub packets_in: u64,
     pub packets_out: u64,

@@ -5,7 +5,7 @@ use core::time::Duration;
 use crate::agent::persons::MaintAsked;
 use crate::agent::{Action, Agent, ClientId, Ending, news};
 use crate::control::text::{nearest, typed, visible};
-use crate::control::{Done, Events, Request, error_line, reply_line};
+use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
 use crate::delivery::Config;
 use crate::delivery::rehearsal::Wanted;
 use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX};
@@ -17,84 +17,95 @@ pub(super) const LINE_MAX: usize = CLIENT_BACKLOG_MAX / 2;
 
 impl Agent {
     pub(super) fn answer(&mut self, now: Instant, client: ClientId, uid: Option<u32>, line: &[u8]) {
-        match Request::parse(line) {
-            Ok(Request::Status { verbose }) => {
-                let mut status = self.status(now, verbose);
-                let mut line = reply_line(&status);
-                if line.len() > LINE_MAX {
-                    // Rather the apps without their instances everywhere.
-                    status.apps.iter_mut().for_each(|app| app.instances.clear());
-                    line = reply_line(&status);
-                }
-                self.reply(client, line);
-            }
-            Ok(Request::Members) => {
-                let mut members = self.members(now);
-                let mut line = reply_line(&members);
-                if line.len() > LINE_MAX {
-                    // Rather without the raw tags.
-                    members.members.iter_mut().for_each(|member| member.tags.clear());
-                    line = reply_line(&members);
-                }
-                self.reply(client, line);
-            }
-            Ok(Request::Events { n, follow }) => self.reply_events(client, n, follow),
-            Ok(Request::Why { app }) => self.answer_why(now, client, app.as_deref()),
-            Ok(Request::App { app, to, for_secs, by }) => {
-                let (time, by) = (for_secs.map(Duration::from_secs), who(by.as_deref(), uid));
+        if let Err(error) = Request::parse(line).and_then(|request| self.dispatch(now, client, uid, request))
+        {
+            self.reply(client, error_line(&error));
+        }
+    }
+
+    fn dispatch(
+        &mut self,
+        now: Instant,
+        client: ClientId,
+        uid: Option<u32>,
+        request: Request,
+    ) -> Result<(), String> {
+        match request {
+            Request::Status { verbose } => self.reply_status(now, client, verbose),
+            Request::Members => self.reply_members(now, client),
+            Request::Events { n, follow } => self.reply_events(client, n.unwrap_or(usize::MAX), follow),
+            Request::Why { app } => self.answer_why(now, client, app.as_deref()),
+            Request::App { app, to, for_secs, by } => {
+                let (time, by) = (for_secs.map(Duration::from_secs), operator(by.as_deref(), uid));
                 self.answer_app(now, client, &app, to, (time, &by));
             }
-            Ok(Request::Maint { on, exact, app, node, for_secs, reason, by }) => {
+            Request::Maint { to, exact, app, node, for_secs, reason, by } => {
                 let asked = MaintAsked {
                     app: app.as_deref(),
                     node: node.as_deref(),
                     exact,
                     time: for_secs.map(Duration::from_secs),
                     reason: reason.as_deref().unwrap_or_default(),
-                    by: &who(by.as_deref(), uid),
+                    by: &operator(by.as_deref(), uid),
                 };
-                self.answer_maint(now, client, on, &asked);
+                self.answer_maint(now, client, to == Switch::On, &asked);
             }
-            Ok(Request::Sync { handler, dry_run, force }) => {
+            Request::Sync { handler, dry_run, force } => {
                 self.answer_sync(now, client, handler.as_deref(), (dry_run, force));
             }
-            Ok(Request::TestHandler { handler, program, event, app, node }) => {
+            Request::TestHandler { handler, program, event, app, node } => {
                 let is_another = |config: &Config| {
                     let runs = config.run.first().map(|program| &**program);
                     *config.name == *handler && program.is_some() && runs != program.as_deref()
                 };
                 if self.delivery.configs().any(is_another) {
-                    let error = format!(
+                    return Err(format!(
                         "the configuration now names another program for {handler}: run `picored reload`"
-                    );
-                    return self.reply(client, error_line(&error));
+                    ));
                 }
+                let event = event.as_deref().map(control::event).transpose()?;
                 let wanted = Wanted { handler: &handler, event, app: app.as_deref(), node: node.as_deref() };
                 self.begin_rehearsal(now, client, wanted);
             }
-            Ok(Request::Stop) => {
+            Request::Stop => {
                 self.begin_stop(now);
                 self.reply_ending(client);
             }
-            Ok(Request::Restart) => match self.begin_restart(now) {
-                Ok(()) => self.reply_ending(client),
-                Err(why) => self.reply(client, error_line(&why)),
-            },
-            Ok(Request::Leave) => match self.begin_leave(now) {
-                Ok(()) => self.reply_ending(client),
-                Err(why) => self.reply(client, error_line(&why)),
-            },
-            Ok(Request::LogLevel { level }) => self.set_log_level(now, client, level),
-            Ok(Request::Reload) => self.actions.push_back(Action::Reload { client }),
-            Ok(Request::PingMembers { node }) => self.begin_pings(now, client, node.as_deref()),
-            Ok(Request::Join { targets }) => self.begin_joins(now, client, targets),
-            Ok(Request::Forget { node }) => match self.forget_member(now, &node) {
-                Ok(message) => self.reply_when_stored(now, client, message),
-                Err(error) => self.reply(client, error_line(&error)),
-            },
-            Ok(Request::Ping) => self.reply(client, reply_line(&Done { message: "here".into() })),
-            Err(error) => self.reply(client, error_line(&error)),
+            Request::Restart => self.begin_restart(now).map(|()| self.reply_ending(client))?,
+            Request::Leave => self.begin_leave(now).map(|()| self.reply_ending(client))?,
+            Request::LogLevel { level } => self.set_log_level(now, client, control::level(&level)?),
+            Request::Reload => self.actions.push_back(Action::Reload { client }),
+            Request::PingMembers { node } => self.begin_pings(now, client, node.as_deref()),
+            Request::Join { targets } => self.begin_joins(now, client, control::targets(&targets)?),
+            Request::Forget { node } => {
+                let message = self.forget_member(now, &node)?;
+                self.reply_when_stored(now, client, message);
+            }
+            Request::Ping => self.reply(client, reply_line(&Done { message: "here".into() })),
         }
+        Ok(())
+    }
+
+    /// Leaves out the instances if the reply would be too long.
+    fn reply_status(&mut self, now: Instant, client: ClientId, verbose: bool) {
+        let mut status = self.status(now, verbose);
+        let mut line = reply_line(&status);
+        if line.len() > LINE_MAX {
+            status.apps.iter_mut().for_each(|app| app.instances.clear());
+            line = reply_line(&status);
+        }
+        self.reply(client, line);
+    }
+
+    /// Leaves out the raw tags if the reply would be too long.
+    fn reply_members(&mut self, now: Instant, client: ClientId) {
+        let mut members = self.members(now);
+        let mut line = reply_line(&members);
+        if line.len() > LINE_MAX {
+            members.members.iter_mut().for_each(|member| member.tags.clear());
+            line = reply_line(&members);
+        }
+        self.reply(client, line);
     }
 
     pub(super) fn reply(&mut self, client: ClientId, line: String) {
@@ -188,7 +199,7 @@ impl Agent {
 }
 
 /// The name that the client gives, which is what a person wants to see, and the user that it cannot choose.
-fn who(by: Option<&str>, uid: Option<u32>) -> String {
+fn operator(by: Option<&str>, uid: Option<u32>) -> String {
     match (by.filter(|by| !by.is_empty()), uid) {
         (Some(by), Some(uid)) => format!("{by} (uid {uid})"),
         (Some(by), None) => by.to_owned(),

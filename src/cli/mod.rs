@@ -1,13 +1,14 @@
 //! Commands, start-up, exit codes.
 
 mod advice;
-mod answers;
 pub mod check_config;
 pub mod child;
 mod client;
+mod commands;
 pub mod hanging;
 mod init;
 mod plan;
+mod render;
 mod resolve;
 pub mod run;
 mod screen;
@@ -16,7 +17,7 @@ pub mod usage;
 mod withdraw;
 
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -25,7 +26,7 @@ use lexopt::prelude::*;
 use crate::config::address::{join_target, unclear_port};
 use crate::config::units;
 use crate::control::text::{cut, parse_duration, typed};
-use crate::control::{self, FOR_MAX_SECS, ForceTo, Request};
+use crate::control::{self, FOR_MAX_SECS, ForceTo, Request, Switch, target_text};
 use crate::driver::children::{EXEC, RESOLVE, STORE};
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 
@@ -40,6 +41,10 @@ pub mod exit {
     pub use crate::driver::{ALREADY_RUNNING, SYSTEM_ERROR as SYSTEM};
     /// `EX_CONFIG`.
     pub const CONFIGURATION: u8 = 78;
+
+    pub fn done_if(succeeded: bool) -> u8 {
+        if succeeded { DONE } else { REFUSED }
+    }
 }
 
 const CONFIG_DEFAULT: &str = "/etc/picored.json";
@@ -105,17 +110,17 @@ enum Command {
 fn perform(invocation: Invocation) -> u8 {
     let Invocation { config, is_named, socket, json, command } = invocation;
     // These say themselves what is wrong with the file, or need none.
-    let looks = matches!(
+    let skips_file_check = matches!(
         command,
         Command::Help(_) | Command::Version | Command::Run { .. } | Command::CheckConfig { .. }
     );
     if is_named
-        && !looks
+        && !skips_file_check
         && let Err(why) = client::look_at(&config)
     {
         let text = format!("{}: {why}; nothing was done", typed(&config.to_string_lossy()));
         return match command {
-            Command::Ask(Request::Status { .. }) => client::no_status(&text, json),
+            Command::Ask(Request::Status { .. }) => commands::no_status(&text, json),
             _ => {
                 complain(&text);
                 exit::CONFIGURATION
@@ -138,42 +143,43 @@ fn perform(invocation: Invocation) -> u8 {
                 exit::REFUSED
             }
         },
-        Command::Ask(mut request) => {
-            if let Request::Maint { reason: Some(reason), .. } = &mut request
-                && reason.len() > REASON_MAX
-            {
-                *reason = cut(reason, REASON_MAX).into();
-                complain(&format!("the reason was shortened to {REASON_MAX} bytes"));
-            }
-            // The daemon is to become what is on disk, which is this program: if it refuses the file, it would end.
-            let is_its_file = socket.is_none() || config.exists();
-            let named = client::named(&config);
-            if request == Request::Restart && is_its_file {
-                let (text, code) =
-                    check_config::check_for(socket.as_ref().unwrap_or(&named.control), &config);
-                if code != exit::DONE {
-                    let said = text.trim_start_matches("picored: ").trim_end();
-                    complain(&format!("{said}\nnothing was done; the daemon keeps running unchanged"));
-                    return code;
-                }
-            }
-            let is_own = socket.as_ref().is_none_or(|path| *path == named.control);
-            let is_stop = request == Request::Stop && is_own;
-            let socket = socket.unwrap_or_else(|| named.control.clone());
-            let code = match client::ask(&socket, &request.said_by(login()), json, &config) {
-                exit::NO_DAEMON if is_stop => hanging::stop(&named),
-                code => code,
-            };
-            let is_silent = matches!(code, exit::NO_DAEMON | exit::STATUS_NO_DAEMON) && is_own;
-            if is_silent && let Some((pid, place)) = hanging::elsewhere(&named) {
-                complain(&format!(
-                    "the daemon (process {pid}) listens at {place}: was \"control\" changed since it started? \
-                     Run `picored stop --socket {place}`; the next start uses the new path"
-                ));
-            }
-            code
+        Command::Ask(request) => ask_daemon(request, socket, json, &config),
+    }
+}
+
+fn ask_daemon(mut request: Request, socket: Option<PathBuf>, json: bool, config: &Path) -> u8 {
+    if let Request::Maint { reason: Some(reason), .. } = &mut request
+        && reason.len() > REASON_MAX
+    {
+        *reason = cut(reason, REASON_MAX).into();
+        complain(&format!("the reason was shortened to {REASON_MAX} bytes"));
+    }
+    // The daemon is to become what is on disk, which is this program: if it refuses the file, it would end.
+    let is_its_file = socket.is_none() || config.exists();
+    let named = client::named(config);
+    if request == Request::Restart && is_its_file {
+        let (text, code) = check_config::check_for(socket.as_ref().unwrap_or(&named.control), config);
+        if code != exit::DONE {
+            let said = text.trim_start_matches("picored: ").trim_end();
+            complain(&format!("{said}\nnothing was done; the daemon keeps running unchanged"));
+            return code;
         }
     }
+    let is_own = socket.as_ref().is_none_or(|path| *path == named.control);
+    let is_stop = request == Request::Stop && is_own;
+    let socket = socket.unwrap_or_else(|| named.control.clone());
+    let code = match commands::ask(&socket, &request.with_operator(login()), json, config) {
+        exit::NO_DAEMON if is_stop => hanging::stop(&named),
+        code => code,
+    };
+    let is_silent = matches!(code, exit::NO_DAEMON | exit::STATUS_NO_DAEMON) && is_own;
+    if is_silent && let Some((pid, place)) = hanging::elsewhere(&named) {
+        complain(&format!(
+            "the daemon (process {pid}) listens at {place}: was \"control\" changed since it started? \
+                     Run `picored stop --socket {place}`; the next start uses the new path"
+        ));
+    }
+    code
 }
 
 /// Who types, as far as the environment says: sudo knows whom it made root.
@@ -187,6 +193,18 @@ fn print(text: &str) -> u8 {
     let mut out = io::stdout().lock();
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     written.map_or_else(|error| unwritten(&error), |()| exit::DONE)
+}
+
+fn print_then(text: &str, code: u8) -> u8 {
+    match print(text) {
+        exit::DONE => code,
+        failed => failed,
+    }
+}
+
+/// Only for people: on a terminal, and unless they say no (no-color.org).
+fn has_colour() -> bool {
+    io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
 /// A reader that went away (`| head`) is nothing to complain of.
@@ -205,7 +223,7 @@ fn complain(text: &str) {
 
 /// Words and options as they come; what they mean together is looked at in the end.
 #[derive(Default)]
-struct Given {
+struct RawArgs {
     config: Option<PathBuf>,
     socket: Option<PathBuf>,
     json: bool,
@@ -214,6 +232,17 @@ struct Given {
     words: Vec<String>,
     /// Options of single commands, by their long names, with their values.
     options: Vec<(&'static str, String)>,
+}
+
+impl RawArgs {
+    fn has(&self, option: &str) -> bool {
+        self.value(option).is_some()
+    }
+
+    /// The last value wins if an option is repeated.
+    fn value(&self, option: &str) -> Option<String> {
+        self.options.iter().rfind(|(long, _)| *long == option).map(|(_, value)| value.clone())
+    }
 }
 
 /// Options of single commands: command, long name, short name, whether a value follows. Manual page and completions
@@ -240,19 +269,19 @@ pub const OPTIONS: [(&str, &str, Option<char>, bool); 18] = [
 ];
 
 fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
-    let mut given = Given::default();
+    let mut args = RawArgs::default();
     let wrong = |error: lexopt::Error| format!("{error}; see `picored --help`");
     while let Some(arg) = parser.next().map_err(wrong)? {
         match arg {
-            Short('c') | Long("config") => given.config = Some(parser.value().map_err(wrong)?.into()),
-            Long("socket") => given.socket = Some(parser.value().map_err(wrong)?.into()),
-            Long("json") => given.json = true,
-            Short('h') | Long("help") => given.help = true,
-            Short('V') | Long("version") => given.version = true,
-            Value(word) => given.words.push(text(word)?),
+            Short('c') | Long("config") => args.config = Some(parser.value().map_err(wrong)?.into()),
+            Long("socket") => args.socket = Some(parser.value().map_err(wrong)?.into()),
+            Long("json") => args.json = true,
+            Short('h') | Long("help") => args.help = true,
+            Short('V') | Long("version") => args.version = true,
+            Value(word) => args.words.push(text(word)?),
             Short(_) | Long(_) => {
                 let found = OPTIONS.into_iter().find(|&(command, long, short, _)| {
-                    given.words.first().is_none_or(|word| word == command)
+                    args.words.first().is_none_or(|word| word == command)
                         && match arg {
                             Short(c) => short == Some(c),
                             Long(name) => name == long,
@@ -261,33 +290,33 @@ fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
                 });
                 let Some((_, long, _, has_value)) = found else { return Err(wrong(arg.unexpected())) };
                 let value = if has_value { text(parser.value().map_err(wrong)?)? } else { String::new() };
-                given.options.push((long, value));
+                args.options.push((long, value));
             }
         }
     }
-    understand(given)
+    validate(args)
 }
 
 fn text(word: OsString) -> Result<String, String> {
     word.into_string().map_err(|word| format!("not UTF-8: {}", typed(&word.to_string_lossy())))
 }
 
-fn understand(given: Given) -> Result<Invocation, String> {
-    let name = given.words.first().map(String::as_str);
+fn validate(args: RawArgs) -> Result<Invocation, String> {
+    let name = args.words.first().map(String::as_str);
     let command = match name {
-        _ if given.version => Command::Version,
-        None if given.help => Command::Help(None),
+        _ if args.version => Command::Version,
+        None if args.help => Command::Help(None),
         None => return Err("no command; see `picored --help`".into()),
-        Some("help") => match given.words.get(1) {
+        Some("help") => match args.words.get(1) {
             None => Command::Help(None),
             Some(word) => Command::Help(Some(usage::command(word).ok_or_else(|| unknown(word))?.name)),
         },
         Some(name) => {
             let known = usage::command(name).ok_or_else(|| unknown(name))?.name;
-            if given.help { Command::Help(Some(known)) } else { command(known, &given)? }
+            if args.help { Command::Help(Some(known)) } else { command(known, &args)? }
         }
     };
-    let reads = matches!(
+    let has_json = matches!(
         command,
         Command::Ask(
             Request::Status { .. }
@@ -300,14 +329,14 @@ fn understand(given: Given) -> Result<Invocation, String> {
         ) | Command::Help(_)
             | Command::Version
     );
-    if given.json && !reads {
+    if args.json && !has_json {
         return Err("--json is for status, members, events, why, sync, test-handler and ping".into());
     }
     Ok(Invocation {
-        is_named: given.config.is_some(),
-        config: given.config.unwrap_or_else(|| CONFIG_DEFAULT.into()),
-        socket: given.socket,
-        json: given.json,
+        is_named: args.config.is_some(),
+        config: args.config.unwrap_or_else(|| CONFIG_DEFAULT.into()),
+        socket: args.socket,
+        json: args.json,
         command,
     })
 }
@@ -320,55 +349,49 @@ fn unknown(name: &str) -> String {
     }
 }
 
-fn command(name: &'static str, given: &Given) -> Result<Command, String> {
-    let has = |option: &str| given.options.iter().any(|(long, _)| *long == option);
-    let value = |option: &str| {
-        given.options.iter().rev().find(|(long, _)| *long == option).map(|(_, value)| value.clone())
-    };
-    let foreign = given
+fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
+    let foreign = args
         .options
         .iter()
         .find(|(long, _)| !OPTIONS.iter().any(|&(command, option, ..)| command == name && option == *long));
     if let Some((long, _)) = foreign {
         return Err(format!("{name} has no option --{long}; see `picored {name} --help`"));
     }
-    let words = given.words.get(1..).unwrap_or_default();
+    let words = args.words.get(1..).unwrap_or_default();
     match name {
-        "app" => return app(words, value("for")),
-        "maint" => return maint(words, &value),
+        "app" => return app(words, args.value("for")),
+        "maint" => return maint(words, args),
         "why" | "sync" | "test-handler" | "log-level" => {
-            return about_handlers(name, words, (has("dry-run"), has("force")), &value);
+            return handler_command(name, words, args);
         }
-        "ping" | "join" | "forget" => return about_members(name, words),
+        "ping" | "join" | "forget" => return member_command(name, words),
         _ => {}
     }
     if let Some(word) = words.first() {
         return Err(format!("{name} takes no {}; see `picored {name} --help`", typed(word)));
     }
     Ok(match name {
-        "run" => Command::Run { cron: has("cron") },
-        "init" => Command::Init { node: value("node"), join: peers(given) },
-        "check-config" => Command::CheckConfig { show: has("show") },
-        "keygen" => Command::Keygen { from_raw: value("from-raw") },
-        "status" => Command::Ask(Request::Status { verbose: has("verbose") }),
+        "run" => Command::Run { cron: args.has("cron") },
+        "init" => Command::Init { node: args.value("node"), join: peers(args) },
+        "check-config" => Command::CheckConfig { show: args.has("show") },
+        "keygen" => Command::Keygen { from_raw: args.value("from-raw") },
+        "status" => Command::Ask(Request::Status { verbose: args.has("verbose") }),
         "members" => Command::Ask(Request::Members),
         "leave" => Command::Ask(Request::Leave),
         "stop" => Command::Ask(Request::Stop),
         "restart" => Command::Ask(Request::Restart),
         "reload" => Command::Ask(Request::Reload),
         "events" => {
-            let n = match value("lines") {
-                Some(n) => n.parse().map_err(|_| format!("-n {}: not a number", typed(&n)))?,
-                None => usize::MAX,
-            };
-            Command::Ask(Request::Events { n, follow: has("follow") })
+            let number = |n: String| n.parse().map_err(|_| format!("-n {}: not a number", typed(&n)));
+            let n = args.value("lines").map(number).transpose()?;
+            Command::Ask(Request::Events { n, follow: args.has("follow") })
         }
         other => return Err(unknown(other)),
     })
 }
 
-fn peers(given: &Given) -> Vec<String> {
-    let lists = given.options.iter().filter(|(long, _)| *long == "join");
+fn peers(args: &RawArgs) -> Vec<String> {
+    let lists = args.options.iter().filter(|(long, _)| *long == "join");
     let peers = lists.flat_map(|(_, list)| list.split(','));
     peers.map(str::trim).filter(|peer| !peer.is_empty()).map(str::to_owned).collect()
 }
@@ -394,51 +417,57 @@ fn for_secs(time: Option<&str>) -> Result<Option<u64>, String> {
     }
 }
 
-fn maint(words: &[String], value: &dyn Fn(&str) -> Option<String>) -> Result<Command, String> {
-    let on = match words {
-        [word] if word == "on" => true,
-        [word] if word == "off" => false,
+fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
+    let to = match words {
+        [word] if word == "on" => Switch::On,
+        [word] if word == "off" => Switch::Off,
         _ => {
             return Err(
                 "usage: picored maint on|off [--app A] [--node N] [--for TIME] [--reason TEXT]".into()
             );
         }
     };
-    let (for_secs, reason) = (for_secs(value("for").as_deref())?, value("reason"));
-    if !on && (for_secs.is_some() || reason.is_some()) {
+    let (for_secs, reason) = (for_secs(args.value("for").as_deref())?, args.value("reason"));
+    if to == Switch::Off && (for_secs.is_some() || reason.is_some()) {
         return Err("--for and --reason cannot be used with off".into());
     }
-    let (app, node) = (value("app"), value("node"));
-    Ok(Command::Ask(Request::Maint { on, exact: false, app, node, for_secs, reason, by: None }))
+    let (app, node) = (args.value("app"), args.value("node"));
+    Ok(Command::Ask(Request::Maint { to, exact: false, app, node, for_secs, reason, by: None }))
 }
 
 /// `why [APP]`, `sync [HANDLER]`, `test-handler NAME`, `log-level L`.
-fn about_handlers(
-    name: &str,
-    words: &[String],
-    (dry_run, force): (bool, bool),
-    value: &dyn Fn(&str) -> Option<String>,
-) -> Result<Command, String> {
+fn handler_command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, String> {
     Ok(Command::Ask(match (name, words) {
         ("why", [] | [_]) => Request::Why { app: words.first().cloned() },
         ("why", _) => return Err("usage: picored why [APP] [--json]".into()),
-        ("sync", [] | [_]) => Request::Sync { handler: words.first().cloned(), dry_run, force },
+        ("sync", [] | [_]) => Request::Sync {
+            handler: words.first().cloned(),
+            dry_run: args.has("dry-run"),
+            force: args.has("force"),
+        },
         ("sync", _) => return Err("usage: picored sync [HANDLER] [--dry-run] [--force]".into()),
-        ("log-level", [level]) => Request::LogLevel { level: control::level(level)? },
+        ("log-level", [level]) => {
+            Request::LogLevel { level: control::level(level)?.as_str().to_ascii_lowercase() }
+        }
         ("log-level", _) => return Err("usage: picored log-level LEVEL".into()),
         (_, [handler]) => Request::TestHandler {
             handler: handler.clone(),
             program: None,
-            event: value("event").as_deref().map(control::event).transpose()?,
-            app: value("app"),
-            node: value("node"),
+            event: args
+                .value("event")
+                .as_deref()
+                .map(control::event)
+                .transpose()?
+                .map(|kind| kind.as_str().into()),
+            app: args.value("app"),
+            node: args.value("node"),
         },
         _ => return Err("usage: picored test-handler NAME [--event E] [--app A] [--node N]".into()),
     }))
 }
 
 /// `ping [NODE]`, `join ADDR…`, `forget NODE`.
-fn about_members(name: &str, words: &[String]) -> Result<Command, String> {
+fn member_command(name: &str, words: &[String]) -> Result<Command, String> {
     Ok(Command::Ask(match (name, words) {
         ("ping", []) => Request::PingMembers { node: None },
         ("ping", [node]) => Request::PingMembers { node: Some(node.clone()) },
@@ -460,7 +489,8 @@ fn about_members(name: &str, words: &[String]) -> Result<Command, String> {
             for (word, how) in words.iter().filter_map(|word| Some((word, unclear_port(word)?))) {
                 complain(&format!("{word} {how}"));
             }
-            Request::Join { targets: words.iter().map(|word| join_target(word)).collect::<Result<_, _>>()? }
+            let targets = words.iter().map(|word| join_target(word).map(|target| target_text(&target)));
+            Request::Join { targets: targets.collect::<Result<_, _>>()? }
         }
     }))
 }
@@ -468,7 +498,6 @@ fn about_members(name: &str, words: &[String]) -> Result<Command, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::Target;
 
     fn parsed(line: &str) -> Result<Invocation, String> {
         parse(lexopt::Parser::from_args(line.split_whitespace()))
@@ -492,7 +521,7 @@ mod tests {
     #[test]
     fn every_command_is_understood() {
         assert_eq!(asked("run --cron"), Command::Run { cron: true });
-        assert_eq!(asked("events -f -n 5"), Command::Ask(Request::Events { n: 5, follow: true }));
+        assert_eq!(asked("events -f -n 5"), Command::Ask(Request::Events { n: Some(5), follow: true }));
         let join = vec!["a".to_owned(), "b".into(), "c".into()];
         assert_eq!(
             asked("init --node n --join a,b --join c"),
@@ -516,7 +545,7 @@ mod tests {
         assert_eq!(
             asked("maint on --app web --node par1 --for 2h --reason disk"),
             Command::Ask(Request::Maint {
-                on: true,
+                to: Switch::On,
                 exact: false,
                 app: Some("web".into()),
                 node: Some("par1".into()),
@@ -539,20 +568,14 @@ mod tests {
             Command::Ask(Request::TestHandler {
                 handler: "mail".into(),
                 program: None,
-                event: Some(crate::delivery::EventKind::NodeFailed),
+                event: Some("node-failed".into()),
                 app: None,
                 node: Some("par1".into())
             })
         );
-        assert_eq!(
-            asked("log-level debug"),
-            Command::Ask(Request::LogLevel { level: log::LevelFilter::Debug })
-        );
+        assert_eq!(asked("log-level debug"), Command::Ask(Request::LogLevel { level: "debug".into() }));
         assert_eq!(asked("forget par1"), Command::Ask(Request::Forget { node: "par1".into() }));
-        let targets = vec![
-            Target::Addr("198.51.100.7:7946".parse().unwrap()),
-            Target::Name { host: "par1.example.net".into(), port: 7947 },
-        ];
+        let targets = vec!["198.51.100.7:7946".into(), "par1.example.net:7947".into()];
         assert_eq!(asked("join 198.51.100.7 par1.example.net:7947"), Command::Ask(Request::Join { targets }));
         assert_eq!(asked("--version"), Command::Version);
         assert_eq!(asked("events --help"), Command::Help(Some("events")));

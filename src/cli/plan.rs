@@ -10,11 +10,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::cli::client::{Failure, has_colour, print_then, reply_to};
-use crate::cli::{answers, exit};
-use crate::control::Request;
-use crate::control::fields::{Fields, read};
+use crate::cli::client::{Failure, reply_to};
+use crate::cli::{has_colour, print, render};
 use crate::control::text::escape_controls;
+use crate::control::{Rehearsed, Request, SyncJob, Synced};
 use crate::driver::files::read_bounded;
 use crate::limits::CONFIG_FILE_MAX;
 
@@ -25,53 +24,48 @@ const PROGRAM_MAX: u64 = 64 << 20;
 
 /// The plan is shown whatever comes of the rehearsals.
 pub fn show(socket: &Path, request: &Request, json: bool, config: &Path) -> Result<u8, Failure> {
-    let reply = reply_to(socket, request)?;
-    reply.fields(&[])?;
-    let mut plan = reply.value.unwrap_or_default();
-    for job in plan.get_mut("jobs").and_then(Value::as_array_mut).into_iter().flatten() {
-        let fields = Fields(job);
-        let said = match fields.has("publish") {
-            true => rehearsed(socket, config, fields.text("handler"), fields.text("app")),
-            false => Err("it is not yet known which addresses to publish".into()),
-        };
-        let said = said.unwrap_or_else(|why| format!("no dry run: {why}"));
-        if let Some(job) = job.as_object_mut() {
-            job.insert("records".into(), said.into());
-        }
+    let mut reply = reply_to(socket, request)?;
+    let plan: Synced = reply.parse()?;
+    let result = |job| dry_run(socket, config, job).unwrap_or_else(|why| format!("no dry run: {why}"));
+    let results: Vec<String> = plan.jobs.iter().map(result).collect();
+    if !json {
+        return Ok(print(&render::synced(&plan, &results, has_colour())));
     }
-    let text = match json {
-        true => {
-            let mut line = plan.to_string();
-            escape_controls(&mut line);
-            line + "\n"
-        }
-        false => answers::synced(Fields(&plan), has_colour()),
-    };
-    Ok(print_then(&text, exit::DONE))
+    // Extend the reply itself, so that the fields of a newer daemon are kept.
+    let jobs = reply.value.get_mut("jobs").and_then(Value::as_array_mut).into_iter().flatten();
+    for (job, result) in jobs.filter_map(Value::as_object_mut).zip(results) {
+        job.insert("records".into(), result.into());
+    }
+    let mut line = serde_json::to_string(&reply.value).unwrap_or_default();
+    escape_controls(&mut line);
+    Ok(print(&(line + "\n")))
 }
 
 /// What the handler says that it would change. The error says why it was not asked.
-fn rehearsed(socket: &Path, config: &Path, handler: &str, app: &str) -> Result<String, String> {
-    let program = program_of(config, handler)?;
+fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String> {
+    if job.publish.is_none() {
+        return Err("it is not yet known which addresses to publish".into());
+    }
+    let program = program_of(config, &job.handler)?;
     if !knows_dry_run(&program) {
         let program = program.display();
         return Err(format!("{program} does not mention PICORED_DRY_RUN and could make real changes"));
     }
     let request = Request::TestHandler {
-        handler: handler.into(),
+        handler: job.handler.clone(),
         program: Some(program.to_string_lossy().into_owned()),
         event: None,
-        app: Some(app.into()),
+        app: Some(job.app.clone()),
         node: None,
     };
     let reply = reply_to(socket, &request).map_err(|failure| failure.text)?;
-    let said = reply.fields(&[]).map_err(|failure| failure.text)?;
-    let last = said.text("output").lines().map(str::trim).rfind(|line| !line.is_empty());
-    Ok(match (said.is("succeeded"), last) {
+    let result: Rehearsed = reply.parse().map_err(|failure| failure.text)?;
+    let last = result.output.lines().map(str::trim).rfind(|line| !line.is_empty());
+    Ok(match (result.succeeded, last) {
         (true, Some(last)) => last.into(),
         (true, None) => "the handler printed nothing".into(),
         (false, last) => {
-            format!("the handler failed ({}): {}", said.text("exit"), last.unwrap_or("no output"))
+            format!("the handler failed ({}): {}", result.exit, last.unwrap_or("no output"))
         }
     })
 }
@@ -79,9 +73,11 @@ fn rehearsed(socket: &Path, config: &Path, handler: &str, app: &str) -> Result<S
 /// As the file says it. The daemon runs it only if it knows the same one.
 fn program_of(config: &Path, handler: &str) -> Result<PathBuf, String> {
     let text = read_bounded(config, CONFIG_FILE_MAX).map_err(|error| error.to_string());
-    let found = text.and_then(|(text, _)| read(&text));
+    let found = text.and_then(|(text, _)| {
+        serde_json::from_slice::<Value>(text.as_bytes()).map_err(|error| error.to_string())
+    });
     let found = found.map_err(|why| format!("{} cannot be read: {why}", config.display()))?;
-    let program = Fields(&found).object("handlers").object(handler).texts("run").first().map(PathBuf::from);
+    let program = found["handlers"][handler]["run"][0].as_str().map(PathBuf::from);
     program.ok_or_else(|| format!("{} has no such handler", config.display()))
 }
 

@@ -3,37 +3,37 @@
 use core::time::Duration;
 
 use crate::cli::table::{Table, Tone, WIDTH, wrap};
-use crate::control::fields::Fields;
 use crate::control::text::{columns, duration, visible};
+use crate::control::{Counters, EventLine, Handler, Joined, Members, Pinged, Status};
 
 /// The table of members; the one that answers has a star.
-pub fn members(members: Fields<'_>, colour: bool) -> String {
+pub fn members(members: &Members, colour: bool) -> String {
     let mut table = Table::new(&["NAME", "ADDRESS", "STATE", "SINCE", "APPS, TAGS", "VERSION"]);
     let mut blocked: Vec<String> = Vec::new();
-    for member in members.list("members") {
-        let (name, address, state) = (member.text("name"), member.text("address"), member.text("state"));
+    for member in &members.members {
+        let (name, address, state) = (&member.name, &member.address, &member.state);
         let mut runs: Vec<String> = Vec::new();
-        for app in member.list("apps") {
-            runs.push([app.text("name"), "=", &forced(app)].concat());
+        for app in &member.apps {
+            runs.push([&app.name, "=", &state_text(&app.state, app.forced)].concat());
         }
-        for word in member.list("maint") {
-            runs.push([word.text("apps"), "=maint by ", word.text("held_by")].concat());
+        for maint in &member.maint {
+            runs.push([&maint.apps, "=maint by ", &maint.held_by].concat());
         }
         // A Serf agent has tags instead.
-        for (name, value) in member.map("tags").into_iter().flatten().filter(|_| !member.has("version")) {
-            runs.push([name, "=", value.as_str().unwrap_or_default()].concat());
+        for (name, value) in member.tags.iter().filter(|_| member.version.is_none()) {
+            runs.push([name, "=", value].concat());
         }
-        table.cell(&[name, if member.is("self") { " *" } else { "" }].concat());
+        table.cell(&[name.as_str(), if member.is_self { " *" } else { "" }].concat());
         table.cell(address);
-        if member.is("udp_blocked") {
+        if member.udp_blocked {
             table.word(&[state, " (no UDP)"].concat(), "WARNING");
             blocked.push([name, " (", address, ")"].concat());
         } else {
             table.word(state, state);
         }
-        table.cell(&secs(member.number("since_secs")));
+        table.cell(&secs(member.since_secs));
         table.cell(if runs.is_empty() { "-".into() } else { runs.join(" ") }.as_str());
-        table.cell(member.maybe("version").unwrap_or("-"));
+        table.cell(member.version.as_deref().unwrap_or("-"));
     }
     let mut out = table.render(colour);
     if !blocked.is_empty() {
@@ -48,25 +48,27 @@ pub fn members(members: Fields<'_>, colour: bool) -> String {
 }
 
 /// The table of pings, and under it what is wrong and what to do.
-pub fn pinged(all: &[Fields<'_>], colour: bool) -> String {
+pub fn pinged(all: &[Pinged], colour: bool) -> String {
     if all.is_empty() {
         return "there is no other member to ping\n".into();
     }
     let mut table = Table::new(&["NAME", "STATE", "UDP", "INDIRECT", "TCP"]);
     for pinged in all {
-        let via = pinged.maybe("via").map_or(String::new(), |via| [" via ", via].concat());
-        table.cell(pinged.text("node"));
-        table.word(pinged.text("state"), pinged.text("state"));
-        answer(&mut table, pinged.fraction("udp_ms"), "");
+        let via = pinged.via.as_deref().map_or(String::new(), |via| [" via ", via].concat());
+        table.cell(&pinged.node);
+        table.word(&pinged.state, &pinged.state);
+        answer(&mut table, pinged.udp_ms, "");
         // Nobody to ask is no failure.
-        match pinged.values("relays") {
+        match pinged.relays[..] {
             [] => table.cell("-"),
-            _ => answer(&mut table, pinged.fraction("indirect_ms"), &via),
+            _ => answer(&mut table, pinged.indirect_ms, &via),
         }
-        answer(&mut table, pinged.fraction("tcp_ms"), "");
+        answer(&mut table, pinged.tcp_ms, "");
     }
     let mut out = table.render(colour);
-    all.iter().filter_map(|pinged| pinged.maybe("problem")).for_each(|problem| paragraph(&mut out, problem));
+    all.iter()
+        .filter_map(|pinged| pinged.problem.as_deref())
+        .for_each(|problem| paragraph(&mut out, problem));
     out
 }
 
@@ -90,24 +92,24 @@ fn three_digits(ms: f64) -> String {
 }
 
 /// One line of `join`.
-pub fn joined(tried: Fields<'_>) -> String {
-    let target = visible(tried.text("target"));
-    match tried.maybe("why") {
-        _ if tried.is("joined") => [&*target, ": joined\n"].concat(),
+pub fn joined(tried: &Joined) -> String {
+    let target = visible(&tried.target);
+    match tried.why.as_deref() {
+        _ if tried.joined => [&*target, ": joined\n"].concat(),
         why => [&*target, ": not joined: ", &*visible(why.unwrap_or("no answer")), "\n"].concat(),
     }
 }
 
 /// One line for programs such as grep; on a terminal, wrapped between words.
-pub fn event(event: Fields<'_>, is_terminal: bool, colour: bool) -> String {
-    let tone = match event.text("level") {
+pub fn event(event: &EventLine, is_terminal: bool, colour: bool) -> String {
+    let tone = match event.level.as_str() {
         "error" => Tone::Bad,
         "warn" => Tone::Doubtful,
         _ => Tone::Plain,
     };
-    let (time, name) = (visible(event.or_dash("time")), visible(event.text("event")));
-    let level = tone.paint(&padded(&visible(event.text("level")), 5), colour);
-    let message = visible(event.text("message"));
+    let (time, name) = (visible(or_dash(&event.time)), visible(&event.event));
+    let level = tone.paint(&padded(&visible(&event.level), 5), colour);
+    let message = visible(&event.message);
     if !is_terminal {
         return [&time, " ", &level, " ", &padded(&name, 16), " ", &message, "\n"].concat();
     }
@@ -118,15 +120,15 @@ pub fn event(event: Fields<'_>, is_terminal: bool, colour: bool) -> String {
 }
 
 /// One screen, the most urgent first. The first line is the summary, as Nagios wants it.
-pub fn status(status: Fields<'_>, verbose: bool, colour: bool) -> String {
+pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     let mut out = String::new();
-    let tone = match status.number("code") {
+    let tone = match status.code {
         0 => Tone::Good,
         1 => Tone::Doubtful,
         _ => Tone::Bad,
     };
-    say(&mut out, &tone.paint(&first_line(status.text("summary")), colour));
-    let problems = status.texts("problems");
+    push_line(&mut out, &tone.paint(&first_line(&status.summary), colour));
+    let problems = &status.problems;
     if problems.len() > 1 {
         problems.iter().for_each(|problem| labelled(&mut out, "  !", problem));
     }
@@ -134,8 +136,8 @@ pub fn status(status: Fields<'_>, verbose: bool, colour: bool) -> String {
     overrides(&mut out, status, colour);
     handlers(&mut out, status, verbose, colour);
     cluster(&mut out, status);
-    if verbose && status.has("counters") {
-        traffic(&mut out, status.object("counters"));
+    if verbose && let Some(counters) = &status.counters {
+        traffic(&mut out, counters);
     }
     process(&mut out, status);
     out
@@ -146,93 +148,92 @@ pub fn first_line(text: &str) -> String {
     visible(text).replace('|', "¦")
 }
 
-fn cluster(out: &mut String, status: Fields<'_>) {
-    let text = |key| status.text(key);
-    say(out, "");
-    labelled(out, "node", &[text("node"), " at ", text("address"), ", cluster ", text("cluster")].concat());
-    let members = status.object("members");
+fn cluster(out: &mut String, status: &Status) {
+    push_line(out, "");
+    labelled(out, "node", &[&status.node, " at ", &status.address, ", cluster ", &status.cluster].concat());
+    let members = &status.members;
     let mut counts = Vec::new();
-    for name in ["alive", "suspect", "failed", "left"] {
-        let count = members.number(name);
+    for (name, count) in [
+        ("alive", members.alive),
+        ("suspect", members.suspect),
+        ("failed", members.failed),
+        ("left", members.left),
+    ] {
         if count > 0 || name == "alive" {
             counts.push(format!("{count} {name}"));
         }
     }
-    labelled(out, "members", &format!("{} known: {}", members.number("known"), counts.join(", ")));
-    let quorum = status.object("quorum");
-    let quorum = match quorum.flag("has") {
+    labelled(out, "members", &format!("{} known: {}", members.known, counts.join(", ")));
+    let quorum = match &status.quorum {
         None => "not checked".into(),
-        Some(has) => {
-            let has = if has { "yes" } else { "no" };
-            format!("{has}: {} of {} alive", quorum.number("alive"), quorum.number("electorate"))
+        Some(quorum) => {
+            let has = if quorum.has { "yes" } else { "no" };
+            format!("{has}: {} of {} alive", quorum.alive, quorum.electorate)
         }
     };
     labelled(out, "quorum", &quorum);
-    if let Some(witness) = status.maybe("witness") {
+    if let Some(witness) = &status.witness {
         labelled(out, "witness", &[witness, " answer"].concat());
     }
-    safety(out, status);
+    safety(out, status.waiting.as_deref());
 }
 
-fn process(out: &mut String, status: Fields<'_>) {
-    let (text, number) = (|key| status.text(key), |key| status.number(key));
-    say(out, "");
-    let uptime = secs(number("uptime_secs"));
-    labelled(out, "picored", &[text("version"), ", ", text("phase"), " for ", &uptime].concat());
-    let rss = match number("rss_kib") {
+fn process(out: &mut String, status: &Status) {
+    push_line(out, "");
+    let uptime = secs(status.uptime_secs);
+    labelled(out, "picored", &[&status.version, ", ", &status.phase, " for ", &uptime].concat());
+    let rss = match status.rss_kib {
         0 => "RSS not known".into(),
         rss => format!("RSS {rss} KiB"),
     };
-    labelled(out, "process", &format!("{rss}, {} descriptors", number("descriptors")));
-    let late = status.object("loop_late");
-    let often = match late.number("count") {
+    labelled(out, "process", &format!("{rss}, {} descriptors", status.descriptors));
+    let late = &status.loop_late;
+    let often = match late.count {
         0 => String::new(),
         count => format!("; {count} times more than 2 s"),
     };
-    let (recent, most) = (late.number("recent_max_ms"), late.number("max_ms"));
+    let (recent, most) = (late.recent_max_ms, late.max_ms);
     let late = format!("longest delay {recent} ms in the last minutes, {most} ms since the start{often}");
     labelled(out, "loop", &late);
-    if number("health_score") > 0 {
-        labelled(out, "health", &format!("{} of 7 (0 is best)", number("health_score")));
+    if status.health_score > 0 {
+        labelled(out, "health", &format!("{} of 7 (0 is best)", status.health_score));
     }
 }
 
 /// Whether the safety rules let this node make changes.
-pub fn safety(out: &mut String, fields: Fields<'_>) {
-    match fields.maybe("waiting") {
+pub fn safety(out: &mut String, waiting: Option<&str>) {
+    match waiting {
         Some(why) => labelled(out, "safety", &["this node makes no changes: ", why].concat()),
         None => labelled(out, "safety", "this node may make changes"),
     }
 }
 
 /// The state, with a mark if a person said so.
-fn forced(fields: Fields<'_>) -> String {
-    [fields.text("state"), if fields.is("forced") { "!" } else { "" }].concat()
+fn state_text(state: &str, forced: bool) -> String {
+    [state, if forced { "!" } else { "" }].concat()
 }
 
-fn apps(out: &mut String, status: Fields<'_>, verbose: bool, colour: bool) {
-    let apps = || status.list("apps");
-    if apps().next().is_none() {
+fn apps(out: &mut String, status: &Status, verbose: bool, colour: bool) {
+    if status.apps.is_empty() {
         return;
     }
     let mut table = Table::new(&["APP", "HERE", "FOR", "CHECKS", "WANTED ADDRESSES"]);
-    for app in apps() {
-        table.cell(app.text("name"));
-        table.word(&forced(app), app.text("state"));
-        let age = if app.text("state") == "none" { "-".into() } else { secs(app.number("since_secs")) };
+    for app in &status.apps {
+        table.cell(&app.name);
+        table.word(&state_text(&app.state, app.forced), &app.state);
+        let age = if app.state == "none" { "-".into() } else { secs(app.since_secs) };
         table.cell(&age);
-        table.cell(app.text("summary"));
-        let publish = app.texts("publish").join(" ");
-        table.cell(match app.has("publish") {
-            false => "-",
-            true if publish.is_empty() => "nothing",
-            true => &publish,
+        table.cell(&app.summary);
+        table.cell(&match app.publish.as_deref() {
+            None => "-".into(),
+            Some([]) => "nothing".into(),
+            Some(addresses) => addresses.join(" "),
         });
     }
     add(out, &table, colour);
-    for app in apps() {
-        if let Some(guard) = app.maybe("guard") {
-            labelled(out, "  safety", &[app.text("name"), ": ", guard].concat());
+    for app in &status.apps {
+        if let Some(guard) = &app.guard {
+            labelled(out, "  safety", &[&app.name, ": ", guard].concat());
         }
     }
     if verbose {
@@ -241,134 +242,121 @@ fn apps(out: &mut String, status: Fields<'_>, verbose: bool, colour: bool) {
     }
 }
 
-fn overrides(out: &mut String, status: Fields<'_>, colour: bool) {
+fn overrides(out: &mut String, status: &Status, colour: bool) {
     let mut table = Table::new(&["OVERRIDE", "NODE", "STATE", "ENDS IN", "SET BY", "REASON"]);
-    for said in status.list("overrides") {
-        table.cell(said.maybe("app").unwrap_or("all apps"));
-        table.cell(said.text("node"));
-        table.word(said.text("state"), said.text("state"));
-        table.cell(&said.count("for_secs").map_or("never".into(), secs));
-        table.cell(&[said.or_dash("by"), ", ", &secs(said.number("since_secs")), " ago"].concat());
-        table.cell(said.text("reason"));
+    for entry in &status.overrides {
+        table.cell(entry.app.as_deref().unwrap_or("all apps"));
+        table.cell(&entry.node);
+        table.word(&entry.state, &entry.state);
+        table.cell(&entry.for_secs.map_or("never".into(), secs));
+        table.cell(&[or_dash(&entry.by), ", ", &secs(entry.since_secs), " ago"].concat());
+        table.cell(&entry.reason);
     }
-    if !status.values("overrides").is_empty() {
+    if !status.overrides.is_empty() {
         add(out, &table, colour);
     }
 }
 
-fn instances(out: &mut String, status: Fields<'_>, colour: bool) {
+fn instances(out: &mut String, status: &Status, colour: bool) {
     let mut table = Table::new(&["APP", "NODE", "MEMBER", "STATE", "WANTED", "ADDRESSES"]);
-    for (app, there) in of_apps(status, "instances") {
-        let mut state = forced(there);
-        if let Some(by) = there.maybe("withdrawn_by") {
-            state = [&state, " (maint by ", by, ")"].concat();
+    for app in &status.apps {
+        for instance in &app.instances {
+            let mut state = state_text(&instance.state, instance.forced);
+            if let Some(by) = &instance.withdrawn_by {
+                state = [&state, " (maint by ", by, ")"].concat();
+            }
+            table.cell(&app.name);
+            table.cell(&instance.node);
+            table.word(&instance.member, &instance.member);
+            table.word(&state, &instance.state);
+            table.cell(if instance.published { "yes" } else { "no" });
+            table.cell(&instance.addrs.join(" "));
         }
-        table.cell(app);
-        table.cell(there.text("node"));
-        table.word(there.text("member"), there.text("member"));
-        table.word(&state, there.text("state"));
-        table.cell(if there.is("published") { "yes" } else { "no" });
-        table.cell(&there.texts("addrs").join(" "));
     }
     add(out, &table, colour);
 }
 
-fn checks(out: &mut String, status: Fields<'_>, colour: bool) {
+fn checks(out: &mut String, status: &Status, colour: bool) {
     let mut table = Table::new(&["APP", "CHECK", "STATE", "IN A ROW", "LAST", "AGE"]);
-    for (app, check) in of_apps(status, "checks") {
-        let row = match (check.number("passes"), check.number("fails")) {
-            (0, 0) => "-".to_owned(),
-            (0, fails) => format!("{fails} failed"),
-            (passes, _) => format!("{passes} passed"),
-        };
-        table.cell(app);
-        table.cell(check.text("target"));
-        table.word(check.text("state"), check.text("state"));
-        table.cell(&row);
-        table.cell(check.maybe("last").unwrap_or("-"));
-        table.cell(&check.count("last_secs_ago").map_or("-".into(), secs));
+    for app in &status.apps {
+        for check in &app.checks {
+            let row = match (check.passes, check.fails) {
+                (0, 0) => "-".to_owned(),
+                (0, fails) => format!("{fails} failed"),
+                (passes, _) => format!("{passes} passed"),
+            };
+            table.cell(&app.name);
+            table.cell(&check.target);
+            table.word(&check.state, &check.state);
+            table.cell(&row);
+            table.cell(check.last.as_deref().unwrap_or("-"));
+            table.cell(&check.last_secs_ago.map_or("-".into(), secs));
+        }
     }
     add(out, &table, colour);
 }
 
-/// What each app has many of, with the app's name.
-fn of_apps<'a>(status: Fields<'a>, key: &str) -> Vec<(&'a str, Fields<'a>)> {
-    let mut all = Vec::new();
-    for app in status.list("apps") {
-        app.values(key).iter().for_each(|value| all.push((app.text("name"), Fields(value))));
-    }
-    all
-}
-
-fn handlers(out: &mut String, status: Fields<'_>, verbose: bool, colour: bool) {
-    let handlers = || status.list("handlers");
-    if handlers().next().is_none() {
+fn handlers(out: &mut String, status: &Status, verbose: bool, colour: bool) {
+    if status.handlers.is_empty() {
         return;
     }
     let mut table = Table::new(&["HANDLER", "APP", "MODE", "RUNNER", "PHASE", "LAST RUN"]);
-    for handler in handlers() {
-        let (place, phase) = (handler.text("where"), handler.text("phase"));
+    for handler in &status.handlers {
+        let (place, phase) = (&handler.place, &handler.phase);
         let nobody = if place == "one" { "nobody" } else { "each" };
-        table.cell(handler.text("name"));
-        table.cell(handler.maybe("app").unwrap_or("-"));
-        table.cell(&[handler.text("mode"), "/", place].concat());
-        table.cell(handler.maybe("runner").unwrap_or(nobody));
+        table.cell(&handler.name);
+        table.cell(handler.app.as_deref().unwrap_or("-"));
+        table.cell(&[&handler.mode, "/", place].concat());
+        table.cell(handler.runner.as_deref().unwrap_or(nobody));
         table.word(phase, phase);
         last_run(&mut table, handler);
     }
     add(out, &table, colour);
-    for handler in handlers() {
-        if let Some(waits) = handler.maybe("waits") {
-            let (of, app) = handler.maybe("app").map_or(("", ""), |app| (" for ", app));
-            labelled(out, "  note", &[handler.text("name"), of, app, ": ", waits].concat());
+    for handler in &status.handlers {
+        if let Some(waits) = &handler.waits {
+            let (of, app) = handler.app.as_deref().map_or(("", ""), |app| (" for ", app));
+            labelled(out, "  note", &[&handler.name, of, app, ": ", waits].concat());
         }
     }
-    for handler in handlers().filter(|_| verbose) {
-        let output = handler.object("last_run").text("output");
+    for handler in status.handlers.iter().filter(|_| verbose) {
+        let output = handler.last_run.as_ref().and_then(|run| run.output.as_deref()).unwrap_or_default();
         if !output.is_empty() {
-            say(out, "");
-            say(out, &[&visible(handler.text("name")), " printed:"].concat());
+            push_line(out, "");
+            push_line(out, &[&visible(&handler.name), " printed:"].concat());
             output.lines().for_each(|line| indented(out, line));
         }
     }
 }
 
-fn last_run(table: &mut Table, handler: Fields<'_>) {
-    if !handler.has("last_run") {
-        return table.cell("never");
-    }
-    let run = handler.object("last_run");
-    let Some(ended) = run.count("ended_secs_ago") else {
-        return table.cell(&["for ", &secs(run.number("started_secs_ago"))].concat());
+fn last_run(table: &mut Table, handler: &Handler) {
+    let Some(run) = &handler.last_run else { return table.cell("never") };
+    let Some(ended) = run.ended_secs_ago else {
+        return table.cell(&["for ", &secs(run.started_secs_ago)].concat());
     };
-    let (ended, took) = (secs(ended), run.count("took_ms").map(|ms| duration(Duration::from_millis(ms))));
+    let (ended, took) = (secs(ended), run.took_ms.map(|ms| duration(Duration::from_millis(ms))));
     let (and, took) = took.as_ref().map_or(("", ""), |took| (", took ", took));
-    if run.is("ok") {
+    if run.ok {
         return table.word(&["ok ", &ended, " ago", and, took].concat(), "ok");
     }
-    let row = match handler.number("failures_in_a_row") {
+    let row = match handler.failures_in_a_row {
         0 | 1 => String::new(),
         times => format!(", {times} in a row"),
     };
-    let exit = run.maybe("exit").unwrap_or("failed");
+    let exit = run.exit.as_deref().unwrap_or("failed");
     table.word(&[exit, " ", &ended, " ago", and, took, &row].concat(), "failed");
 }
 
-fn traffic(out: &mut String, counters: Fields<'_>) {
-    let n = |key| counters.number(key);
-    say(out, "");
-    let (packets, bytes) = ((n("packets_in"), n("packets_out")), (n("bytes_in"), n("bytes_out")));
-    let packets = format!("{} in ({} bytes), {} out ({} bytes)", packets.0, bytes.0, packets.1, bytes.1);
+fn traffic(out: &mut String, counters: &Counters) {
+    push_line(out, "");
+    let Counters { packets_in, packets_out, bytes_in, bytes_out, .. } = counters;
+    let packets = format!("{packets_in} in ({bytes_in} bytes), {packets_out} out ({bytes_out} bytes)");
     labelled(out, "packets", &packets);
-    labelled(out, "streams", &format!("{} in, {} out", n("streams_in"), n("streams_out")));
-    let mut bad: Vec<String> = Vec::new();
-    for (kind, count) in counters.map("bad").into_iter().flatten() {
-        bad.push(format!("{kind} {}", count.as_u64().unwrap_or_default()));
-    }
+    labelled(out, "streams", &format!("{} in, {} out", counters.streams_in, counters.streams_out));
+    let bad: Vec<String> = counters.bad.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
     labelled(out, "bad", &bad.join(", "));
-    let refused = format!("source not allowed {}, at a limit {}", n("not_allowed"), n("refused"));
+    let refused = format!("source not allowed {}, at a limit {}", counters.not_allowed, counters.refused);
     labelled(out, "refused", &refused);
-    labelled(out, "not sent", &n("send_errors").to_string());
+    labelled(out, "not sent", &counters.send_errors.to_string());
 }
 
 /// `label     text`, the text in as many lines as it needs.
@@ -376,7 +364,7 @@ pub fn labelled(out: &mut String, label: &str, text: &str) {
     const LABEL: usize = 10;
     let mut label = label;
     for line in wrap(&visible(text), WIDTH - LABEL) {
-        say(out, [&padded(label, LABEL), &*line].concat().trim_end());
+        push_line(out, [&padded(label, LABEL), &*line].concat().trim_end());
         label = "";
     }
 }
@@ -387,7 +375,7 @@ pub fn padded(text: &str, width: usize) -> String {
     [text, &" ".repeat(missing)].concat()
 }
 
-pub fn say(out: &mut String, line: &str) {
+pub fn push_line(out: &mut String, line: &str) {
     out.push_str(line);
     out.push('\n');
 }
@@ -395,7 +383,7 @@ pub fn say(out: &mut String, line: &str) {
 /// A line of others' making under one of ours.
 pub fn indented(out: &mut String, line: &str) {
     out.push_str("  ");
-    say(out, &visible(line));
+    push_line(out, &visible(line));
 }
 
 /// An empty line and the table.
@@ -407,7 +395,12 @@ fn add(out: &mut String, table: &Table, colour: bool) {
 /// An empty line and the text in as many lines as it needs.
 fn paragraph(out: &mut String, text: &str) {
     out.push('\n');
-    wrap(&visible(text), WIDTH).iter().for_each(|line| say(out, line));
+    wrap(&visible(text), WIDTH).iter().for_each(|line| push_line(out, line));
+}
+
+/// Returns `-` for an empty cell.
+pub fn or_dash(text: &str) -> &str {
+    if text.is_empty() { "-" } else { text }
 }
 
 fn secs(secs: u64) -> String {
@@ -417,23 +410,14 @@ fn secs(secs: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::control::{
-        App, Check, Counters, EventLine, Handler, Instance, LastRun, Member, MemberApp, MemberCounts,
-        Members, Pinged, Status,
-    };
+    use crate::control::{App, Check, Instance, LastRun, Member, MemberApp, MemberCounts};
 
-    /// As the daemon says it.
-    fn shown<T>(said: impl serde::Serialize, show: impl FnOnce(Fields<'_>) -> T) -> T {
-        show(Fields(&serde_json::to_value(said).unwrap()))
+    fn members(reply: &Members) -> String {
+        super::members(reply, false)
     }
 
-    fn members(said: &Members) -> String {
-        shown(said, |members| super::members(members, false))
-    }
-
-    fn pinged(said: &[Pinged]) -> String {
-        let said: Vec<_> = said.iter().map(|pinged| serde_json::to_value(pinged).unwrap()).collect();
-        super::pinged(&said.iter().map(Fields).collect::<Vec<_>>(), false)
+    fn pinged(replies: &[Pinged]) -> String {
+        super::pinged(replies, false)
     }
 
     fn fits(text: &str) {
@@ -579,7 +563,7 @@ mod tests {
     #[test]
     fn a_status_fits_the_screen_and_begins_with_the_summary() {
         for verbose in [false, true] {
-            let text = shown(full(), |status| super::status(status, verbose, false));
+            let text = status(&full(), verbose, false);
             fits(&text);
             assert!(
                 text.starts_with("PICORED CRITICAL - 2 problems, first: all apps of this node are down\n")
@@ -590,8 +574,7 @@ mod tests {
 
     #[test]
     fn the_verbose_status_adds_checks_output_and_counters() {
-        let [short, long] =
-            [false, true].map(|verbose| shown(full(), |status| super::status(status, verbose, false)));
+        let [short, long] = [false, true].map(|verbose| status(&full(), verbose, false));
         for what in ["dns printed:", "packets", "MEMBER", "IN A ROW"] {
             assert!(!short.contains(what) && long.contains(what), "{what}\n{long}");
         }
@@ -600,7 +583,7 @@ mod tests {
 
     #[test]
     fn a_status_shows_problems_first_and_the_process_last() {
-        let text = shown(full(), |status| super::status(status, true, false));
+        let text = status(&full(), true, false);
         let parts = ["\n  !", "\nAPP", "\nHANDLER", "\nmembers", "\npackets", "\nprocess", "\nloop"];
         assert!(parts.map(|part| text.find(part).unwrap()).is_sorted(), "{text}");
     }
@@ -614,7 +597,7 @@ mod tests {
             message: "web should point to 192.0.2.5, 2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".into(),
         };
         assert_eq!(
-            shown(line, |line| event(line, true, false)).lines().collect::<Vec<_>>(),
+            event(&line, true, false).lines().collect::<Vec<_>>(),
             [
                 "2026-11-23T00:50:00Z info  publish: web should point to 192.0.2.5,",
                 "                           2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff"
@@ -630,7 +613,7 @@ mod tests {
             event: "node-failed".into(),
             message: "x\ny failed".into(),
         };
-        let text = shown(line, |line| event(line, false, false));
+        let text = event(&line, false, false);
         assert_eq!(text, "2026-11-23T00:50:00.042Z warn  node-failed      x\\ny failed\n");
     }
 }

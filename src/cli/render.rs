@@ -2,59 +2,58 @@
 
 use core::time::Duration;
 
-use crate::cli::screen::{indented, labelled, padded, safety, say};
+use crate::cli::screen::{indented, labelled, or_dash, padded, push_line, safety};
 use crate::cli::table::{Table, Tone};
-use crate::control::Reloaded;
-use crate::control::fields::Fields;
 use crate::control::text::{duration, visible};
+use crate::control::{Done, Rehearsed, Reloaded, Synced, Why, WhyApp, WhyJob};
 
 /// Each app: its addresses, the gate that looks at all of them, and its handlers.
-pub fn why(why: Fields<'_>, colour: bool) -> String {
+pub fn why(why: &Why, colour: bool) -> String {
     let mut out = String::new();
-    safety(&mut out, why);
-    if let Some(short) = why.maybe("short") {
+    safety(&mut out, why.waiting.as_deref());
+    if let Some(short) = &why.short {
         labelled(&mut out, "note", short);
     }
-    for app in why.list("apps") {
+    for app in &why.apps {
         why_app(&mut out, app, colour);
     }
-    if why.values("apps").is_empty() {
-        say(&mut out, "there is no app in the configuration");
+    if why.apps.is_empty() {
+        push_line(&mut out, "there is no app in the configuration");
     }
     out
 }
 
-fn why_app(out: &mut String, app: Fields<'_>, colour: bool) {
-    say(out, "");
-    say(out, &visible(app.text("name")));
+fn why_app(out: &mut String, app: &WhyApp, colour: bool) {
+    push_line(out, "");
+    push_line(out, &visible(&app.name));
     let mut table = Table::new(&["ADDRESS", "NODE", "WANTED", "PUBLISHED", "WHY"]);
-    for address in app.list("addresses") {
-        table.cell(address.text("address"));
-        table.cell(address.or_dash("node"));
-        yes_or_no(&mut table, address.flag("publish"));
-        yes_or_no(&mut table, address.flag("shown"));
-        table.cell(address.text("why"));
+    for address in &app.addresses {
+        table.cell(&address.address);
+        table.cell(or_dash(&address.node));
+        yes_or_no(&mut table, address.publish);
+        yes_or_no(&mut table, address.shown);
+        table.cell(&address.why);
     }
-    if app.values("addresses").is_empty() {
-        say(out, "no member serves this app");
+    if app.addresses.is_empty() {
+        push_line(out, "no member serves this app");
     } else {
         out.push_str(&table.render(colour));
     }
-    if let Some(guard) = app.maybe("guard") {
+    if let Some(guard) = &app.guard {
         labelled(out, "  safety", guard);
     }
-    for job in app.list("jobs") {
+    for job in &app.jobs {
         why_job(out, job);
     }
 }
 
-fn why_job(out: &mut String, job: Fields<'_>) {
-    let (of, runner) = job.maybe("runner").map_or(("", ""), |runner| (", runner ", runner));
-    let (colon, waits) = job.maybe("waits").map_or(("", ""), |waits| (": ", waits));
-    let text = [job.text("handler"), of, runner, ", ", job.text("phase"), colon, waits];
+fn why_job(out: &mut String, job: &WhyJob) {
+    let (of, runner) = job.runner.as_deref().map_or(("", ""), |runner| (", runner ", runner));
+    let (colon, waits) = job.waits.as_deref().map_or(("", ""), |waits| (": ", waits));
+    let text = [&job.handler, of, runner, ", ", &job.phase, colon, waits];
     labelled(out, "  handler", &text.concat());
     let mut records = String::new();
-    for (node, record) in job.pairs("records") {
+    for (node, record) in &job.records {
         let comma = if records.is_empty() { "" } else { ", " };
         records.extend([comma, node, " ", record]);
     }
@@ -72,73 +71,69 @@ fn yes_or_no(table: &mut Table, value: Option<bool>) {
 }
 
 /// Each job: what it is told and where.
-pub fn synced(synced: Fields<'_>, colour: bool) -> String {
+pub fn synced(synced: &Synced, dry_runs: &[String], colour: bool) -> String {
     let mut out = String::new();
-    for job in synced.list("jobs") {
-        let tone = if job.is("here") { Tone::Good } else { Tone::Doubtful };
-        let [handler, app, text] = ["handler", "app", "text"].map(|key| visible(job.text(key)));
-        say(&mut out, &tone.paint(&[&handler, " for ", &app, ": ", &*text].concat(), colour));
-        let set = if job.has("publish") { listed(job, "publish") } else { "none".into() };
+    for (index, job) in synced.jobs.iter().enumerate() {
+        let tone = if job.here { Tone::Good } else { Tone::Doubtful };
+        let [handler, app, text] = [&job.handler, &job.app, &job.text].map(|text| visible(text));
+        push_line(&mut out, &tone.paint(&[&handler, " for ", &app, ": ", &*text].concat(), colour));
+        let set = job.publish.as_deref().map_or("none".into(), listed);
         labelled(&mut out, "  wanted", &set);
-        labelled(&mut out, "  add", &listed(job, "add"));
-        labelled(&mut out, "  remove", &listed(job, "remove"));
-        if let Some(guard) = job.maybe("guard") {
+        labelled(&mut out, "  add", &listed(&job.add));
+        labelled(&mut out, "  remove", &listed(&job.remove));
+        if let Some(guard) = &job.guard {
             labelled(&mut out, "  safety", guard);
         }
-        if let Some(records) = job.maybe("records") {
+        if let Some(records) = dry_runs.get(index) {
             labelled(&mut out, "  records", records);
         }
     }
     out
 }
 
-fn listed(job: Fields<'_>, key: &str) -> String {
-    let addresses = job.texts(key);
+fn listed(addresses: &[String]) -> String {
     if addresses.is_empty() { "nothing".into() } else { addresses.join(" ") }
 }
 
 /// All that the handler was told and said. Its lines are as long as they are: they are to be read as they came.
-pub fn rehearsed(rehearsed: Fields<'_>, colour: bool) -> String {
+pub fn rehearsed(rehearsed: &Rehearsed, colour: bool) -> String {
     let mut out = String::new();
-    labelled(&mut out, "handler", rehearsed.text("handler"));
-    labelled(&mut out, "program", &rehearsed.texts("argv").join(" "));
-    if let Some(user) = rehearsed.maybe("user") {
+    labelled(&mut out, "handler", &rehearsed.handler);
+    labelled(&mut out, "program", &rehearsed.argv.join(" "));
+    if let Some(user) = &rehearsed.user {
         labelled(&mut out, "user", user);
     }
-    say(&mut out, "environment");
-    for (name, value) in rehearsed.pairs("env") {
-        say(&mut out, &["  ", &*visible(name), "=", &*visible(value)].concat());
+    push_line(&mut out, "environment");
+    for (name, value) in &rehearsed.env {
+        push_line(&mut out, &["  ", &*visible(name), "=", &*visible(value)].concat());
     }
-    block(&mut out, "standard input", rehearsed.text("stdin"));
-    block(&mut out, "output", rehearsed.text("output"));
-    let tone = if rehearsed.is("succeeded") { Tone::Good } else { Tone::Bad };
-    let took = duration(Duration::from_millis(rehearsed.number("took_ms")));
-    let [exit, meaning] = ["exit", "meaning"].map(|key| visible(rehearsed.text(key)));
+    block(&mut out, "standard input", &rehearsed.stdin);
+    block(&mut out, "output", &rehearsed.output);
+    let tone = if rehearsed.succeeded { Tone::Good } else { Tone::Bad };
+    let took = duration(Duration::from_millis(rehearsed.took_ms));
+    let (exit, meaning) = (visible(&rehearsed.exit), visible(&rehearsed.meaning));
     let text = tone.paint(&[&exit, " after ", &took, " (", &*meaning, ")"].concat(), colour);
-    say(&mut out, &[padded("ended", 10), text].concat());
+    push_line(&mut out, &[padded("ended", 10), text].concat());
     out
 }
 
 fn block(out: &mut String, name: &str, text: &str) {
-    say(out, name);
+    push_line(out, name);
     if text.trim().is_empty() {
-        return say(out, "  nothing");
+        return push_line(out, "  nothing");
     }
     text.trim_end().lines().for_each(|line| indented(out, line));
 }
 
 /// A sentence.
-pub fn done(done: Fields<'_>, _colour: bool) -> String {
-    visible(done.text("message")).into_owned() + "\n"
+pub fn done(done: &Done) -> String {
+    visible(&done.message).into_owned() + "\n"
 }
 
 /// What changed, and what a restart would change.
-pub fn reloaded(reloaded: Fields<'_>, _colour: bool) -> String {
-    let texts = |key| reloaded.texts(key).into_iter().map(str::to_owned).collect();
-    let reloaded =
-        Reloaded { changed: texts("changed"), at_restart: texts("at_restart"), notes: texts("notes") };
+pub fn reloaded(reloaded: &Reloaded) -> String {
     let mut out = String::new();
-    reloaded.sentences().iter().for_each(|line| say(&mut out, &visible(line)));
+    reloaded.sentences().iter().for_each(|line| push_line(&mut out, &visible(line)));
     out
 }
 
@@ -146,12 +141,7 @@ pub fn reloaded(reloaded: Fields<'_>, _colour: bool) -> String {
 mod tests {
     use super::*;
     use crate::cli::table::WIDTH;
-    use crate::control::{Rehearsed, SyncJob, Synced, Why, WhyAddress, WhyApp, WhyJob};
-
-    /// As the daemon says it.
-    fn shown(said: impl serde::Serialize, show: fn(Fields<'_>, bool) -> String) -> String {
-        show(Fields(&serde_json::to_value(said).unwrap()), false)
-    }
+    use crate::control::{SyncJob, WhyAddress};
 
     fn fits(text: &str) {
         let wide = text.lines().find(|line| line.chars().count() > WIDTH);
@@ -185,7 +175,7 @@ mod tests {
 
     #[test]
     fn why_fits_the_screen_and_says_all() {
-        let text = shown(long_why(), why);
+        let text = why(&long_why(), false);
         fits(&text);
         for part in [
             "safety    this node may make changes",
@@ -196,7 +186,7 @@ mod tests {
             let found = text.contains(part) || text.contains(&part.replacen("   ", " ", 1));
             assert!(found, "{part}\n{text}");
         }
-        let none = shown(Why { waiting: Some("still settling".into()), ..Why::default() }, why);
+        let none = why(&Why { waiting: Some("still settling".into()), ..Why::default() }, false);
         assert_eq!(
             none,
             "safety    this node makes no changes: still settling\nthere is no app in the configuration\n"
@@ -213,7 +203,7 @@ mod tests {
             text: "par1 is the runner: say `picored sync dns` there".into(),
             ..SyncJob::default()
         };
-        let text = shown(Synced { dry_run: true, jobs: vec![job.clone(), job] }, synced);
+        let text = synced(&Synced { dry_run: true, jobs: vec![job.clone(), job] }, &[], false);
         fits(&text);
         let one = "dns for web: par1 is the runner: say `picored sync dns` there\n  wanted  192.0.2.1 192.0.2.2\n  \
                    add     192.0.2.2\n  remove  nothing\n";
@@ -233,7 +223,7 @@ mod tests {
             ..Rehearsed::default()
         };
         assert_eq!(
-            shown(told, rehearsed),
+            rehearsed(&told, false),
             "handler   dns\nprogram   /bin/x y\nenvironment\n  KEY=********\nstandard input\n  nothing\noutput\n  one\n  \
              two\\u{1b}[2J\nended     exit 1 after 1s (failed: tried again later)\n"
         );
