@@ -2,7 +2,6 @@
 
 use core::fmt;
 use core::net::SocketAddr;
-use core::time::Duration;
 
 use crate::limits::REASON_MAX;
 
@@ -149,25 +148,6 @@ impl fmt::Display for Target {
     }
 }
 
-/// A duration for people: `250 ms`, `5 s`, `1.5 s`, `2 min`, `2 min 30 s`, `3 h`.
-#[derive(Clone, Copy, Debug)]
-pub struct Span(pub Duration);
-
-impl fmt::Display for Span {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (secs, millis) = (self.0.as_secs(), self.0.subsec_millis());
-        match (secs / 3_600, secs / 60 % 60, secs % 60) {
-            (0, 0, 0) if millis > 0 => write!(f, "{millis} ms"),
-            (0, 0, secs) if secs < 10 && millis >= 100 => write!(f, "{secs}.{} s", millis / 100),
-            (0, 0, secs) => write!(f, "{secs} s"),
-            (0, mins, 0) => write!(f, "{mins} min"),
-            (0, mins, secs) => write!(f, "{mins} min {secs} s"),
-            (hours, 0, _) => write!(f, "{hours} h"),
-            (hours, mins, _) => write!(f, "{hours} h {mins} min"),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -231,18 +211,5 @@ mod tests {
         assert_eq!(Target::Unix("/run/app.sock".into()).to_string(), "unix /run/app.sock");
         let exec = Target::Exec(Box::new(exec(false)));
         assert_eq!(exec.to_string(), "exec /usr/lib/nagios/plugins/check_disk -w");
-    }
-
-    #[test]
-    fn durations_are_shown_in_the_unit_that_fits() {
-        let shown = |millis| Span(Duration::from_millis(millis)).to_string();
-        assert_eq!(shown(0), "0 s");
-        assert_eq!(shown(250), "250 ms");
-        assert_eq!(shown(1_500), "1.5 s");
-        assert_eq!(shown(5_000), "5 s");
-        assert_eq!(shown(120_000), "2 min");
-        assert_eq!(shown(150_000), "2 min 30 s");
-        assert_eq!(shown(3_600_000), "1 h");
-        assert_eq!(shown(5_400_000), "1 h 30 min");
     }
 }

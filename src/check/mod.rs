@@ -1,6 +1,7 @@
 //! The applications of this machine: their checks, and what the results add up to.
 
 pub mod attempt;
+pub mod duration;
 mod hold;
 pub mod http;
 pub mod schedule;
@@ -11,7 +12,7 @@ use std::collections::VecDeque;
 use crate::limits::CHECKS_MAX;
 use crate::rng::Rng;
 use crate::time::{Instant, earliest};
-use attempt::{Outcome, Span, Target};
+use attempt::{Outcome, Target};
 use hold::Hold;
 use schedule::{Schedule, Step};
 
@@ -246,11 +247,11 @@ impl App {
     }
 
     /// For people, of the check that decides: `2/3 failed: connection refused`, `1/2 passed`, `passed`,
-    /// `held for 12 s more`. Says how the checks are even while the state is forced.
+    /// `held for 12s more`. Says how the checks are even while the state is forced.
     pub fn summary(&self, now: Instant) -> String {
         if let Some(until) = self.hold.until() {
             let left = until.since(now) + Duration::from_millis(999);
-            return format!("held for {} more", Span(Duration::from_secs(left.as_secs())));
+            return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }
         match self.checks.iter().map(|check| &check.schedule).min_by_key(|schedule| weight(schedule)) {
             None => "no checks here".into(),

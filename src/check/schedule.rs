@@ -4,7 +4,8 @@
 
 use core::time::Duration;
 
-use super::attempt::{Outcome, Span, Target};
+use super::attempt::{Outcome, Target};
+use super::duration;
 use super::{AppState, CheckConfig};
 use crate::rng::Rng;
 use crate::time::Instant;
@@ -108,7 +109,7 @@ impl Schedule {
                 Some(Step::Start)
             }
             Phase::Running { .. } => {
-                let reason = format!("no answer within {}", Span(self.timing.timeout));
+                let reason = format!("no answer within {}", duration::exact(self.timing.timeout));
                 self.count(now, Outcome::Fail(reason.into()), counts);
                 self.abort(now)
             }
@@ -370,7 +371,7 @@ mod tests {
         let late = at + Duration::from_secs(5);
         assert_eq!(check.handle_timeout(late, true), Some(Step::Abort));
         assert_eq!(check.fails(), 1);
-        assert_eq!(check.last(), Some((late, &Outcome::Fail("no answer within 5 s".into()))));
+        assert_eq!(check.last(), Some((late, &Outcome::Fail("no answer within 5s".into()))));
         check.handle_report(late, pass(), true);
         assert_eq!((check.passes(), check.fails()), (0, 1), "a late report must not count");
         assert!(!check.is_ending());

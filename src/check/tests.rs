@@ -183,14 +183,14 @@ fn the_summary_is_of_the_check_that_decides() {
         said.push(world.summary());
     }
     said.dedup();
-    said.retain(|line| !line.starts_with("held") || line == "held for 15 s more");
+    said.retain(|line| !line.starts_with("held") || line == "held for 15s more");
     let expected = [
         "passed",
         "1/3 failed: connection refused",
         "2/3 failed: connection refused",
         "3/3 failed: connection refused",
         "1/2 passed",
-        "held for 15 s more",
+        "held for 15s more",
         "passed",
     ];
     assert_eq!(said, expected);
@@ -202,7 +202,7 @@ fn an_attempt_that_hangs_fails_with_its_timeout_as_the_reason() {
     let mut world = World::new(config(vec![web.clone()]));
     world.answer(&web, None);
     world.run_until(AppState::Down, secs(60));
-    assert_eq!(world.summary(), "3/3 failed: no answer within 5 s");
+    assert_eq!(world.summary(), "3/3 failed: no answer within 5s");
     assert_eq!(world.log, ["start 0", "abort 0", "start 0", "abort 0", "start 0", "abort 0"]);
 }
 

@@ -1,38 +1,30 @@
 //! `check-config`: everything that is wrong at once, or "ok" and what will be in effect.
 
 use core::fmt::Write;
-use core::net::{IpAddr, SocketAddr};
-use core::time::Duration;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use rustix::process::geteuid;
-use serde_json::{Map, Value};
 
 use super::advice;
 use super::exit::{CONFIGURATION, DONE};
-use crate::agent::AppConfig;
-use crate::check::CheckConfig;
-use crate::check::attempt::{Body, Target};
-use crate::config::address::GOSSIP_PORT;
-use crate::config::{self, Config, Problem, units};
+use crate::config::address::{show_addr, show_target};
+use crate::config::{self, Config, Problem};
 use crate::control::text::typed;
-use crate::delivery::{self, Mode, Place};
 use crate::driver::advertise;
 use crate::driver::children::trampoline;
 use crate::driver::files::{self, LoadError, LoadErrorKind};
 use crate::driver::statefile::StateFile;
-use crate::membership;
-use crate::safety::{self, AllDown, MinUp, OnNoQuorum, Verify};
+use crate::limits::CONFIG_FILE_MAX;
 
 /// Parses, validates, looks at permissions and programs. With `show` a good file's effective values
 /// are printed as JSON that is itself a configuration, without keys and without the values of `env`.
 pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     let (mut config, programs) = match files::load_parts(path) {
         Ok(loaded) => loaded,
-        Err(error) => return (told(&error), CONFIGURATION),
+        Err(error) => return (error_text(&error), CONFIGURATION),
     };
     config.notes.extend(logs_nowhere(&config));
     config.notes.extend(publishes_private(&config));
@@ -43,19 +35,21 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     problems.extend(state.map(|text| Problem { line: 0, column: 0, path: String::new(), text }));
     if !problems.is_empty() {
         let error = LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) };
-        let mut out = told(&error);
-        tell_notes(&mut out, &config.notes);
+        let mut out = error_text(&error);
+        push_notes(&mut out, &config.notes);
         return (out, CONFIGURATION);
     }
     if show {
-        let text = serde_json::to_string_pretty(&effective(&config)).unwrap_or_default();
-        return (text + "\n", DONE);
+        return match effective(path, &config.agent.membership.node) {
+            Some(text) => (text + "\n", DONE),
+            None => (format!("picored: {}: changed while it was read\n", path.display()), CONFIGURATION),
+        };
     }
     (summary(path, &config), DONE)
 }
 
 /// The file's name shortened, if it is one of thousands of letters, and all problems counted, not those that are shown.
-fn told(error: &LoadError) -> String {
+fn error_text(error: &LoadError) -> String {
     let path = error.path.display().to_string();
     let text = error.to_string().replacen(&path, &typed(&path), 1);
     let LoadErrorKind::Problems(shown) = &error.kind else { return text + "\n" };
@@ -102,16 +96,16 @@ fn publishes_private(config: &Config) -> Option<Problem> {
     })
 }
 
-fn say(out: &mut String, line: core::fmt::Arguments<'_>) {
+fn push_line(out: &mut String, line: core::fmt::Arguments<'_>) {
     // Writing to a string cannot fail.
     let _ = writeln!(out, "{line}");
 }
 
-fn tell_notes(out: &mut String, notes: &[Problem]) {
+fn push_notes(out: &mut String, notes: &[Problem]) {
     if !notes.is_empty() {
-        say(out, format_args!("warnings:"));
+        push_line(out, format_args!("warnings:"));
     }
-    notes.iter().for_each(|note| say(out, format_args!("{note}")));
+    notes.iter().for_each(|note| push_line(out, format_args!("{note}")));
 }
 
 fn summary(path: &Path, config: &Config) -> String {
@@ -123,279 +117,34 @@ fn summary(path: &Path, config: &Config) -> String {
         1 => "encrypted, 1 key".into(),
         n => format!("encrypted, {n} keys"),
     };
-    say(&mut out, format_args!("  node      {} in cluster {}", member.node, member.cluster));
-    say(&mut out, format_args!("  bind      {} ({keys})", bind.join(", else ")));
+    push_line(&mut out, format_args!("  node      {} in cluster {}", member.node, member.cluster));
+    push_line(&mut out, format_args!("  bind      {} ({keys})", bind.join(", else ")));
     let advertise = config.advertise.as_ref().map_or("detected at startup".into(), show_addr);
-    say(&mut out, format_args!("  advertise {advertise}"));
+    push_line(&mut out, format_args!("  advertise {advertise}"));
     let join: Vec<String> = member.join.iter().map(show_target).collect();
-    say(
+    push_line(
         &mut out,
         format_args!("  join      {}", if join.is_empty() { "none".into() } else { join.join(", ") }),
     );
     for app in &config.agent.apps {
         let (name, checks) = (&app.check.name, app.check.checks.len());
         let plural = if checks == 1 { "check" } else { "checks" };
-        say(&mut out, format_args!("  app       {name}: {checks} {plural}"));
+        push_line(&mut out, format_args!("  app       {name}: {checks} {plural}"));
     }
     for handler in &config.agent.handlers {
         let (mode, place) = (handler.mode.as_str(), handler.place.as_str());
         let program = handler.run.first().map_or("", AsRef::as_ref);
-        say(&mut out, format_args!("  handler   {}: {mode}, where {place}, {program}", handler.name));
+        push_line(&mut out, format_args!("  handler   {}: {mode}, where {place}, {program}", handler.name));
     }
-    tell_notes(&mut out, &config.notes);
+    push_notes(&mut out, &config.notes);
     out
 }
 
-/// An object as it grows. Each of these is in the program once; the macro of `serde_json` would be there for each key.
-#[derive(Default)]
-struct Object(Map<String, Value>);
-
-impl Object {
-    fn put(&mut self, key: &str, value: Value) {
-        self.0.insert(key.into(), value);
-    }
-
-    fn text(&mut self, key: &str, text: &str) {
-        self.put(key, text.into());
-    }
-
-    fn flag(&mut self, key: &str, flag: bool) {
-        self.put(key, flag.into());
-    }
-
-    fn number(&mut self, key: &str, number: u64) {
-        self.put(key, number.into());
-    }
-
-    fn time(&mut self, key: &str, duration: Duration) {
-        self.put(key, units::show_duration(duration).into());
-    }
-
-    fn texts(&mut self, key: &str, texts: &[Box<str>]) {
-        self.list(key, texts.iter().map(ToString::to_string).collect());
-    }
-
-    fn list(&mut self, key: &str, texts: Vec<String>) {
-        self.put(key, Value::Array(texts.into_iter().map(Value::String).collect()));
-    }
-
-    fn object(&mut self, key: &str, object: Self) {
-        self.put(key, Value::Object(object.0));
-    }
-}
-
-/// What is in effect, in the words of the configuration.
-fn effective(config: &Config) -> Value {
-    let (agent, member) = (&config.agent, &config.agent.membership);
-    let timing = &member.timing;
-    let mut all = Object::default();
-    all.text("node", &member.node);
-    all.text("cluster", &member.cluster);
-    all.list("publish", addresses(&agent.publish));
-    all.list("join", member.join.iter().map(show_target).collect());
-    all.texts("members", &member.members);
-    all.text("profile", config.profile);
-    for (key, time) in [
-        ("probe_interval", timing.probe_interval),
-        ("probe_timeout", timing.probe_timeout),
-        ("gossip_interval", timing.gossip_interval),
-        ("push_pull_interval", timing.push_pull_interval),
-        ("reclaim_after", timing.reclaim_after),
-        ("forget_after", member.forget_after),
-    ] {
-        all.time(key, time);
-    }
-    for (key, number) in [
-        ("gossip_nodes", timing.gossip_nodes as u64),
-        ("suspicion_mult", timing.suspicion_mult.into()),
-        ("indirect_checks", timing.indirect_checks as u64),
-    ] {
-        all.number(key, number);
-    }
-    all.put("// keys", format!("{} (not shown)", member.keys.keys.len()).into());
-    all.text("label", &String::from_utf8_lossy(&member.label));
-    all.text("peers", if member.delegate_versions == [0, 0, 0] { "memberlist" } else { "serf" });
-    let mut tags = Object::default();
-    agent.tags.iter().for_each(|(name, value)| tags.text(name, value));
-    all.object("tags", tags);
-    let mut apps = Object::default();
-    agent.apps.iter().for_each(|app| apps.object(&app.check.name, show_app(app)));
-    all.object("apps", apps);
-    let mut handlers = Object::default();
-    agent.handlers.iter().for_each(|handler| handlers.object(&handler.name, show_handler(handler)));
-    all.object("handlers", handlers);
-    all.object("safety", show_safety(&agent.safety));
-    all.text("state", &config.state);
-    all.text("control", &config.control);
-    let mut log = Object::default();
-    log.text("level", &config.log.level.as_str().to_ascii_lowercase());
-    log.put("max_size", units::show_size(config.log.max_size).into());
-    // What cannot be said by an empty value is left out.
-    if let Some(file) = &config.log.file {
-        log.text("file", file);
-    }
-    all.object("log", log);
-    if let [bind] = config.bind.as_slice() {
-        all.put("bind", show_addr(bind).into());
-    }
-    if let Some(advertise) = &config.advertise {
-        all.put("advertise", show_addr(advertise).into());
-    }
-    if !member.allow.is_empty() {
-        let networks = member.allow.iter().map(|network| format!("{}/{}", network.addr, network.prefix));
-        all.list("allow", networks.collect());
-    }
-    if member.keys.is_empty() {
-        all.flag("insecure", true);
-    }
-    Value::Object(all.0)
-}
-
-fn addresses(addrs: &[IpAddr]) -> Vec<String> {
-    addrs.iter().map(IpAddr::to_string).collect()
-}
-
-fn show(duration: Duration) -> String {
-    units::show_duration(duration)
-}
-
-/// With its port, unless that is the default and the address ends like it: `[::1:7946]:7946` says nothing to anybody.
-fn show_addr(addr: &SocketAddr) -> String {
-    let (ip, port) = (addr.ip().to_string(), addr.port());
-    match port == GOSSIP_PORT && ip.ends_with(&format!(":{port}")) {
-        true => ip,
-        false => addr.to_string(),
-    }
-}
-
-fn show_target(target: &membership::Target) -> String {
-    match target {
-        membership::Target::Addr(addr) => show_addr(addr),
-        membership::Target::Name { host, port } => format!("{host}:{port}"),
-    }
-}
-
-fn show_safety(safety: &safety::Config) -> Object {
-    let mut shown = Object::default();
-    shown.text("quorum", if safety.quorum { "auto" } else { "off" });
-    shown.list("witness", safety.witness.iter().map(show_endpoint).collect());
-    shown.time("half_delay", safety.half_delay);
-    shown.text("minority_delay", &safety.minority_delay.map_or("never".into(), show));
-    let on_no_quorum = match safety.on_no_quorum {
-        OnNoQuorum::Freeze => "freeze",
-        OnNoQuorum::WithdrawSelf => "withdraw_self",
-    };
-    shown.text("on_no_quorum", on_no_quorum);
-    shown.time("node_down_after", safety.node_down_after);
-    shown.time("settle", safety.settle);
-    shown.text("max_remove", &safety.max_remove.map_or("off".into(), |percent| format!("{percent}%")));
-    // Without witnesses none can be needed.
-    if !safety.witness.is_empty() {
-        shown.number("witness_min", safety.witness_min as u64);
-    }
-    shown
-}
-
-fn show_endpoint(target: &Target) -> String {
-    match target {
-        Target::Http(http) => format!("http://{}{}", http.host, http.path),
-        Target::Tcp(addr) => format!("tcp://{addr}"),
-        other => other.to_string(),
-    }
-}
-
-fn show_verify(verify: Option<&Verify>) -> String {
-    match verify {
-        None => "off".into(),
-        Some(Verify::Tcp { port }) => format!("tcp://{{addr}}:{port}"),
-        Some(Verify::Http { port, path, .. }) => format!("http://{{addr}}:{port}{path}"),
-    }
-}
-
-fn show_app(app: &AppConfig) -> Object {
-    let mut shown = Object::default();
-    let checks = app.check.checks.iter().map(|check| Value::Object(show_check(check).0));
-    shown.put("checks", Value::Array(checks.collect()));
-    shown.text("verify", &show_verify(app.policy.verify.as_ref()));
-    shown.time("grace", app.check.grace);
-    shown.time("hold_up", app.check.hold_up);
-    match app.policy.min_up {
-        MinUp::Count(count) => shown.number("min_up", count.into()),
-        MinUp::Percent(percent) => shown.text("min_up", &format!("{percent}%")),
-    }
-    match &app.policy.all_down {
-        AllDown::Keep => shown.text("all_down", "keep"),
-        AllDown::All => shown.text("all_down", "all"),
-        AllDown::Empty => shown.text("all_down", "empty"),
-        AllDown::Fallback(addrs) => shown.list("all_down", addresses(addrs)),
-    }
-    if !app.publish.is_empty() {
-        shown.list("publish", addresses(&app.publish));
-    }
-    shown
-}
-
-fn show_check(check: &CheckConfig) -> Object {
-    let mut shown = Object::default();
-    match &check.target {
-        Target::Tcp(addr) => shown.text("tcp", &addr.to_string()),
-        Target::Unix(path) => shown.text("unix", path),
-        Target::Exec(exec) => {
-            shown.texts("exec", &exec.argv);
-            shown.flag("warn_ok", exec.warn_ok);
-        }
-        Target::Http(http) => {
-            shown.text("http", &format!("http://{}{}", http.addr, http.path));
-            shown.text("host", &http.host);
-            match &http.body {
-                Body::Any => {}
-                Body::Contains(text) => shown.text("body_contains", text),
-                Body::Equals(text) => shown.text("body_equals", text),
-            }
-            if !http.status.is_empty() {
-                shown.put("status", Value::Array(http.status.iter().map(|&status| status.into()).collect()));
-            }
-        }
-    }
-    shown.time("interval", check.interval);
-    shown.time("timeout", check.timeout);
-    shown.number("rise", check.rise.into());
-    shown.number("fall", check.fall.into());
-    shown
-}
-
-fn show_handler(handler: &delivery::Config) -> Object {
-    let mut shown = Object::default();
-    shown.texts("run", &handler.run);
-    shown.text("mode", handler.mode.as_str());
-    shown.text("where", handler.place.as_str());
-    if handler.place.is_one() && !handler.mode.tells_sets() {
-        shown.text("quorum", if handler.place == Place::OnePerSide { "off" } else { "auto" });
-    }
-    shown.time("timeout", handler.timeout);
-    // Values may be secrets.
-    shown.list("// env", handler.env.iter().map(|(name, _)| name.to_string()).collect());
-    if !handler.apps.is_empty() {
-        shown.texts("apps", &handler.apps);
-    }
-    if handler.mode.tells_sets() {
-        shown.time("debounce", handler.debounce);
-    }
-    if handler.mode != Mode::Serf {
-        shown.time("min_interval", handler.min_interval);
-    }
-    if handler.mode == Mode::Sync {
-        shown.time("resync", handler.resync);
-    }
-    let mut events: Vec<String> = handler.events.iter().map(|event| event.as_str().into()).collect();
-    events.extend(handler.member_events.iter().map(|event| event.as_str().into()));
-    if !events.is_empty() {
-        shown.list("events", events);
-    }
-    if let Some(user) = &handler.user {
-        shown.text("user", user);
-    }
-    shown
+/// Reads the file again, this time collecting the effective values.
+fn effective(path: &Path, node: &str) -> Option<String> {
+    let (text, _) = files::read_bounded(path, CONFIG_FILE_MAX).ok()?;
+    let values = config::effective_values(&text, node, &mut files::read_secret)?;
+    serde_json::to_string_pretty(&values).ok()
 }
 
 #[cfg(test)]
@@ -403,7 +152,7 @@ mod tests {
     use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
     use std::path::PathBuf;
 
-    use serde_json::json;
+    use serde_json::{Map, Value, json};
 
     use super::*;
     use crate::config::schema::{APP, CHECK, FILE, HANDLER, LOG, SAFETY};

@@ -334,6 +334,22 @@ pub fn plain_name(name: &str) -> Result<(), String> {
     Err("names of apps and handlers are letters, digits, - and _ only, at most 64".into())
 }
 
+/// With its port, unless that is the default and the address ends like it: `[::1:7946]:7946` says nothing to anybody.
+pub fn show_addr(addr: &SocketAddr) -> String {
+    let (ip, port) = (addr.ip().to_string(), addr.port());
+    match port == GOSSIP_PORT && ip.ends_with(&format!(":{port}")) {
+        true => ip,
+        false => addr.to_string(),
+    }
+}
+
+pub fn show_target(target: &crate::membership::Target) -> String {
+    match target {
+        crate::membership::Target::Addr(addr) => show_addr(addr),
+        crate::membership::Target::Name { host, port } => format!("{host}:{port}"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

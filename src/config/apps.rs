@@ -5,10 +5,10 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use super::address::{self, Host};
-use super::file::Kind;
+use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
 use super::schema::{APP, CHECK};
-use super::section::{Section, Spot, path};
+use super::section::{Section, path};
 use super::{Programs, units};
 use crate::agent::AppConfig;
 use crate::check;
@@ -18,7 +18,8 @@ use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, APPS_MAX, CHECKS_MAX, HTTP_BODY_
 use crate::safety::{AllDown, AppPolicy, MinUp, Verify};
 
 /// All apps, sorted by name.
-pub fn read(report: &mut Report, apps: &Spot<'_>, programs: &mut Programs) -> Vec<AppConfig> {
+pub fn read(report: &mut Report, root: &Section<'_>, programs: &mut Programs) -> Vec<AppConfig> {
+    let Some(apps) = &root.spot("apps") else { return Vec::new() };
     let members = apps.members(report).unwrap_or_default();
     if members.len() > APPS_MAX {
         report.at(apps, format!("there are {} apps; at most {APPS_MAX} are allowed", members.len()));
@@ -28,7 +29,7 @@ pub fn read(report: &mut Report, apps: &Spot<'_>, programs: &mut Programs) -> Ve
         if let Err(why) = address::plain_name(name) {
             report.problem(*at, &spot.path, why);
         }
-        read.push(app(report, name, spot, programs));
+        read.push(report.nested(name, |report| app(report, name, spot, programs)));
     }
     read.sort_by(|a, b| a.check.name.cmp(&b.check.name));
     read
@@ -36,7 +37,8 @@ pub fn read(report: &mut Report, apps: &Spot<'_>, programs: &mut Programs) -> Ve
 
 fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs) -> AppConfig {
     let section = Section::open(report, spot, APP);
-    let defaults = Defaults::read(report, &section);
+    // These values are shown with each check, not with the app.
+    let (defaults, _) = report.capture(|report| Defaults::read(report, &section));
     let spots = section.list(report, "checks");
     if !section.is_set("checks") && matches!(spot.value.kind, Kind::Object(_)) {
         report.at(spot, "has no checks; if this node does not serve the app, write \"checks\": []");
@@ -44,14 +46,24 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
     if let Some(spot) = spots.get(CHECKS_MAX) {
         report.at(spot, format!("there are {} checks; at most {CHECKS_MAX} are allowed", spots.len()));
     }
-    let checks: Vec<_> =
-        spots.iter().take(CHECKS_MAX).filter_map(|spot| check(report, spot, &defaults, programs)).collect();
+    let (mut checks, mut shown) = (Vec::new(), Vec::new());
+    for spot in spots.iter().take(CHECKS_MAX) {
+        let (check, values) = report.capture(|report| check(report, spot, &defaults, programs));
+        checks.extend(check);
+        shown.push(values);
+    }
+    report.show("checks", shown);
     let shared =
         |check: &CheckConfig| (Some(check.timeout), check.interval) == (defaults.timeout, defaults.interval);
     if let (Some(check), Some(spot)) = (checks.iter().find(|check| shared(check)), section.spot("timeout")) {
         longer_than_interval(report, &spot, check.timeout, check.interval);
     }
     let verify = verify(report, spot, &section, &checks);
+    report.show("verify", show_verify(verify.as_ref()));
+    let publish = addresses(report, &section, "publish");
+    if publish.is_empty() {
+        report.hide("publish");
+    }
     let hold_up = section.duration(report, "hold_up");
     AppConfig {
         check: check::Config { name: name.into(), checks, grace: section.duration(report, "grace"), hold_up },
@@ -61,7 +73,7 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
             verify,
             hold_up,
         },
-        publish: addresses(report, &section, "publish"),
+        publish,
     }
 }
 
@@ -79,7 +91,7 @@ impl Defaults {
     fn read(report: &mut Report, section: &Section<'_>) -> Self {
         Self {
             interval: section.duration(report, "interval"),
-            timeout: section.set_duration(report, "timeout"),
+            timeout: section.configured_duration(report, "timeout"),
             default_timeout: section.default_duration("timeout"),
             rise: section.whole(report, "rise"),
             fall: section.whole(report, "fall"),
@@ -94,20 +106,18 @@ fn check(
     programs: &mut Programs,
 ) -> Option<CheckConfig> {
     let section = Section::open(report, spot, CHECK);
-    let interval = section.set_duration(report, "interval");
-    let timeout = section.set_duration(report, "timeout");
-    let rise = section.set_whole(report, "rise").unwrap_or(defaults.rise);
-    let fall = section.set_whole(report, "fall").unwrap_or(defaults.fall);
-    let own_place = section.spot("timeout").or_else(|| section.spot("interval"));
-    // A timeout that nobody set makes room for a short interval; one that somebody set does not.
-    let span = interval.unwrap_or(defaults.interval);
-    let timeout = timeout.or(defaults.timeout).unwrap_or(defaults.default_timeout.min(span));
-    if let Some(place) = own_place {
-        longer_than_interval(report, &place, timeout, span);
+    let interval = section.duration_or(report, "interval", defaults.interval);
+    // Only the built-in timeout shrinks to fit a short interval.
+    let inherited = defaults.timeout.unwrap_or(defaults.default_timeout.min(interval));
+    let timeout = section.duration_or(report, "timeout", inherited);
+    let rise = section.whole_or(report, "rise", defaults.rise);
+    let fall = section.whole_or(report, "fall", defaults.fall);
+    if let Some(place) = section.spot("timeout").or_else(|| section.spot("interval")) {
+        longer_than_interval(report, &place, timeout, interval);
     }
     let narrow = |n: u64| u16::try_from(n).unwrap_or(u16::MAX);
     let target = target(report, spot, &section, programs)?;
-    Some(CheckConfig { target, interval: span, timeout, rise: narrow(rise), fall: narrow(fall) })
+    Some(CheckConfig { target, interval, timeout, rise: narrow(rise), fall: narrow(fall) })
 }
 
 fn longer_than_interval(report: &mut Report, spot: &Spot<'_>, timeout: Duration, interval: Duration) {
@@ -152,11 +162,14 @@ fn target(
         "http" => http(report, section),
         "tcp" => {
             let text = section.text(report, "tcp")?;
-            parsed(report, section, "tcp", address::tcp(text)).map(Target::Tcp)
+            parsed(report, section, "tcp", address::tcp(text))
+                .inspect(|addr| report.show("tcp", addr.to_string()))
+                .map(Target::Tcp)
         }
         "unix" => section.text(report, "unix").map(|path| Target::Unix(path.into())),
         _ => {
             let argv = argv(report, &section.spot("exec")?, programs)?;
+            report.show_list("exec", &argv);
             Some(Target::Exec(Box::new(ExecTarget { argv, warn_ok: section.flag(report, "warn_ok") })))
         }
     }
@@ -190,7 +203,9 @@ fn http(report: &mut Report, section: &Section<'_>) -> Option<Target> {
     let body = body(report, section);
     let url = section.text(report, "http")?;
     let url = parsed(report, section, "http", address::url(url))?;
-    let host = host.unwrap_or(url.host).into();
+    let host: Box<str> = host.unwrap_or(url.host).into();
+    report.show("http", format!("http://{}{}", url.addr, url.path));
+    report.show("host", &*host);
     Some(Target::Http(Box::new(HttpTarget { addr: url.addr, host, path: url.path.into(), status, body })))
 }
 
@@ -211,6 +226,9 @@ fn status(report: &mut Report, section: &Section<'_>) -> Vec<u16> {
     }
     codes.sort_unstable();
     codes.dedup();
+    if !codes.is_empty() {
+        report.show("status", codes.as_slice());
+    }
     codes
 }
 
@@ -224,6 +242,7 @@ fn body(report: &mut Report, section: &Section<'_>) -> Body {
         if text.len() > HTTP_BODY_MAX {
             report.at(&spot, format!("is too long: only the first {HTTP_BODY_MAX} bytes of a body are read"));
         }
+        report.show(name, text);
         Some(text.into())
     };
     let (contains, equals) = (text("body_contains"), text("body_equals"));
@@ -278,6 +297,7 @@ pub fn addresses(report: &mut Report, section: &Section<'_>, name: &str) -> Vec<
     spots.truncate(ADDRESSES_PER_INSTANCE_MAX);
     let addresses = address_list(report, &spots);
     note_others(report, section, name, &addresses);
+    report.show_list(name, &addresses);
     addresses
 }
 
@@ -331,18 +351,26 @@ fn verify(
     checks: &[CheckConfig],
 ) -> Option<Verify> {
     match section.text(report, "verify") {
-        Some("off") => return None,
+        Some("off") => None,
         Some(text) if text.starts_with("https:") => {
             let text = "https is not built in; test the connection instead: \"tcp://{addr}:443\"";
             section.spot("verify").iter().for_each(|spot| report.at(spot, text));
-            return None;
+            None
         }
         Some(text) => {
             let verify = parsed(report, section, "verify", address::verify(text))?;
-            return Some(as_checked(verify, checks));
+            Some(as_checked(verify, checks))
         }
-        None => {}
+        None => default_verify(report, spot, section, checks),
     }
+}
+
+fn default_verify(
+    report: &mut Report,
+    spot: &Spot<'_>,
+    section: &Section<'_>,
+    checks: &[CheckConfig],
+) -> Option<Verify> {
     let port_of = |check: &CheckConfig| match &check.target {
         Target::Http(http) => Some(http.addr.port()),
         Target::Tcp(addr) => Some(addr.port()),
@@ -355,12 +383,12 @@ fn verify(
         report.note(spot.value.at, &section.path_of("verify"), text);
     }
     // Behind a proxy the application has a port that nobody else reaches.
-    let is_behind = |check: &CheckConfig| match &check.target {
+    let is_loopback = |check: &CheckConfig| match &check.target {
         Target::Http(http) => http.addr.ip().is_loopback(),
         Target::Tcp(addr) => addr.ip().is_loopback(),
         Target::Unix(_) | Target::Exec(_) => false,
     };
-    if let Some(port) = port.filter(|port| ![80, 443].contains(port) && checks.iter().any(is_behind)) {
+    if let Some(port) = port.filter(|port| ![80, 443].contains(port) && checks.iter().any(is_loopback)) {
         let text = format!(
             "is not set: while picored is down here, this server stays published only if port {port} of \
              its public address answers; if visitors use another port, set it, for example \
@@ -412,9 +440,25 @@ fn site(http: &HttpTarget) -> Option<Box<str>> {
     (!is_address).then(|| http.host.clone())
 }
 
+fn show_verify(verify: Option<&Verify>) -> String {
+    match verify {
+        None => "off".into(),
+        Some(Verify::Tcp { port }) => format!("tcp://{{addr}}:{port}"),
+        Some(Verify::Http { port, path, .. }) => format!("http://{{addr}}:{port}{path}"),
+    }
+}
+
 fn min_up(report: &mut Report, section: &Section<'_>) -> MinUp {
-    let default = MinUp::Count(1);
-    let Some(spot) = section.spot("min_up") else { return default };
+    let min_up =
+        section.spot("min_up").and_then(|spot| count_or_share(report, &spot)).unwrap_or(MinUp::Count(1));
+    match min_up {
+        MinUp::Count(count) => report.show("min_up", count),
+        MinUp::Percent(percent) => report.show("min_up", format!("{percent}%")),
+    }
+    min_up
+}
+
+fn count_or_share(report: &mut Report, spot: &Spot<'_>) -> Option<MinUp> {
     let read = match &spot.value.kind {
         Kind::Number(digits) => units::whole(digits)
             .filter(|n| *n <= MEMBERS_MAX as u64)
@@ -425,22 +469,26 @@ fn min_up(report: &mut Report, section: &Section<'_>) -> MinUp {
     };
     if read.is_none() {
         report.wrong_type(
-            &spot,
+            spot,
             &format!("a number of nodes from 0 to {MEMBERS_MAX}, or a share such as \"50%\""),
         );
     }
-    read.unwrap_or(default)
+    read
 }
 
 fn all_down(report: &mut Report, section: &Section<'_>) -> AllDown {
-    let Some(spot) = section.spot("all_down") else { return AllDown::Keep };
+    let spot = section.spot("all_down");
+    report.show("all_down", spot.as_ref().and_then(|spot| spot.value.text()).unwrap_or("keep"));
+    let Some(spot) = spot else { return AllDown::Keep };
     match &spot.value.kind {
         Kind::List(items) => {
             if items.is_empty() {
                 report.at(&spot, "is an empty list; to publish nothing, write \"empty\"");
             }
             let spots = spot.list(report).unwrap_or_default();
-            return AllDown::Fallback(address_list(report, &spots));
+            let fallback = address_list(report, &spots);
+            report.show_list("all_down", &fallback);
+            return AllDown::Fallback(fallback);
         }
         Kind::Text(text) => match text.as_ref() {
             "keep" => return AllDown::Keep,

@@ -4,9 +4,9 @@ use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::file::Kind;
+use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
-use super::section::{Section, Spot};
+use super::section::Section;
 use super::{ReadSecret, address, apps, keys, profile};
 use crate::limits::MEMBERS_MAX;
 use crate::membership::{Cidr, Config, Target};
@@ -22,15 +22,18 @@ pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, O
     let Some(advertise) = socket(report, root, "advertise", port) else {
         // One address that is bound to is the one that others reach us at.
         return match bind.as_slice() {
-            [one] if !one.ip().is_unspecified() => (bind.clone(), Some(*one)),
+            [one] if !one.ip().is_unspecified() => {
+                report.show("advertise", address::show_addr(one));
+                (bind.clone(), Some(*one))
+            }
             _ => (bind, None),
         };
     };
-    let deaf = bind.len() == 1 && advertise.is_ipv6() && bind.iter().all(SocketAddr::is_ipv4);
+    let is_unreachable = bind.len() == 1 && advertise.is_ipv6() && bind.iter().all(SocketAddr::is_ipv4);
     if let Some(spot) = root.spot("advertise") {
         if advertise.ip().is_unspecified() || advertise.ip().is_multicast() {
             report.at(&spot, format!("{} is not the address of a host", advertise.ip()));
-        } else if deaf {
+        } else if is_unreachable {
             report.at(&spot, "is an IPv6 address, but \"bind\" listens on IPv4 only");
         }
     }
@@ -41,6 +44,7 @@ fn socket(report: &mut Report, root: &Section<'_>, name: &str, default_port: u16
     let text = root.text(report, name)?;
     note_unclear(report, &root.spot(name)?, text);
     apps::parsed(report, root, name, address::socket(text, default_port))
+        .inspect(|addr| report.show(name, address::show_addr(addr)))
 }
 
 fn note_unclear(report: &mut Report, spot: &Spot<'_>, text: &str) {
@@ -61,6 +65,10 @@ pub fn read(
 ) -> Config {
     let (keys, keys_given) = keys::read(report, root, secrets_allowed, read_secret);
     let insecure = root.flag(report, "insecure");
+    match keys_given {
+        true => report.hide("insecure"),
+        false => report.show("insecure", true),
+    }
     // What is wrong itself is not also the cause of another problem.
     let readable = (!root.is_set("bind") || bind.len() == 1)
         && root.spot("insecure").is_none_or(|spot| matches!(spot.value.kind, Kind::Bool(_)));
@@ -75,6 +83,8 @@ pub fn read(
     };
     let allow = allow(report, root);
     let node = node(report, root, default_node);
+    let join = join(report, root, &allow);
+    note_joins_only_itself(report, root, &join, &node, advertise);
     Config {
         cluster: name(report, root, "cluster"),
         advertise: advertise.unwrap_or(SocketAddr::new(unspecified, port)),
@@ -82,7 +92,7 @@ pub fn read(
         keys,
         delegate_versions: if root.word(report, "peers") == "memberlist" { [0, 0, 0] } else { [2, 5, 5] },
         timing: profile::read(report, root),
-        join: join(report, root, &allow, &node, advertise),
+        join,
         members: members(report, root, &node),
         node: node.into(),
         allow,
@@ -105,6 +115,7 @@ fn node(report: &mut Report, root: &Section<'_>, default_node: &str) -> Box<str>
             None => report.problem(root.at, "node", format!("the host name {why}; set \"node\"")),
         }
     }
+    report.show("node", node);
     node.into()
 }
 
@@ -119,24 +130,13 @@ fn name(report: &mut Report, root: &Section<'_>, key: &str) -> Box<str> {
 }
 
 fn label(report: &mut Report, root: &Section<'_>) -> Box<[u8]> {
-    let Some(spot) = root.spot("label") else { return Box::default() };
-    match spot.value.text() {
-        Some("") => Box::default(),
-        Some(_) => spot.text(report, 255).unwrap_or_default().as_bytes().into(),
-        None => {
-            report.wrong_type(&spot, "a string in double quotes");
-            Box::default()
-        }
-    }
+    let spot = root.spot("label").filter(|spot| spot.value.text() != Some(""));
+    let label = spot.and_then(|spot| spot.text(report, 255)).unwrap_or_default();
+    report.show("label", label);
+    label.as_bytes().into()
 }
 
-fn join(
-    report: &mut Report,
-    root: &Section<'_>,
-    allow: &[Cidr],
-    node: &str,
-    own: Option<SocketAddr>,
-) -> Vec<Target> {
+fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> {
     let mut targets = Vec::new();
     let (mut exact, mut hosts) = (BTreeSet::new(), BTreeMap::new());
     for spot in limited(report, root, "join") {
@@ -177,6 +177,17 @@ fn join(
         }
         targets.push(target);
     }
+    report.show_list("join", targets.iter().map(address::show_target));
+    targets
+}
+
+fn note_joins_only_itself(
+    report: &mut Report,
+    root: &Section<'_>,
+    targets: &[Target],
+    node: &str,
+    own: Option<SocketAddr>,
+) {
     let is_own = |target: &Target| match target {
         Target::Addr(addr) => own == Some(*addr),
         Target::Name { host, .. } => host.eq_ignore_ascii_case(node),
@@ -188,7 +199,6 @@ fn join(
             "lists only this server, so it cannot find the others; list all servers",
         );
     }
-    targets
 }
 
 fn members(report: &mut Report, root: &Section<'_>, node: &str) -> Vec<Box<str>> {
@@ -217,6 +227,12 @@ fn members(report: &mut Report, root: &Section<'_>, node: &str) -> Vec<Box<str>>
         known.push(text);
         names.push(text.into());
     }
+    note_not_a_member(report, root, &names, node);
+    report.show_list("members", &names);
+    names
+}
+
+fn note_not_a_member(report: &mut Report, root: &Section<'_>, names: &[Box<str>], node: &str) {
     if let Some(spot) = root.spot("members").filter(|_| !names.iter().any(|name| name.as_ref() == node)) {
         let meant = names.iter().find(|name| Target::are_alike(name, node));
         let meant = meant.map_or(String::new(), |name| {
@@ -231,7 +247,6 @@ fn members(report: &mut Report, root: &Section<'_>, node: &str) -> Vec<Box<str>>
             format!("this node, {}, is not in the list{meant}", quoted(node)),
         );
     }
-    names
 }
 
 fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
@@ -254,6 +269,12 @@ fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
         root.spot("allow").filter(|spot| spot.list(&mut Report::default()).is_some_and(|l| l.is_empty()))
     {
         report.at(&spot, "is an empty list; leave it out to allow all sources");
+    }
+    if !networks.is_empty() {
+        report.show_list(
+            "allow",
+            networks.iter().map(|network| format!("{}/{}", network.addr, network.prefix)),
+        );
     }
     networks
 }

@@ -38,6 +38,13 @@ pub struct Entry<'a> {
     pub value: Value<'a>,
 }
 
+/// A value of the file with its path.
+#[derive(Clone)]
+pub struct Spot<'v> {
+    pub path: String,
+    pub value: &'v Value<'v>,
+}
+
 /// Why the text is not JSON: line and column from 1, and a sentence for people.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SyntaxError {

@@ -5,10 +5,10 @@ use core::time::Duration;
 use super::address;
 use super::apps::argv;
 use super::environment::environment;
-use super::file::Kind;
+use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
 use super::schema::HANDLER;
-use super::section::{Section, Spot, word};
+use super::section::{Section, word};
 use super::{Programs, ReadSecret};
 use crate::agent::AppConfig;
 use crate::delivery::{Config, EventKind, MemberEvent, Mode, Place};
@@ -33,11 +33,12 @@ const MEMBER_EVENTS: &[&str] =
 /// All handlers, sorted by name.
 pub fn read(
     report: &mut Report,
-    handlers: &Spot<'_>,
+    root: &Section<'_>,
     apps: &[AppConfig],
     programs: &mut Programs,
     read_secret: ReadSecret<'_>,
 ) -> Vec<Config> {
+    let Some(handlers) = &root.spot("handlers") else { return Vec::new() };
     let members = handlers.members(report).unwrap_or_default();
     if members.len() > HANDLERS_MAX {
         report.at(
@@ -54,7 +55,7 @@ pub fn read(
         if !section.is_set("run") && matches!(spot.value.kind, Kind::Object(_)) {
             report.at(spot, "has no \"run\": the program and its arguments as a list");
         }
-        read.push(handler(report, name, &section, apps, programs, read_secret));
+        read.push(report.nested(name, |report| handler(report, name, &section, apps, programs, read_secret)));
     }
     read.sort_by(|a, b| a.name.cmp(&b.name));
     read
@@ -69,16 +70,6 @@ fn handler(
     read_secret: ReadSecret<'_>,
 ) -> Config {
     let mode = mode(report, section);
-    let ignored: &[&str] = match mode {
-        Mode::Sync => &[],
-        Mode::Picored1 => &["resync"],
-        // An event is told or not: it does not change while it waits, so there is nothing to debounce.
-        Mode::Event => &["resync", "debounce"],
-        Mode::Serf => &["apps", "resync", "debounce", "min_interval"],
-    };
-    for spot in ignored.iter().filter_map(|name| section.spot(name)) {
-        report.note(spot.value.at, &spot.path, format!("has no effect for mode \"{}\"", mode.as_str()));
-    }
     let (events, member_events) = events(report, section, mode);
     let place = place(report, section, mode);
     if place == Place::One && !section.is_set("quorum") && is_silent_alone(&events) {
@@ -87,7 +78,7 @@ fn handler(
         report.note(section.at, &section.path_of("quorum"), text);
     }
     let (env, secrets) = environment(report, section, read_secret);
-    Config {
+    let config = Config {
         name: name.into(),
         run: section.spot("run").and_then(|spot| argv(report, &spot, programs)).unwrap_or_default(),
         mode,
@@ -99,7 +90,9 @@ fn handler(
         debounce: section.duration(report, "debounce"),
         min_interval: match mode {
             // Each event is a run. Where a queue is not to be told at once, the operator says how far apart.
-            Mode::Event if !section.is_set("min_interval") => Duration::ZERO,
+            Mode::Event if !section.is_set("min_interval") => {
+                section.duration_or(report, "min_interval", Duration::ZERO)
+            }
             _ => section.duration(report, "min_interval"),
         },
         resync: section.duration(report, "resync"),
@@ -107,7 +100,40 @@ fn handler(
         env_file: section.text(&mut Report::default(), "env_file").map(Into::into), // reported already, if it is none
         secrets,
         user: user(report, section),
+    };
+    show(report, &config);
+    ignore_unused_keys(report, section, mode);
+    config
+}
+
+/// Records the effective values that the getters of `Section` cannot know.
+fn show(report: &mut Report, config: &Config) {
+    report.show_list("run", &config.run);
+    report.show("where", config.place.as_str());
+    // The values may be secrets.
+    report.show_list("// env", config.env.iter().map(|(name, _)| name));
+    report.hide("env_file");
+    if !config.apps.is_empty() {
+        report.show_list("apps", &config.apps);
     }
+    if !config.place.is_one() || config.mode.tells_sets() {
+        report.hide("quorum");
+    }
+}
+
+/// Warns about the keys that have no effect in this mode, and hides them.
+fn ignore_unused_keys(report: &mut Report, section: &Section<'_>, mode: Mode) {
+    let ignored: &[&str] = match mode {
+        Mode::Sync => &[],
+        Mode::Picored1 => &["resync"],
+        // An event is told or not: it does not change while it waits, so there is nothing to debounce.
+        Mode::Event => &["resync", "debounce"],
+        Mode::Serf => &["apps", "resync", "debounce", "min_interval"],
+    };
+    for spot in ignored.iter().filter_map(|name| section.spot(name)) {
+        report.note(spot.value.at, &spot.path, format!("has no effect for mode \"{}\"", mode.as_str()));
+    }
+    ignored.iter().for_each(|key| report.hide(key));
 }
 
 fn mode(report: &mut Report, section: &Section<'_>) -> Mode {
@@ -121,7 +147,7 @@ fn mode(report: &mut Report, section: &Section<'_>) -> Mode {
 
 /// Which node runs it, and whether that takes a quorum.
 fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
-    let place = whose(report, section, mode);
+    let place = read_where(report, section, mode);
     let is_off = section.word(report, "quorum") == "off";
     match section.spot("quorum") {
         Some(spot) if mode.tells_sets() => {
@@ -142,7 +168,7 @@ fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
 }
 
 /// The default depends on the mode (`interfaces`, 4.1).
-fn whose(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
+fn read_where(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
     match (section.word(report, "where"), mode) {
         ("one", _) => Place::One,
         ("all", _) => Place::All,
@@ -252,6 +278,7 @@ fn chosen<E: Copy + PartialEq>(
     if items.is_some_and(|items| items.is_empty()) {
         report.at(spot, "names no event, so it would never run; leave it out for all events");
     }
+    report.show_list("events", events.iter().copied().map(name));
     events
 }
 

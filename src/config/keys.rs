@@ -1,8 +1,8 @@
 //! Gossip keys: base64 in the file or in a key file (Serf's keyring format).
 
-use super::file::{self, Value};
+use super::file::{self, Spot, Value};
 use super::report::Report;
-use super::section::{Section, Spot};
+use super::section::Section;
 use crate::limits::KEYS_MAX;
 use crate::wire::base64;
 use crate::wire::crypt::{Key, KeyRing};
@@ -35,6 +35,8 @@ pub fn read(
             Err(why) => report.at(&spot, why),
         }
     }
+    report.hide("keys_file");
+    report.show("// keys", format!("{} (not shown)", ring.keys.len()));
     (ring, config.is_set("keys") || config.is_set("keys_file"))
 }
 

@@ -26,9 +26,10 @@ use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 
 use crate::agent;
+use file::Spot;
 use report::Report;
 use schema::{FILE, LOG};
-use section::{Section, Spot};
+use section::Section;
 
 /// One thing that is wrong with the file, or worth saying about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,6 +119,20 @@ impl Config {
     }
 }
 
+/// Returns the settings of a valid file with all defaults filled in and without secrets.
+pub fn effective_values(
+    text: &str,
+    default_node: &str,
+    read_secret: ReadSecret<'_>,
+) -> Option<serde_json::Value> {
+    let value = file::parse(text).ok()?;
+    let mut report = Report::default();
+    report.shown = Some(serde_json::Map::new());
+    let root = Section::open(&mut report, &Spot { path: String::new(), value: &value }, FILE);
+    read(&mut report, &root, default_node, &Ok(()), read_secret, &mut Programs(Vec::new()));
+    report.is_good().then(|| report.shown.into())
+}
+
 fn read(
     report: &mut Report,
     root: &Section<'_>,
@@ -129,16 +144,16 @@ fn read(
     let (bind, advertise) = cluster::addresses(report, root);
     let membership =
         cluster::read(report, root, default_node, &bind, advertise, secrets_allowed, read_secret);
-    let apps = root.spot("apps").map(|spot| apps::read(report, &spot, programs)).unwrap_or_default();
-    let handlers = root.spot("handlers");
-    let handlers = handlers.map(|spot| handlers::read(report, &spot, &apps, programs, read_secret));
+    let apps = report.nested("apps", |report| apps::read(report, root, programs));
+    let handlers =
+        report.nested("handlers", |report| handlers::read(report, root, &apps, programs, read_secret));
     let agent = agent::Config {
         membership,
         apps,
-        handlers: handlers.unwrap_or_default(),
-        safety: safety::read(report, root),
+        handlers,
+        safety: report.nested("safety", |report| safety::read(report, root)),
         publish: apps::addresses(report, root, "publish"),
-        tags: tags(report, root),
+        tags: report.nested("tags", |report| tags(report, root)),
         // Reported already, if it is none.
         keys_file: root.text(&mut Report::default(), "keys_file").map(Into::into),
     };
@@ -148,13 +163,14 @@ fn read(
         report.note(root.at, "publish", text);
     }
     check_metadata(report, root, &agent);
-    root.text(report, "$schema"); // an editor's
+    root.text(report, "$schema"); // only editors use it
+    report.hide("$schema");
     Config {
         bind,
         advertise,
         control: root.text_or_default(report, "control"),
         state: root.text_or_default(report, "state"),
-        log: read_log(report, root),
+        log: report.nested("log", |report| read_log(report, root)),
         // Reported already, if it is none.
         profile: root.word(&mut Report::default(), "profile"),
         agent,
@@ -190,7 +206,10 @@ fn tags(report: &mut Report, root: &Section<'_>) -> Vec<(Box<str>, Box<str>)> {
             report.problem(at, &spot.path, "is not a valid tag name");
         }
         match spot.value.text() {
-            Some(text) if !text.chars().any(char::is_control) => tags.push((name.into(), text.into())),
+            Some(text) if !text.chars().any(char::is_control) => {
+                report.show(name, text);
+                tags.push((name.into(), text.into()));
+            }
             Some(_) => report.at(&spot, "must not contain control characters"),
             None => report.wrong_type(&spot, "a string in double quotes"),
         }
@@ -210,10 +229,7 @@ fn check_metadata(report: &mut Report, root: &Section<'_>, agent: &agent::Config
 }
 
 fn read_log(report: &mut Report, root: &Section<'_>) -> Log {
-    let section = match root.spot("log") {
-        Some(spot) => Section::open(report, &spot, LOG),
-        None => Section::empty("log", root.at, LOG),
-    };
+    let section = root.child(report, "log", LOG);
     Log {
         level: section.word(report, "level").parse().unwrap_or(log::LevelFilter::Info),
         file: section.text(report, "file").map(Into::into),

@@ -78,14 +78,14 @@ pub(super) fn read(report: &mut Report, file: &Section<'_>) -> Timing {
         ("reclaim_after", &mut timing.reclaim_after),
     ];
     for (name, value) in durations {
-        *value = file.set_duration(report, name).unwrap_or(*value);
+        *value = file.duration_or(report, name, *value);
     }
     let counts =
         [("gossip_nodes", &mut timing.gossip_nodes), ("indirect_checks", &mut timing.indirect_checks)];
     for (name, value) in counts {
-        *value = file.set_whole(report, name).and_then(|n| usize::try_from(n).ok()).unwrap_or(*value);
+        *value = usize::try_from(file.whole_or(report, name, *value as u64)).unwrap_or(*value);
     }
-    if let Some(mult) = file.set_whole(report, "suspicion_mult").and_then(|n| u32::try_from(n).ok()) {
+    if let Ok(mult) = u32::try_from(file.whole_or(report, "suspicion_mult", timing.suspicion_mult.into())) {
         timing.suspicion_mult = mult;
     }
     // Indirect pings need what is left of the interval after the timeout (SWIM 3.1).

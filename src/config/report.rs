@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
+use serde_json::{Map, Value};
+
 use super::Problem;
-use super::file::{self, Kind};
-use super::section::Spot;
+use super::file::{self, Kind, Spot};
 use super::units;
 
 /// Problems told at once; the rest is counted. A broken file of a megabyte stays readable.
@@ -17,6 +18,8 @@ const QUOTED_MAX: usize = 60;
 pub struct Report {
     problems: Vec<Found>,
     notes: Vec<Found>,
+    /// The effective values of the object that is being read. Only `check-config --show` collects them.
+    pub shown: Option<Map<String, Value>>,
 }
 
 struct Found {
@@ -79,6 +82,39 @@ impl Report {
         let meant = if is_told { units::nearest(wrong, names) } else { None };
         let hint = meant.map_or(String::new(), |name| format!("; did you mean \"{name}\"?"));
         self.problem(at, path, format!("{what}{hint}"));
+    }
+
+    /// Records the effective value of a key, replacing any earlier one. The getters of `Section` call this.
+    /// Other code calls it for lists and for values that it computes or normalises.
+    pub fn show(&mut self, key: &str, value: impl Into<Value>) {
+        if let Some(shown) = &mut self.shown {
+            shown.insert(key.into(), value.into());
+        }
+    }
+
+    pub fn show_list(&mut self, key: &str, items: impl IntoIterator<Item: ToString>) {
+        self.show(key, items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>());
+    }
+
+    /// Removes a key from the effective values.
+    pub fn hide(&mut self, key: &str) {
+        if let Some(shown) = &mut self.shown {
+            shown.remove(key);
+        }
+    }
+
+    /// Runs `read` and records the values that it shows as an object under `key`.
+    pub fn nested<T>(&mut self, key: &str, read: impl FnOnce(&mut Self) -> T) -> T {
+        let (result, object) = self.capture(read);
+        self.show(key, object);
+        result
+    }
+
+    /// Runs `read` and returns the values that it shows, instead of recording them.
+    pub fn capture<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> (T, Value) {
+        let outer = self.shown.as_mut().map(core::mem::take);
+        let result = read(self);
+        (result, core::mem::replace(&mut self.shown, outer).into())
     }
 
     pub fn is_good(&self) -> bool {

@@ -1,9 +1,9 @@
 //! The `safety` object.
 
-use super::file::Kind;
+use super::file::{Kind, Spot};
 use super::report::Report;
 use super::schema::SAFETY;
-use super::section::{Section, Spot, duration};
+use super::section::{Section, duration};
 use super::{address, units};
 use crate::check::attempt::Target;
 use crate::limits::WITNESSES_MAX;
@@ -12,13 +12,14 @@ use crate::safety::{Config, OnNoQuorum};
 const DAY_MILLIS: u64 = 86_400_000;
 
 pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
-    let section = match file.spot("safety") {
-        Some(spot) => Section::open(report, &spot, SAFETY),
-        None => Section::empty("safety", file.at, SAFETY),
-    };
+    let section = file.child(report, "safety", SAFETY);
     let (witness, witness_min) = witness(report, &section);
-    let minority_delay = section.spot("minority_delay").filter(|spot| !says(spot, "never"));
-    let max_remove = section.spot("max_remove").filter(|spot| !says(spot, "off"));
+    let minority_delay = section.spot("minority_delay").filter(|spot| !is_word(spot, "never"));
+    let minority_delay = minority_delay.and_then(|spot| duration(report, &spot, 0, DAY_MILLIS));
+    report.show("minority_delay", minority_delay.map_or("never".into(), units::show_duration));
+    let max_remove = section.spot("max_remove").filter(|spot| !is_word(spot, "off"));
+    let max_remove = max_remove.and_then(|spot| share(report, &spot));
+    report.show("max_remove", max_remove.map_or("off".into(), |percent| format!("{percent}%")));
     let on_no_quorum = match section.word(report, "on_no_quorum") {
         "withdraw_self" => OnNoQuorum::WithdrawSelf,
         _ => OnNoQuorum::Freeze,
@@ -28,11 +29,11 @@ pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
         witness,
         witness_min,
         half_delay: section.duration(report, "half_delay"),
-        minority_delay: minority_delay.and_then(|spot| duration(report, &spot, 0, DAY_MILLIS)),
+        minority_delay,
         on_no_quorum,
         node_down_after: section.duration(report, "node_down_after"),
         settle: section.duration(report, "settle"),
-        max_remove: max_remove.and_then(|spot| share(report, &spot)),
+        max_remove,
     }
 }
 
@@ -56,7 +57,7 @@ fn share(report: &mut Report, spot: &Spot<'_>) -> Option<u8> {
     share
 }
 
-fn says(spot: &Spot<'_>, word: &str) -> bool {
+fn is_word(spot: &Spot<'_>, word: &str) -> bool {
     matches!(&spot.value.kind, Kind::Text(text) if text == word)
 }
 
@@ -78,5 +79,17 @@ fn witness(report: &mut Report, section: &Section<'_>) -> (Vec<Target>, usize) {
     if let Some(spot) = section.spot("witness_min").filter(|_| needed > spots.len() as u64) {
         report.at(&spot, format!("is {needed}, but \"witness\" lists only {}", spots.len()));
     }
+    report.show_list("witness", witnesses.iter().map(show_endpoint));
+    if witnesses.is_empty() {
+        report.hide("witness_min");
+    }
     (witnesses, usize::try_from(needed).unwrap_or(usize::MAX))
+}
+
+fn show_endpoint(target: &Target) -> String {
+    match target {
+        Target::Http(http) => format!("http://{}{}", http.host, http.path),
+        Target::Tcp(addr) => format!("tcp://{addr}"),
+        other => other.to_string(),
+    }
 }

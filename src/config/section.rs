@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use super::file::{Kind, Value};
+use super::file::{Kind, Spot, Value};
 use super::report::{Report, join, quoted};
 use super::units;
 
@@ -40,13 +40,6 @@ pub enum Type {
     Object,
     /// More than one form; read by code of its own.
     Other,
-}
-
-/// A value of the file with its path.
-#[derive(Clone)]
-pub struct Spot<'v> {
-    pub path: String,
-    pub value: &'v Value<'v>,
 }
 
 impl<'v> Spot<'v> {
@@ -121,8 +114,15 @@ impl<'v> Section<'v> {
         section
     }
 
-    /// A section that the file does not have: defaults only.
-    pub fn empty(path: &str, at: usize, keys: &'static [Key]) -> Self {
+    /// Opens the object under `name`. If the file has none, all its keys have their defaults.
+    pub fn child(&self, report: &mut Report, name: &str, keys: &'static [Key]) -> Self {
+        match self.spot(name) {
+            Some(spot) => Self::open(report, &spot, keys),
+            None => Self::empty(&self.path_of(name), self.at, keys),
+        }
+    }
+
+    fn empty(path: &str, at: usize, keys: &'static [Key]) -> Self {
         Self { path: path.into(), at, values: Vec::new(), keys }
     }
 
@@ -151,15 +151,21 @@ impl<'v> Section<'v> {
     }
 
     /// The duration that the file gives; `None` if it does not, or a wrong one (reported).
-    pub fn set_duration(&self, report: &mut Report, name: &str) -> Option<Duration> {
+    pub fn configured_duration(&self, report: &mut Report, name: &str) -> Option<Duration> {
         let (spot, key) = (self.spot(name)?, self.key(name)?);
         let Type::Duration(from, to) = key.of else { return None };
         duration(report, &spot, from, to)
     }
 
     pub fn duration(&self, report: &mut Report, name: &str) -> Duration {
-        let set = self.set_duration(report, name);
-        set.unwrap_or_else(|| self.default_duration(name))
+        self.duration_or(report, name, self.default_duration(name))
+    }
+
+    /// Reads a duration whose default depends on other settings.
+    pub fn duration_or(&self, report: &mut Report, name: &str, default: Duration) -> Duration {
+        let duration = self.configured_duration(report, name).unwrap_or(default);
+        report.show(name, units::show_duration(duration));
+        duration
     }
 
     pub fn default_duration(&self, name: &str) -> Duration {
@@ -167,7 +173,7 @@ impl<'v> Section<'v> {
     }
 
     /// The whole number that the file gives; `None` if it does not, or a wrong one (reported).
-    pub fn set_whole(&self, report: &mut Report, name: &str) -> Option<u64> {
+    fn configured_whole(&self, report: &mut Report, name: &str) -> Option<u64> {
         let (spot, key) = (self.spot(name)?, self.key(name)?);
         let Type::Whole(from, to) = key.of else { return None };
         let Kind::Number(digits) = spot.value.kind else {
@@ -182,16 +188,28 @@ impl<'v> Section<'v> {
     }
 
     pub fn whole(&self, report: &mut Report, name: &str) -> u64 {
-        let set = self.set_whole(report, name);
-        set.or_else(|| units::whole(self.default(name))).unwrap_or_default()
+        self.whole_or(report, name, units::whole(self.default(name)).unwrap_or_default())
+    }
+
+    /// Reads a number whose default depends on other settings.
+    pub fn whole_or(&self, report: &mut Report, name: &str, default: u64) -> u64 {
+        let number = self.configured_whole(report, name).unwrap_or(default);
+        report.show(name, number);
+        number
     }
 
     pub fn size(&self, report: &mut Report, name: &str) -> u64 {
-        let default = units::size(self.default(name)).unwrap_or_default();
-        let (Some(spot), Some(Type::Size(from, to))) = (self.spot(name), self.key(name).map(|key| &key.of))
-        else {
-            return default;
-        };
+        let size = self
+            .configured_size(report, name)
+            .or_else(|| units::size(self.default(name)))
+            .unwrap_or_default();
+        report.show(name, units::show_size(size));
+        size
+    }
+
+    fn configured_size(&self, report: &mut Report, name: &str) -> Option<u64> {
+        let (spot, key) = (self.spot(name)?, self.key(name)?);
+        let Type::Size(from, to) = &key.of else { return None };
         let size = match &spot.value.kind {
             Kind::Number(digits) => units::whole(digits),
             Kind::Text(text) => units::size(text),
@@ -205,41 +223,49 @@ impl<'v> Section<'v> {
                 format!("must be a size from {from} to {to}, such as \"1MiB\" or \"64KiB\", or bytes"),
             );
         }
-        size.unwrap_or(default)
+        size
     }
 
     pub fn flag(&self, report: &mut Report, name: &str) -> bool {
-        let Some(spot) = self.spot(name) else { return self.default(name) == "true" };
-        let Kind::Bool(flag) = spot.value.kind else {
-            report.wrong_type(&spot, "true or false");
-            return false;
-        };
+        let mut flag = self.default(name) == "true";
+        if let Some(spot) = self.spot(name) {
+            match spot.value.kind {
+                Kind::Bool(value) => flag = value,
+                _ => report.wrong_type(&spot, "true or false"),
+            }
+        }
+        report.show(name, flag);
         flag
     }
 
     /// One of the words that the table allows.
     pub fn word(&self, report: &mut Report, name: &str) -> &'static str {
-        let default = self.default(name);
-        let (Some(spot), Some(Type::Word(words))) = (self.spot(name), self.key(name).map(|key| &key.of))
-        else {
-            return default;
+        let configured = match (self.spot(name), self.key(name).map(|key| &key.of)) {
+            (Some(spot), Some(Type::Word(words))) => word(report, &spot, words),
+            _ => None,
         };
-        word(report, &spot, words).unwrap_or(default)
+        let word = configured.unwrap_or(self.default(name));
+        report.show(name, word);
+        word
     }
 
     /// The string or path that the file gives; `None` if it does not, or a wrong one (reported).
     pub fn text(&self, report: &mut Report, name: &str) -> Option<&'v str> {
         let spot = self.spot(name)?;
-        match self.key(name)?.of {
+        let text = match self.key(name)?.of {
             Type::Text { max } => spot.text(report, max),
             Type::Path { max } => path(report, &spot, max),
             _ => None,
-        }
+        }?;
+        report.show(name, text);
+        Some(text)
     }
 
     /// [`Section::text`], else the default.
     pub fn text_or_default(&self, report: &mut Report, name: &str) -> Box<str> {
-        self.text(report, name).unwrap_or(self.default(name)).into()
+        let text = self.text(report, name).unwrap_or(self.default(name));
+        report.show(name, text);
+        text.into()
     }
 
     /// The elements of a list; none if the file has none.

@@ -1,11 +1,9 @@
 //! Durations, sizes, names that are near: small readings of strings.
 
-use core::time::Duration;
-
-const DURATION_UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
 const SIZE_UNITS: [(&str, u64); 6] =
     [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("kB", 1_000), ("MB", 1_000_000), ("B", 1)];
 
+pub use crate::check::duration::exact as show_duration;
 pub use crate::control::text::{nearest, parse_duration as duration};
 
 /// `1MiB`, `64KiB`, or bytes.
@@ -34,17 +32,6 @@ pub fn whole(text: &str) -> Option<u64> {
     text.parse().ok()
 }
 
-/// The inverse of [`duration`], in the greatest unit that says it exactly (for people who want to know about
-/// how long, there is `control::text::duration`).
-pub fn show_duration(duration: Duration) -> String {
-    let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    if millis == 0 {
-        return "0s".into();
-    }
-    let exact = DURATION_UNITS.iter().rev().find(|(_, factor)| millis % factor == 0);
-    exact.map_or_else(|| format!("{millis}ms"), |(unit, factor)| format!("{}{unit}", millis / factor))
-}
-
 /// The inverse of [`size`].
 pub fn show_size(bytes: u64) -> String {
     let exact = SIZE_UNITS[..3].iter().rev().find(|(_, factor)| bytes > 0 && bytes.is_multiple_of(*factor));
@@ -53,6 +40,8 @@ pub fn show_size(bytes: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use core::time::Duration;
+
     use super::*;
 
     #[test]

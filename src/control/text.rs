@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::borrow::Cow;
 
+pub use crate::check::duration::rounded as duration;
 use crate::limits::REASON_MAX;
 
 /// `text` with everything escaped that a terminal or a log reader could take for more than a letter: control
@@ -193,25 +194,6 @@ fn civil(days: u64) -> (u64, u64, u64) {
     let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
     let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
     (era * 400 + year_of_era + u64::from(month <= 2), month, day)
-}
-
-/// A duration with its two greatest units: `3m12s`, `2d4h`, `12s`, `350ms`.
-pub fn duration(d: Duration) -> String {
-    let secs = d.as_secs();
-    if secs == 0 && d.subsec_millis() > 0 {
-        return format!("{}ms", d.subsec_millis());
-    }
-    let (great, small) = match secs {
-        0..60 => return format!("{secs}s"),
-        60..3_600 => ((secs / 60, 'm'), (secs % 60, 's')),
-        3_600..86_400 => ((secs / 3_600, 'h'), (secs / 60 % 60, 'm')),
-        _ => ((secs / 86_400, 'd'), (secs / 3_600 % 24, 'h')),
-    };
-    if small.0 == 0 {
-        format!("{}{}", great.0, great.1)
-    } else {
-        format!("{}{}{}{}", great.0, great.1, small.0, small.1)
-    }
 }
 
 /// Reads a duration as the configuration writes it, `90s`, `5m`, `24h`, `1d` or whole seconds; parts may follow
