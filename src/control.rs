@@ -1,9 +1,10 @@
-//! Requests and replies of the control socket: one JSON line each way, as types from which the daemon writes them. The
-//! command line reads them by the names of their [`fields`].
+//! The requests and replies of the control socket. Each is one line of JSON.
 //!
-//! A reply is `{"ok":true,…}` or `{"error":"…"}`. The names of the fields are what `--json` prints: they stay.
-//! Durations are whole seconds (`…_secs`) or milliseconds (`…_ms`), times are seconds since 1970, and 0 as long as
-//! the date is not known.
+//! A reply is `{"ok":true,…}` or `{"error":"…"}`. `--json` prints replies unchanged, so the field names are a
+//! stable interface. The daemon and the command line may differ in version. Readers therefore ignore unknown
+//! fields and use defaults for missing ones.
+//!
+//! Times are seconds since 1970, or 0 while the date is unknown.
 
 pub mod fields;
 mod request;
@@ -15,9 +16,9 @@ use serde::{Deserialize, Serialize};
 
 pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, Switch, event, level, target_text, targets};
 
-/// The line of a reply: `body`, which must be a struct, with `"ok":true` before its fields.
+/// Serialises the struct `body` with `"ok":true` before its fields.
 pub fn reply_line(body: &impl Serialize) -> String {
-    // Strings, numbers and maps with string keys: nothing here that JSON cannot say.
+    // Serialising cannot fail, because all map keys are strings.
     let json = serde_json::to_string(body).unwrap_or_default();
     match json.strip_prefix('{') {
         Some("}") | None => "{\"ok\":true}".into(),
@@ -25,7 +26,6 @@ pub fn reply_line(body: &impl Serialize) -> String {
     }
 }
 
-/// The line that refuses a request.
 pub fn error_line(error: &str) -> String {
     serde_json::to_string(&Refused { error: error.into() }).unwrap_or_default()
 }
@@ -43,7 +43,7 @@ pub struct Done {
     pub message: String,
 }
 
-/// The configuration was read anew.
+/// The reply to `reload`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Reloaded {
@@ -51,29 +51,27 @@ pub struct Reloaded {
     pub changed: Vec<String>,
     /// Keys of the file whose new values take effect at a restart.
     pub at_restart: Vec<String>,
-    /// What else there is to know.
     pub notes: Vec<String>,
 }
 
 impl Reloaded {
-    /// What it comes to.
     pub fn sentences(&self) -> Vec<String> {
-        let mut said = Vec::new();
+        let mut lines = Vec::new();
         if !self.changed.is_empty() {
-            said.push(format!("now in effect: {}", self.changed.join(", ")));
+            lines.push(format!("now in effect: {}", self.changed.join(", ")));
         }
         if !self.at_restart.is_empty() {
-            said.push(format!("takes effect at a restart: {}", self.at_restart.join(", ")));
+            lines.push(format!("takes effect at a restart: {}", self.at_restart.join(", ")));
         }
-        if said.is_empty() {
-            said.push("nothing changed".into());
+        if lines.is_empty() {
+            lines.push("nothing changed".into());
         }
-        said.extend(self.notes.iter().cloned());
-        said
+        lines.extend(self.notes.iter().cloned());
+        lines
     }
 }
 
-/// What would be told, or is told now.
+/// The reply to `sync`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Synced {
@@ -87,22 +85,22 @@ pub struct Synced {
 pub struct SyncJob {
     pub handler: String,
     pub app: String,
-    /// `null`: no set is known to be right, so no run.
+    /// The desired set. It is `null` while unknown, and no handler runs then.
     pub publish: Option<Vec<String>>,
-    /// Against what the outside is taken to show.
+    /// The difference from the published set.
     pub add: Vec<String>,
     pub remove: Vec<String>,
-    /// The gate that decided otherwise than the instances' states.
+    /// The safety rule that changed the desired set.
     pub guard: Option<String>,
-    /// The node that acts; `null`: each for itself, or nobody can.
+    /// The node that runs the handler. It is `null` if every node does, or if none can.
     pub runner: Option<String>,
-    /// This node acts.
+    /// Whether this node runs the handler.
     pub here: bool,
-    /// What happens now, or would.
+    /// A description of the action.
     pub text: String,
 }
 
-/// How a handler's rehearsal went.
+/// The result of `test-handler`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rehearsed {
@@ -115,7 +113,7 @@ pub struct Rehearsed {
     pub output: String,
     /// `exit 0`, `signal 9`, `not started: …`.
     pub exit: String,
-    /// What picored would do then.
+    /// What picored would do after a real run with this result.
     pub meaning: String,
     pub succeeded: bool,
     pub took_ms: u64,
@@ -126,9 +124,9 @@ pub struct Rehearsed {
 #[serde(default)]
 pub struct Why {
     pub node: String,
-    /// `null` while gates 1 to 4 let this node act, else why they do not.
+    /// Why settle, self-check, witness or quorum keeps this node from making changes.
     pub waiting: Option<String>,
-    /// What was left out because there is too much; `null`: nothing.
+    /// Describes anything that was omitted to limit the reply's size.
     pub short: Option<String>,
     pub apps: Vec<WhyApp>,
 }
@@ -137,7 +135,7 @@ pub struct Why {
 #[serde(default)]
 pub struct WhyApp {
     pub name: String,
-    /// The gate that looks at the whole set and decided otherwise.
+    /// The safety rule that changed the desired set.
     pub guard: Option<String>,
     pub addresses: Vec<WhyAddress>,
     pub jobs: Vec<WhyJob>,
@@ -147,16 +145,16 @@ pub struct WhyApp {
 #[serde(default)]
 pub struct WhyAddress {
     pub address: String,
-    /// Empty for one that belongs to no member.
+    /// Empty if the address belongs to no member.
     pub node: String,
-    /// To be published, after the gates; `null`: nothing is known to be right.
+    /// Whether the address is in the desired set, if that is known.
     pub publish: Option<bool>,
-    /// What the outside shows as far as this node knows; `null`: it does not know.
+    /// Whether the address is in the published set, if that is known.
     pub shown: Option<bool>,
     pub why: String,
 }
 
-/// A handler that tells the app.
+/// A handler that publishes the app.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WhyJob {
@@ -164,7 +162,7 @@ pub struct WhyJob {
     pub runner: Option<String>,
     pub phase: String,
     pub waits: Option<String>,
-    /// What each node shows of it: (node, `S:LC:HASH8`).
+    /// Each node's name and its tag for this job.
     pub records: Vec<(String, String)>,
 }
 
@@ -174,14 +172,14 @@ pub struct Events {
     pub events: usize,
 }
 
-/// First line of the reply to `ping-members` and `join`; that many lines follow ([`Pinged`], [`Joined`]), each as
-/// soon as it is known. A refusal in place of one says that the time for all of them is over.
+/// The first line of the reply to `ping-members` and `join`. `count` lines of [`Pinged`] or [`Joined`]
+/// follow. A refusal ends them early if the request times out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trying {
     pub count: usize,
 }
 
-/// What got through to one member: how many milliseconds the answer took, or why there is none.
+/// The ping results for one member. Each path has a round-trip time or a reason for its failure.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Pinged {
@@ -191,28 +189,27 @@ pub struct Pinged {
     pub state: String,
     pub udp_ms: Option<f64>,
     pub udp_why: Option<String>,
-    /// By way of other members.
+    /// The time of a ping relayed by other members.
     pub indirect_ms: Option<f64>,
     pub indirect_why: Option<String>,
     /// The members that were asked to ping it for us.
     pub relays: Vec<String>,
-    /// The one of them whose answer came first.
+    /// The relay that answered first.
     pub via: Option<String>,
-    /// Connecting and the ping.
+    /// Includes the time to connect.
     pub tcp_ms: Option<f64>,
     pub tcp_why: Option<String>,
     /// What that means and what to do; `null` if both UDP and TCP get through.
     pub problem: Option<String>,
 }
 
-/// What came of one target of `join`.
+/// The result for one target of `join`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Joined {
     /// With its port.
     pub target: String,
     pub joined: bool,
-    /// Why not.
     pub why: Option<String>,
 }
 
@@ -225,7 +222,6 @@ pub struct EventLine {
     pub level: String,
     /// The kind: `node-failed`, `app-up`, `handler-failed`, ….
     pub event: String,
-    /// A sentence.
     pub message: String,
 }
 
@@ -247,23 +243,23 @@ pub struct Member {
     pub since_secs: u64,
     pub incarnation: u32,
     pub apps: Vec<MemberApp>,
-    /// picored's; `null` for members that do not run it.
+    /// The member's picored version, or `null` if it runs other software.
     pub version: Option<String>,
     /// UDP to or from it is blocked: only TCP or other members reach it.
     pub udp_blocked: bool,
-    /// Maintenance of it that other nodes hold, and that counts as long as they run.
+    /// Maintenance that other nodes have set for this member. It applies while they run.
     pub maint: Vec<MaintElsewhere>,
     /// The node that answers.
     #[serde(rename = "self")]
     pub is_self: bool,
-    /// All tags as they travel.
+    /// The raw gossip tags.
     pub tags: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MaintElsewhere {
-    /// The node where it was said.
+    /// The node on which the operator ran the command.
     pub held_by: String,
     /// Names of apps, or `*`.
     pub apps: String,
@@ -281,11 +277,11 @@ pub struct MemberApp {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Status {
-    /// 0 well, 1 degraded, 2 critical: the exit code of `picored status`.
+    /// The exit code of `picored status`: 0 healthy, 1 degraded, 2 critical.
     pub code: u8,
     /// One line: `PICORED OK - …`.
     pub summary: String,
-    /// What is not well, the worst first.
+    /// The most severe problem comes first.
     pub problems: Vec<String>,
     pub node: String,
     pub cluster: String,
@@ -294,20 +290,20 @@ pub struct Status {
     pub uptime_secs: u64,
     /// `running`, `stopping`, `leaving`.
     pub phase: String,
-    /// `null` while gates 1 to 4 let this node act, else why they do not.
+    /// Why settle, self-check, witness or quorum keeps this node from making changes.
     pub waiting: Option<String>,
-    /// `null` as long as it is not looked at (`"quorum": "off"`).
+    /// `null` with `"quorum": "off"`.
     pub quorum: Option<Quorum>,
-    /// Endpoints of `witness` that answer, of all: `2/3`; `null` without any.
+    /// How many witnesses respond, such as `2/3`. It is `null` if none are configured.
     pub witness: Option<String>,
-    /// What persons said here, and is in force.
+    /// The active overrides that were set on this node.
     pub overrides: Vec<Override>,
-    /// Why the state file is not written; what was said since holds in memory only.
+    /// Why the state file cannot be written. New overrides are then kept in memory only.
     pub state_problem: Option<String>,
     pub members: MemberCounts,
     pub apps: Vec<App>,
     pub handlers: Vec<Handler>,
-    /// Of the process; 0 as long as it is not known.
+    /// 0 while unknown.
     pub rss_kib: u64,
     pub descriptors: u32,
     pub loop_late: Late,
@@ -318,26 +314,25 @@ pub struct Status {
     pub counters: Option<Counters>,
 }
 
-/// Gate 4.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Quorum {
     pub has: bool,
-    /// Of the electorate.
+    /// The number of voters that are alive.
     pub alive: usize,
     pub electorate: usize,
 }
 
-/// What a person said of an app, and that it is in force.
+/// A forced state or maintenance that an operator has set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Override {
-    /// `null`: all of the node.
+    /// `null` means all apps of the node.
     pub app: Option<String>,
     pub node: String,
     /// `up`, `down`, `maint`.
     pub state: String,
-    /// Until it ends by itself; `null`: never.
+    /// The time until the override expires, if it does.
     pub for_secs: Option<u64>,
     /// Seconds since 1970.
     pub since: u64,
@@ -357,13 +352,13 @@ pub struct MemberCounts {
     pub left: usize,
 }
 
-/// How much later than asked for the loop came round.
+/// Delays of the event loop.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Late {
-    /// The most in the last one to two minutes.
+    /// The longest in the last one to two minutes.
     pub recent_max_ms: u64,
-    /// The most since the start.
+    /// The longest since the start.
     pub max_ms: u64,
     /// How often it was more than 2 s.
     pub count: u64,
@@ -376,15 +371,15 @@ pub struct App {
     /// `none` for an app that has no checks here, hence no instance.
     pub state: String,
     pub forced: bool,
-    /// Until the forced state ends by itself.
+    /// The time until the override expires, if it does.
     pub forced_for_secs: Option<u64>,
     pub since: u64,
     pub since_secs: u64,
-    /// Of the check that decides: `2/3 failed: connection refused`.
+    /// Describes the worst check, such as `2/3 failed: connection refused`.
     pub summary: String,
-    /// What is to be published, after the gates; `null`: nothing is known to be right yet, so no run.
+    /// The desired set. It is `null` while unknown, and no handler runs then.
     pub publish: Option<Vec<String>>,
-    /// The gate that decided otherwise than the instances' states.
+    /// The safety rule that changed the desired set.
     pub guard: Option<String>,
     pub instances: Vec<Instance>,
     /// With `verbose` only.
@@ -412,7 +407,7 @@ pub struct Check {
     pub state: String,
     pub passes: u16,
     pub fails: u16,
-    /// What the last try said.
+    /// The latest check result.
     pub last: Option<String>,
     pub last_passed: Option<bool>,
     pub last_secs_ago: Option<u64>,
@@ -428,11 +423,12 @@ pub struct Handler {
     pub place: String,
     /// `idle`, `debouncing`, `running`, `stuck`, `backoff`, `waiting`, `stands back`.
     pub phase: String,
-    /// What it waits for; `null`: for nothing.
+    /// Why the handler is waiting, if it is.
     pub waits: Option<String>,
-    /// The node that acts; `null`: each for itself, or nobody can.
+    /// The node that runs the handler. It is `null` if every node does, or if none can.
     pub runner: Option<String>,
-    /// For so long this node would tell another set than the runner told; `null`: it would not, or not for long.
+    /// How long this node's desired set has differed from the set that the runner published. Brief
+    /// differences are not reported.
     pub differs_for_secs: Option<u64>,
     pub failures_in_a_row: u32,
     pub gave_up: bool,
@@ -464,7 +460,7 @@ pub struct Counters {
     pub streams_in: u64,
     pub streams_out: u64,
     pub send_errors: u64,
-    /// Packets and streams that made no sense, by kind.
+    /// Invalid packets and streams, by kind.
     pub bad: BTreeMap<String, u64>,
     pub not_allowed: u64,
     pub refused: u64,

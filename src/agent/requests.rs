@@ -1,4 +1,4 @@
-//! What clients of the control socket ask, and what they get.
+//! Dispatches the requests of the control socket.
 
 use core::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX};
 use crate::membership::NotForgotten;
 use crate::time::Instant;
 
-/// A client that is sent more than its limit is dropped without a word.
+/// The longest reply. The driver disconnects a client whose backlog exceeds its limit.
 pub(super) const LINE_MAX: usize = CLIENT_BACKLOG_MAX / 2;
 
 impl Agent {
@@ -112,7 +112,7 @@ impl Agent {
         self.actions.push_back(Action::Reply { client, line, last: true });
     }
 
-    /// Says what is going on; the last line comes when it is over.
+    /// Reports that the shutdown has begun. The final line follows when it is complete.
     fn reply_ending(&mut self, client: ClientId) {
         if matches!(self.ending, Ending::Ended) {
             return self.reply(client, reply_line(&Done { message: "picored has already stopped".into() }));
@@ -145,10 +145,9 @@ impl Agent {
         }
     }
 
-    /// Until the next restart or reload.
     fn set_log_level(&mut self, now: Instant, client: ClientId, level: log::LevelFilter) {
         self.persons.level_changed = true;
-        // First, so that at "off" or "error" it is still seen who silenced it.
+        // Log the change first, because the new level may suppress the message.
         self.tell(news::log_level(now, level));
         self.actions.push_back(Action::LogLevel { level });
         let word = level.as_str().to_ascii_lowercase();
@@ -160,7 +159,7 @@ impl Agent {
         let name = typed(node);
         match self.membership.forget_member(now, node) {
             Ok(named) => {
-                // Before it is stored: the electorate drops it, too.
+                // Remove the member from the voters before the state is stored.
                 self.take_up_membership(now);
                 let here = match named {
                     false => "",
@@ -182,7 +181,7 @@ impl Agent {
         }
     }
 
-    /// Says which members there are instead.
+    /// Returns an error message that suggests existing members.
     pub(super) fn no_such_member(&self, node: &str) -> String {
         const SHOWN_MAX: usize = 10;
         let names = || self.membership.members().map(|member| &*member.name);
@@ -198,7 +197,7 @@ impl Agent {
     }
 }
 
-/// The name that the client gives, which is what a person wants to see, and the user that it cannot choose.
+/// Combines the name that the client claims with the uid that the kernel reports.
 fn operator(by: Option<&str>, uid: Option<u32>) -> String {
     match (by.filter(|by| !by.is_empty()), uid) {
         (Some(by), Some(uid)) => format!("{by} (uid {uid})"),

@@ -1,26 +1,26 @@
-//! One try of anything: what is tried, and how it ended, with the reason.
+//! The targets and outcomes of a single check attempt.
 
 use core::fmt;
 use core::net::SocketAddr;
 
 use crate::limits::REASON_MAX;
 
-/// What is tried. Cheap to clone.
+/// The thing to check.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Target {
-    /// A connection is enough.
+    /// Passes if the connection is accepted.
     Tcp(SocketAddr),
-    /// A connection is enough.
+    /// Passes if the connection is accepted.
     Unix(Box<str>),
     Http(Box<HttpTarget>),
     Exec(Box<ExecTarget>),
 }
 
-/// An HTTP/1.1 GET (`interfaces`, section 3).
+/// An HTTP/1.1 GET request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HttpTarget {
     pub addr: SocketAddr,
-    /// The Host header: as configured, else of the URL.
+    /// The Host header. Defaults to the host in the URL.
     pub host: Box<str>,
     /// Path and query, starting with `/`.
     pub path: Box<str>,
@@ -29,7 +29,7 @@ pub struct HttpTarget {
     pub body: Body,
 }
 
-/// The Host header for an address: without the port that is HTTP's own, as browsers and curl send it.
+/// Returns the Host header for an address. Like browsers and curl, it omits port 80.
 pub fn host_of(addr: SocketAddr) -> Box<str> {
     let text = addr.to_string();
     text.strip_suffix(":80").unwrap_or(&text).into()
@@ -40,7 +40,7 @@ pub fn host_of(addr: SocketAddr) -> Box<str> {
 pub enum Body {
     Any,
     Contains(Box<str>),
-    /// Exactly, to the last byte: a trailing newline counts.
+    /// An exact match, including any trailing newline.
     Equals(Box<str>),
 }
 
@@ -55,15 +55,14 @@ pub struct ExecTarget {
 /// How an attempt ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// With what it said (`http 200`, the plugin's first line), for people.
+    /// Carries a description, such as `http 200` or a plugin's output.
     Pass(Box<str>),
-    /// With the reason, for people: `connection refused`, `exit 2: DISK CRITICAL`.
+    /// Carries the reason, such as `connection refused`.
     Fail(Box<str>),
-    /// There was an answer, and not the wanted one: `http 502`. A failure; but somebody is there, and the same words mean the
-    /// same answer.
+    /// A server responded, but not as expected (`http 502`). Equal texts mean equal responses.
     Wrong(Box<str>),
-    /// It could not even be begun, for a reason of this machine (no descriptor, memory or port, its own firewall). For a
-    /// check that is a failure as any other; of somebody else it says nothing.
+    /// A local problem, such as a lack of descriptors, prevented the attempt. This fails a local check, but
+    /// proves nothing about a remote server.
     NotTried(Box<str>),
 }
 
@@ -83,23 +82,22 @@ impl Outcome {
 pub enum Exit {
     Code(i32),
     Signal(i32),
-    /// It could not be started at all, and why.
+    /// Carries the reason.
     NotStarted(Box<str>),
 }
 
-/// The verdict on an exec check that ended by itself; `output` is the first of what it printed.
-///
-/// Works for Nagios plugins as they are: `exit 2: DISK CRITICAL`.
+/// Returns the outcome of an exec check that ended in time. `output` is the start of its output. Nagios
+/// plugins work unchanged.
 pub fn exec_outcome(target: &ExecTarget, exit: &Exit, output: &[u8]) -> Outcome {
-    // What follows a | is for graphs, and would be so for whoever reads `status` as a plugin's output.
-    let said = clean(output.split(|&byte| byte == b'|').next().unwrap_or_default());
-    let with = |text: String| match said.is_empty() {
+    // Nagios performance data follows a `|`. It must not end up in the output of `status`.
+    let printed = clean(output.split(|&byte| byte == b'|').next().unwrap_or_default());
+    let with = |text: String| match printed.is_empty() {
         true => text.into_boxed_str(),
-        false => format!("{text}: {said}").into_boxed_str(),
+        false => format!("{text}: {printed}").into_boxed_str(),
     };
     match exit {
-        Exit::Code(0) if said.is_empty() => Outcome::Pass("exit 0".into()),
-        Exit::Code(0) => Outcome::Pass(said.into()),
+        Exit::Code(0) if printed.is_empty() => Outcome::Pass("exit 0".into()),
+        Exit::Code(0) => Outcome::Pass(printed.into()),
         Exit::Code(1) if target.warn_ok => Outcome::Pass(with("exit 1".into())),
         Exit::Code(code) => Outcome::Fail(with(format!("exit {code}"))),
         Exit::Signal(signal) => Outcome::Fail(with(format!("killed by signal {signal}"))),
@@ -110,10 +108,9 @@ pub fn exec_outcome(target: &ExecTarget, exit: &Exit, output: &[u8]) -> Outcome 
     }
 }
 
-/// The first [`REASON_MAX`] bytes of what a program or a server said, fit for a table or a log line:
-/// one line, no control characters, runs of blanks as one space.
-pub fn clean(said: &[u8]) -> String {
-    let head = said.get(..REASON_MAX).unwrap_or(said);
+/// Reduces output to one line of at most [`REASON_MAX`] bytes, without control characters or repeated blanks.
+pub fn clean(printed: &[u8]) -> String {
+    let head = printed.get(..REASON_MAX).unwrap_or(printed);
     let text = String::from_utf8_lossy(head);
     let mut line = String::new();
     let blank = |c: char| c.is_control() || c.is_whitespace();
@@ -123,8 +120,8 @@ pub fn clean(said: &[u8]) -> String {
         }
         line.push_str(word);
     }
-    // What the cut left of a character, or what replacing bad bytes made too long.
-    if said.len() > REASON_MAX {
+    // Cutting can split a character, and replacing invalid bytes can lengthen the text.
+    if printed.len() > REASON_MAX {
         line.truncate(line.trim_end_matches('\u{FFFD}').len());
     }
     while line.len() > REASON_MAX {
@@ -134,7 +131,6 @@ pub fn clean(said: &[u8]) -> String {
 }
 
 impl fmt::Display for Target {
-    /// For people: `tcp 127.0.0.1:5432`, `unix /run/app.sock`, `http://127.0.0.1:80/health`, `exec /usr/local/…`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Tcp(addr) => write!(f, "tcp {addr}"),
@@ -163,13 +159,13 @@ mod tests {
     }
 
     #[test]
-    fn exit_0_passes_with_what_the_program_said() {
+    fn exit_0_passes_with_the_program_output() {
         assert_eq!(exec_outcome(&exec(false), &Exit::Code(0), b"DISK OK\n"), Outcome::Pass("DISK OK".into()));
         assert_eq!(exec_outcome(&exec(false), &Exit::Code(0), b""), Outcome::Pass("exit 0".into()));
     }
 
     #[test]
-    fn a_warning_passes_only_where_it_may() {
+    fn a_warning_passes_only_with_warn_ok() {
         let warning = Exit::Code(1);
         assert!(!exec_outcome(&exec(false), &warning, b"DISK WARNING").passed());
         let outcome = exec_outcome(&exec(true), &warning, b"DISK WARNING");
@@ -197,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn targets_are_shown_as_people_write_them() {
+    fn targets_are_displayed_with_their_kind() {
         let addr: SocketAddr = ([127, 0, 0, 1], 80).into();
         let http = HttpTarget {
             addr,

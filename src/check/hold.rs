@@ -1,24 +1,24 @@
-//! What an instance shows while its checks change their mind: a returning one must first be stable.
+//! Flap damping: a recovered instance is reported as up only after it has been stable for a while.
 
 use core::time::Duration;
 
 use super::AppState;
 use crate::time::Instant;
 
-/// The checks' verdict with `hold_up` applied (`interfaces`, section 3).
+/// The combined check result with `hold_up` applied.
 #[derive(Debug)]
 pub struct Hold {
     shown: AppState,
-    /// Good again, and shown as down until then.
+    /// The checks pass again, but the instance is reported as down until this time.
     until: Option<Instant>,
-    /// What that would be without flaps.
-    enough: Instant,
+    /// The value that `until` would have without flaps.
+    until_min: Instant,
     /// The first up after a start needs no hold.
     was_up: bool,
     /// How often in a row it went down again soon after it had returned, or while held.
     flaps: u32,
     /// When it last went down, or was last shown as up again.
-    turned_at: Option<Instant>,
+    changed_at: Option<Instant>,
 }
 
 impl Hold {
@@ -26,15 +26,14 @@ impl Hold {
         Self {
             shown: AppState::Unknown,
             until: None,
-            enough: Instant::ZERO,
+            until_min: Instant::ZERO,
             was_up: false,
             flaps: 0,
-            turned_at: None,
+            changed_at: None,
         }
     }
 
-    /// The checks say `verdict` (`Unknown`, `Up` or `Down`) at `now`. To be called whenever that may
-    /// have changed, and at [`Hold::until`].
+    /// Applies the combined check result. Call this whenever it may have changed, and at [`Hold::until`].
     pub fn update(&mut self, now: Instant, verdict: AppState, hold_up: Duration) {
         match (verdict, self.until) {
             (AppState::Up, _) if self.shown == AppState::Up => {}
@@ -42,34 +41,34 @@ impl Hold {
                 let hold = self.hold(now, hold_up);
                 match hold.is_zero() {
                     true => self.show_up(now),
-                    false => (self.until, self.enough) = (Some(now + hold), now + hold_up),
+                    false => (self.until, self.until_min) = (Some(now + hold), now + hold_up),
                 }
             }
             (AppState::Up, Some(until)) if now < until => {}
             (AppState::Up, _) => self.show_up(now),
             (AppState::Down, _) => self.show_down(now),
-            // New checks have no verdict yet: what was shown stays, but stable it is not.
+            // New checks have no result yet. Keep the reported state, but restart the hold.
             (AppState::Unknown | AppState::Maint, _) => self.until = None,
         }
     }
 
-    /// However often it went down before, `hold_up` is enough.
+    /// Limits the current hold to `hold_up`, regardless of earlier flaps.
     pub fn shorten(&mut self) {
-        self.until = self.until.map(|until| until.min(self.enough));
+        self.until = self.until.map(|until| until.min(self.until_min));
     }
 
     pub fn shown(&self) -> AppState {
         self.shown
     }
 
-    /// When an instance that is good again will be shown as up.
+    /// Returns the end of the current hold.
     pub fn until(&self) -> Option<Instant> {
         self.until
     }
 
     fn show_up(&mut self, now: Instant) {
         if self.was_up {
-            self.turned_at = Some(now);
+            self.changed_at = Some(now);
         }
         self.was_up = true;
         self.until = None;
@@ -78,29 +77,29 @@ impl Hold {
 
     fn show_down(&mut self, now: Instant) {
         if self.shown == AppState::Up || self.until.is_some() {
-            self.flaps = if self.turned_lately(now) { self.flaps.saturating_add(1) } else { 0 };
-            self.turned_at = Some(now);
+            self.flaps = if self.changed_recently(now) { self.flaps.saturating_add(1) } else { 0 };
+            self.changed_at = Some(now);
         }
         self.until = None;
         self.shown = AppState::Down;
     }
 
-    /// How long it is held now that it is good again.
+    /// Returns the length of the hold for an instance that has just recovered.
     fn hold(&mut self, now: Instant, hold_up: Duration) -> Duration {
-        if !self.turned_lately(now) {
+        if !self.changed_recently(now) {
             self.flaps = 0;
         }
         hold_up.saturating_mul(1 << self.flaps.min(16)).min(HOLD_MAX.max(hold_up))
     }
 
-    fn turned_lately(&self, now: Instant) -> bool {
-        self.turned_at.is_some_and(|at| now.since(at) < FLAP_WINDOW)
+    fn changed_recently(&self, now: Instant) -> bool {
+        self.changed_at.is_some_and(|at| now.since(at) < FLAP_WINDOW)
     }
 }
 
-/// A return that lasts this long, or an outage, is no flap.
+/// A state that lasts this long resets the flap count.
 const FLAP_WINDOW: Duration = Duration::from_secs(600);
-/// What doubling ends at (a larger `hold_up` is not cut).
+/// The limit for doubling. A larger `hold_up` still applies in full.
 const HOLD_MAX: Duration = Duration::from_secs(600);
 
 #[cfg(test)]
@@ -134,7 +133,7 @@ mod tests {
         fn pass(&mut self, secs: u64) {
             self.now += Duration::from_secs(secs);
         }
-        /// Comes back, and says after how many seconds it is shown.
+        /// Recovers and returns the seconds until the instance is reported as up.
         fn come_back(&mut self) -> u64 {
             let start = self.now;
             if self.say(Up) == Down {
@@ -188,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn ten_calm_minutes_up_or_down_forget_the_flaps() {
+    fn ten_stable_minutes_reset_the_flap_count() {
         for calm in [Up, Down] {
             let mut world = World::after_first_fall();
             world.come_back();

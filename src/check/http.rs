@@ -1,7 +1,7 @@
-//! One HTTP/1.1 exchange as bytes out, bytes in, verdict. Heads are read by `httparse`.
+//! One HTTP/1.1 request and its response, without I/O.
 //!
-//! The verdict comes as early as it can: after the head if no body is wanted, at the first match or
-//! difference else. Bodies pass by, they are not kept. Redirects are not followed: their status counts.
+//! The outcome is returned as early as possible: after the head if the body does not matter, otherwise at the
+//! first match or difference. Bodies are not stored, and redirects are not followed.
 
 mod body;
 
@@ -54,12 +54,12 @@ impl Exchange {
         &self.request
     }
 
-    /// Whether any of the response came.
+    /// Whether any part of the response has arrived.
     pub fn is_answered(&self) -> bool {
         !matches!(&self.phase, Phase::Head { held, seen: 0 } if held.is_empty())
     }
 
-    /// More of the response. `Some`: the verdict is known, the connection can be closed.
+    /// Consumes more of the response. Once this returns an outcome, the connection can be closed.
     pub fn feed(&mut self, data: &[u8]) -> Option<Outcome> {
         if let Phase::Head { .. } = self.phase {
             return self.feed_head(data);
@@ -105,7 +105,7 @@ impl Exchange {
                 Ok(Some(head)) => {
                     let body = held.split_off(head.len);
                     self.phase = self.after_head(head.code, head.framing);
-                    // No bytes come first: they can be the whole body, or contain what is wanted.
+                    // Try the empty body first, because it may already decide the outcome.
                     return self.feed(&[]).or_else(|| self.feed(&body)).or_else(|| self.feed(data));
                 }
             }
@@ -127,7 +127,7 @@ impl Exchange {
     }
 }
 
-/// `None`: more is needed.
+/// Returns `None` if more data is needed.
 fn read_body(code: u16, framing: &mut Framing, matcher: &mut Matcher, data: &[u8]) -> Option<Outcome> {
     let mut data = data;
     loop {
@@ -163,9 +163,9 @@ fn is_interim(code: u16) -> bool {
     (100..=199).contains(&code) && code != 101
 }
 
-/// `None`: not complete yet.
+/// Returns `None` if more data is needed.
 fn parse_head(bytes: &[u8]) -> Result<Option<Head>, &'static str> {
-    // What curl puts up with, a check does too: it asks how the app is, not how tidy its server.
+    // Tolerate the malformed headers that curl tolerates.
     let mut parser = httparse::ParserConfig::default();
     parser
         .allow_spaces_after_header_name_in_responses(true)
@@ -184,7 +184,7 @@ fn parse_head(bytes: &[u8]) -> Result<Option<Head>, &'static str> {
     }
 }
 
-/// How the body's end is told (RFC 9112, 6.3).
+/// Determines how the body is delimited (RFC 9112, 6.3).
 fn framing(code: u16, headers: &[httparse::Header<'_>]) -> Result<Framing, &'static str> {
     let values = |name: &'static str| {
         headers.iter().filter(move |header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value)
@@ -210,7 +210,7 @@ fn framing(code: u16, headers: &[httparse::Header<'_>]) -> Result<Framing, &'sta
     Ok(length.map_or(Framing::UntilClose, Framing::Length))
 }
 
-/// Digits alone: no sign, which `parse` would take.
+/// Parses digits only. `str::parse` would also accept a sign.
 fn decimal(digits: &[u8]) -> Option<u64> {
     if !digits.iter().all(u8::is_ascii_digit) {
         return None;
@@ -222,7 +222,7 @@ fn request(target: &HttpTarget) -> Vec<u8> {
     let mut out = Vec::with_capacity(160);
     out.extend_from_slice(b"GET ");
     for &byte in target.path.as_bytes() {
-        // What would end the request line, or is not ASCII, travels escaped.
+        // Escape non-ASCII bytes and those that would end the request line.
         match byte.is_ascii_graphic() {
             true => out.push(byte),
             false => out.extend_from_slice(format!("%{byte:02X}").as_bytes()),
@@ -236,7 +236,7 @@ fn request(target: &HttpTarget) -> Vec<u8> {
     out
 }
 
-/// Headers in one response; what servers send is a tenth of it.
+/// About ten times the number of headers in a typical response.
 const HEADERS_MAX: usize = 100;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The applications of this machine: their checks, and what the results add up to.
+//! Runs the checks of the local apps and combines their results.
 
 pub mod attempt;
 pub mod duration;
@@ -16,7 +16,7 @@ use attempt::{Outcome, Target};
 use hold::Hold;
 use schedule::{Schedule, Step};
 
-/// The state of an app on one node, as its tag shows it (`interfaces`, section 1).
+/// The state of an app on one node, as its gossip tag reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AppState {
     Unknown,
@@ -40,11 +40,11 @@ impl AppState {
     }
 }
 
-/// One app as the configuration gives it.
+/// The settings of one app.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
     pub name: Box<str>,
-    /// Empty: no instance here, only the app's settings.
+    /// Empty if this node does not serve the app.
     pub checks: Vec<CheckConfig>,
     /// Failures do not count for this long after the start.
     pub grace: Duration,
@@ -62,40 +62,38 @@ pub struct CheckConfig {
     pub fall: u16,
 }
 
-/// What the driver should do for the check with this number.
+/// A task for the driver.
 ///
-/// Checks are numbered from 0 in the order of the configuration; those that a reconfiguration adds go
-/// on counting, so that a number never means another check and late reports find their own.
+/// Checks are numbered from 0. A reconfiguration never reuses a number, so a late report cannot reach the
+/// wrong check.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
     Start {
         check: usize,
         target: Target,
     },
-    /// Give it up: close the connection, or TERM to the group.
+    /// Close the connection, or send TERM to the process group.
     Abort {
         check: usize,
     },
-    /// It did not go: KILL to the group.
+    /// Send KILL to the process group.
     Kill {
         check: usize,
     },
 }
 
-/// One app of this machine.
-///
-/// All its checks must pass. It is unknown until each has its verdict, but down as soon as one is down.
+/// A local app. It is up if all its checks are up, down if any is down, and otherwise unknown.
 pub struct App {
     config: Config,
     /// One for each check of the configuration, in its order.
     checks: Vec<Check>,
-    /// Programs of checks that are no more, told to end.
+    /// Removed checks whose programs have not exited yet.
     retired: Vec<(Target, Check)>,
     next_number: usize,
     grace_until: Instant,
     hold: Hold,
     forced: Option<Forced>,
-    /// What is shown, and since when; [`App::settle`] keeps it.
+    /// The reported state. [`App::update_state`] maintains it.
     state: AppState,
     since: Instant,
     actions: VecDeque<Action>,
@@ -130,9 +128,10 @@ impl App {
         app
     }
 
-    /// The configuration changed. Checks of the same target keep their counters and the run under way;
-    /// runs of checks that are no more are aborted. `grace` begins anew. What is shown stays until new
-    /// checks have their verdicts; if no check stayed, it is unknown again.
+    /// Applies a new configuration and restarts `grace`.
+    ///
+    /// A check with an unchanged target keeps its counters and its current run. Removed checks are aborted.
+    /// The state stays until the new checks have results, or becomes unknown if all checks were replaced.
     pub fn reconfigure(&mut self, config: Config, rng: &mut Rng, now: Instant) {
         let old = core::mem::take(&mut self.config.checks).into_iter().map(|check| check.target);
         let mut old: Vec<(Target, Check)> = old.zip(core::mem::take(&mut self.checks)).collect();
@@ -143,7 +142,7 @@ impl App {
                 kept = true;
                 old.remove(at).1
             } else if let Some(at) = self.retired.iter().position(same) {
-                // Its program still runs: only its own end lets it start again.
+                // The old program is still running and must exit before the next run.
                 let mut check = self.retired.remove(at).1;
                 check.schedule.forget();
                 check
@@ -162,18 +161,17 @@ impl App {
         }
         self.grace_until = now + config.grace;
         self.config = config;
-        self.settle(now);
+        self.update_state(now);
     }
 
-    /// How the attempt of the check with this number ended. Also the report that ends an aborted
-    /// attempt, whose outcome is ignored.
+    /// Handles the end of an attempt. The outcome of an aborted attempt is ignored.
     pub fn handle_attempt(&mut self, now: Instant, check: usize, outcome: Outcome) {
         let counts = self.failures_count(now);
         self.retired.retain(|(_, retired)| retired.number != check);
         if let Some(check) = self.checks.iter_mut().find(|known| known.number == check) {
             check.schedule.handle_report(now, outcome, counts);
         }
-        self.settle(now);
+        self.update_state(now);
     }
 
     pub fn handle_timeout(&mut self, now: Instant) {
@@ -188,7 +186,7 @@ impl App {
                 self.actions.push_back(check.action(step, target));
             }
         }
-        self.settle(now);
+        self.update_state(now);
     }
 
     pub fn poll_action(&mut self) -> Option<Action> {
@@ -201,39 +199,39 @@ impl App {
         earliest(checks.chain([self.hold.until(), self.forced_until()]))
     }
 
-    /// A person says how it is (`None`: the checks decide again), until `until` if given.
+    /// Overrides the state, optionally until a deadline. `None` ends the override.
     pub fn force(&mut self, now: Instant, to: Option<AppState>, until: Option<Instant>) {
         self.forced = to.map(|to| Forced { to, until });
-        self.settle(now);
+        self.update_state(now);
     }
 
-    /// Good again, and shown as down until it was stable for long enough.
+    /// Whether the checks pass again, but `hold_up` still reports the app as down.
     pub fn is_held(&self) -> bool {
         self.hold.until().is_some()
     }
 
-    /// Nobody else is left: better one that may fail again than none.
+    /// Drops the flap penalty. When no other instance is up, an unstable one is better than none.
     pub fn shorten_hold(&mut self, now: Instant) {
         self.hold.shorten();
-        self.settle(now);
+        self.update_state(now);
     }
 
     pub fn config(&self) -> &Config {
         &self.config
     }
-    /// Without checks there is no instance here, only the app's settings; then [`App::state`] is unknown.
+    /// Whether this node serves the app. If not, [`App::state`] is unknown.
     pub fn has_instance(&self) -> bool {
         !self.checks.is_empty()
     }
-    /// No attempt is under way, none has still to end. After a reconfiguration without checks: it can go.
+    /// Whether all attempts have ended, so that a removed app can be dropped.
     pub fn is_idle(&self) -> bool {
         self.retired.is_empty() && self.checks.iter().all(|check| check.schedule.is_idle())
     }
-    /// What the tag shows: forced state, else the checks' verdict after `hold_up`.
+    /// Returns the forced state, or else the combined check result with `hold_up` applied.
     pub fn state(&self) -> AppState {
         self.state
     }
-    /// Forced up or down; `maint` is not what the tag marks as forced.
+    /// Whether the app is forced up or down. Maintenance does not count.
     pub fn is_forced(&self) -> bool {
         self.forced.is_some_and(|forced| forced.to != AppState::Maint)
     }
@@ -241,13 +239,12 @@ impl App {
     pub fn forced_until(&self) -> Option<Instant> {
         self.forced.and_then(|forced| forced.until)
     }
-    /// Since when [`App::state`] is what it is.
+    /// Returns when [`App::state`] last changed.
     pub fn since(&self) -> Instant {
         self.since
     }
 
-    /// For people, of the check that decides: `2/3 failed: connection refused`, `1/2 passed`, `passed`,
-    /// `held for 12s more`. Says how the checks are even while the state is forced.
+    /// Describes the worst check, such as `2/3 failed: connection refused`. A forced state is ignored.
     pub fn summary(&self, now: Instant) -> String {
         if let Some(until) = self.hold.until() {
             let left = until.since(now) + Duration::from_millis(999);
@@ -271,7 +268,7 @@ impl App {
         })
     }
 
-    /// Aborts what runs of checks that are no more, and remembers what has to be waited for.
+    /// Aborts removed checks and keeps track of those whose programs still have to exit.
     fn retire(&mut self, old: Vec<(Target, Check)>, now: Instant) {
         for (target, mut check) in old {
             if let Some(step) = check.schedule.abort(now) {
@@ -281,7 +278,7 @@ impl App {
                 self.retired.push((target, check));
             }
         }
-        // Programs that nothing ends, over many reconfigurations: the oldest are left to the system.
+        // Unkillable programs could pile up over many reloads, so stop tracking the oldest.
         let excess = self.retired.len().saturating_sub(CHECKS_MAX);
         self.retired.drain(..excess);
     }
@@ -290,8 +287,8 @@ impl App {
         now >= self.grace_until
     }
 
-    /// Brings what is shown in line with everything else. Every change ends here.
-    fn settle(&mut self, now: Instant) {
+    /// Recomputes the reported state. Every change must call this.
+    fn update_state(&mut self, now: Instant) {
         if self.forced_until().is_some_and(|until| until <= now) {
             self.forced = None;
         }
@@ -330,7 +327,7 @@ impl Check {
     }
 }
 
-/// How much a check decides; least: most.
+/// Ranks a check for the summary. The worst has the lowest number.
 fn weight(schedule: &Schedule) -> u8 {
     let failing = schedule.last().is_some_and(|(_, outcome)| !outcome.passed());
     match (schedule.state(), failing) {

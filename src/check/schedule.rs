@@ -1,6 +1,6 @@
-//! One check: when it runs, and its rise/fall counters.
+//! The timing and the rise/fall counters of one check.
 //!
-//! How an attempt is made is not known here: the driver does what [`Step`] says and reports how it ended.
+//! The driver performs each [`Step`] and reports the outcome.
 
 use core::time::Duration;
 
@@ -24,7 +24,7 @@ pub struct Schedule {
     last: Option<(Instant, Outcome)>,
     /// Taken off the first interval, so that the checks of one start drift apart. Zero afterwards.
     spread: Duration,
-    /// From run to run at most, until it is up for the first time.
+    /// Caps the interval until the check has been up once.
     pause: Duration,
 }
 
@@ -32,9 +32,9 @@ pub struct Schedule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Start,
-    /// Close the connection, or TERM to the program's group.
+    /// Close the connection, or send TERM to the process group.
     Abort,
-    /// KILL to the group.
+    /// Send KILL to the process group.
     Kill,
 }
 
@@ -57,12 +57,12 @@ enum Phase {
         started: Instant,
         give_up_at: Instant,
     },
-    /// Told to end, not reported as ended.
+    /// Aborted, but not exited yet.
     Ending {
         kill_at: Instant,
         next_at: Instant,
     },
-    /// Killed, and still not reported as ended.
+    /// Killed, but not exited yet.
     Killed {
         missed_at: Instant,
         next_at: Instant,
@@ -70,12 +70,12 @@ enum Phase {
 }
 
 impl Schedule {
-    /// A check that runs for the first time within its interval or a second, for a quick first verdict.
+    /// Schedules the first run within a second, or within the interval if that is shorter.
     pub fn new(config: &CheckConfig, rng: &mut Rng, now: Instant) -> Self {
         let timing = Timing::new(config);
         Self {
             phase: Phase::Waiting { run_at: now + rng.duration_below(timing.interval.min(FIRST_RUN_WITHIN)) },
-            // At most half: `rise` passes should not lie within a moment.
+            // At most half, so that consecutive runs are still spaced out.
             spread: rng.duration_below(timing.interval / 2),
             pause: PAUSE_FIRST,
             timing,
@@ -98,7 +98,8 @@ impl Schedule {
         }
     }
 
-    /// What is due. Call again until `None`. `counts`: whether failures do (not during `grace`).
+    /// Returns a step that is due. Call it until it returns `None`. `counts` is false during `grace`, when
+    /// failures are ignored.
     pub fn handle_timeout(&mut self, now: Instant, counts: bool) -> Option<Step> {
         if now < self.next_deadline() {
             return None;
@@ -118,8 +119,8 @@ impl Schedule {
                 Some(Step::Kill)
             }
             Phase::Killed { .. } => {
-                // Even KILL does not end a program that waits for a dead disk or file server: the
-                // missed run is a failed one, or an app could hang unseen for ever.
+                // A program blocked on a dead disk survives KILL. Count each missed run as a failure, so that
+                // the app goes down.
                 self.count(now, Outcome::Fail("the last run does not end".into()), counts);
                 let next_at = self.next_run(now, now);
                 self.phase = Phase::Killed { missed_at: next_at, next_at };
@@ -143,7 +144,7 @@ impl Schedule {
         }
     }
 
-    /// Gives up a run under way without a verdict. `None` if there is none, or it is ending already.
+    /// Aborts the current run without counting it. Returns `None` if there is nothing to abort.
     pub fn abort(&mut self, now: Instant) -> Option<Step> {
         let Phase::Running { started, .. } = self.phase else { return None };
         let next_at = self.next_run(started, now);
@@ -154,18 +155,18 @@ impl Schedule {
         Some(Step::Abort)
     }
 
-    /// Forgets all results, as if it were new; a run that has to end is waited for all the same.
+    /// Resets all results. An aborted run still has to exit before the next one starts.
     pub fn forget(&mut self) {
         (self.state, self.passes, self.fails, self.last) = (AppState::Unknown, 0, 0, None);
         self.pause = PAUSE_FIRST;
     }
 
-    /// No run is under way, or has still to end.
+    /// Whether no run is active or being aborted.
     pub fn is_idle(&self) -> bool {
         matches!(self.phase, Phase::Waiting { .. })
     }
 
-    /// The end of a run that was told to end has not been reported yet.
+    /// Whether an aborted run has yet to exit.
     pub fn is_ending(&self) -> bool {
         matches!(self.phase, Phase::Ending { .. } | Phase::Killed { .. })
     }
@@ -224,8 +225,9 @@ impl Schedule {
         self.last = Some((now, outcome));
     }
 
-    /// An interval after the start of the last run; at once if that is over. Sooner until it was up once: a check that is
-    /// made once a day must not keep the node from acting for days, nor a server out of DNS that took a minute to boot.
+    /// Returns the time of the next run, normally one interval after the last start.
+    ///
+    /// A check that has never been up runs sooner. Otherwise a daily check would delay the node for days.
     fn next_run(&mut self, started: Instant, now: Instant) -> Instant {
         if self.pause < self.timing.interval {
             return (started + self.pause).max(now);
@@ -249,11 +251,11 @@ impl Timing {
 
 /// The first run of a check comes within this time.
 const FIRST_RUN_WITHIN: Duration = Duration::from_secs(1);
-/// Until there is a verdict; then doubled by each failure, until it is up for the first time.
+/// The initial `pause`. It doubles with each failure once the check is down.
 const PAUSE_FIRST: Duration = Duration::from_secs(10);
-/// From TERM to KILL (`interfaces`, section 3).
+/// The time between TERM and KILL.
 const KILL_AFTER: Duration = Duration::from_secs(2);
-/// Keeps a zero from keeping the loop busy, whatever the configuration says.
+/// Prevents a zero interval from causing a busy loop.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 #[cfg(test)]
@@ -288,7 +290,7 @@ mod tests {
         Outcome::Fail("connection refused".into())
     }
 
-    /// Goes to the next start and says when it was.
+    /// Advances to the next run and returns its start time.
     fn start(check: &mut Schedule) -> Instant {
         let at = check.next_deadline();
         assert_eq!(check.handle_timeout(at, true), Some(Step::Start));
@@ -342,7 +344,7 @@ mod tests {
     fn a_check_made_once_a_day_has_its_first_verdict_soon() {
         let day = Duration::from_secs(86_400);
         let config = CheckConfig { interval: day, ..config(tcp()) };
-        // A server that takes a while to boot is up soon after that, not days.
+        // A server that boots slowly does not wait days for its result.
         for (outcomes, verdict, within) in [
             ("PP", AppState::Up, 30),
             ("FFF", AppState::Down, 30),
@@ -357,7 +359,7 @@ mod tests {
                 assert!(start(&mut check).since(last) >= day / 2, "then as configured, apart from others");
             }
         }
-        // One that never is up is soon checked as seldom as it was configured.
+        // A check that never passes soon falls back to the configured interval.
         let mut check = Schedule::new(&config, &mut Rng::new(1), Instant::ZERO);
         run(&mut check, &"F".repeat(20));
         assert!(start(&mut check).since(check.last().expect("it ran").0) >= day / 2);
@@ -431,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn senseless_settings_do_not_keep_the_loop_busy() {
+    fn extreme_settings_do_not_cause_a_busy_loop() {
         let zero = Duration::ZERO;
         let config = CheckConfig { interval: zero, timeout: zero, rise: 0, fall: 0, ..config(tcp()) };
         let mut check = Schedule::new(&config, &mut Rng::new(1), Instant::ZERO);

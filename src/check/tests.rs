@@ -24,12 +24,12 @@ fn config(checks: Vec<CheckConfig>) -> Config {
     Config { name: "web".into(), checks, grace: Duration::ZERO, hold_up: secs(15) }
 }
 
-/// An app and its machine: what answers, and what only hangs.
+/// An app with simulated targets.
 struct World {
     app: App,
     now: Instant,
     rng: Rng,
-    /// What the target says; `None`: it hangs.
+    /// Whether each target passes. `None` means that it hangs.
     answers: BTreeMap<String, Option<bool>>,
     running: BTreeMap<usize, Target>,
     log: Vec<String>,
@@ -54,7 +54,7 @@ impl World {
         world
     }
 
-    /// From now on: `true` passes, `false` fails, `None` hangs. What is not named passes.
+    /// Makes a target pass, fail or (with `None`) hang. Targets pass by default.
     fn answer(&mut self, target: &CheckConfig, answer: Option<bool>) {
         self.answers.insert(target.target.to_string(), answer);
     }
@@ -168,7 +168,7 @@ fn one_check_that_is_down_makes_the_app_down() {
 }
 
 #[test]
-fn the_summary_is_of_the_check_that_decides() {
+fn the_summary_describes_the_worst_check() {
     let (web, db) = (tcp(80), tcp(5432));
     let mut world = World::up_after(vec![web.clone(), db.clone()], secs(20));
     world.answer(&db, Some(false));
@@ -350,7 +350,8 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 proptest! {
-    /// The world asserts on the way: runs never overlap, what is aborted ran, no deadline keeps the loop busy.
+    /// `World` asserts that runs never overlap, that only running attempts are aborted, and that there is no
+    /// busy loop.
     #[test]
     fn from_any_history_an_app_whose_checks_pass_comes_up(
         events in prop::collection::vec(event(), 0..30),

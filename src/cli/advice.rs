@@ -1,4 +1,4 @@
-//! What `check-config` notes of settings that are right by themselves, and do not do what they seem to.
+//! Warnings from `check-config` about settings that are valid but probably mistakes.
 
 use core::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -10,9 +10,9 @@ use crate::driver::{advertise, files};
 use crate::membership;
 use crate::safety::{MinUp, Verify};
 
-/// A shorter name is like many.
+/// Shorter names resemble too many others to suggest a typo.
 const VARIABLE_MIN: usize = 5;
-/// So many variables of a handler are looked up in its script: each is compared with all of its words.
+/// Limits the work, because each variable is compared with every word of the script.
 const VARIABLES_MAX: usize = 100;
 
 pub fn notes(config: &Config) -> Vec<Problem> {
@@ -83,7 +83,7 @@ fn cluster(config: &Config, note: Note<'_>) {
     }
 }
 
-/// The address at which the others hear this server.
+/// Returns this server's gossip address.
 fn own(config: &Config) -> Option<SocketAddr> {
     config
         .advertise
@@ -98,7 +98,7 @@ fn joins(config: &Config, ip: IpAddr) -> bool {
 
 fn apps(config: &Config, note: Note<'_>) {
     let own = own(config);
-    // Where `join` has the own address: behind a router that may be another one.
+    // Behind NAT, `join` may list this server under a different address.
     let is_another = |addr: SocketAddr| {
         own.is_some_and(|own| joins(config, own.ip()) && own.ip() != addr.ip()) && joins(config, addr.ip())
     };
@@ -126,7 +126,7 @@ fn apps(config: &Config, note: Note<'_>) {
                 note(format!("apps.{name}.checks[{index}].http"), text.into());
             }
         }
-        // One that the file does not set asks as the check does, of which that was said.
+        // The default `verify` copies the check, which has had its own warning.
         let asks_as_check = |port| app.check.checks.iter().any(|check| port_of(&check.target) == Some(port));
         if matches!(app.policy.verify, Some(Verify::Http { port: 443, .. })) && !asks_as_check(443) {
             let text = "uses port 443 without TLS, which web servers refuse; use \"tcp://{addr}:443\"";
@@ -155,7 +155,7 @@ fn never_hears(handler: &delivery::Config) -> bool {
         && handler.events.iter().all(|event| of_apps.contains(event))
 }
 
-/// Names that the handler's script does not have, but one that is like them.
+/// Warns about a variable that the handler's script does not mention if it mentions a similar one.
 fn variables(handler: &delivery::Config, note: Note<'_>) {
     let Some(program) = handler.run.first() else { return };
     let words = files::words_of(Path::new(&**program));
@@ -171,7 +171,7 @@ fn variables(handler: &delivery::Config, note: Note<'_>) {
     }
 }
 
-/// Why the log cannot be opened, as far as that can be told without making it.
+/// Predicts why the log file cannot be opened, without creating it.
 fn no_log(file: &Path) -> Option<String> {
     let folder = file.parent().filter(|folder| !folder.is_dir());
     match folder {
@@ -187,7 +187,7 @@ fn no_log(file: &Path) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// The notes of a file with these parts on fra1 (203.0.113.10), as paths and texts.
+    /// Returns the warnings for these settings on fra1 (203.0.113.10).
     fn notes(parts: &str) -> String {
         let text = format!(r#"{{ "insecure": true, "bind": "203.0.113.10", {parts} }}"#);
         let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Err("no file".into()));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_do_not_do_what_they_seem_to_are_noted() {
+    fn likely_mistakes_cause_warnings() {
         let app = |more: &str| APP.replace("}] }", &format!("}}], {more} }}"));
         let tls = APP.replace("\"tcp\": \"127.0.0.1:80\"", "\"http\": \"http://127.0.0.1:443/\"");
         let event = r#""handlers": { "mail": { "run": ["/x"], "mode": "event", "events": ["app-down"], "apps": [], "quorum": "off" } }"#;

@@ -1,4 +1,4 @@
-//! `check-config`: everything that is wrong at once, or "ok" and what will be in effect.
+//! `check-config`: lists all problems in the configuration, or summarises a valid one.
 
 use core::fmt::Write;
 use std::os::unix::fs::MetadataExt;
@@ -19,8 +19,9 @@ use crate::driver::files::{self, LoadError, LoadErrorKind};
 use crate::driver::statefile::StateFile;
 use crate::limits::CONFIG_FILE_MAX;
 
-/// Parses, validates, looks at permissions and programs. With `show` a good file's effective values
-/// are printed as JSON that is itself a configuration, without keys and without the values of `env`.
+/// Validates the file, its permissions and its programs. Returns the output and the exit code.
+///
+/// With `show`, the output is the effective configuration as JSON, without secrets.
 pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     let (mut config, programs) = match files::load_parts(path) {
         Ok(loaded) => loaded,
@@ -30,7 +31,7 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     config.notes.extend(publishes_private(&config));
     config.notes.extend(advice::notes(&config));
     let mut problems: Vec<Problem> = programs.into_iter().map(|(problem, _)| problem).collect();
-    // With what has the name of the state and is no file, no daemon starts.
+    // The daemon does not start if the state path names something other than a file.
     let state = StateFile::new(Path::new(&*config.state).into()).problem();
     problems.extend(state.map(|text| Problem { line: 0, column: 0, path: String::new(), text }));
     if !problems.is_empty() {
@@ -48,7 +49,7 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     (summary(path, &config), DONE)
 }
 
-/// The file's name shortened, if it is one of thousands of letters, and all problems counted, not those that are shown.
+/// Formats the error. Shortens a very long path, and includes the omitted problems in the count.
 fn error_text(error: &LoadError) -> String {
     let path = error.path.display().to_string();
     let text = error.to_string().replacen(&path, &typed(&path), 1);
@@ -59,13 +60,12 @@ fn error_text(error: &LoadError) -> String {
     text.replacen(&count(shown.len()), &count(shown.len() - 1 + more), 1) + "\n"
 }
 
-/// The same for the daemon that listens at `socket`, and so as its user: root may read and run what that one may not, and
-/// what is that one's own is another's to root.
+/// Runs the check as the user of the daemon at `socket`, because file permissions depend on the user.
 pub fn check_for(socket: &Path, path: &Path) -> (String, u8) {
     check_as_owner(socket, path).unwrap_or_else(|| check_config(path, false))
 }
 
-/// `None`: that is this process's own user, or this one is not root.
+/// Returns `None` unless this process is root and the daemon is not.
 fn check_as_owner(socket: &Path, path: &Path) -> Option<(String, u8)> {
     let owner = socket.metadata().ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())?;
     let mut command = Command::new(trampoline());
@@ -75,7 +75,7 @@ fn check_as_owner(socket: &Path, path: &Path) -> Option<(String, u8)> {
     Some((String::from_utf8_lossy(&checked.stdout).into_owned(), code))
 }
 
-/// Not a note of the file itself: a daemon in the foreground has somebody who reads its standard error.
+/// Only `check-config` warns about this. Standard error is fine for a daemon in the foreground.
 fn logs_nowhere(config: &Config) -> Option<Problem> {
     let text = "not set: the log goes to standard error, which is discarded under `run --cron`; for cron, set it \
          to \"/var/log/picored.log\"";
@@ -83,7 +83,7 @@ fn logs_nowhere(config: &Config) -> Option<Problem> {
     config.log.file.is_none().then_some(note)
 }
 
-/// The same as at the start, where the address to advertise is found out.
+/// Detects the gossip address as the daemon would, and warns if a private one would be published.
 fn publishes_private(config: &Config) -> Option<Problem> {
     let local = config.bind.first().filter(|_| config.advertise.is_none())?;
     let found = advertise::find_advertise(*local, &config.agent.membership.join)?;
@@ -158,7 +158,7 @@ mod tests {
     use crate::config::schema::{APP, CHECK, FILE, HANDLER, LOG, SAFETY};
     use crate::config::section::Key;
 
-    /// A file of the test's own, gone at its end.
+    /// Removed on drop.
     struct File(PathBuf);
 
     impl File {
@@ -203,12 +203,12 @@ mod tests {
           "witness_min": 2, "half_delay": "1s", "minority_delay": "1h", "on_no_quorum": "withdraw_self",
           "node_down_after": "1s", "max_remove": "50%" }, "log": { "level": "debug", "file": "/l", "max_size": "2MiB" } }"#;
 
-    /// All objects of each kind in a configuration, with the table of their keys and what is never shown.
+    /// Returns, for each kind of object, its schema, its hidden keys and its occurrences in `root`.
     fn objects(root: &Value) -> [(&[Key], &[&str], Vec<&Value>); 6] {
         let all = |key: &str| root[key].as_object().into_iter().flat_map(Map::values).collect::<Vec<_>>();
         let checks = all("apps").into_iter().filter_map(|app| app["checks"].as_array()).flatten().collect();
         [
-            (FILE, &["keys", "keys_file", "$schema"], vec![root]), // the last is an editor's
+            (FILE, &["keys", "keys_file", "$schema"], vec![root]), // the last is only for editors
             (APP, &["interval", "timeout", "rise", "fall"], all("apps")), // shown with each check
             (CHECK, &[], checks),
             (HANDLER, &["env", "env_file"], all("handlers")),
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_show_prints_is_the_same_configuration() {
+    fn the_output_of_show_is_an_equivalent_configuration() {
         let file = File::new("show", ALL);
         let (shown, code) = check_config(&file.0, true);
         assert_eq!(code, DONE, "{shown}");
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn show_tells_neither_keys_nor_the_values_of_variables() {
+    fn show_hides_keys_and_the_values_of_variables() {
         let text = r#"{ "keys": ["MDEyMzQ1Njc4OWFiY2RlZg=="], "node": "a",
             "handlers": { "h": { "run": ["/bin/true"], "mode": "event", "env": { "TOKEN": "hush" } } } }"#;
         let (shown, code) = check_config(&File::new("secret", text).0, true);
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_shown_as_one() {
+    fn an_address_is_shown_without_a_confusing_port() {
         for (addr, shown) in [
             ("[::1]:7946", "[::1]:7946"),
             ("[::1:7946]:7946", "::1:7946"),
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_good_file_is_ok_and_says_what_to_note() {
+    fn a_valid_file_is_ok_and_lists_its_warnings() {
         let text = r#"{ "insecure": true, "node": "a", "join": ["b"], "log": { "file": "/l" } }"#;
         let file = File::new("ok", text);
         let (said, code) = check_config(&file.0, false);
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn of_thousands_of_problems_the_first_are_told_and_the_others_counted() {
+    fn problems_beyond_the_limit_are_only_counted() {
         let keys: Vec<String> = (0..3_000).map(|n| format!("\"x{n}\": 1")).collect();
         let (said, code) = check_config(&File::new("many", &format!("{{{}}}", keys.join(","))).0, false);
         assert_eq!((code, said.lines().count()), (CONFIGURATION, 102), "{said}");

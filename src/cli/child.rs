@@ -1,10 +1,11 @@
-//! What picored does between its own start and the program it was started for: the trampoline.
+//! The internal commands that picored runs as child processes.
 //!
-//! Everything that other daemons do between fork and exec is done here, after an exec of picored itself, as
-//! s6's chain-loaders do: `picored __exec [--check] [--user NAME] -- PROGRAM [ARGUMENT…]` never returns if it works.
-//! `picored __store …` writes the state file. Neither is for people.
-//! Descriptors need no care: all that the daemon opens are close-on-exec. What it was started with beyond 0 to 2 and
-//! without that mark (a shell's `3>file`), children have as well: no safe call closes a descriptor that we do not own.
+//! `picored __exec [--check] [--user NAME] -- PROGRAM [ARGUMENT…]` is the trampoline. It does the setup that
+//! other daemons do between fork and exec, and then executes the program. `picored __store …` reads and
+//! writes files.
+//!
+//! All descriptors that picored opens are close-on-exec. Inherited ones, such as a shell's `3>file`, reach
+//! the child, because safe Rust cannot close them.
 
 use core::fmt;
 use std::ffi::{OsStr, OsString};
@@ -27,28 +28,28 @@ use crate::driver::statefile::StateFile;
 use crate::driver::{files, keyfile, lock, log};
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 
-/// As handlers say it, and mail's programs: try again later.
-const NOT_NOW: u8 = 75;
-/// As shells say it: the program is there but cannot be run.
+/// `EX_TEMPFAIL`: try again later.
+const TEMPORARY_FAILURE: u8 = 75;
+/// The shell's exit code for a program that cannot be executed.
 const CANNOT_RUN: u8 = 126;
-/// As shells say it: there is no such program.
+/// The shell's exit code for a missing program.
 const NOT_FOUND: u8 = 127;
-/// Users and groups are looked for in files of this size at most.
+/// The size limit for `/etc/passwd` and `/etc/group`.
 const PASSWD_MAX: u64 = 1 << 20;
 
-/// `args` follow the word [`EXEC`]. Returns only if the program could not be run: the exit code.
+/// Runs [`EXEC`]. Returns an exit code only if the program could not be executed.
 pub fn exec(args: impl Iterator<Item = OsString>) -> u8 {
     let failure = match parse(args) {
-        Ok(job) => become_it(&job),
+        Ok(job) => exec_program(&job),
         Err(failure) => failure,
     };
-    // Standard error is the pipe that the daemon reads; if it is gone there is nobody to tell.
+    // If the parent has closed the pipe, the error cannot be reported anywhere.
     let _ = io::Write::write_all(&mut io::stderr(), format!("picored: {failure}\n").as_bytes());
     failure.code
 }
 
 struct Job {
-    /// Of no use to anybody but the daemon that started it.
+    /// A check is killed when the daemon dies.
     is_check: bool,
     user: Option<OsString>,
     argv: Vec<OsString>,
@@ -82,8 +83,8 @@ fn parse(mut args: impl Iterator<Item = OsString>) -> Result<Job, Failure> {
     Ok(Job { is_check, user, argv: args.collect() })
 }
 
-/// Becomes the program, or says why it cannot.
-fn become_it(job: &Job) -> Failure {
+/// Executes the program. Returns only on failure.
+fn exec_program(job: &Job) -> Failure {
     let Some((name, args)) = job.argv.split_first() else {
         return failure(format!("{EXEC}: no program given"));
     };
@@ -103,33 +104,33 @@ fn become_it(job: &Job) -> Failure {
     }
     let mut command = Command::new(&program);
     command.args(args).arg0(name);
-    match enter(job.user.as_deref()) {
-        // What the operator set stays.
+    match switch_user(job.user.as_deref()) {
+        // A configured HOME takes precedence.
         Ok(home) if std::env::var_os("HOME").is_none() => command.env("HOME", home),
         Ok(_) => &mut command,
         Err(failure) => return failure,
     };
-    // If the daemon is killed nobody watches its time any more, and the next one begins anew. Last, for who becomes another
-    // user loses it.
+    // Nothing would time out the check once the daemon is dead. This comes last, because changing the user
+    // clears the setting.
     if job.is_check {
         let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
     }
     explain(&program, &command.exec())
 }
 
-/// Whether the disk with the program may not be mounted: it comes back, and nobody says `reload` then. What there is of the
-/// way to the program ends in an empty folder.
-fn is_away(program: &Path) -> bool {
+/// Whether the program's nearest existing directory is empty, like an unused mount point. Such a failure is
+/// retried, because the disk may be mounted later.
+fn may_be_unmounted(program: &Path) -> bool {
     let mut folders = program.ancestors().skip(1).filter_map(|folder| std::fs::read_dir(folder).ok());
     folders.next().is_some_and(|mut entries| entries.next().is_none())
 }
 
 fn explain(program: &Path, error: &io::Error) -> Failure {
-    let is_away = is_away(program);
+    let may_be_unmounted = may_be_unmounted(program);
     let program = program.display();
     match error.kind() {
-        io::ErrorKind::NotFound if is_away => Failure {
-            code: NOT_NOW,
+        io::ErrorKind::NotFound if may_be_unmounted => Failure {
+            code: TEMPORARY_FAILURE,
             text: format!("cannot run {program} now: its directory is empty; is its disk mounted?"),
         },
         io::ErrorKind::NotFound => Failure {
@@ -139,24 +140,24 @@ fn explain(program: &Path, error: &io::Error) -> Failure {
         io::ErrorKind::PermissionDenied => {
             failure(format!("cannot run {program}: not executable for this user"))
         }
-        _ if is_of_the_moment(error) => {
-            Failure { code: NOT_NOW, text: format!("cannot run {program} now: {error}") }
+        _ if is_temporary(error) => {
+            Failure { code: TEMPORARY_FAILURE, text: format!("cannot run {program} now: {error}") }
         }
         _ => failure(format!("cannot run {program}: {error}")),
     }
 }
 
-/// No memory, no descriptor, too many processes, a script that is being written: that passes.
-fn is_of_the_moment(error: &io::Error) -> bool {
-    let passes =
+/// Whether the error may go away by itself, such as a lack of memory.
+fn is_temporary(error: &io::Error) -> bool {
+    let temporary =
         [Errno::AGAIN, Errno::NOMEM, Errno::MFILE, Errno::NFILE, Errno::TXTBSY, Errno::IO, Errno::STALE];
-    Errno::from_io_error(error).is_some_and(|error| passes.contains(&error))
+    Errno::from_io_error(error).is_some_and(|error| temporary.contains(&error))
 }
 
-/// A signal that our own parent ignored (`nohup` does so) would be ignored by the program too. One that has
-/// a handler is reset by exec, so each gets one; SIGPIPE is reset by [`Command::exec`].
-/// TERM is left out: one that came before the exec would be swallowed, and the daemon has a handler for it,
-/// so it is never ignored here.
+/// Keeps the program from inheriting ignored signals, as under `nohup`.
+///
+/// Exec resets every signal that has a handler, so this installs handlers. [`Command::exec`] resets SIGPIPE.
+/// TERM is left out because a handler could swallow it before the exec, and the parent never ignores it.
 fn reset_signals() {
     let signals = [
         Signal::HUP,
@@ -170,11 +171,11 @@ fn reset_signals() {
         Signal::TTIN,
         Signal::TTOU,
     ];
-    // Forgetting would leave nothing behind either: exec comes next.
+    // The handlers must stay installed until the exec.
     core::mem::forget(signal_hook_mio::v1_0::Signals::new(signals.map(Signal::as_raw)));
 }
 
-/// A name without a slash is looked for as a shell does.
+/// Searches PATH for a name without a slash.
 fn find(name: &Path) -> PathBuf {
     if name.as_os_str().as_encoded_bytes().contains(&b'/') {
         return name.to_owned();
@@ -185,8 +186,8 @@ fn find(name: &Path) -> PathBuf {
     found.unwrap_or_else(|| name.to_owned())
 }
 
-/// Takes on the user with all groups, and gives the home directory.
-fn enter(user: Option<&OsStr>) -> Result<OsString, Failure> {
+/// Switches to the user and the user's groups. Returns the home directory.
+fn switch_user(user: Option<&OsStr>) -> Result<OsString, Failure> {
     let own = Account { name: "", uid: getuid(), gid: getgid(), home: "/" };
     let passwd = read_limited("/etc/passwd")?;
     let Some(user) = user.map(OsStr::to_string_lossy) else {
@@ -204,7 +205,7 @@ fn enter(user: Option<&OsStr>) -> Result<OsString, Failure> {
     }
     let mut groups = groups_of(&read_limited("/etc/group")?, account.name);
     groups.push(account.gid);
-    // The user last: afterwards the rest is not permitted any more.
+    // Change the uid last, because the other calls need root.
     let done = rustix::thread::set_thread_groups(&groups)
         .and_then(|()| rustix::thread::set_thread_gid(account.gid))
         .and_then(|()| rustix::thread::set_thread_uid(account.uid));
@@ -220,7 +221,7 @@ struct Account<'a> {
     home: &'a str,
 }
 
-/// Damaged lines are passed over. (A static musl binary has no NSS: other sources of users are not seen.)
+/// Skips damaged lines. A static musl binary has no NSS, so this file is the only source of users.
 fn accounts(passwd: &str) -> impl Iterator<Item = Account<'_>> {
     passwd.lines().filter_map(|line| {
         let mut fields = line.split(':');
@@ -246,27 +247,25 @@ fn number(text: &str) -> Option<u32> {
     text.parse().ok().filter(|&n| n != u32::MAX)
 }
 
-/// Empty if it is not there.
+/// Returns an empty string if the file is missing.
 fn read_limited(path: &str) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path)
         .and_then(|file| io::Read::read_to_end(&mut io::Read::take(file, PASSWD_MAX), &mut bytes));
     match read {
-        Err(error) if is_of_the_moment(&error) => {
-            Err(Failure { code: NOT_NOW, text: format!("cannot read {path} now: {error}") })
+        Err(error) if is_temporary(&error) => {
+            Err(Failure { code: TEMPORARY_FAILURE, text: format!("cannot read {path} now: {error}") })
         }
         _ => Ok(String::from_utf8_lossy(&bytes).into_owned()),
     }
 }
 
-/// Works with files for the daemon, whose loop waits for no disk: `args` say with what. Prints what a person should know
-/// of it.
+/// Performs a file operation for the daemon, whose event loop must not block on a disk.
 pub fn store(mut args: impl Iterator<Item = OsString>) -> u8 {
-    // What is typed at a terminal is for the daemon alone.
+    // Do not receive the terminal's signals.
     let _ = rustix::process::setsid();
-    // Where all processes of a machine or a service are told to end at once, this is to be done before. The daemon waits
-    // for that, but not for ever.
-    // A limit of file sizes makes a write fail, as a full disk does.
+    // Finish the write even if a shutdown signals all processes at once. Catching XFSZ turns a file size
+    // limit into an ordinary write error.
     let ends = [Signal::TERM, Signal::INT, Signal::HUP, Signal::XFSZ].map(Signal::as_raw);
     core::mem::forget(signal_hook_mio::v1_0::Signals::new(ends));
     match args.next() {
@@ -294,17 +293,17 @@ pub fn store(mut args: impl Iterator<Item = OsString>) -> u8 {
     }
 }
 
-/// Opens what the daemon will write to, `log FILE` or `state FILE`, as the daemon will. Only whether that ends matters.
+/// Opens `log FILE` or `state FILE` as the daemon will, to find out whether that blocks.
 fn try_file(mut args: impl Iterator<Item = OsString>) {
     let (what, path) = (args.next(), PathBuf::from(args.next().unwrap_or_default()));
     match what {
-        Some(what) if what == LOG && is_pipe(&path) => {} // to close it would end its reader
+        Some(what) if what == LOG && is_pipe(&path) => {} // closing it would end its reader
         Some(what) if what == LOG => drop(LogFile::open(&path, u64::MAX)),
         _ => lock::try_file(&path),
     }
 }
 
-/// Reads the configuration, `FILE LOG`, and prints what the disk said to that.
+/// Loads the configuration and prints the result of each disk access. The arguments are `FILE LOG`.
 fn read(mut args: impl Iterator<Item = OsString>) -> u8 {
     let mut disk = Disk::Noted(Vec::new());
     let path = PathBuf::from(args.next().unwrap_or_default());
@@ -322,49 +321,49 @@ fn print_notes(disk: Disk) -> u8 {
     }
 }
 
-/// Writes the gossip keys: `FILE`, and on standard input the keys and, behind a NUL, what the file held.
+/// Writes the key file `FILE`. Standard input holds the new keys, a NUL and the expected old keys.
 fn write_keys(mut args: impl Iterator<Item = OsString>) -> u8 {
     let mut text = String::new();
     let _ = io::Read::read_to_string(&mut io::Read::take(io::stdin(), CONFIG_FILE_MAX as u64), &mut text);
     let Some((keys, known)) = text.split_once('\0') else { return 1 };
-    // What holds no key is no file of keys.
+    // `parse_file` rejects an empty list.
     let ring = |text| keys::parse_file(text).unwrap_or_default();
     let path = PathBuf::from(args.next().unwrap_or_default());
-    tell(keyfile::write(&path, &ring(keys), &ring(known)))
+    report_write(keyfile::write(&path, &ring(keys), &ring(known)))
 }
 
-/// Prints what a person should know of what was written, or why it was not.
-fn tell(written: Result<Option<String>, String>) -> u8 {
-    let (said, code) = match written {
-        Ok(doubt) => (doubt.unwrap_or_default(), 0),
+/// Prints the warning or error of a write and returns the exit code.
+fn report_write(written: Result<Option<String>, String>) -> u8 {
+    let (message, code) = match written {
+        Ok(warning) => (warning.unwrap_or_default(), 0),
         Err(why) => (why, 1),
     };
-    if !said.is_empty() {
-        print(&said);
+    if !message.is_empty() {
+        print(&message);
     }
     code
 }
 
 /// Writes the state file: `DAEMON LENGTH UNREAD PATH`, and the state on standard input.
 fn store_state(mut args: impl Iterator<Item = OsString>) -> u8 {
-    // If the daemon dies, the next one has the file to itself.
+    // Die with the daemon, so that this process cannot overwrite its successor's state.
     let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
     let mut word = || args.next().unwrap_or_default();
-    // It was gone before that.
+    // The daemon may have died before the call above.
     if *parent_id().to_string() != *word() {
         return 1;
     }
     let (length, unread, path) = (word(), word() == "true", word());
     let mut text = String::new();
     let _ = io::Read::read_to_string(&mut io::Read::take(io::stdin(), STATE_FILE_MAX as u64 + 1), &mut text);
-    // Whoever ends in the middle of it leaves the state as it was.
+    // Keep the old state if the input is incomplete.
     if *text.len().to_string() != *length.to_string_lossy() {
         return 1;
     }
-    tell(StateFile::found(path.into(), unread).write(&text))
+    report_write(StateFile::found(path.into(), unread).write(&text))
 }
 
-/// Without a panic if nobody listens any more.
+/// Unlike `println!`, this does not panic on a closed pipe.
 pub(super) fn print(line: &str) {
     let _ = io::Write::write_all(&mut io::stdout(), format!("{line}\n").as_bytes());
 }
@@ -386,14 +385,15 @@ mod tests {
     }
 
     #[test]
-    fn a_user_is_in_the_groups_that_name_it_whole() {
+    fn group_members_match_by_their_whole_name() {
         let groups: Vec<_> = groups_of(GROUP, "web").iter().map(|gid| gid.as_raw()).collect();
         assert_eq!(groups, [4, 7]);
     }
 
-    /// Goal: a handler on a disk that is mounted late, or again, is tried again; one that is not installed is left to others.
+    /// A handler on a disk that is mounted late is retried. A handler that is not installed is left to other
+    /// nodes.
     #[test]
-    fn a_program_behind_an_empty_folder_is_missing_for_the_moment_only() {
+    fn a_program_under_an_empty_directory_is_a_temporary_failure() {
         let disk = std::env::temp_dir().join(format!("picored-child-{}", std::process::id()));
         let code = |program: &str| {
             let program = disk.join(program);
@@ -402,7 +402,7 @@ mod tests {
         };
         assert_eq!(code("dns"), NOT_FOUND);
         std::fs::create_dir(&disk).unwrap();
-        assert_eq!([code("dns"), code("handlers/dns")], [NOT_NOW; 2]);
+        assert_eq!([code("dns"), code("handlers/dns")], [TEMPORARY_FAILURE; 2]);
         std::fs::write(disk.join("mail"), "").unwrap();
         assert_eq!([code("dns"), code("handlers/dns")], [NOT_FOUND; 2]);
         std::fs::remove_dir_all(&disk).unwrap();

@@ -1,4 +1,4 @@
-//! Asks the daemon, and turns its reply into text and an exit code.
+//! Finds the daemon's control socket, sends a request and reads the reply.
 
 use core::time::Duration;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -17,22 +17,21 @@ use crate::control::text::{typed, visible};
 use crate::driver::control::connect;
 use crate::limits::{CLIENT_BACKLOG_MAX, CONFIG_FILE_MAX, REQUEST_MAX};
 
-/// For each line from the daemon: it never blocks, so it is gone or hangs.
+/// The default wait for a line. The daemon never blocks, so a longer silence means that it is stuck.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
-/// `stop` and `leave` wait for the handler that runs; longer than any sane timeout of one.
+/// The wait for a reply that depends on a running handler.
 pub const END_TIMEOUT: Duration = Duration::from_secs(3_600);
 pub const RESTART_POLL: Duration = Duration::from_millis(50);
-/// One that went away is waited for so long: where nobody restarts it, none comes.
-const GONE_MAX: Duration = Duration::from_secs(2);
+/// How long to retry after the daemon closed the connection, in case it is restarting.
+const RECONNECT_MAX: Duration = Duration::from_secs(2);
 
-/// Where the daemon of a configuration is found.
+/// The paths that identify a configuration's daemon.
 pub struct Named {
     pub control: PathBuf,
     pub state: PathBuf,
 }
 
-/// The file is read leniently: what is wrong with it is `check-config`'s to say, and a user who may not read it gets the
-/// defaults.
+/// Reads the paths without validating the file. Returns the defaults if the file is unreadable.
 pub fn named(config: &Path) -> Named {
     let mut bytes = Vec::new();
     if let Ok(file) = std::fs::File::open(config) {
@@ -43,17 +42,17 @@ pub fn named(config: &Path) -> Named {
     let path = |key: &str, default: &str| {
         let value = match &found {
             Some(value) => value.get(key).and_then(Value::as_str).map(str::to_owned),
-            // With a comma too few it is no JSON, and a daemon may run with the file as it was.
-            None => text_behind(&text, key),
+            // The file may have been broken by an edit after the daemon started.
+            None => find_string_value(&text, key),
         };
         PathBuf::from(value.as_deref().unwrap_or(default))
     };
     Named { control: path("control", CONTROL_DEFAULT), state: path("state", STATE_DEFAULT) }
 }
 
-/// Why a file that a person names is no configuration at all. Its daemon would be sought at the default socket, where another
-/// one may answer. What else is wrong with it is `check-config`'s to say.
-pub fn look_at(config: &Path) -> Result<(), String> {
+/// Checks that the file given with `--config` looks like a configuration. Otherwise a mistyped path would
+/// send the command to the daemon at the default socket.
+pub fn require_config(config: &Path) -> Result<(), String> {
     let reason = |error: io::Error| match error.kind() {
         io::ErrorKind::NotFound => "there is no such file".to_owned(),
         _ => without_number(&error),
@@ -76,14 +75,14 @@ pub fn look_at(config: &Path) -> Result<(), String> {
     }
 }
 
-/// An error in words, without Rust's "(os error 2)".
+/// Formats an error without Rust's "(os error 2)".
 pub fn without_number(error: &io::Error) -> String {
     let text = error.to_string();
     text.split(" (os error").next().unwrap_or_default().to_owned()
 }
 
-/// The string that follows the first place where `key` stands as a key.
-fn text_behind(text: &str, key: &str) -> Option<String> {
+/// Finds the first string value of `key` in text that is not valid JSON.
+fn find_string_value(text: &str, key: &str) -> Option<String> {
     let quoted = format!("\"{key}\"");
     let mut places =
         text.split(quoted.as_str()).skip(1).filter_map(|rest| rest.trim_start().strip_prefix(':'));
@@ -92,11 +91,11 @@ fn text_behind(text: &str, key: &str) -> Option<String> {
     value.as_str().map(str::to_owned)
 }
 
-/// Why there is no answer.
+/// The exit code and message of a failed command.
 pub struct Failure {
     pub code: u8,
     pub text: String,
-    /// The daemon took the connection and ended.
+    /// The daemon accepted the connection and then closed it.
     pub is_gone: bool,
 }
 
@@ -105,7 +104,7 @@ impl Failure {
         Self { code, text, is_gone: false }
     }
 
-    /// `doing`: "connect to", "read from". `waited`: for how long; not at all for a connection.
+    /// `doing` is a phrase such as "read from". `waited` is the timeout, which is zero for connecting.
     fn of(error: &io::Error, doing: &str, socket: &Path, waited: Duration) -> Self {
         use io::ErrorKind as Kind;
         let place = typed(&socket.to_string_lossy());
@@ -137,28 +136,28 @@ impl Failure {
 pub struct Connection<'a> {
     stream: BufReader<UnixStream>,
     socket: &'a Path,
-    /// How long each line is waited for.
-    patience: Duration,
+    /// The read timeout for each line.
+    timeout: Duration,
 }
 
 impl<'a> Connection<'a> {
-    /// With the first line of the reply. One that goes away without a word may restart, since another person says so: then the
-    /// next one is asked.
+    /// Sends the request and reads the first line. Retries if the daemon closes the connection, because it
+    /// may be restarting.
     pub fn begin(socket: &'a Path, request: &Request) -> Result<(Self, Reply), Failure> {
         let start = std::time::Instant::now();
         let mut gone = None;
         loop {
             let begun = Self::ask(socket, request).and_then(|mut connection| {
-                // As long as the handler may run.
+                // Version 0.1.0 runs the handler before it replies.
                 if matches!(request, Request::TestHandler { .. }) {
-                    connection.set_patience(Some(END_TIMEOUT))?;
+                    connection.set_timeout(Some(END_TIMEOUT))?;
                 }
                 let reply = connection.reply()?;
                 Ok((connection, reply))
             });
             match begun {
                 Err(failure) if failure.code == exit::NO_DAEMON && (failure.is_gone || gone.is_some()) => {
-                    if start.elapsed() >= GONE_MAX {
+                    if start.elapsed() >= RECONNECT_MAX {
                         return Err(gone.unwrap_or(failure));
                     }
                     gone.get_or_insert(failure);
@@ -171,7 +170,7 @@ impl<'a> Connection<'a> {
 
     fn ask(socket: &'a Path, request: &Request) -> Result<Self, Failure> {
         let line = request.to_line();
-        // The daemon would hang up in the middle of it.
+        // The daemon would close the connection without an explanation.
         if line.len() >= REQUEST_MAX {
             let text = format!(
                 "the command is too long: the request has {} bytes and must be under {REQUEST_MAX}",
@@ -185,23 +184,22 @@ impl<'a> Connection<'a> {
         stream.set_read_timeout(Some(TIMEOUT)).map_err(failed)?;
         stream.set_write_timeout(Some(TIMEOUT)).map_err(failed)?;
         stream.write_all(format!("{line}\n").as_bytes()).map_err(failed)?;
-        Ok(Self { stream: BufReader::new(stream), socket, patience: TIMEOUT })
+        Ok(Self { stream: BufReader::new(stream), socket, timeout: TIMEOUT })
     }
 
-    /// `None`: for ever.
-    pub fn set_patience(&mut self, timeout: Option<Duration>) -> Result<(), Failure> {
-        self.patience = timeout.unwrap_or(Duration::MAX);
+    /// `None` disables the timeout.
+    pub fn set_timeout(&mut self, timeout: Option<Duration>) -> Result<(), Failure> {
+        self.timeout = timeout.unwrap_or(Duration::MAX);
         let set = self.stream.get_ref().set_read_timeout(timeout);
         set.map_err(|error| self.failed(&error))
     }
 
     fn failed(&self, error: &io::Error) -> Failure {
-        Failure::of(error, "read from", self.socket, self.patience)
+        Failure::of(error, "read from", self.socket, self.timeout)
     }
 
-    /// Waits until there is something to read. False: who reads our output is gone (`events -f | head`), which a write
-    /// would tell only at the next event.
-    pub fn waits_for_reader(&self) -> bool {
+    /// Waits for the next line. Returns false as soon as standard output is closed, as in `events -f | head`.
+    pub fn wait_for_line(&self) -> bool {
         let output = io::stdout();
         let mut both =
             [PollFd::new(self.stream.get_ref(), PollFlags::IN), PollFd::new(&output, PollFlags::empty())];
@@ -209,10 +207,10 @@ impl<'a> Connection<'a> {
         !both[1].revents().intersects(PollFlags::ERR | PollFlags::HUP)
     }
 
-    /// The next line without its newline; `None`: that was all.
+    /// Returns the next line without its newline, or `None` at the end.
     pub fn line(&mut self) -> Result<Option<String>, Failure> {
         let mut line = String::new();
-        // Whatever listens there, it cannot make us grow without end.
+        // Limit the memory that a misbehaving peer can make us use.
         let limit = 2 * CLIENT_BACKLOG_MAX as u64;
         let got = (&mut self.stream).take(limit).read_line(&mut line);
         let got = got.map_err(|error| self.failed(&error))?;
@@ -220,7 +218,7 @@ impl<'a> Connection<'a> {
         Ok((got > 0).then_some(line))
     }
 
-    /// The next line, which there must be, unless it is a refusal.
+    /// Reads the next line. A refusal or the end of the stream is an error.
     pub fn reply(&mut self) -> Result<Reply, Failure> {
         let gone = io::Error::from(io::ErrorKind::UnexpectedEof);
         let line = self.line()?.ok_or_else(|| self.failed(&gone))?;
@@ -270,7 +268,7 @@ fn invalid(error: &str) -> Failure {
     Failure::new(exit::SYSTEM, format!("invalid answer from the daemon: {error}"))
 }
 
-/// The one line with which most requests are answered.
+/// Sends a request whose reply is a single line.
 pub fn reply_to(socket: &Path, request: &Request) -> Result<Reply, Failure> {
     Connection::begin(socket, request).map(|(_, reply)| reply)
 }
@@ -280,7 +278,7 @@ pub mod tests {
     use super::*;
     use std::os::unix::net::UnixListener;
 
-    /// A daemon that reads one line and says `reply`.
+    /// Starts a mock daemon that reads one line and sends `reply`.
     pub fn daemon(name: &str, reply: &'static str) -> PathBuf {
         let path = std::env::temp_dir().join(format!("picored-client-{}-{name}", std::process::id()));
         let _ = std::fs::remove_file(&path);
@@ -300,7 +298,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_reply_comes_back_and_a_refusal_is_one() {
+    fn replies_refusals_and_closed_connections_are_distinguished() {
         let path = daemon("done", "{\"ok\":true,\"message\":\"here\"}\n");
         assert_eq!(asked(&path, &Request::Ping).as_deref(), Ok("{\"ok\":true,\"message\":\"here\"}"));
         let path = daemon("refused", "{\"error\":\"no\"}\n");
@@ -310,12 +308,12 @@ pub mod tests {
     }
 
     #[test]
-    fn who_gives_no_answer_is_said_to_have_had_the_time_that_it_had() {
+    fn a_timeout_error_states_the_actual_timeout() {
         let path = std::env::temp_dir().join(format!("picored-client-{}-mute", std::process::id()));
         let _ = std::fs::remove_file(&path);
         let _mute = UnixListener::bind(&path).unwrap();
         let failure = Connection::ask(&path, &Request::Ping).and_then(|mut connection| {
-            connection.set_patience(Some(Duration::from_secs(1)))?;
+            connection.set_timeout(Some(Duration::from_secs(1)))?;
             connection.reply()
         });
         let failure = failure.expect_err("nobody answers");
@@ -324,7 +322,7 @@ pub mod tests {
     }
 
     #[test]
-    fn the_socket_is_what_the_configuration_says_even_if_the_rest_is_wrong() {
+    fn the_socket_is_found_in_an_invalid_configuration() {
         let path = std::env::temp_dir().join(format!("picored-client-{}.json", std::process::id()));
         std::fs::write(&path, r#"{"control":"/tmp/x.sock","nonsense":[1]}"#).unwrap();
         assert_eq!(named(&path).control, PathBuf::from("/tmp/x.sock"));

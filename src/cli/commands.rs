@@ -6,16 +6,16 @@ use std::path::Path;
 
 use crate::cli::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, TIMEOUT, reply_to};
 use crate::cli::withdraw::{self, Withdrawn};
-use crate::cli::{complain, exit, has_colour, plan, print, print_then, render, screen, unwritten};
+use crate::cli::{complain, exit, has_colour, plan, print, print_then, render, screen, write_failed};
 use crate::control::text::visible;
 use crate::control::{ForceTo, Joined, Pinged, Rehearsed, Request, Status, Switch, Synced, Trying};
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRYING_CLIENTS_MAX};
 
-/// The program that takes the daemon's place answers by then.
+/// How long `restart` waits for the new process to respond.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
-/// Between two lines of the reply to `join`: others may have begun before us.
+/// The wait for each line of `join`. Another client's join may run first.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2 * JOIN_TIME_MAX.as_secs() + TIMEOUT.as_secs());
-/// Between two lines of the reply to `ping`: all who may try at once can share one place.
+/// The wait for each line of `ping`. Concurrent clients may have to take turns.
 const PING_TIMEOUT: Duration =
     Duration::from_secs(TRYING_CLIENTS_MAX as u64 * PING_TIME_MAX.as_secs() + TIMEOUT.as_secs());
 
@@ -72,7 +72,7 @@ fn show_reply(socket: &Path, request: &Request, json: bool) -> Result<u8, Failur
     Ok(print_then(&if json { reply.line + "\n" } else { text }, code))
 }
 
-/// Nobody answers, or nobody can be asked.
+/// Reports a failure of `status`. Nagios expects it on the first line of standard output.
 pub fn no_status(text: &str, json: bool) -> u8 {
     if json {
         complain(text);
@@ -82,14 +82,14 @@ pub fn no_status(text: &str, json: bool) -> u8 {
 }
 
 fn events(socket: &Path, request: &Request, follow: bool, json: bool) -> Result<u8, Failure> {
-    // The first line says how many there are: they come line by line anyway.
+    // The count in the first line is not needed.
     let (mut connection, _) = Connection::begin(socket, request)?;
     if follow {
-        connection.set_patience(None)?;
+        connection.set_timeout(None)?;
     }
     let colour = has_colour();
     let mut out = io::stdout().lock();
-    while !follow || connection.waits_for_reader() {
+    while !follow || connection.wait_for_line() {
         let Some(line) = connection.line()? else {
             return Ok(if follow { exit::NO_DAEMON } else { exit::DONE });
         };
@@ -98,13 +98,13 @@ fn events(socket: &Path, request: &Request, follow: bool, json: bool) -> Result<
             false => screen::event(&Reply::new(line)?.parse()?, out.is_terminal(), colour),
         };
         if let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-            return Ok(unwritten(&error));
+            return Ok(write_failed(&error));
         }
     }
     Ok(exit::DONE)
 }
 
-/// The lines of a reply that come one by one, each given to `take`. A refusal among them ends them.
+/// Passes each line of a counted reply to `take`. Stops at a refusal.
 fn each_line(
     socket: &Path,
     request: &Request,
@@ -113,14 +113,14 @@ fn each_line(
 ) -> Result<(), Failure> {
     let (mut connection, reply) = Connection::begin(socket, request)?;
     let Trying { count } = reply.parse()?;
-    connection.set_patience(Some(timeout))?;
+    connection.set_timeout(Some(timeout))?;
     for _ in 0..count {
         take(connection.reply()?)?;
     }
     Ok(())
 }
 
-/// As JSON each line as it comes; for people one table of all, also if some were not tried in the end.
+/// Prints each JSON line as it arrives, or one table at the end, even if the reply is incomplete.
 fn ping(socket: &Path, request: &Request, json: bool) -> Result<u8, Failure> {
     let mut all: Vec<Pinged> = Vec::new();
     let over = each_line(socket, request, PING_TIMEOUT, &mut |reply| {
@@ -154,19 +154,19 @@ fn join(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> 
     Ok(print(&format!("To keep an address after a restart, add it to \"join\" in {file}\n")))
 }
 
-/// Says what the daemon says, until it is gone.
+/// Prints the daemon's messages until it closes the connection.
 fn wait_for_exit(socket: &Path, request: &Request) -> Result<u8, Failure> {
     let (mut connection, mut reply) = match Connection::begin(socket, request) {
-        // Another person was faster.
+        // Another client has just stopped the daemon.
         Err(failure) if failure.is_gone && *request == Request::Stop => return Ok(print("stopped\n")),
         begun => begun?,
     };
-    connection.set_patience(Some(END_TIMEOUT))?;
+    connection.set_timeout(Some(END_TIMEOUT))?;
     loop {
         print(&render::done(&reply.parse()?));
-        // It left, and its address stays: a person has to take that out.
+        // `leave` fails if an address stays published, because the operator has to remove it.
         let code = exit::done_if(reply.value["published"].as_array().is_none_or(Vec::is_empty));
-        // A daemon that is gone closes without a word, or resets: either way it has ended.
+        // Both the end of the stream and a reset mean that the daemon has exited.
         match connection.line() {
             Ok(Some(next)) => reply = Reply::new(next)?,
             Ok(None) => return Ok(code),
@@ -176,20 +176,20 @@ fn wait_for_exit(socket: &Path, request: &Request) -> Result<u8, Failure> {
     }
 }
 
-/// Done when a daemon answers again: the new program may not start.
-fn restart(socket: &Path, request: &Request, patience: Duration) -> Result<u8, Failure> {
+/// Succeeds only once the new process responds, because it may fail to start.
+fn restart(socket: &Path, request: &Request, timeout: Duration) -> Result<u8, Failure> {
     wait_for_exit(socket, request)?;
     let start = std::time::Instant::now();
     loop {
         match reply_to(socket, &Request::Ping) {
             Ok(_) => return Ok(print("restarted\n")),
-            Err(failure) if failure.code == exit::NO_DAEMON && start.elapsed() < patience => {
+            Err(failure) if failure.code == exit::NO_DAEMON && start.elapsed() < timeout => {
                 std::thread::sleep(RESTART_POLL);
             }
-            // It runs, waits for its address, and says so.
+            // The new process is running but still waits for its address.
             Err(failure) if failure.code == exit::REFUSED => return Err(failure),
             Err(Failure { text, .. }) => {
-                let secs = patience.as_secs();
+                let secs = timeout.as_secs();
                 let text = format!("the daemon stopped and is not back after {secs} s (see its log): {text}");
                 return Err(Failure::new(exit::SYSTEM, text));
             }
@@ -224,14 +224,14 @@ mod tests {
     #[test]
     fn a_restart_is_done_when_a_daemon_answers_again() {
         let restarts = "{\"ok\":true,\"message\":\"restarts\"}\n";
-        let code = |path: &Path, patience| restart(path, &Request::Restart, patience).map_err(|f| f.code);
+        let code = |path: &Path, timeout| restart(path, &Request::Restart, timeout).map_err(|f| f.code);
         let gone = daemon("restart-gone", restarts);
         assert_eq!(code(&gone, Duration::from_millis(200)), Err(exit::SYSTEM));
         let path = std::env::temp_dir().join(format!("picored-client-{}-restart", std::process::id()));
         let _ = std::fs::remove_file(&path);
         let listener = UnixListener::bind(&path).unwrap();
         std::thread::spawn(move || {
-            // The second one is a connection that the old program took and did not answer any more.
+            // The old process accepts the second connection but never answers it.
             for reply in [restarts, "", "{\"ok\":true,\"message\":\"here\"}\n"] {
                 let (mut stream, _) = listener.accept().unwrap();
                 BufReader::new(&stream).read_line(&mut String::new()).unwrap();
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_while_another_person_restarts_or_stops_it_is_answered() {
+    fn a_request_is_retried_while_the_daemon_restarts() {
         let path = std::env::temp_dir().join(format!("picored-client-{}-again", std::process::id()));
         let _ = std::fs::remove_file(&path);
         let listener = UnixListener::bind(&path).unwrap();
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ping_is_well_when_all_that_were_asked_answer() {
+    fn ping_succeeds_only_if_all_members_answer() {
         let asked = |name, reply| {
             ask(&daemon(name, reply), &Request::PingMembers { node: None }, false, Path::new("x"))
         };

@@ -1,5 +1,6 @@
-//! A daemon that does not answer: whether it hangs, and how it is ended. Its process is the one that holds the lock on the
-//! state, so that nobody else's picored is.
+//! Detects and ends a daemon that does not respond.
+//!
+//! The lock on the state file identifies the process, so another picored is never signalled.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -15,20 +16,20 @@ use crate::cli::{complain, exit, print};
 use crate::driver::control::connect;
 use crate::driver::lock::{self, Lock};
 
-/// A daemon that does not answer for this long, this many times, hangs.
+/// A daemon is stuck if it misses this timeout `ANSWER_TRIES` times in a row.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 const ANSWER_TRIES: u32 = 2;
-/// One that is well answers within this.
+/// A healthy daemon responds within this time.
 const PROMPT_MAX: Duration = Duration::from_secs(2);
-/// A process that was killed is gone by then.
+/// How long to wait for the exit after KILL.
 const KILL_MAX: Duration = Duration::from_secs(3);
-/// One that was told to end may wait for its handler.
+/// How long to wait for the exit after TERM. The daemon may be waiting for a handler.
 const END_MAX: Duration = Duration::from_secs(60);
 const END_POLL: Duration = Duration::from_millis(20);
 
-/// `stop` found nobody who answers: the configuration's daemon is ended if it runs all the same. Gives the exit code.
+/// Stops the daemon with signals after `stop` got no reply. Returns the exit code.
 pub fn stop(named: &Named) -> u8 {
-    // Nothing is made for what may only be a guess.
+    // The state path may be only a guess, so do not create a lock file.
     let held = lock::lock_path(&named.state).exists().then(|| lock::lock_state(&named.state));
     let Some(Ok(Lock::Held { pid: Some(holder) })) = held else { return exit::NO_DAEMON };
     if let Some(pid) = hanging(named, Some(holder)) {
@@ -54,22 +55,22 @@ pub fn stop(named: &Named) -> u8 {
     exit::SYSTEM
 }
 
-/// Whether it listens at this path, be there a file or not. Another configuration's daemon with the same state, which is
-/// a mistake, listens elsewhere; a container's that has the folder as well is none of ours.
+/// Whether the process listens at `control`, even if the socket file was deleted. This excludes daemons that
+/// share the state but have another configuration or PID namespace.
 fn has_lost_socket(pid: u32, control: &Path) -> bool {
     let namespace = |who: &str| fs::read_link(format!("/proc/{who}/ns/pid")).ok();
     namespace(&pid.to_string()) == namespace("self")
         && listens_at(pid).is_some_and(|place| Path::new(&place) == control)
 }
 
-/// Where the holder of the state listens, if that is not what the configuration says.
+/// Returns the daemon's pid and socket path if that path differs from the configured one.
 pub fn elsewhere(named: &Named) -> Option<(u32, String)> {
     let pid = lock::holder_of(&named.state)?;
     let place = listens_at(pid).filter(|place| Path::new(place) != named.control)?;
     Some((pid, place))
 }
 
-/// The path of the socket on which a process takes connections, be there a file or not.
+/// Returns the path of the process's listening socket, even if the file was deleted.
 fn listens_at(pid: u32) -> Option<String> {
     let entries = fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
     let links = entries.flatten().filter_map(|entry| fs::read_link(entry.path()).ok());
@@ -77,7 +78,7 @@ fn listens_at(pid: u32) -> Option<String> {
         .filter_map(|link| Some(link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned()))
         .collect();
     let sockets = fs::read(format!("/proc/{pid}/net/unix")).ok()?;
-    // "Num RefCount Protocol Flags Type St Inode Path"; the flag is that of a socket that takes connections.
+    // The columns are "Num RefCount Protocol Flags Type St Inode Path". Flag 00010000 marks a listener.
     String::from_utf8_lossy(&sockets).lines().find_map(|line| {
         let mut fields = line.split_ascii_whitespace();
         let listens = fields.nth(3)? == "00010000";
@@ -86,21 +87,20 @@ fn listens_at(pid: u32) -> Option<String> {
     })
 }
 
-/// The process of a daemon that hangs, and can be ended safely.
+/// Returns the daemon's pid if it is stuck and still holds the lock.
 pub fn hanging(named: &Named, pid: Option<u32>) -> Option<Pid> {
     for _ in 0..ANSWER_TRIES {
         let asked = Instant::now();
         match connect(&named.control).and_then(ask) {
             Err(error) if is_silence(&error) => {
-                // Where too many wait already, or this process was stopped meanwhile, nobody has waited.
+                // A full backlog or an interruption fails early. Give the daemon its full time anyway.
                 thread::sleep(ANSWER_MAX.saturating_sub(asked.elapsed()));
             }
-            // Also not there, or nobody listens: it is starting (waits for an address) or ending. Only silence
-            // is hanging, and cron comes again.
+            // A daemon without a listener may be starting or stopping. Only silence counts as stuck.
             _ => return None,
         }
     }
-    // None: its lock file is damaged.
+    // The pid is missing if the lock file is damaged.
     process(pid).filter(|&pid| still_holds(named, pid))
 }
 
@@ -108,31 +108,31 @@ fn process(pid: Option<u32>) -> Option<Pid> {
     pid.and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw)
 }
 
-/// A wait with a time limit also ends when the one that waits was stopped, or frozen with all its machine, and goes on
-/// (signal(7), "Interruption of system calls"): that says nothing of the daemon.
+/// A timed read fails with EINTR after this process was suspended (see signal(7)), so that is not a reply
+/// either.
 fn is_silence(error: &io::Error) -> bool {
     use io::ErrorKind as Kind;
     matches!(error.kind(), Kind::WouldBlock | Kind::TimedOut | Kind::Interrupted)
 }
 
-/// The lock is held, so the number that stands in it is not somebody else's: asked shortly before it is used.
+/// Whether `pid` holds the lock. Call this just before sending a signal, because pids are reused.
 pub fn still_holds(named: &Named, pid: Pid) -> bool {
     let pid = u32::try_from(pid.as_raw_pid()).ok();
     matches!(lock::lock_state(&named.state), Ok(Lock::Held { pid: now }) if now == pid)
 }
 
-/// True: it is gone.
+/// Kills the daemon and returns whether it is gone.
 pub fn end_hanging(named: &Named, pid: Pid) -> bool {
     end(named, pid, Signal::KILL, KILL_MAX)
 }
 
-fn end(named: &Named, pid: Pid, signal: Signal, patience: Duration) -> bool {
+fn end(named: &Named, pid: Pid, signal: Signal, timeout: Duration) -> bool {
     if still_holds(named, pid) {
         let _ = rustix::process::kill_process(pid, signal);
     }
     let start = Instant::now();
-    while start.elapsed() < patience {
-        // Also when another one has started since.
+    while start.elapsed() < timeout {
+        // A new daemon may hold the lock by now.
         if !still_holds(named, pid) {
             return true;
         }
@@ -146,19 +146,19 @@ pub fn silent(pid: Pid) -> String {
     format!("the daemon (process {pid}) did not answer for {secs} s, {ANSWER_TRIES} times")
 }
 
-/// Any answer to anything will do. False: it closed without one.
+/// Sends a ping. Returns false if the daemon closes the connection without replying.
 pub fn ask(socket: UnixStream) -> io::Result<bool> {
     ask_for(socket, ANSWER_MAX)
 }
 
-/// Whether a daemon is there that does not keep anybody waiting.
+/// Whether a daemon responds promptly.
 pub fn answers(named: &Named) -> bool {
     connect(&named.control).and_then(|socket| ask_for(socket, PROMPT_MAX)).is_ok_and(|answered| answered)
 }
 
-fn ask_for(mut socket: UnixStream, patience: Duration) -> io::Result<bool> {
-    socket.set_read_timeout(Some(patience))?;
-    socket.set_write_timeout(Some(patience))?;
+fn ask_for(mut socket: UnixStream, timeout: Duration) -> io::Result<bool> {
+    socket.set_read_timeout(Some(timeout))?;
+    socket.set_write_timeout(Some(timeout))?;
     socket.write_all(b"{\"cmd\":\"ping\"}\n")?;
     socket.read(&mut [0]).map(|read| read > 0)
 }

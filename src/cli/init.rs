@@ -3,11 +3,11 @@
 use crate::driver::files::INSTALL_HANDLERS;
 use crate::wire::base64;
 
-/// A commented configuration with a fresh key, for this node (default: the host name) and these peers.
-/// What it prints is valid as it is.
+/// Returns a valid, commented configuration with a fresh key. `node` defaults to the host name.
 ///
 /// # Panics
-/// If the kernel gives no random bytes: there is no key then, and no way to go on.
+///
+/// Panics if the kernel provides no random bytes.
 pub fn init(node: Option<&str>, join: &[String]) -> String {
     let quote = |text: &str| serde_json::to_string(&serde_json::Value::from(text)).unwrap_or_default();
     let node = match node {
@@ -107,13 +107,13 @@ mod tests {
         parsed.unwrap_or_else(|problems| panic!("{problems:?}\n{text}"))
     }
 
-    /// As an operator edits it.
+    /// Returns the starter file with the example domain replaced.
     fn init(node: Option<&str>, join: &[String]) -> String {
         super::init(node, join).replace("example.com", "tiny.test")
     }
 
     #[test]
-    fn what_init_prints_is_a_valid_configuration_and_is_to_be_edited() {
+    fn init_prints_a_valid_configuration_with_placeholders() {
         let config = parse(&super::init(None, &[]));
         let [note] = config.notes.as_slice() else { panic!("{:?}", config.notes) };
         assert_eq!(note.path, "apps.web.checks[0].exec[1]");
@@ -122,11 +122,11 @@ mod tests {
         assert_eq!(config.agent.membership.node.as_ref(), "host1");
         assert_eq!((config.agent.apps.len(), config.agent.handlers.len()), (1, 1));
         assert_eq!(config.notes, []);
-        // Whoever has no HTTPS takes the other two lines.
+        // The two alternative lines are for sites without HTTPS.
         let plain = init(None, &[]).replace("\"checks\"", "\"// c\"").replace("\"verify\"", "\"// v\"");
         let plain = parse(&plain.replace("\"//checks\"", "\"checks\"").replace("\"//verify\"", "\"verify\""));
         assert_eq!((plain.agent.apps[0].check.checks.len(), plain.notes), (1, vec![]));
-        // With the witness that it shows, two nodes are no note.
+        // With the suggested witness, a cluster of two causes no warning.
         let text = init(None, &["198.51.100.7".into()]);
         let notes = |text: &str| parse(text).notes.into_iter().map(|note| note.path).collect::<Vec<_>>();
         assert_eq!(notes(&text), ["safety.witness"]);

@@ -1,4 +1,4 @@
-//! Commands, start-up, exit codes.
+//! Parses the command line and dispatches the commands.
 
 mod advice;
 pub mod check_config;
@@ -30,11 +30,11 @@ use crate::control::{self, FOR_MAX_SECS, ForceTo, Request, Switch, target_text};
 use crate::driver::children::{EXEC, RESOLVE, STORE};
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 
-/// Exit codes (`interfaces`, section 7; sysexits(3)).
+/// The exit codes. See picored(8) and sysexits(3).
 pub mod exit {
     pub const DONE: u8 = 0;
     pub const REFUSED: u8 = 1;
-    /// Of `status` alone, as Nagios wants it.
+    /// Only `status` uses this. It is UNKNOWN for Nagios.
     pub const STATUS_NO_DAEMON: u8 = 3;
     pub const USAGE: u8 = 64;
     pub const NO_DAEMON: u8 = 69;
@@ -51,10 +51,9 @@ const CONFIG_DEFAULT: &str = "/etc/picored.json";
 /// RFC 1035, 2.3.4.
 const HOST_MAX: usize = 253;
 
-/// The whole command line.
 pub fn main() -> ExitCode {
     let mut args = std::env::args_os().skip(1);
-    // First what children need: they are started often and need nothing else.
+    // The internal commands run often and need no option parsing.
     match args.next() {
         Some(word) if word == EXEC => return child::exec(args).into(),
         Some(word) if word == RESOLVE => {
@@ -75,11 +74,10 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// What was asked for.
 #[derive(Debug, PartialEq)]
 struct Invocation {
     config: PathBuf,
-    /// A person named the file, and means that one and no other.
+    /// The file was given with `--config`, so it must exist.
     is_named: bool,
     socket: Option<PathBuf>,
     json: bool,
@@ -103,20 +101,20 @@ enum Command {
     Keygen {
         from_raw: Option<String>,
     },
-    /// The daemon is asked.
+    /// A request to the daemon.
     Ask(Request),
 }
 
 fn perform(invocation: Invocation) -> u8 {
     let Invocation { config, is_named, socket, json, command } = invocation;
-    // These say themselves what is wrong with the file, or need none.
+    // These commands either check the file themselves or do not need it.
     let skips_file_check = matches!(
         command,
         Command::Help(_) | Command::Version | Command::Run { .. } | Command::CheckConfig { .. }
     );
     if is_named
         && !skips_file_check
-        && let Err(why) = client::look_at(&config)
+        && let Err(why) = client::require_config(&config)
     {
         let text = format!("{}: {why}; nothing was done", typed(&config.to_string_lossy()));
         return match command {
@@ -154,10 +152,10 @@ fn ask_daemon(mut request: Request, socket: Option<PathBuf>, json: bool, config:
         *reason = cut(reason, REASON_MAX).into();
         complain(&format!("the reason was shortened to {REASON_MAX} bytes"));
     }
-    // The daemon is to become what is on disk, which is this program: if it refuses the file, it would end.
-    let is_its_file = socket.is_none() || config.exists();
+    // After a restart the daemon runs this program, and would exit if it rejects the configuration.
+    let has_config = socket.is_none() || config.exists();
     let named = client::named(config);
-    if request == Request::Restart && is_its_file {
+    if request == Request::Restart && has_config {
         let (text, code) = check_config::check_for(socket.as_ref().unwrap_or(&named.control), config);
         if code != exit::DONE {
             let said = text.trim_start_matches("picored: ").trim_end();
@@ -182,17 +180,16 @@ fn ask_daemon(mut request: Request, socket: Option<PathBuf>, json: bool, config:
     code
 }
 
-/// Who types, as far as the environment says: sudo knows whom it made root.
+/// Returns the operator's login name, looking through sudo.
 fn login() -> Option<String> {
     let names = ["SUDO_USER", "LOGNAME", "USER"].into_iter().filter_map(std::env::var_os);
     names.filter_map(|name| name.into_string().ok()).find(|name| !name.is_empty())
 }
 
-/// To stdout.
 fn print(text: &str) -> u8 {
     let mut out = io::stdout().lock();
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-    written.map_or_else(|error| unwritten(&error), |()| exit::DONE)
+    written.map_or_else(|error| write_failed(&error), |()| exit::DONE)
 }
 
 fn print_then(text: &str, code: u8) -> u8 {
@@ -202,13 +199,13 @@ fn print_then(text: &str, code: u8) -> u8 {
     }
 }
 
-/// Only for people: on a terminal, and unless they say no (no-color.org).
+/// Colour is used on a terminal unless NO_COLOR is set (no-color.org).
 fn has_colour() -> bool {
     io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-/// A reader that went away (`| head`) is nothing to complain of.
-fn unwritten(error: &io::Error) -> u8 {
+/// Returns the exit code for a failed write. A closed pipe, as with `| head`, is not an error.
+fn write_failed(error: &io::Error) -> u8 {
     if error.kind() == io::ErrorKind::BrokenPipe {
         return exit::DONE;
     }
@@ -216,12 +213,12 @@ fn unwritten(error: &io::Error) -> u8 {
     exit::SYSTEM
 }
 
-/// To stderr; if that is gone there is nobody to tell.
+/// Prints an error message to standard error.
 fn complain(text: &str) {
     let _ = writeln!(io::stderr(), "picored: {text}");
 }
 
-/// Words and options as they come; what they mean together is looked at in the end.
+/// The arguments before validation.
 #[derive(Default)]
 struct RawArgs {
     config: Option<PathBuf>,
@@ -245,8 +242,8 @@ impl RawArgs {
     }
 }
 
-/// Options of single commands: command, long name, short name, whether a value follows. Manual page and completions
-/// are held against it.
+/// The options of each command: command, long name, short name, and whether it takes a value. Tests compare
+/// the manual and the completions with this table.
 pub const OPTIONS: [(&str, &str, Option<char>, bool); 18] = [
     ("run", "cron", None, false),
     ("init", "node", None, true),
@@ -596,7 +593,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_answered_with_a_way_out() {
+    fn a_usage_error_includes_advice() {
         let error = |line: &str| parsed(line).unwrap_err();
         assert!(error("").contains("--help"));
         assert!(error("staus").contains("did you mean status?"));

@@ -1,8 +1,8 @@
-//! `sync --dry-run`: what each handler would be told and, where the handler can say it, what that would change outside.
+//! `sync --dry-run`: shows the desired set of each handler and the changes that it would make.
 //!
-//! The daemon knows which addresses are to be published, and only the handler which records are there. So each is run as
-//! `test-handler` does it, with PICORED_DRY_RUN=1, and the last line that it prints stands with the plan. One that does not
-//! look at that variable would act in earnest: it is not run.
+//! Only a handler knows the actual records. Each one is therefore run as by `test-handler`, and its last line
+//! of output is shown. A handler that does not mention PICORED_DRY_RUN is skipped, because it would make real
+//! changes.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -17,12 +17,11 @@ use crate::control::{Rehearsed, Request, SyncJob, Synced};
 use crate::driver::files::read_bounded;
 use crate::limits::CONFIG_FILE_MAX;
 
-/// The variable that a handler must know.
 const DRY_RUN: &[u8] = b"PICORED_DRY_RUN";
-/// As much of a program is looked through for it.
+/// How much of a program is searched for the variable.
 const PROGRAM_MAX: u64 = 64 << 20;
 
-/// The plan is shown whatever comes of the rehearsals.
+/// Prints the plan, even if a dry run fails.
 pub fn show(socket: &Path, request: &Request, json: bool, config: &Path) -> Result<u8, Failure> {
     let mut reply = reply_to(socket, request)?;
     let plan: Synced = reply.parse()?;
@@ -41,13 +40,13 @@ pub fn show(socket: &Path, request: &Request, json: bool, config: &Path) -> Resu
     Ok(print(&(line + "\n")))
 }
 
-/// What the handler says that it would change. The error says why it was not asked.
+/// Returns the handler's summary of its changes, or the reason why it was not run.
 fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String> {
     if job.publish.is_none() {
         return Err("it is not yet known which addresses to publish".into());
     }
     let program = program_of(config, &job.handler)?;
-    if !knows_dry_run(&program) {
+    if !supports_dry_run(&program) {
         let program = program.display();
         return Err(format!("{program} does not mention PICORED_DRY_RUN and could make real changes"));
     }
@@ -70,7 +69,7 @@ fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String
     })
 }
 
-/// As the file says it. The daemon runs it only if it knows the same one.
+/// Reads the handler's program from the file. The daemon refuses the test if it has loaded a different one.
 fn program_of(config: &Path, handler: &str) -> Result<PathBuf, String> {
     let text = read_bounded(config, CONFIG_FILE_MAX).map_err(|error| error.to_string());
     let found = text.and_then(|(text, _)| {
@@ -81,8 +80,8 @@ fn program_of(config: &Path, handler: &str) -> Result<PathBuf, String> {
     program.ok_or_else(|| format!("{} has no such handler", config.display()))
 }
 
-/// Whether the word stands in the program, or in a part of it: a script may read `.sh` files beside it, which it names.
-fn knows_dry_run(program: &Path) -> bool {
+/// Whether the program mentions the variable, or is a script that names a neighbouring `.sh` file that does.
+fn supports_dry_run(program: &Path) -> bool {
     let text = bytes(program);
     let is_part = |path: &Path| {
         let name = path.file_name().unwrap_or_default().as_encoded_bytes();
@@ -95,7 +94,7 @@ fn knows_dry_run(program: &Path) -> bool {
             && beside().map(|entry| entry.path()).any(|path| is_part(&path) && has(&bytes(&path), DRY_RUN))
 }
 
-/// Nothing, if it is no file that can be read.
+/// Returns nothing unless `path` is a readable file.
 fn bytes(path: &Path) -> Vec<u8> {
     let mut bytes = Vec::new();
     if path.is_file()
@@ -115,13 +114,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shipped_handlers_can_be_asked_and_a_program_without_the_word_cannot() {
+    fn dry_run_support_is_detected_in_the_shipped_handlers() {
         let handlers = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
         for name in ["nsupdate", "cloudflare", "hetzner", "powerdns", "haproxy", "hosts", "records-file"] {
-            assert!(knows_dry_run(&handlers.join(name)), "{name}");
+            assert!(supports_dry_run(&handlers.join(name)), "{name}");
         }
         for other in ["/bin/sh", "/nonexistent", "/", "/dev/null"] {
-            assert!(!knows_dry_run(Path::new(other)), "{other}");
+            assert!(!supports_dry_run(Path::new(other)), "{other}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What `why`, `sync`, `test-handler`, `reload` and what is answered with a sentence look like.
+//! Formats the replies to `why`, `sync`, `test-handler`, `reload` and the simple commands.
 
 use core::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::cli::table::{Table, Tone};
 use crate::control::text::{duration, visible};
 use crate::control::{Done, Rehearsed, Reloaded, Synced, Why, WhyApp, WhyJob};
 
-/// Each app: its addresses, the gate that looks at all of them, and its handlers.
+/// Lists each app with its addresses, its active safety rule and its handlers.
 pub fn why(why: &Why, colour: bool) -> String {
     let mut out = String::new();
     safety(&mut out, why.waiting.as_deref());
@@ -70,11 +70,11 @@ fn yes_or_no(table: &mut Table, value: Option<bool>) {
     }
 }
 
-/// Each job: what it is told and where.
+/// Lists each job. `dry_runs` is empty or holds one result per job.
 pub fn synced(synced: &Synced, dry_runs: &[String], colour: bool) -> String {
     let mut out = String::new();
     for (index, job) in synced.jobs.iter().enumerate() {
-        let tone = if job.here { Tone::Good } else { Tone::Doubtful };
+        let tone = if job.here { Tone::Good } else { Tone::Warning };
         let [handler, app, text] = [&job.handler, &job.app, &job.text].map(|text| visible(text));
         push_line(&mut out, &tone.paint(&[&handler, " for ", &app, ": ", &*text].concat(), colour));
         let set = job.publish.as_deref().map_or("none".into(), listed);
@@ -95,7 +95,7 @@ fn listed(addresses: &[String]) -> String {
     if addresses.is_empty() { "nothing".into() } else { addresses.join(" ") }
 }
 
-/// All that the handler was told and said. Its lines are as long as they are: they are to be read as they came.
+/// Shows the handler's input and output without wrapping their lines.
 pub fn rehearsed(rehearsed: &Rehearsed, colour: bool) -> String {
     let mut out = String::new();
     labelled(&mut out, "handler", &rehearsed.handler);
@@ -125,7 +125,6 @@ fn block(out: &mut String, name: &str, text: &str) {
     text.trim_end().lines().for_each(|line| indented(out, line));
 }
 
-/// A sentence.
 pub fn done(done: &Done) -> String {
     visible(&done.message).into_owned() + "\n"
 }
@@ -174,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn why_fits_the_screen_and_says_all() {
+    fn why_is_complete_and_fits_the_screen() {
         let text = why(&long_why(), false);
         fits(&text);
         for part in [
@@ -194,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_says_what_and_where() {
+    fn sync_shows_the_addresses_and_the_runner() {
         let job = SyncJob {
             handler: "dns".into(),
             app: "web".into(),
@@ -211,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rehearsal_shows_everything_and_nothing_moves_the_cursor() {
+    fn a_handler_test_is_shown_with_control_characters_escaped() {
         let told = Rehearsed {
             handler: "dns".into(),
             argv: vec!["/bin/x".into(), "y".into()],

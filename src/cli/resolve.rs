@@ -10,7 +10,7 @@ use crate::driver::files::host_name;
 use crate::limits::MEMBERS_MAX;
 use crate::membership::{THIS_MACHINE, Target};
 
-/// Looks `host` up, however long that takes (the daemon ends us), and prints an address per line.
+/// Prints the addresses of `host`, one per line. The daemon enforces the timeout.
 pub fn resolve(host: &str) -> u8 {
     let _ = rustix::process::setsid();
     match look_up(host) {
@@ -28,13 +28,13 @@ pub fn resolve(host: &str) -> u8 {
 }
 
 fn look_up(host: &str) -> Result<Vec<IpAddr>, String> {
-    // The static program has musl's resolver, which asks all nameservers at once and takes the first answer, and knows
-    // neither mDNS nor what else /etc/nsswitch.conf names. Built for glibc it asks as all programs of the machine do.
+    // musl's resolver takes the first answer from any nameserver and ignores /etc/nsswitch.conf. Prefer
+    // getent there, so that names resolve as they do for other programs.
     let by_machine = if cfg!(target_env = "musl") { by_getent("getent", host) } else { None };
     by_machine.unwrap_or_else(|| by_libc(host))
 }
 
-/// Whether `host`, which gives `found`, is one of this machine's names: /etc/hosts may have several on one line.
+/// Whether `host`, which resolves to `found`, names this machine. /etc/hosts may list aliases.
 fn is_own_name(host: &str, found: &[IpAddr]) -> bool {
     host == "localhost"
         || host_name().is_some_and(|own| {
@@ -45,11 +45,11 @@ fn is_own_name(host: &str, found: &[IpAddr]) -> bool {
         })
 }
 
-/// Each once. If the name is the machine's own, then those first that are the machine's, and behind them [`THIS_MACHINE`]:
-/// systemd's `myhostname` gives all that it has, bridges of containers too.
+/// Removes duplicates. For this machine's own name, the local addresses come first, followed by
+/// [`THIS_MACHINE`]. systemd's `myhostname` returns every local address, including container bridges.
 fn in_order(found: Vec<IpAddr>, is_own_name: bool) -> Vec<IpAddr> {
     let (mut own, mut others) = (Vec::new(), Vec::new());
-    // A filter gives 0.0.0.0 for a name that it blocks. One name may stand for all servers.
+    // DNS filters return 0.0.0.0 for blocked names. One name may resolve to all servers.
     for ip in found.into_iter().filter(|ip| !ip.is_unspecified()) {
         let list = if is_own_name && (ip.is_loopback() || is_own(ip)) { &mut own } else { &mut others };
         if !list.contains(&ip) && list.len() < MEMBERS_MAX {
@@ -61,16 +61,16 @@ fn in_order(found: Vec<IpAddr>, is_own_name: bool) -> Vec<IpAddr> {
     own
 }
 
-/// As the machine's other programs find it. `None`: there is no such program here, or it knows no `ahosts`.
+/// Returns `None` if getent is missing or does not support `ahosts`.
 fn by_getent(program: &str, host: &str) -> Option<Result<Vec<IpAddr>, String>> {
-    // Not every getent has a `--` before what is no option.
+    // Not every getent supports `--`.
     if host.starts_with('-') {
         return None;
     }
     let mut command = Command::new(program);
     let done = command.args(["ahosts", host]).stdin(Stdio::null()).stderr(Stdio::null()).output().ok()?;
     let text = String::from_utf8_lossy(&done.stdout);
-    // Each address is there for each kind of socket, and then its canonical name.
+    // getent lists each address once per socket type.
     let found: Vec<IpAddr> =
         text.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect();
     match done.status.code() {
@@ -80,7 +80,7 @@ fn by_getent(program: &str, host: &str) -> Option<Result<Vec<IpAddr>, String>> {
     }
 }
 
-/// What getent(1) ends with for a key that is not there.
+/// The exit code of getent(1) for an unknown key.
 const NOT_FOUND: i32 = 2;
 
 fn by_libc(host: &str) -> Result<Vec<IpAddr>, String> {
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_own_name_gives_is_told_apart_from_other_servers() {
+    fn local_addresses_are_separated_from_those_of_other_servers() {
         let [own, other, blocked]: [IpAddr; 3] =
             [[127, 0, 1, 1].into(), [192, 0, 2, 9].into(), [0; 4].into()];
         let found = || vec![other, own, blocked, own, other];
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_found_as_the_machine_finds_them_and_without_getent_by_the_own_resolver() {
+    fn getent_is_preferred_to_the_built_in_resolver() {
         let found = by_getent("getent", "localhost").expect("Debian has getent").expect("an address");
         assert!(found.iter().all(IpAddr::is_loopback), "{found:?}");
         let error = by_getent("getent", "no.such.name.invalid").expect("an answer").expect_err("no address");

@@ -1,4 +1,4 @@
-//! What `status`, `members`, `events` and `ping` look like.
+//! Formats the replies to `status`, `members`, `events`, `ping` and `join`.
 
 use core::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::cli::table::{Table, Tone, WIDTH, wrap};
 use crate::control::text::{columns, duration, visible};
 use crate::control::{Counters, EventLine, Handler, Joined, Members, Pinged, Status};
 
-/// The table of members; the one that answers has a star.
+/// Lists the members. A star marks this node.
 pub fn members(members: &Members, colour: bool) -> String {
     let mut table = Table::new(&["NAME", "ADDRESS", "STATE", "SINCE", "APPS, TAGS", "VERSION"]);
     let mut blocked: Vec<String> = Vec::new();
@@ -47,7 +47,7 @@ pub fn members(members: &Members, colour: bool) -> String {
     out
 }
 
-/// The table of pings, and under it what is wrong and what to do.
+/// Lists the ping results, followed by advice for each problem.
 pub fn pinged(all: &[Pinged], colour: bool) -> String {
     if all.is_empty() {
         return "there is no other member to ping\n".into();
@@ -58,7 +58,7 @@ pub fn pinged(all: &[Pinged], colour: bool) -> String {
         table.cell(&pinged.node);
         table.word(&pinged.state, &pinged.state);
         answer(&mut table, pinged.udp_ms, "");
-        // Nobody to ask is no failure.
+        // Without relays, no indirect ping was sent.
         match pinged.relays[..] {
             [] => table.cell("-"),
             _ => answer(&mut table, pinged.indirect_ms, &via),
@@ -79,9 +79,9 @@ fn answer(table: &mut Table, ms: Option<f64>, via: &str) {
     }
 }
 
-/// Three digits tell all that a ping can.
+/// Formats a time with about three significant digits.
 fn three_digits(ms: f64) -> String {
-    // Whole numbers: the standard library's way to print a fraction would be kilobytes of program for this alone.
+    // Integer arithmetic avoids linking several kilobytes of float formatting.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let whole = |times: f64| (ms * times).round_ties_even() as u64;
     match ms {
@@ -91,7 +91,6 @@ fn three_digits(ms: f64) -> String {
     }
 }
 
-/// One line of `join`.
 pub fn joined(tried: &Joined) -> String {
     let target = visible(&tried.target);
     match tried.why.as_deref() {
@@ -104,7 +103,7 @@ pub fn joined(tried: &Joined) -> String {
 pub fn event(event: &EventLine, is_terminal: bool, colour: bool) -> String {
     let tone = match event.level.as_str() {
         "error" => Tone::Bad,
-        "warn" => Tone::Doubtful,
+        "warn" => Tone::Warning,
         _ => Tone::Plain,
     };
     let (time, name) = (visible(or_dash(&event.time)), visible(&event.event));
@@ -119,12 +118,12 @@ pub fn event(event: &EventLine, is_terminal: bool, colour: bool) -> String {
     [&time, " ", &level, " ", &lines.join(&["\n", &" ".repeat(indent)].concat()), "\n"].concat()
 }
 
-/// One screen, the most urgent first. The first line is the summary, as Nagios wants it.
+/// Shows the most urgent information first. The first line is the summary for Nagios.
 pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     let mut out = String::new();
     let tone = match status.code {
         0 => Tone::Good,
-        1 => Tone::Doubtful,
+        1 => Tone::Warning,
         _ => Tone::Bad,
     };
     push_line(&mut out, &tone.paint(&first_line(&status.summary), colour));
@@ -143,7 +142,7 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     out
 }
 
-/// What Nagios reads: there a `|` begins performance data, of which there is none.
+/// Replaces `|`, which Nagios would read as the start of performance data.
 pub fn first_line(text: &str) -> String {
     visible(text).replace('|', "¦")
 }
@@ -208,7 +207,7 @@ pub fn safety(out: &mut String, waiting: Option<&str>) {
     }
 }
 
-/// The state, with a mark if a person said so.
+/// Marks a forced state with `!`.
 fn state_text(state: &str, forced: bool) -> String {
     [state, if forced { "!" } else { "" }].concat()
 }
@@ -359,7 +358,7 @@ fn traffic(out: &mut String, counters: &Counters) {
     labelled(out, "not sent", &counters.send_errors.to_string());
 }
 
-/// `label     text`, the text in as many lines as it needs.
+/// Appends a label and its wrapped text.
 pub fn labelled(out: &mut String, label: &str, text: &str) {
     const LABEL: usize = 10;
     let mut label = label;
@@ -369,7 +368,7 @@ pub fn labelled(out: &mut String, label: &str, text: &str) {
     }
 }
 
-/// `text`, and spaces to this width.
+/// Pads `text` with spaces to `width` columns.
 pub fn padded(text: &str, width: usize) -> String {
     let missing = width.saturating_sub(columns(text));
     [text, &" ".repeat(missing)].concat()
@@ -380,19 +379,19 @@ pub fn push_line(out: &mut String, line: &str) {
     out.push('\n');
 }
 
-/// A line of others' making under one of ours.
+/// Appends an indented line of untrusted text.
 pub fn indented(out: &mut String, line: &str) {
     out.push_str("  ");
     push_line(out, &visible(line));
 }
 
-/// An empty line and the table.
+/// Appends an empty line and the table.
 fn add(out: &mut String, table: &Table, colour: bool) {
     out.push('\n');
     out.push_str(&table.render(colour));
 }
 
-/// An empty line and the text in as many lines as it needs.
+/// Appends an empty line and the wrapped text.
 fn paragraph(out: &mut String, text: &str) {
     out.push('\n');
     wrap(&visible(text), WIDTH).iter().for_each(|line| push_line(out, line));

@@ -2,30 +2,30 @@
 
 use crate::control::text::{columns, visible, width};
 
-/// Tables fit this.
+/// The width of the screen in columns.
 pub const WIDTH: usize = 80;
 /// Between two columns.
 const GAP: usize = 2;
 /// No column is made narrower than this to make room.
 const COLUMN_MIN: usize = 8;
 
-/// How serious a cell is; only its colour.
+/// The severity of a cell, which selects its colour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tone {
     #[default]
     Plain,
     Good,
-    Doubtful,
+    Warning,
     Bad,
 }
 
 impl Tone {
-    /// Of a word that `status` and `members` show.
+    /// Returns the tone for a state such as `alive`.
     pub fn of(word: &str) -> Self {
         match word {
             "alive" | "up" | "ok" | "OK" | "running" | "open" => Self::Good,
             "suspect" | "unknown" | "maint" | "left" | "WARNING" | "backoff" | "stopping" | "leaving" => {
-                Self::Doubtful
+                Self::Warning
             }
             "failed" | "down" | "CRITICAL" | "UNKNOWN" | "stands back" => Self::Bad,
             _ => Self::Plain,
@@ -36,7 +36,7 @@ impl Tone {
     pub fn paint(self, text: &str, colour: bool) -> String {
         let code = match self {
             Self::Good => "32",
-            Self::Doubtful => "33",
+            Self::Warning => "33",
             Self::Bad => "31",
             Self::Plain => return text.into(),
         };
@@ -44,7 +44,7 @@ impl Tone {
     }
 }
 
-/// One cell; what a terminal could obey is escaped.
+/// The text has its control characters escaped.
 struct Cell {
     text: String,
     tone: Tone,
@@ -78,7 +78,7 @@ impl Table {
         self.cells.push(Cell { text: visible(text).into_owned(), tone });
     }
 
-    /// The lines. Cells that are too wide for [`WIDTH`] go on in further lines.
+    /// Wraps the cells so that the table fits [`WIDTH`].
     pub fn render(&self, colour: bool) -> String {
         let widths = self.widths();
         let mut out = String::new();
@@ -125,7 +125,7 @@ fn push_line(
     line: usize,
     colour: bool,
 ) {
-    let mut pending = 0; // spaces are written only before something: no line ends in them
+    let mut pending = 0; // deferred, to avoid trailing spaces
     for ((cell, lines), &width) in row.iter().zip(cells).zip(widths) {
         let text = lines.get(line).map_or("", String::as_str);
         if !text.is_empty() {
@@ -154,7 +154,7 @@ pub fn wrap(text: &str, room: usize) -> Vec<String> {
     lines
 }
 
-/// How many letters fit into the line, one at least; `None`: all.
+/// Returns how many characters fit (at least one), or `None` if all do.
 fn overflow(text: &[char], room: usize) -> Option<usize> {
     let mut used = 0;
     let too_far = text.iter().position(|&c| {
@@ -214,10 +214,9 @@ mod tests {
         assert_eq!(wrap("    x", 2).concat().trim(), "x");
     }
 
-    /// Method: ten times as long a text takes less than 25 times as long, the fastest of five in one run, by this
-    /// thread's processor time.
+    /// Ten times the text must take less than 25 times the CPU time. The best of five runs counts.
     #[test]
-    fn a_long_text_is_broken_in_step_with_its_length() {
+    fn wrapping_takes_linear_time() {
         let spent = || {
             let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
             Duration::try_from(time).unwrap()
@@ -256,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_say_cannot_move_the_cursor() {
+    fn control_characters_in_cells_are_escaped() {
         assert!(!table(&[["a\x1b[2J", "alive", "b\rc"]]).contains(['\x1b', '\r']));
     }
 }

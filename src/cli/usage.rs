@@ -1,11 +1,11 @@
-//! What `--help` says.
+//! The text of `--help`.
 
 /// One command.
 pub struct Help {
     pub name: &'static str,
     pub arguments: &'static str,
     pub summary: &'static str,
-    /// What there is to say beyond the summary, exit codes included.
+    /// The details, including the exit codes.
     pub text: &'static str,
 }
 
@@ -261,7 +261,7 @@ const GLOBAL: &str = "Options of every command:
       --version      show the version
 ";
 
-/// Of the program, or of one command.
+/// Returns the help for one command or for the whole program.
 pub fn help(command: Option<&Help>) -> String {
     match command {
         Some(Help { name, arguments, summary, text }) => {
@@ -283,7 +283,6 @@ pub fn help(command: Option<&Help>) -> String {
     }
 }
 
-/// The help of the command of that name.
 pub fn command(name: &str) -> Option<&'static Help> {
     COMMANDS.iter().find(|help| help.name == name)
 }

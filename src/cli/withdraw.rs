@@ -1,8 +1,8 @@
-//! `maint on`, until what it withdraws is published no more.
+//! `maint on`: starts maintenance and waits until the addresses are no longer published.
 //!
-//! Where too few other servers would be left, the word is taken back: somebody has to serve. Of several people who say it
-//! at the same time, each of another server, all but the needed ones get through. One rule, which looks only at tags that
-//! all nodes see, says who does not: of the withdrawn servers that are still published, the last by name.
+//! The command cancels the maintenance if too few other servers would remain. When several servers enter
+//! maintenance at once, only the needed ones cancel. Among those still published, the last by name cancels
+//! first. All nodes agree on this because they see the same tags.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -12,22 +12,20 @@ use crate::cli::{exit, print, render};
 use crate::control::text::visible;
 use crate::control::{Instance, Members, Request, Status, Switch, Why, WhyAddress, WhyJob};
 
-/// For gossip, the handler's debounce, and a run.
+/// Allows for gossip, the handler's debounce and one run.
 const WAIT_MAX: Duration = Duration::from_secs(20);
-/// So long a server must be needed before its maintenance is taken back: by then all nodes heard what was said elsewhere
-/// in the same moment.
+/// The time for a simultaneous command on another node to become known here.
 const GOSSIP_DELAY: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(50);
 
-/// What a person withdraws; `None`: all apps, or the node that is asked.
+/// The scope of the maintenance. The defaults are all apps and this node.
 #[derive(Clone, Copy)]
 pub struct Withdrawn<'a> {
     pub app: Option<&'a str>,
     pub node: Option<&'a str>,
 }
 
-/// Done when the addresses are not published any more: `picored maint on && poweroff` leaves none behind at which nobody
-/// answers.
+/// Succeeds once the addresses are removed, so that `picored maint on && poweroff` is safe.
 pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result<u8, Failure> {
     print(&render::done(&reply_to(socket, request)?.parse()?));
     let (start, mut waited, mut needed_since) = (Instant::now(), false, None);
@@ -104,19 +102,19 @@ pub fn stays_published(socket: &Path, app: &str) -> Option<String> {
     }
 }
 
-/// This word, and no other one that holds there.
+/// Ends this maintenance and leaves the node's other overrides in place.
 fn cancel(socket: &Path, what: Withdrawn<'_>) -> Result<(), Failure> {
     let [app, node] = [what.app, what.node].map(|name| name.map(str::to_owned));
     let (by, reason, for_secs) = (None, None, None);
     let request = Request::Maint { to: Switch::Off, exact: true, app, node, for_secs, reason, by };
     match reply_to(socket, &request) {
-        // It was taken back already.
+        // A refusal means that the maintenance has already ended.
         Err(failure) if failure.code != exit::REFUSED => Err(failure),
         _ => Ok(()),
     }
 }
 
-/// Whether the last run is still under way, or failed: it may have published what no run told with success.
+/// Whether the latest run is unfinished or failed, so that its effect is unknown.
 fn is_in_doubt(job: &WhyJob) -> bool {
     let number = |record: &str| record.split(':').nth(1).and_then(|text| text.parse::<u32>().ok());
     let last = job.records.iter().max_by_key(|(node, record)| (number(record), node));

@@ -1,4 +1,4 @@
-//! Addresses, networks, names and URLs as operators write them. Errors are for people.
+//! Parses addresses, networks, names and URLs. The errors are messages for the operator.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -16,15 +16,14 @@ pub const GOSSIP_PORT: u16 = 7946;
 const RESOLVE_ADVICE: &str =
     "host names are not looked up for checks; write the IP address, or localhost for 127.0.0.1";
 
-/// Where something is, before it is looked up.
+/// An IP address or an unresolved name.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Host<'a> {
     Ip(IpAddr),
     Name(&'a str),
 }
 
-/// `198.51.100.7`, `198.51.100.7:7946`, `2001:db8::7`, `[2001:db8::7]:7946`, `name`, `name:7946`.
-/// An IPv4 address that is written as an IPv6 one is the IPv4 one.
+/// Parses an address or a name with an optional port. An IPv4-mapped address becomes IPv4.
 pub fn host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
     let read = read_host_port(text).map(|(host, port)| match host {
         Host::Ip(ip) => (Host::Ip(ip.to_canonical()), port),
@@ -36,8 +35,8 @@ pub fn host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
     })
 }
 
-/// What somebody pasted or mistyped, as it should be: without blanks, `http://`, `/24`, a dot at the end, zeros in front,
-/// a second port, brackets around IPv4.
+/// Suggests a correction for common mistakes, such as blanks, `http://`, `/24`, leading zeros or a second
+/// port.
 fn meant(text: &str) -> Option<String> {
     let text = text.trim();
     let text = text.split_once("://").map_or(text, |(_, rest)| rest);
@@ -61,7 +60,7 @@ fn meant(text: &str) -> Option<String> {
     read_host_port(&meant).is_ok().then_some(meant)
 }
 
-/// An IPv6 address that ends like a port and would be one without that, too: what to say of it.
+/// Returns a warning if the last group of an IPv6 address may have been meant as a port.
 pub fn unclear_port(text: &str) -> Option<String> {
     let (before, digits) = text.rsplit_once(':')?;
     let (ip, port) = (before.parse::<Ipv6Addr>().ok()?, port(digits).ok()?);
@@ -71,7 +70,7 @@ pub fn unclear_port(text: &str) -> Option<String> {
     ))
 }
 
-/// A link-local address without the zone that it needs (with one it is refused): what to say of it.
+/// Returns a warning for a link-local address. It needs a zone, and zones are not supported.
 pub fn lacks_zone(text: &str) -> Option<String> {
     let Ok((Host::Ip(IpAddr::V6(ip)), _)) = host_port(text) else { return None };
     ip.is_unicast_link_local()
@@ -121,7 +120,7 @@ fn host(text: &str) -> Result<Host<'_>, String> {
     if name.len() > 253 || !name.split('.').all(label) {
         return Err(format!("{} is neither an IP address nor a host name", quoted(text)));
     }
-    // `10.0.0.256` is a slip of the pen, not a host: no top-level domain is a number.
+    // No top-level domain is numeric, so `10.0.0.256` is a typo rather than a name.
     if name.rsplit('.').next().is_some_and(|last| last.bytes().all(|b| b.is_ascii_digit())) {
         return Err(format!("{} is not an IP address", quoted(text)));
     }
@@ -209,7 +208,7 @@ fn masked(addr: IpAddr, prefix: u8) -> IpAddr {
     }
 }
 
-/// What a check connects to: never a name that would have to be looked up.
+/// Parses the address of a check. Names that need a DNS lookup are rejected.
 fn literal(text: &str, default_port: Option<u16>) -> Result<SocketAddr, String> {
     let (host, port) = host_port(text)?;
     let ip = match host {
@@ -239,7 +238,7 @@ pub fn tcp(text: &str) -> Result<SocketAddr, String> {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Url<'a> {
     pub addr: SocketAddr,
-    /// As it stands in the URL, with the port if that is another one than 80.
+    /// The host as written, with its port unless that is 80.
     pub host: &'a str,
     /// Path and query, starting with `/`.
     pub path: String,
@@ -251,7 +250,7 @@ pub fn url(text: &str) -> Result<Url<'_>, String> {
     if host.parse::<Ipv6Addr>().is_ok() {
         return Err(format!("an IPv6 address in a URL needs brackets: [::1] or [::1]:8080, not {host}"));
     }
-    // As browsers and curl send it: without the port that is HTTP's own.
+    // Omit port 80, as browsers and curl do.
     Ok(Url { addr: literal(host, Some(80))?, host: host.strip_suffix(":80").unwrap_or(host), path })
 }
 
@@ -296,9 +295,9 @@ pub fn witness(text: &str) -> Result<check::attempt::Target, String> {
     Ok(Target::Http(Box::new(HttpTarget { addr, host, path, status, body: Body::Any })))
 }
 
-/// `verify`: a witness whose address is `{addr}`. What an http answer must be, the app's checks say.
+/// Parses `verify`, which has the syntax of a witness with `{addr}` as its address.
 pub fn verify(text: &str) -> Result<Verify, String> {
-    // What follows is a port or a path: digits would become part of the address.
+    // Only a port or a path may follow. Digits would become part of the address.
     let follows = text.split_once("://{addr}").map(|(_, rest)| rest);
     if !follows.is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/', '?'])) {
         return Err(format!(
@@ -334,7 +333,7 @@ pub fn plain_name(name: &str) -> Result<(), String> {
     Err("names of apps and handlers are letters, digits, - and _ only, at most 64".into())
 }
 
-/// With its port, unless that is the default and the address ends like it: `[::1:7946]:7946` says nothing to anybody.
+/// Formats an address with its port, but avoids the confusing `[::1:7946]:7946`.
 pub fn show_addr(addr: &SocketAddr) -> String {
     let (ip, port) = (addr.ip().to_string(), addr.port());
     match port == GOSSIP_PORT && ip.ends_with(&format!(":{port}")) {
@@ -385,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_pasted_is_refused_with_what_to_write() {
+    fn common_mistakes_get_a_suggested_correction() {
         for (text, meant) in [
             ("http://192.0.2.1:7946/", "192.0.2.1:7946"),
             ("192.0.2.1/24", "192.0.2.1"),

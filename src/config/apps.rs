@@ -77,10 +77,10 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
     }
 }
 
-/// What the app says for all of its checks.
+/// The app's defaults for its checks.
 struct Defaults {
     interval: Duration,
-    /// `None`: the file does not say.
+    /// `None` if the app does not set it.
     timeout: Option<Duration>,
     default_timeout: Duration,
     rise: u64,
@@ -175,7 +175,7 @@ fn target(
     }
 }
 
-/// What a reader made of the text of a key, or a problem with it.
+/// Returns the parsed value, or reports the error at the key `name`.
 pub fn parsed<T>(
     report: &mut Report,
     section: &Section<'_>,
@@ -262,7 +262,7 @@ fn body(report: &mut Report, section: &Section<'_>) -> Body {
     }
 }
 
-/// A program and its arguments: not empty, an absolute path first. The driver looks at the program itself.
+/// Reads an absolute program path and its arguments. The driver checks the program file later.
 pub fn argv(report: &mut Report, spot: &Spot<'_>, programs: &mut Programs) -> Option<Vec<Box<str>>> {
     let items = spot.list(report)?;
     let Some(program) = items.first() else {
@@ -301,10 +301,9 @@ pub fn addresses(report: &mut Report, section: &Section<'_>, name: &str) -> Vec<
     addresses
 }
 
-/// One file for all servers, with the addresses of all in `publish`: then each publishes those of the others, and the
-/// address of a dead one stays.
+/// Warns if `publish` seems to list all servers. A dead server's address would then stay published.
 fn note_others(report: &mut Report, section: &Section<'_>, name: &str, addresses: &[IpAddr]) {
-    // Only the file itself has `join`.
+    // Only the top-level object has `join`.
     let Some(spot) = section.spot(name).filter(|_| section.path.is_empty()) else { return };
     let joins = section.list(&mut Report::default(), "join");
     let joins: Vec<IpAddr> = joins
@@ -382,7 +381,7 @@ fn default_verify(
              it still serves; set it to something like \"tcp://{addr}:443\", or to \"off\"";
         report.note(spot.value.at, &section.path_of("verify"), text);
     }
-    // Behind a proxy the application has a port that nobody else reaches.
+    // Behind a proxy, the app's own port is not reachable from other servers.
     let is_loopback = |check: &CheckConfig| match &check.target {
         Target::Http(http) => http.addr.ip().is_loopback(),
         Target::Tcp(addr) => addr.ip().is_loopback(),
@@ -399,11 +398,11 @@ fn default_verify(
     port.map(|port| as_checked(Verify::Tcp { port }, checks))
 }
 
-/// A connection, or just any answer, tells that somebody has the address: perhaps a stranger, once the server is gone. So the
-/// endpoint is asked as an http check asks it, if there is one for its port or its path, and with the site's name in any case:
-/// strict servers close requests without it. (The path may be another one outside, and then the check's status and body say
-/// nothing. What a server answers others that is not what its check wants, is known from those that are up: see
-/// `safety::verify`.)
+/// Makes `verify` as strict as the app's HTTP check, because a dead server's address may have been
+/// reassigned.
+///
+/// A check with the same port or path supplies the request and the expected response. For any other path only
+/// the Host header is copied, which strict servers require. See also `safety::verify`.
 fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
     let mut https = checks.iter().filter_map(|check| match &check.target {
         Target::Http(http) => Some(&**http),
@@ -430,7 +429,7 @@ fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
     }
 }
 
-/// The Host header of a check, unless it is the address that the check asks, which is another one outside.
+/// Returns the check's Host header, unless it is an IP address or `localhost`.
 fn site(http: &HttpTarget) -> Option<Box<str>> {
     let is_address = match address::host_port(&http.host) {
         Ok((Host::Ip(_), _)) => true,
@@ -508,7 +507,7 @@ mod tests {
     use crate::config::Config;
     use crate::safety::Verify;
 
-    /// How others make sure, for an app with these checks and settings.
+    /// Returns the effective `verify` of an app with these checks and settings.
     fn verify(checks: &str, more: &str) -> Option<Verify> {
         let text =
             format!(r#"{{ "insecure": true, "apps": {{ "web": {{ "checks": [{checks}] {more} }} }} }}"#);
@@ -518,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn others_ask_as_the_check_does_where_one_has_the_port_or_the_path() {
+    fn verify_copies_the_check_with_the_same_port_or_path() {
         let http = r#"{ "http": "http://127.0.0.1:8080/health", "host": "www.example.com", "status": [204], "body_contains": "OK" }"#;
         let as_check = |port| {
             let (host, body) = (Some("www.example.com".into()), Body::Contains("OK".into()));
@@ -529,7 +528,7 @@ mod tests {
         assert_eq!(verify(http, r#", "verify": "tcp://{addr}:8080""#), as_check(8080));
         assert_eq!(verify(http, r#", "verify": "tcp://{addr}:443""#), Some(Verify::Tcp { port: 443 }));
         assert_eq!(verify(&format!(r#"{{ "tcp": "127.0.0.1:8080" }}, {http}"#), ""), as_check(8080));
-        // Of another page only the site's name is known.
+        // For a different path, only the Host header is copied.
         let other = Verify::Http {
             port: 80,
             host: Some("www.example.com".into()),

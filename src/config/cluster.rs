@@ -1,4 +1,4 @@
-//! The keys that are about the cluster: addresses, names, whom to join and whom to hear.
+//! Reads the cluster settings: addresses, names, `join` and `allow`.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::collections::btree_map::Entry;
@@ -11,7 +11,6 @@ use super::{ReadSecret, address, apps, keys, profile};
 use crate::limits::MEMBERS_MAX;
 use crate::membership::{Cidr, Config, Target};
 
-/// `bind` and `advertise`.
 pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, Option<SocketAddr>) {
     let any = |ip: IpAddr| SocketAddr::new(ip, address::GOSSIP_PORT);
     let mut bind = vec![any(Ipv6Addr::UNSPECIFIED.into()), any(Ipv4Addr::UNSPECIFIED.into())];
@@ -20,7 +19,7 @@ pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, O
     }
     let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
     let Some(advertise) = socket(report, root, "advertise", port) else {
-        // One address that is bound to is the one that others reach us at.
+        // A specific `bind` address is the default for `advertise`.
         return match bind.as_slice() {
             [one] if !one.ip().is_unspecified() => {
                 report.show("advertise", address::show_addr(one));
@@ -53,7 +52,7 @@ fn note_unclear(report: &mut Report, spot: &Spot<'_>, text: &str) {
     }
 }
 
-/// What membership wants to know.
+/// Reads the settings of the membership layer.
 pub fn read(
     report: &mut Report,
     root: &Section<'_>,
@@ -69,7 +68,7 @@ pub fn read(
         true => report.hide("insecure"),
         false => report.show("insecure", true),
     }
-    // What is wrong itself is not also the cause of another problem.
+    // Avoid a follow-up error if `bind` or `insecure` is itself invalid.
     let readable = (!root.is_set("bind") || bind.len() == 1)
         && root.spot("insecure").is_none_or(|spot| matches!(spot.value.kind, Kind::Bool(_)));
     if readable && !keys_given && !insecure && bind.iter().any(|addr| !addr.ip().is_loopback()) {
@@ -119,7 +118,7 @@ fn node(report: &mut Report, root: &Section<'_>, default_node: &str) -> Box<str>
     node.into()
 }
 
-/// A name that becomes a tag's value: what node names may be, and `_`.
+/// Reads a name that becomes a tag's value. It may contain the characters of node names and `_`.
 fn name(report: &mut Report, root: &Section<'_>, key: &str) -> Box<str> {
     let name = root.text_or_default(report, key);
     if let (Err(why), Some(spot)) = (address::plain_name(&name.replace('.', "-")), root.spot(key)) {
@@ -163,7 +162,7 @@ fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> 
                 }
             }
             Target::Name { host, port } => {
-                // The same name in other letters, or with a dot at the end.
+                // Ignore case and a trailing dot.
                 let bare = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
                 match hosts.entry((bare, *port)) {
                     Entry::Vacant(place) => _ = place.insert(host.clone()),
@@ -203,7 +202,7 @@ fn note_joins_only_itself(
 
 fn members(report: &mut Report, root: &Section<'_>, node: &str) -> Vec<Box<str>> {
     let mut names: Vec<Box<str>> = Vec::new();
-    // By the first part in small letters, which names that are alike share.
+    // Grouped by the lowercase first label, which similar names share.
     let mut known: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for spot in limited(report, root, "members") {
         let Some(text) = spot.text(report, 300) else { continue };
@@ -279,7 +278,7 @@ fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
     networks
 }
 
-/// A list no longer than the cluster can be.
+/// Reads a list of at most [`MEMBERS_MAX`] entries.
 fn limited<'v>(report: &mut Report, root: &Section<'v>, name: &str) -> Vec<Spot<'v>> {
     let mut spots = root.list(report, name);
     if let Some(spot) = spots.get(MEMBERS_MAX) {
@@ -302,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_look_right_and_are_not_are_noted() {
+    fn likely_mistakes_cause_warnings() {
         for (settings, noted) in [
             (
                 r#""bind": "::1:7946""#,

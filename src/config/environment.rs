@@ -5,7 +5,7 @@ use super::report::Report;
 use super::section::Section;
 use crate::delivery::secrets::file::{self, Variables, check_name};
 
-/// `env`, then `env_file`; what both give is the file's. And the names of those in the file.
+/// Returns the variables, and the names of those from `env_file`. The file takes precedence over `env`.
 pub fn environment(
     report: &mut Report,
     section: &Section<'_>,

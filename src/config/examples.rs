@@ -1,12 +1,12 @@
-//! A file that `init` printed and nobody edited looks right: what is still the example's is noted.
+//! Warns about placeholders from `init` that were never edited.
 
 use super::file::{Kind, Value};
 use super::report::{Report, quoted};
 
-/// RFC 2606 keeps it for examples, so it is nobody's site.
+/// RFC 2606 reserves this name for examples.
 const NAME: &str = "example.com";
 
-/// One note, at the first such place.
+/// Warns once, at the first placeholder.
 pub fn note(report: &mut Report, file: &Value<'_>) {
     let mut found = Vec::new();
     look(file, "", &mut found);

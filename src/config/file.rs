@@ -1,6 +1,6 @@
-//! JSON with places: every value and key knows where in the text it stands.
+//! Parses JSON and keeps the position of every key and value.
 //!
-//! What the values mean is not known here. Members whose key starts with `//` are comments and left out.
+//! Members whose key starts with `//` are comments and are dropped.
 
 use core::fmt;
 use core::marker::PhantomData;
@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-/// Objects and lists within each other. The configuration needs six.
+/// The nesting limit. A configuration needs six levels.
 const DEPTH_MAX: usize = 10;
 
 /// A value and the offset of its first byte.
@@ -19,7 +19,7 @@ pub struct Value<'a> {
     pub kind: Kind<'a>,
 }
 
-/// What JSON knows. Numbers stay as they are written.
+/// The JSON types. Numbers keep their original text.
 #[derive(Debug)]
 pub enum Kind<'a> {
     Null,
@@ -45,7 +45,7 @@ pub struct Spot<'v> {
     pub value: &'v Value<'v>,
 }
 
-/// Why the text is not JSON: line and column from 1, and a sentence for people.
+/// A syntax error. Lines and columns count from 1.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SyntaxError {
     pub line: usize,
@@ -66,7 +66,6 @@ impl Value<'_> {
         }
     }
 
-    /// The string, if it is one.
     pub fn text(&self) -> Option<&str> {
         match &self.kind {
             Kind::Text(text) => Some(text),
@@ -75,7 +74,6 @@ impl Value<'_> {
     }
 }
 
-/// Reads the whole text.
 pub fn parse(text: &str) -> Result<Value<'_>, SyntaxError> {
     if text.trim_ascii().is_empty() {
         return Err(SyntaxError { line: 1, column: 1, text: "the file is empty".into() });
@@ -84,13 +82,13 @@ pub fn parse(text: &str) -> Result<Value<'_>, SyntaxError> {
     read(text, raw.get(), 0)
 }
 
-/// `part` is one value, a part of `text` without blanks round it.
+/// `part` is the slice of `text` that holds one value, without surrounding whitespace.
 fn read<'a>(text: &'a str, part: &'a str, depth: usize) -> Result<Value<'a>, SyntaxError> {
     let at = offset(text, part);
     if depth > DEPTH_MAX {
         return Err(error_at(text, at, "nested too deeply"));
     }
-    // The syntax is known to be right, so what still fails is the content of a string.
+    // The syntax is already validated, so only the content of a string can fail.
     let bad = |_| error_at(text, at, "a string here is not valid (half of a surrogate pair?)");
     let kind = match part.as_bytes().first() {
         Some(b'{') => {
@@ -142,7 +140,7 @@ pub fn place(text: &str, at: usize) -> (usize, usize) {
     Places::new(text).of(at)
 }
 
-/// The places of many offsets: in their order they cost one walk through the text.
+/// Converts offsets to lines and columns. Ascending offsets need only one pass over the text.
 pub struct Places<'a> {
     text: &'a str,
     at: usize,
@@ -178,32 +176,37 @@ fn error_at(text: &str, at: usize, what: &str) -> SyntaxError {
     SyntaxError { line, column, text: what.into() }
 }
 
-/// serde_json's words, said so that a person knows what to do. What stands there tells more than they do.
+/// Turns serde_json's error into advice, using the text at the error's position.
 fn explain(text: &str, error: &serde_json::Error) -> SyntaxError {
-    let said = error.to_string();
+    let message = error.to_string();
     let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or("");
     let lines_before = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len);
-    // Columns are bytes, and one may be in the middle of a letter.
+    // serde_json counts bytes, so the column may point into a character.
     let mut at = (lines_before.sum::<usize>() + error.column().saturating_sub(1)).min(text.len());
     while !text.is_char_boundary(at) {
         at -= 1;
     }
     let (before, rest) = text.split_at(at);
-    let before = before.trim_end();
-    let is_in_string =
-        said.contains("string") && !said.starts_with("key must") || said.starts_with("invalid escape");
+    let sentence = advice(&message, line, before.trim_end(), rest);
+    SyntaxError { line: error.line().max(1), column: error.column().max(1), text: sentence.into() }
+}
+
+/// `before` and `rest` are the text on either side of the error.
+fn advice<'a>(message: &'a str, line: &str, before: &str, rest: &str) -> &'a str {
+    let is_in_string = message.contains("string") && !message.starts_with("key must")
+        || message.starts_with("invalid escape");
     let comment = |text: &str| ["//", "#", "/*"].into_iter().any(|mark| text.starts_with(mark));
-    let sentence = if !is_in_string && (comment(rest) || comment(line.trim_start())) {
+    if !is_in_string && (comment(rest) || comment(line.trim_start())) {
         "JSON has no comments; use a key that starts with //, such as \"// note\": \"…\""
-    } else if said.starts_with("EOF while parsing a string") {
+    } else if message.starts_with("EOF while parsing a string") {
         "the file ends inside a string: a \" is missing"
-    } else if said.starts_with("EOF") {
+    } else if message.starts_with("EOF") {
         "the file ends here, but a { or [ is still open"
-    } else if said.starts_with("control character") && rest.chars().nth(1) == Some('\t') {
+    } else if message.starts_with("control character") && rest.chars().nth(1) == Some('\t') {
         "a tab within a string is written \\t"
-    } else if said.starts_with("control character") {
+    } else if message.starts_with("control character") {
         "a string must end on the line where it begins: a \" is missing"
-    } else if said.starts_with("invalid escape") {
+    } else if message.starts_with("invalid escape") {
         "a backslash within a string is written twice: \\\\"
     } else if rest.starts_with(['“', '”', '„', '«', '»', '‘', '’', '\'', '`']) {
         "wrong kind of quotes; put strings and keys in plain double quotes (\")"
@@ -217,20 +220,19 @@ fn explain(text: &str, error: &serde_json::Error) -> SyntaxError {
         && before.ends_with(|c: char| c.is_ascii_digit())
     {
         "a number with a unit needs double quotes, such as \"10s\""
-    } else if said.starts_with("expected `,` or") {
+    } else if message.starts_with("expected `,` or") {
         "expected a comma or the closing bracket; is a comma missing before this?"
-    } else if said.starts_with("key must be a string") {
+    } else if message.starts_with("key must be a string") {
         "expected a key in double quotes"
-    } else if said.starts_with("expected `:`") {
+    } else if message.starts_with("expected `:`") {
         "expected a colon between the key and its value"
-    } else if said.starts_with("trailing characters") {
+    } else if message.starts_with("trailing characters") {
         "something follows the end of the configuration"
-    } else if said.starts_with("expected value") || said.starts_with("expected ident") {
+    } else if message.starts_with("expected value") || message.starts_with("expected ident") {
         "expected a value: a string in double quotes, a number, true, false, a list or an object"
     } else {
-        said.split(" at line ").next().unwrap_or("not JSON")
-    };
-    SyntaxError { line: error.line().max(1), column: error.column().max(1), text: sentence.into() }
+        message.split(" at line ").next().unwrap_or("not JSON")
+    }
 }
 
 /// An object's members in their order, doubled keys too.
@@ -310,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_write_for_json_is_told_apart() {
+    fn common_syntax_mistakes_get_specific_advice() {
         for (text, told) in [
             ("{\"a\": 1, // one\n\"b\": 2}", "no comments"),
             ("{\"a\": 1 # one\n}", "no comments"),

@@ -89,7 +89,7 @@ fn handler(
         timeout: section.duration(report, "timeout"),
         debounce: section.duration(report, "debounce"),
         min_interval: match mode {
-            // Each event is a run. Where a queue is not to be told at once, the operator says how far apart.
+            // Events are not rate-limited by default.
             Mode::Event if !section.is_set("min_interval") => {
                 section.duration_or(report, "min_interval", Duration::ZERO)
             }
@@ -97,7 +97,7 @@ fn handler(
         },
         resync: section.duration(report, "resync"),
         env,
-        env_file: section.text(&mut Report::default(), "env_file").map(Into::into), // reported already, if it is none
+        env_file: section.text(&mut Report::default(), "env_file").map(Into::into), // any error is already reported
         secrets,
         user: user(report, section),
     };
@@ -126,7 +126,7 @@ fn ignore_unused_keys(report: &mut Report, section: &Section<'_>, mode: Mode) {
     let ignored: &[&str] = match mode {
         Mode::Sync => &[],
         Mode::Picored1 => &["resync"],
-        // An event is told or not: it does not change while it waits, so there is nothing to debounce.
+        // A queued event does not change, so there is nothing to debounce.
         Mode::Event => &["resync", "debounce"],
         Mode::Serf => &["apps", "resync", "debounce", "min_interval"],
     };
@@ -167,7 +167,7 @@ fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
     place
 }
 
-/// The default depends on the mode (`interfaces`, 4.1).
+/// The default depends on the mode.
 fn read_where(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
     match (section.word(report, "where"), mode) {
         ("one", _) => Place::One,
@@ -236,13 +236,13 @@ fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mod
     names
 }
 
-/// Whether it is to be told of failures, but not that there is no quorum, which is told whatever the gates say.
+/// Whether the handler wants failures but not `no-quorum`, which is delivered regardless of the safety rules.
 fn is_silent_alone(events: &[EventKind]) -> bool {
     let has = |kind| events.contains(&kind);
     (has(EventKind::NodeFailed) || has(EventKind::AppDown)) && !has(EventKind::NoQuorum)
 }
 
-/// Of an `event` handler and of a `serf` handler: what it wants, empty for all.
+/// Reads the event filter of an `event` or `serf` handler. An empty filter selects all events.
 fn events(report: &mut Report, section: &Section<'_>, mode: Mode) -> (Vec<EventKind>, Vec<MemberEvent>) {
     let none = (Vec::new(), Vec::new());
     let Some(spot) = section.spot("events") else { return none };
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_tells_people_may_do_without_a_quorum_and_nothing_else() {
+    fn only_event_and_serf_handlers_can_turn_off_the_quorum() {
         for (handler, place) in [
             (r#""mode": "event", "quorum": "off""#, Place::OnePerSide),
             (r#""mode": "event", "quorum": "auto""#, Place::One),
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn who_would_not_hear_that_the_other_server_died_is_told_so() {
+    fn an_alert_handler_that_needs_a_quorum_causes_a_warning() {
         let notes = |more: &str| read_one(&format!(r#""mode": "event"{more}"#)).1;
         assert_eq!(notes(r#", "events": ["node-failed"]"#), ["handlers.h.quorum"]);
         for more in [

@@ -7,7 +7,7 @@ use crate::limits::KEYS_MAX;
 use crate::wire::base64;
 use crate::wire::crypt::{Key, KeyRing};
 
-/// The key ring, and whether the file names keys at all, good ones or bad.
+/// Returns the key ring and whether any keys are configured, valid or not.
 pub fn read(
     report: &mut Report,
     config: &Section<'_>,
@@ -40,7 +40,7 @@ pub fn read(
     (ring, config.is_set("keys") || config.is_set("keys_file"))
 }
 
-/// The text of a key file: what [`read`] reads, and what Serf's agents write.
+/// Formats a key file as Serf does.
 pub fn file_text(keys: &KeyRing) -> String {
     let lines: Vec<String> =
         keys.keys.iter().map(|key| format!("  \"{}\"", base64::encode(key.bytes()))).collect();

@@ -1,4 +1,4 @@
-//! Whether everything that a node says of itself fits into memberlist's 512 bytes of metadata.
+//! Checks that a node's tags fit into memberlist's 512 bytes of metadata.
 
 use core::cmp::Reverse;
 use core::net::IpAddr;
@@ -8,15 +8,15 @@ use crate::control::text::{cut, printable};
 use crate::delivery::Delivery;
 use crate::limits::META_MAX;
 
-/// Parts that are named where all do not fit: the largest. An ordinary file has fewer.
+/// The error message lists at most this many tags, preferring the largest.
 const PARTS_MAX: usize = 40;
-/// As much of a name as is shown; that of a part may be as long as the file.
+/// The error message shortens tag names to this length.
 const PART_NAME_MAX: usize = 128;
 
 /// A tag's name and the longest value that it can have.
 pub type Tag = (String, String);
 
-/// Why what an agent of this configuration says in its longest states, with these tags of the operator, does not fit.
+/// Returns an error if the tags, including the operator's, could exceed the limit.
 pub fn problem(agent: &agent::Config, operators: &[(Box<str>, Box<str>)]) -> Option<String> {
     let version = env!("CARGO_PKG_VERSION");
     let handlers = Delivery::tags_max(&agent.handlers);
@@ -24,10 +24,10 @@ pub fn problem(agent: &agent::Config, operators: &[(Box<str>, Box<str>)]) -> Opt
     too_long(&longest(cluster, version, &agent.apps, &agent.publish, handlers, operators))
 }
 
-/// Why a reload is refused: what persons said here of other nodes (`words`, the tags `m.NODE`) has no room any more
-/// beside what `new` says. Where it had none before, only what takes more room than `old` is refused.
-pub fn problem_of_reload(old: &agent::Config, new: &agent::Config, words: &[Tag]) -> Option<String> {
-    if words.is_empty() {
+/// Returns an error if `new` leaves no room for the maintenance tags (`m.NODE`). If they did not fit before
+/// either, only further growth is an error.
+pub fn problem_of_reload(old: &agent::Config, new: &agent::Config, maint_tags: &[Tag]) -> Option<String> {
+    if maint_tags.is_empty() {
         return None;
     }
     let longest = |config: &agent::Config| {
@@ -36,14 +36,14 @@ pub fn problem_of_reload(old: &agent::Config, new: &agent::Config, words: &[Tag]
         // The name of the cluster stays until a restart.
         let cluster = &old.membership.cluster;
         let mut tags = longest(cluster, version, &config.apps, &config.publish, handlers, operators);
-        tags.extend_from_slice(words);
+        tags.extend_from_slice(maint_tags);
         tags
     };
     let tags = longest(new);
     if total(&tags) <= META_MAX.max(total(&longest(old))) {
         return None;
     }
-    let nodes: Vec<&str> = words.iter().filter_map(|(name, _)| name.strip_prefix("m.")).collect();
+    let nodes: Vec<&str> = maint_tags.iter().filter_map(|(name, _)| name.strip_prefix("m.")).collect();
     Some(format!(
         "{}, or end the maintenance of {} that was set here (`picored maint off --node`) and set it on \
          another node",
@@ -52,7 +52,7 @@ pub fn problem_of_reload(old: &agent::Config, new: &agent::Config, words: &[Tag]
     ))
 }
 
-/// The tags of a node in their longest states; `handlers` are what delivery says of its own.
+/// Returns all tags with their longest possible values.
 fn longest(
     cluster: &str,
     version: &str,
@@ -76,12 +76,11 @@ fn longest(
     tags
 }
 
-/// As long as the tag's value: the addresses with one byte between them.
 fn addresses(list: &[IpAddr]) -> String {
     list.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// What is wrong, with the size of each part, if the tags do not fit.
+/// Returns an error with the size of each tag if they do not fit.
 fn too_long(tags: &[Tag]) -> Option<String> {
     let total = total(tags);
     if total <= META_MAX {
@@ -104,9 +103,9 @@ fn too_long(tags: &[Tag]) -> Option<String> {
     ))
 }
 
-/// The bytes of the metadata.
+/// Returns the encoded size in bytes.
 fn total(tags: &[Tag]) -> usize {
-    // 0xFF, then a map of raw strings (protocol page, 8.1 and 2.2).
+    // Serf's encodeTags writes 0xFF and then a MessagePack map of raw strings.
     let head = if tags.len() < 16 { 2 } else { 4 };
     head + tags.iter().map(size).sum::<usize>()
 }

@@ -1,7 +1,7 @@
-//! The configuration: as written (`file`) → checked. No I/O: the texts of files are arguments.
+//! Parses and validates the configuration. This module does no I/O.
 //!
-//! `schema` says which keys there are, `section` reads one object by its table, the other files
-//! turn the parts into what the layers above want.
+//! `file` parses the JSON, `schema` lists the keys, and `section` reads an object according to the schema.
+//! The other files build the settings of each layer. `report` collects problems and effective values.
 
 pub mod address;
 mod apps;
@@ -31,10 +31,10 @@ use report::Report;
 use schema::{FILE, LOG};
 use section::Section;
 
-/// One thing that is wrong with the file, or worth saying about it.
+/// An error or a warning about the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// From 1; 0 where no place can be given.
+    /// Counts from 1. It is 0 if the problem has no position.
     pub line: usize,
     pub column: usize,
     /// `apps.web.checks[0].interval`
@@ -59,21 +59,20 @@ impl fmt::Display for Problem {
 /// A checked configuration.
 #[derive(Clone)]
 pub struct Config {
-    /// Where the sockets are bound: what `bind` says, to be tried in turn (dual stack, then 0.0.0.0 by default).
+    /// The addresses to try in order. The default is dual stack, then 0.0.0.0.
     pub bind: Vec<SocketAddr>,
-    /// As configured, else `bind` where that is one address; `None`: the driver finds it out.
+    /// Defaults to a specific `bind` address. If it is `None`, the driver detects the address.
     pub advertise: Option<SocketAddr>,
     pub control: Box<str>,
     pub state: Box<str>,
     pub log: Log,
     /// The name of the timing profile.
     pub profile: &'static str,
-    /// Complete but for `membership.advertise`, which is what [`Config::advertise`] says or, until the
-    /// driver has found it, the unspecified address with `bind`'s port.
+    /// Its `membership.advertise` is the unspecified address until one is configured or detected.
     pub agent: agent::Config,
-    /// Not wrong, but to be said: two nodes without a witness, a private address to publish, …
+    /// Warnings, such as a cluster of two without a witness.
     pub notes: Vec<Problem>,
-    /// Every program that the file names and where (the text is its path), for the driver to look at.
+    /// The programs for the driver to check. Each `text` is a program's path.
     pub programs: Vec<Problem>,
 }
 
@@ -91,11 +90,10 @@ pub struct Log {
 pub type ReadSecret<'a> = &'a mut dyn FnMut(&str) -> Result<String, String>;
 
 impl Config {
-    /// Reads and checks the whole file, and gives every problem at once, in the order of their places.
+    /// Validates the whole file and returns all problems in file order.
     ///
-    /// `default_node` is the name if the file has none. `read_secret` reads a file that holds keys or secrets
-    /// (`keys_file`, `env_file`) and refuses, with the reason, one that others than its owner may read;
-    /// `secrets_allowed` says why the configuration file itself may not hold keys (`Err`: its mode).
+    /// `read_secret` reads `keys_file` and `env_file`, and must reject a file that other users can read.
+    /// `secrets_allowed` is an error if the configuration's own permissions are too open for keys.
     pub fn parse(
         text: &str,
         default_node: &str,
@@ -154,7 +152,7 @@ fn read(
         safety: report.nested("safety", |report| safety::read(report, root)),
         publish: apps::addresses(report, root, "publish"),
         tags: report.nested("tags", |report| tags(report, root)),
-        // Reported already, if it is none.
+        // Any error is already reported.
         keys_file: root.text(&mut Report::default(), "keys_file").map(Into::into),
     };
     let peers = agent.membership.members.iter().filter(|name| ***name != *agent.membership.node).count();
@@ -171,7 +169,7 @@ fn read(
         control: root.text_or_default(report, "control"),
         state: root.text_or_default(report, "state"),
         log: report.nested("log", |report| read_log(report, root)),
-        // Reported already, if it is none.
+        // Any error is already reported.
         profile: root.word(&mut Report::default(), "profile"),
         agent,
         notes: Vec::new(),
@@ -179,8 +177,8 @@ fn read(
     }
 }
 
-/// To be said where handlers set the address at which the others hear this node, for want of another, and only the own
-/// network reaches that one. Loopback is for trying things out.
+/// Returns a warning if handlers would publish a private gossip address by default. Loopback is exempt
+/// because it is used for experiments.
 pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<String> {
     let is_published = agent.publish.is_empty()
         && agent.apps.iter().any(|app| app.publish.is_empty() && !app.check.checks.is_empty())
@@ -193,7 +191,7 @@ pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<Strin
     })
 }
 
-/// The operator's own tags, which must not be taken for picored's.
+/// Reads the operator's tags and rejects the names that picored reserves.
 fn tags(report: &mut Report, root: &Section<'_>) -> Vec<(Box<str>, Box<str>)> {
     let mut tags = Vec::new();
     for (name, at, spot) in root.spot("tags").and_then(|spot| spot.members(report)).unwrap_or_default() {

@@ -1,4 +1,4 @@
-//! The timing of gossip: named profiles, and the single values that the file may set instead.
+//! The gossip timing profiles and their overrides.
 
 use core::time::Duration;
 
@@ -6,15 +6,12 @@ use super::report::Report;
 use super::section::Section;
 use crate::membership::Timing;
 
-/// memberlist's own values (protocol page, 7.2), and picored's.
+/// Returns a profile. `lan`, `wan` and `local` come from memberlist's config.go.
 ///
-/// `picored` is for servers far from each other that must not raise false alarms: the WAN profile,
-/// but probes every 3 s with a timeout of 1.5 s and suspicion ×4, so that a dead server is noticed
-/// sooner; gossip every 400 ms; 10 s for a TCP exchange, since nobody waits 30 s for one.
+/// `picored` is for distant servers. It is based on `wan`, but detects a dead server sooner.
 ///
-/// `reclaim_after` is 0 everywhere, which here means: a failed member's name may be taken over from
-/// another address at once. In memberlist 0 means never; a server that came back with a new
-/// address would then stay out until it is forgotten.
+/// A `reclaim_after` of 0 lets a failed member return at a new address immediately. In memberlist, 0 means
+/// never.
 pub fn timing(name: &str) -> Timing {
     let millis = Duration::from_millis;
     let wan = Timing {
@@ -67,7 +64,7 @@ pub fn timing(name: &str) -> Timing {
     }
 }
 
-/// The profile that the file names, with the values that it sets itself.
+/// Reads the profile and applies the overrides.
 pub(super) fn read(report: &mut Report, file: &Section<'_>) -> Timing {
     let mut timing = timing(file.word(report, "profile"));
     let durations = [

@@ -1,16 +1,16 @@
-//! What differs between the configuration that runs and the file as it is now.
+//! Compares the running configuration with a reloaded one.
 
 use super::{Config, Problem, metadata};
 use crate::agent::reload::Reload;
 use crate::membership::{Changeable, Timing};
 
 impl Config {
-    /// Takes over from `new` what can be changed while it runs, and gives what the agent is to do. What takes a
-    /// restart stays as it is here, so that it is named at each reload until then.
+    /// Adopts the settings that can change at run time and returns them for the agent. The others keep their
+    /// old values, so each reload reports them until a restart.
     pub fn reload(&mut self, new: Self) -> Reload {
         let mut at_restart = differences(self, &new);
         let parts = parts(self, &new);
-        let fits = self.takes_parts(&new);
+        let fits = self.new_tags_fit(&new);
         let (ours, theirs) = (&mut self.agent, new.agent);
         let membership = Changeable::of(&theirs.membership);
         let before = Changeable::of(&ours.membership);
@@ -39,7 +39,7 @@ impl Config {
         of_membership.forget_after = membership.forget_after;
         self.log = new.log;
         let before = core::mem::replace(&mut self.notes, new.notes);
-        // Its place in the file may be another one.
+        // Ignore the position, which may have moved.
         let is_new =
             |note: &&Problem| before.iter().all(|old| (&old.path, &old.text) != (&note.path, &note.text));
         let notes =
@@ -60,23 +60,22 @@ impl Config {
         }
     }
 
-    /// Why `new` cannot be taken over beside what persons said here of other nodes (`words`, the tags `m.NODE`). To be
-    /// asked before [`Config::reload`]; what that leaves for a restart takes no room now.
-    pub fn reload_problem(&self, new: &Self, words: &[(String, String)]) -> Option<String> {
-        let problem = || metadata::problem_of_reload(&self.agent, &new.agent, words);
-        self.takes_parts(new).then(problem).flatten()
+    /// Returns an error if `new` leaves no room for the maintenance tags (`m.NODE`). Call this before
+    /// [`Config::reload`].
+    pub fn reload_problem(&self, new: &Self, maint_tags: &[(String, String)]) -> Option<String> {
+        let problem = || metadata::problem_of_reload(&self.agent, &new.agent, maint_tags);
+        self.new_tags_fit(new).then(problem).flatten()
     }
 
-    /// Whether what the new parts say fits into the metadata together with the cluster's name that stays; with the new
-    /// one it does.
-    fn takes_parts(&self, new: &Self) -> bool {
+    /// Whether the new tags fit together with the old cluster name, which stays until a restart.
+    fn new_tags_fit(&self, new: &Self) -> bool {
         let mut agent = new.agent.clone();
         agent.membership.cluster.clone_from(&self.agent.membership.cluster);
         metadata::problem(&agent, &new.agent.tags).is_none()
     }
 }
 
-/// The keys of the file that differ and that the metadata are made of.
+/// Returns the changed keys that affect the metadata.
 fn parts(ours: &Config, theirs: &Config) -> Vec<String> {
     let (agent, new) = (&ours.agent, &theirs.agent);
     let looked_at = [("tags", agent.tags != new.tags), ("publish", agent.publish != new.publish)];
@@ -87,7 +86,7 @@ fn parts(ours: &Config, theirs: &Config) -> Vec<String> {
     names
 }
 
-/// The keys of the file that differ and take effect at a restart only.
+/// Returns the changed keys that need a restart.
 fn differences(ours: &Config, theirs: &Config) -> Vec<String> {
     let (agent, new) = (&ours.agent, &theirs.agent);
     let (member, new_member) = (&agent.membership, &new.membership);
@@ -96,7 +95,7 @@ fn differences(ours: &Config, theirs: &Config) -> Vec<String> {
         ("node", member.node != new_member.node),
         ("cluster", member.cluster != new_member.cluster),
         ("bind", bind),
-        // Where it is not given, it follows `bind`.
+        // By default it follows `bind`.
         ("advertise", !bind && ours.advertise != theirs.advertise),
         ("profile", ours.profile != theirs.profile),
         ("label", member.label != new_member.label),
@@ -127,7 +126,7 @@ fn timing(ours: &Timing, theirs: &Timing) -> impl Iterator<Item = &'static str> 
     looked_at.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name)
 }
 
-/// `apps.web` for each that is new, gone or another one.
+/// Returns a path such as `apps.web` for each added, removed or changed entry.
 fn each<T: PartialEq>(part: &str, ours: &[T], theirs: &[T], name: impl Fn(&T) -> &str) -> Vec<String> {
     let missing = |of: &T, from: &[T]| !from.contains(of);
     let mut names: Vec<String> = Vec::new();
@@ -172,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_be_changed_is_named_once_and_what_cannot_each_time() {
+    fn applied_changes_are_reported_once_and_pending_ones_every_time() {
         let new = r#"{
             "bind": "127.0.0.2", "join": ["10.0.0.2"], "keys_file": "/b.keys", "probe_interval": "2s",
             "members": ["host1"], "allow": ["10.0.0.0/8"], "forget_after": "1h", "tags": { "dc": "x" },
@@ -218,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_beside_the_cluster_s_name_that_stays_waits_with_the_new_one() {
+    fn tags_that_only_fit_with_the_new_cluster_name_wait_for_a_restart() {
         let app =
             |n| format!("\"{}{n}\": {{ \"checks\": [{{ \"tcp\": \"127.0.0.1:80\" }}] }}", "x".repeat(60));
         let config = |cluster: usize, apps: usize| {
@@ -234,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn what_persons_said_of_other_nodes_keeps_its_room() {
+    fn a_reload_must_leave_room_for_maintenance_tags() {
         let config = |tag: usize| {
             let tag = "t".repeat(tag);
             parse(&format!(r#"{{ "bind": "127.0.0.1", "tags": {{ "dc": "{tag}" }} }}"#))
@@ -245,7 +244,7 @@ mod tests {
         let refused = running.reload_problem(&config(400), &word(200)).unwrap();
         assert!(refused.contains("m.par1 210") && refused.contains("maintenance of par1"), "{refused}");
         assert_eq!(running.reload_problem(&config(200), &word(200)), None);
-        // Too long before, by words that came back with the state: what makes it no longer is taken over.
+        // Restored tags may already exceed the limit. A reload that adds nothing is then accepted.
         let long = word(400);
         assert_eq!(running.reload_problem(&config(200), &long), None);
         assert_eq!(running.reload_problem(&config(100), &long), None);
@@ -253,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_a_restart_takes_no_room_now() {
+    fn settings_that_wait_for_a_restart_take_no_room() {
         let config = |cluster: usize, tag: usize| {
             let (cluster, tag) = ("c".repeat(cluster), "t".repeat(tag));
             let text = r#"{ "bind": "127.0.0.1", "cluster": "CLUSTER", "tags": { "dc": "TAG" } }"#;

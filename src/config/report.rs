@@ -1,4 +1,4 @@
-//! Everything that is wrong with the file or worth saying, found in any order, told in the file's.
+//! Collects errors, warnings and effective values while the configuration is read.
 
 use std::borrow::Cow;
 
@@ -8,12 +8,12 @@ use super::Problem;
 use super::file::{self, Kind, Spot};
 use super::units;
 
-/// Problems told at once; the rest is counted. A broken file of a megabyte stays readable.
+/// Further problems are only counted, to keep the output readable.
 const PROBLEMS_MAX: usize = 100;
-/// A string of the file that is repeated in a message.
+/// Messages shorten quoted strings to this length.
 const QUOTED_MAX: usize = 60;
 
-/// Everything that was found, with offsets until [`Report::finish`].
+/// Positions are byte offsets until [`Report::finish`] converts them.
 #[derive(Default)]
 pub struct Report {
     problems: Vec<Found>,
@@ -68,7 +68,7 @@ impl Report {
         self.at(spot, format!("must be {wanted}, not {found}{instead}"));
     }
 
-    /// A name that nobody knows, and the nearest one that somebody does.
+    /// Reports an unknown name and suggests the most similar known one.
     pub fn unknown<'n>(
         &mut self,
         at: usize,
@@ -77,9 +77,9 @@ impl Report {
         wrong: &str,
         names: impl Iterator<Item = &'n str>,
     ) {
-        // What is not told any more needs none: each is compared with all names.
-        let is_told = self.problems.len() < PROBLEMS_MAX;
-        let meant = if is_told { units::nearest(wrong, names) } else { None };
+        // The search is expensive, so skip it once the limit of problems is reached.
+        let is_listed = self.problems.len() < PROBLEMS_MAX;
+        let meant = if is_listed { units::nearest(wrong, names) } else { None };
         let hint = meant.map_or(String::new(), |name| format!("; did you mean \"{name}\"?"));
         self.problem(at, path, format!("{what}{hint}"));
     }
@@ -144,7 +144,7 @@ fn placed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
     problems
 }
 
-/// `path.key`, readable whatever the key holds.
+/// Returns `path.key`, with the key shortened and escaped.
 pub fn join(path: &str, key: &str) -> String {
     let key = shortened(key);
     if path.is_empty() { key.into_owned() } else { format!("{path}.{key}") }

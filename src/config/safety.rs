@@ -37,8 +37,8 @@ pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
     }
 }
 
-/// Without a witness the last one of a small cluster never acts: worth saying. `peers`: how many others the file names at the
-/// most; its list of all servers may name this one as well.
+/// Warns that the last node of a small cluster cannot act without a witness. `peers` is an upper bound,
+/// because `join` may list this node too.
 pub fn note_no_witness(report: &mut Report, file: &Section<'_>, config: &Config, peers: usize) {
     if config.quorum && config.witness.is_empty() && (1..=3).contains(&peers) {
         let text = "is not set: the last running node of two or three changes nothing, because it cannot tell \

@@ -1,7 +1,6 @@
-//! Every key of the file: its type, range and default.
+//! The type, range and default of every key, in one table per kind of object.
 //!
-//! One table for each kind of object. The defaults are what `interfaces` section 2 shows; the man
-//! page and the JSON Schema are held against these tables (`tests/docs`).
+//! `tests/docs` compares the manual page and the JSON Schema with these tables.
 
 use super::section::{Key, Type};
 use Type::{Duration, Flag, List, Object, Other, Path, Size, Text, Whole, Word};
@@ -25,9 +24,8 @@ const fn key(name: &'static str, of: Type, default: &'static str) -> Key {
     Key { name, of, default }
 }
 
-/// The whole file.
 pub const FILE: &[Key] = &[
-    // For editors, which look there for the JSON Schema; it says nothing to picored.
+    // Editors use this to find the JSON Schema. picored ignores it.
     key("$schema", Text { max: 2_048 }, ""),
     key("node", Text { max: 128 }, ""),
     key("cluster", Text { max: 64 }, "default"),
@@ -48,7 +46,7 @@ pub const FILE: &[Key] = &[
     key("reclaim_after", Duration(0, 365 * DAY), "0s"),
     key("keys_file", Path { max: PATH_MAX }, ""),
     key("keys", List, ""),
-    // May be empty, so read by code of its own.
+    // Unlike `Text`, it may be empty.
     key("label", Other, ""),
     key("peers", Word(&["serf", "memberlist"]), "serf"),
     key("insecure", Flag, "false"),
@@ -78,7 +76,7 @@ pub const APP: &[Key] = &[
     key("publish", List, ""),
 ];
 
-/// One check. Of `http`, `tcp`, `unix` and `exec` there is one.
+/// One check. It needs exactly one of `http`, `tcp`, `unix` and `exec`.
 pub const CHECK: &[Key] = &[
     key("http", Text { max: 2_048 }, ""),
     key("tcp", Text { max: 256 }, ""),

@@ -1,4 +1,4 @@
-//! One object of the file read by its table of keys.
+//! Reads one JSON object according to its table in `schema`.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use super::units;
 pub struct Key {
     pub name: &'static str,
     pub of: Type,
-    /// As it would be written in the file, without quotes; empty: none, or it depends (see the design).
+    /// In the notation of the file, without quotes. Empty if there is no fixed default.
     pub default: &'static str,
 }
 
@@ -28,22 +28,22 @@ pub enum Type {
     Path {
         max: usize,
     },
-    /// From and to, in milliseconds.
+    /// The inclusive range in milliseconds.
     Duration(u64, u64),
-    /// From and to.
+    /// The inclusive range.
     Whole(u64, u64),
-    /// From and to, in bytes.
+    /// The inclusive range in bytes.
     Size(u64, u64),
     /// One of these.
     Word(&'static [&'static str]),
     List,
     Object,
-    /// More than one form; read by code of its own.
+    /// A value with its own parser.
     Other,
 }
 
 impl<'v> Spot<'v> {
-    /// The elements of a list; `None`, and a problem, if it is none.
+    /// Returns the elements, or reports that the value is not a list.
     pub fn list(&self, report: &mut Report) -> Option<Vec<Spot<'v>>> {
         let Kind::List(items) = &self.value.kind else {
             report.wrong_type(self, "a list");
@@ -72,7 +72,7 @@ impl<'v> Spot<'v> {
         Some(members)
     }
 
-    /// A string; a problem if it is none, empty, longer than `max` bytes or holds control characters.
+    /// Returns a string of 1 to `max` bytes without control characters, or reports a problem.
     pub fn text(&self, report: &mut Report, max: usize) -> Option<&'v str> {
         let Some(text) = self.value.text() else {
             report.wrong_type(self, "a string in double quotes");
@@ -101,7 +101,7 @@ pub struct Section<'v> {
 }
 
 impl<'v> Section<'v> {
-    /// Reports unknown and doubled keys. What is no object is an empty one.
+    /// Reports unknown and duplicate keys. A value of another type is reported and treated as empty.
     pub fn open(report: &mut Report, spot: &Spot<'v>, keys: &'static [Key]) -> Self {
         let mut section = Self::empty(&spot.path, spot.value.at, keys);
         for (name, at, value) in spot.members(report).unwrap_or_default() {
@@ -150,7 +150,7 @@ impl<'v> Section<'v> {
         self.key(name).map_or("", |key| key.default)
     }
 
-    /// The duration that the file gives; `None` if it does not, or a wrong one (reported).
+    /// Returns `None` if the key is missing or invalid. An invalid value is reported.
     pub fn configured_duration(&self, report: &mut Report, name: &str) -> Option<Duration> {
         let (spot, key) = (self.spot(name)?, self.key(name)?);
         let Type::Duration(from, to) = key.of else { return None };
@@ -172,7 +172,7 @@ impl<'v> Section<'v> {
         units::duration(self.default(name)).unwrap_or_default()
     }
 
-    /// The whole number that the file gives; `None` if it does not, or a wrong one (reported).
+    /// Returns `None` if the key is missing or invalid. An invalid value is reported.
     fn configured_whole(&self, report: &mut Report, name: &str) -> Option<u64> {
         let (spot, key) = (self.spot(name)?, self.key(name)?);
         let Type::Whole(from, to) = key.of else { return None };
@@ -249,7 +249,7 @@ impl<'v> Section<'v> {
         word
     }
 
-    /// The string or path that the file gives; `None` if it does not, or a wrong one (reported).
+    /// Returns `None` if the key is missing or invalid. An invalid value is reported.
     pub fn text(&self, report: &mut Report, name: &str) -> Option<&'v str> {
         let spot = self.spot(name)?;
         let text = match self.key(name)?.of {

@@ -11,7 +11,7 @@ use crate::safety::{AllDown, MinUp};
 const EXAMPLE: &str = include_str!("../../etc/picored.json");
 const KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
 
-/// What stands in the files that the example names.
+/// Returns the contents of the secret files that the example names.
 fn secrets(path: &str) -> Result<String, String> {
     match path {
         "/etc/picored.keys" => Ok(format!("[\"{KEY}\"]")),
@@ -43,12 +43,12 @@ fn problems(text: &str) -> Vec<String> {
     }
 }
 
-/// The problems of a file with this inside, on line 2, which is otherwise good.
+/// Returns the problems of an otherwise valid file with `inside` on line 2.
 fn problems_of(inside: &str) -> Vec<String> {
     problems(&format!("{{ \"insecure\": true,\n{inside}\n}}"))
 }
 
-/// One problem, and its place is right where `mark` begins.
+/// Asserts that there is exactly one problem, located at `mark`.
 #[track_caller]
 fn one(inside: &str, mark: &str, want: &str) {
     let column = inside.rfind(mark).expect("the mark is there") + 1;
@@ -67,7 +67,7 @@ fn the_shipped_example_is_good_and_sets_every_key() {
 }
 
 #[test]
-fn what_the_example_writes_out_are_the_defaults() {
+fn the_example_shows_the_defaults() {
     let config = good(EXAMPLE);
     let small = good(
         "{\"insecure\": true, \"apps\": {\"web\": {\"checks\": [{\"tcp\": \"127.0.0.1:443\"}]}}, \"handlers\": {\"dns\": {\"run\": [\"/x\"]}}}",
@@ -92,7 +92,7 @@ fn what_the_example_writes_out_are_the_defaults() {
 }
 
 #[test]
-fn the_example_means_what_it_says() {
+fn the_example_is_parsed_as_written() {
     let config = good(EXAMPLE);
     let member = &config.agent.membership;
     assert_eq!((member.node.as_ref(), member.cluster.as_ref()), ("fra1", "default"));
@@ -131,7 +131,7 @@ fn the_example_means_what_it_says() {
 }
 
 #[test]
-fn all_problems_are_told_at_once_in_the_order_of_their_places() {
+fn all_problems_are_reported_in_file_order() {
     let text = r#"{
   "insecure": true,
   "nodes": "x",
@@ -450,7 +450,7 @@ fn a_host_name_that_is_no_node_name_is_a_problem_unless_the_file_names_the_node(
 }
 
 #[test]
-fn a_short_interval_shortens_the_timeout_that_nobody_set() {
+fn a_short_interval_shortens_the_default_timeout() {
     let config =
         good(r#"{"insecure": true, "apps": {"web": {"checks": [{"tcp": "127.0.0.1:1", "interval": 2}]}}}"#);
     let check = &config.agent.apps[0].check.checks[0];
@@ -500,9 +500,9 @@ fn metadata_that_would_not_fit_is_refused_with_the_size_of_each_part() {
     assert!(said[0].contains("cluster 16, v ") && said[0].contains("x 505"), "{said:?}");
 }
 
-/// Two apps' addresses in turn under one name would be the worst that a file can do without a word.
+/// Two apps that share a handler would silently overwrite each other's records.
 #[test]
-fn what_would_put_the_wrong_addresses_into_dns_is_noted() {
+fn settings_that_would_publish_wrong_addresses_cause_warnings() {
     let notes = |publish: &str, apps: &str, handler: &str| {
         let config = good(&format!(
             "{{\"insecure\": true, \"bind\": \"10.8.0.1\", {publish} \"apps\": {{\"db\": {{{apps}}}, \"web\": {{{apps}}}}},
@@ -563,8 +563,7 @@ proptest! {
         }
     }
 
-    /// Goal: values of every kind in every place are told, not tripped over.
-    /// Method: one value of the example is replaced by another kind of value.
+    /// Replaces one value of the example with a value of another type.
     #[test]
     fn any_value_in_any_place_never_panics(pick in any::<prop::sample::Index>(), with in 0..9usize) {
         let places: Vec<usize> = EXAMPLE.match_indices("\": ").map(|(at, _)| at + 3).collect();

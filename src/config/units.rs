@@ -1,4 +1,4 @@
-//! Durations, sizes, names that are near: small readings of strings.
+//! Parses and formats durations, sizes and percentages.
 
 const SIZE_UNITS: [(&str, u64); 6] =
     [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("kB", 1_000), ("MB", 1_000_000), ("B", 1)];
@@ -24,7 +24,7 @@ pub fn percent(text: &str) -> Option<u8> {
     u8::try_from(number).ok().filter(|n| (1..=100).contains(n))
 }
 
-/// Digits alone: no sign, no point, no exponent.
+/// Parses digits only. `str::parse` would also accept a sign.
 pub fn whole(text: &str) -> Option<u64> {
     if text.is_empty() || !text.bytes().all(|b| b.is_ascii_digit()) {
         return None;
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_name_is_near() {
+    fn only_similar_names_are_suggested() {
         let names = ["interval", "timeout", "rise", "fall"];
         let near = |wrong| nearest(wrong, names.into_iter());
         assert_eq!(near("inteval"), Some("interval"));

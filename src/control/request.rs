@@ -164,9 +164,9 @@ impl ForceTo {
 
 /// The longest time for which a state can be forced, or maintenance lasts: a year.
 pub const FOR_MAX_SECS: u64 = 366 * 24 * 3600;
-/// Maintenance ends by itself after this if nothing else was said.
+/// The default duration of maintenance.
 pub const MAINT_SECS: u64 = 24 * 3600;
-/// A person's name that is kept, in bytes.
+/// The limit for an operator's name, in bytes.
 const BY_MAX: usize = 64;
 
 /// Parses the targets of a `join` request.
@@ -199,7 +199,7 @@ fn parse_target(text: &str) -> Option<Target> {
     sound.then(|| Target::Name { host: host.into(), port })
 }
 
-/// What is logged, as the configuration spells it.
+/// Parses a log level.
 pub fn level(word: &str) -> Result<LevelFilter, String> {
     word.parse().map_err(|_| {
         let word = text::typed(word);
@@ -207,7 +207,7 @@ pub fn level(word: &str) -> Result<LevelFilter, String> {
     })
 }
 
-/// An event of `event` handlers, as the configuration spells it.
+/// Parses the name of an event.
 pub fn event(word: &str) -> Result<EventKind, String> {
     EventKind::ALL.into_iter().find(|kind| kind.as_str() == word).ok_or_else(|| {
         let known: Vec<&str> = EventKind::ALL.iter().map(|kind| kind.as_str()).collect();
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_person_writes_is_kept_in_bounds() {
+    fn the_reason_and_the_operator_name_are_truncated() {
         let line = format!(r#"{{"cmd":"maint","to":"on","reason":"{0}","by":"{0}"}}"#, "x".repeat(1_000));
         let Ok(Request::Maint { reason, by, .. }) = Request::parse(line.as_bytes()) else {
             panic!("{line}");

@@ -1,4 +1,4 @@
-//! Text for people: what others say made harmless, dates, durations.
+//! Escapes, measures and formats text for terminals and logs.
 
 use core::time::Duration;
 use std::borrow::Cow;
@@ -6,22 +6,20 @@ use std::borrow::Cow;
 pub use crate::check::duration::rounded as duration;
 use crate::limits::REASON_MAX;
 
-/// `text` with everything escaped that a terminal or a log reader could take for more than a letter: control
-/// characters, invisible and direction-changing ones, and the backslash, so that nothing can pass for an escape.
+/// Escapes backslashes and control, invisible and bidirectional characters.
 ///
-/// Names, tags and error texts come from other machines: none reaches a log without this, and no terminal without
-/// [`visible`].
+/// Text from other machines must pass through this before it is logged, and through [`visible`] before it
+/// reaches a terminal.
 pub fn printable(text: &str) -> Cow<'_, str> {
     escaped(text, true)
 }
 
-/// The same for people who read it on a terminal: a backslash stays one, so that they see what they typed. Once more
-/// changes nothing.
+/// Like [`printable`], but keeps backslashes. Applying it twice is harmless.
 pub fn visible(text: &str) -> Cow<'_, str> {
     escaped(text, false)
 }
 
-/// What a person typed, where it is told what is wrong with it: as much of it as shows what is meant.
+/// Escapes and shortens the operator's input for an error message.
 pub fn typed(text: &str) -> String {
     match cut(text, REASON_MAX) {
         all if all.len() == text.len() => visible(all).into_owned(),
@@ -46,19 +44,18 @@ fn escaped(text: &str, backslash: bool) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// Whether it is a part of the letter before it, such as the dots of an umlaut that a Mac wrote: escaped alone only.
+/// Whether `c` is a combining mark, such as the dots of a decomposed umlaut.
 fn is_mark(c: char) -> bool {
     !c.is_ascii()
         && c.escape_debug().len() > 1
         && ['x', c].iter().collect::<String>().escape_debug().count() == 2
 }
 
-/// How many columns of a terminal it takes.
+/// Returns the width of `text` on a terminal.
 pub fn columns(text: &str) -> usize {
     text.chars().map(width).sum()
 }
 
-/// See [`columns`].
 pub fn width(c: char) -> usize {
     match c {
         ' '..='~' => 1,
@@ -67,8 +64,7 @@ pub fn width(c: char) -> usize {
     }
 }
 
-/// What takes two columns: East Asian letters and emoji (Unicode's East Asian Width, W and F; what lies between emoji is
-/// counted as one).
+/// Double-width characters (Unicode East Asian Width W and F). Gaps between emoji are treated as emoji.
 const WIDE: [(u32, u32); 47] = [
     (0x1100, 0x115F),
     (0x231A, 0x231B),
@@ -119,8 +115,8 @@ const WIDE: [(u32, u32); 47] = [
     (0x20000, 0x3FFFD),
 ];
 
-/// JSON lets DEL, the C1 controls and what changes the direction stand in a string as they are, but for a terminal that
-/// `--json` prints to U+009B begins a command as ESC does: they are written as `\u009b`, which is the same string.
+/// Escapes DEL, C1 controls and bidirectional characters, which JSON allows but terminals interpret. The JSON
+/// value stays the same.
 pub fn escape_controls(json: &mut String) {
     let is_harmless = |c: char| matches!(c, ' '..='~') || c.escape_debug().len() == 1 || is_mark(c);
     if json.chars().all(is_harmless) {
@@ -196,11 +192,10 @@ fn civil(days: u64) -> (u64, u64, u64) {
     (era * 400 + year_of_era + u64::from(month <= 2), month, day)
 }
 
-/// Reads a duration as the configuration writes it, `90s`, `5m`, `24h`, `1d` or whole seconds; parts may follow
-/// each other as [`duration`] writes them (`1h30m`). `None`: it is none.
+/// Parses whole seconds or a duration with units, such as `90s`, `1d` or `1h30m`.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     if text.starts_with('+') {
-        return None; // which `parse` would take
+        return None; // `parse` would accept the sign
     }
     if let Ok(secs) = text.parse::<u64>() {
         return Some(Duration::from_secs(secs));
@@ -260,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_for_a_terminal_says_the_same_without_what_it_obeys() {
+    fn escaping_json_for_a_terminal_keeps_its_value() {
         let said = "\u{7f}\u{9b}2J \u{1b}ä\n\u{202e}\u{e0001}u\u{308}";
         let mut json = serde_json::to_string(said).expect("a string");
         assert!(json.chars().any(char::is_control), "serde_json escapes them by now");
@@ -270,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_that_a_terminal_obeys_gets_through() {
+    fn terminal_control_characters_are_escaped() {
         assert_eq!(printable("fra1 (ok) \"x\""), "fra1 (ok) \"x\"");
         assert_eq!(printable("a\x1b[2Jb\n"), r"a\u{1b}[2Jb\n");
         assert_eq!(printable("x\u{202e}y\u{200b}z\u{9b}"), r"x\u{202e}y\u{200b}z\u{9b}");
@@ -280,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn people_read_on_a_terminal_what_they_typed() {
+    fn ordinary_input_is_shown_unchanged() {
         for typed in [r#"C:\new "disk" | 50 % of $HOME's"#, "zürich", "zu\u{308}rich", "❤\u{fe0f}🔥 東京"]
         {
             assert_eq!(visible(typed), typed);
@@ -293,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_letter_takes_the_columns_that_it_takes() {
+    fn wide_and_combining_characters_are_measured_correctly() {
         let cases = [("fra1", 4), ("zürich", 6), ("zu\u{308}rich", 6), ("東京", 4), ("🔥", 2), ("→☀", 2)];
         for (text, width) in cases {
             assert_eq!(columns(text), width, "{text}");
@@ -342,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_is_refused() {
+    fn invalid_durations_are_rejected() {
         assert_eq!(parse_duration("90"), Some(Duration::from_secs(90)));
         assert_eq!(parse_duration("500ms"), Some(Duration::from_millis(500)));
         for bad in

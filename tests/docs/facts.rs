@@ -1,4 +1,4 @@
-//! What the code says of itself.
+//! Extracts facts from the code for comparison with the documentation.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -30,7 +30,7 @@ pub const TABLES: [Table; 6] = [
     Table { heading: "Logging (log)", name: "log", keys: LOG },
 ];
 
-/// What the manual says of a key's type, range and default; `None`: the type is said in words, by hand.
+/// Returns the manual's expected text for a key's type, range and default, or `None` if that is free-form.
 pub fn in_words(key: &Key) -> Option<String> {
     let millis = |millis| show_duration(Duration::from_millis(millis));
     let of = match &key.of {
@@ -123,7 +123,7 @@ pub fn reads(command: &str) -> bool {
     help.arguments.contains("--json") || help.text.contains("--json")
 }
 
-/// Holds the file against what it should be, or writes it, with UPDATE=1.
+/// Compares the file with `wanted`. With UPDATE=1, writes the file instead.
 pub fn is_up_to_date(path: &str, wanted: &str) {
     if std::env::var_os("UPDATE").is_some() {
         fs::write(root().join(path), wanted).expect("the folder can be written to");
@@ -137,7 +137,7 @@ pub fn is_up_to_date(path: &str, wanted: &str) {
     );
 }
 
-/// The program of that name with this argument, which asks it whether it is there. `None`, and said: it is not.
+/// Runs the program with `probe` to see whether it is installed. Reports it if not.
 pub fn program(name: &str, probe: &[&str], package: &str) -> Option<PathBuf> {
     let mut command = Command::new(name);
     command.args(probe).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());

@@ -1,6 +1,6 @@
-//! What is written about the program says what the program does: manual pages, shell completions and the JSON Schema
-//! are held against the tables of the code. `UPDATE=1 cargo test --test docs` writes anew what is generated: the
-//! schema and the completions.
+//! Compares the manual pages, shell completions and JSON Schema with the code.
+//!
+//! `UPDATE=1 cargo test --test docs` regenerates the schema and the completions.
 
 mod completions;
 mod facts;

@@ -1,4 +1,4 @@
-//! The manual pages: rendered without a warning, and with all that the code has and nothing else.
+//! Checks that the manual pages render cleanly and match the code.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -15,7 +15,7 @@ use crate::facts::{
 
 const PAGES: [&str; 2] = ["etc/man/picored.8", "etc/man/picored.json.5"];
 
-/// A part of a page as it is read: without requests and fonts.
+/// A section of a page without roff markup.
 pub struct Part {
     pub heading: String,
     pub entries: Vec<Entry>,
@@ -23,14 +23,14 @@ pub struct Part {
     pub text: String,
 }
 
-/// What a .TP begins: its header, those of .TQ, and the text.
+/// A `.TP` entry, with any further `.TQ` headers.
 #[derive(Default)]
 pub struct Entry {
     pub headers: Vec<String>,
     pub text: String,
 }
 
-/// The parts of a page between headings, `.SS` of a section as parts of their own behind it.
+/// Splits a page at its section and subsection headings.
 pub fn parts(page: &str) -> Vec<Part> {
     let mut parts: Vec<Part> = Vec::new();
     let mut is_header = false;
@@ -60,7 +60,7 @@ pub fn parts(page: &str) -> Vec<Part> {
     parts
 }
 
-/// A line without requests of fonts: `.BR a b` is `ab`, `.B a b` is `a b`.
+/// Removes font macros: `.BR a b` becomes `ab`, and `.B a b` becomes `a b`.
 fn plain(line: &str) -> String {
     let (request, rest) = match line.strip_prefix('.') {
         Some(request) => request.split_once(' ').unwrap_or((request, "")),
@@ -95,7 +95,7 @@ fn part(page: &str, heading: &str) -> Part {
     found.unwrap_or_else(|| panic!("{page} has no {heading}"))
 }
 
-/// The entries of a page's section, as far as the headings go from `from` up to `to`.
+/// Returns the entries between the headings `from` and `to`.
 fn entries_between(page: &str, from: &str, to: &str) -> Vec<Entry> {
     let all = parts(&read(page));
     let section =
@@ -147,7 +147,7 @@ fn every_command_has_its_synopsis_options_and_exit_codes_and_there_is_no_other()
     for help in &COMMANDS {
         let entry = entries.iter().find(|entry| name(entry) == help.name).expect("compared above");
         let synopsis = format!("{} {}", help.name, help.arguments);
-        // Where the help is short of room it says [...].
+        // The help abbreviates long synopses with [...].
         if !help.arguments.contains("[...]") {
             let said = synopsis.trim_end().replace("[--json]", "").replace("  ", " ");
             let header = entry.headers[0].replace("[--json]", "").replace("  ", " ");
@@ -167,7 +167,7 @@ fn every_exit_code_is_explained_and_no_other() {
     let module = read("src/cli/mod.rs");
     let module = module.split("pub mod exit {").nth(1).expect("the codes").split("\n}").next().unwrap_or("");
     let names = module.lines().filter(|line| line.contains("pub const ")).count();
-    // Of the driver's two come with other names.
+    // Two of the exit codes are defined in the driver.
     assert!(
         names == 6 && module.contains("{ALREADY_RUNNING, SYSTEM_ERROR as SYSTEM}"),
         "a code is new: {module}"
@@ -223,7 +223,7 @@ fn every_key_has_its_type_range_and_default_and_there_is_no_other() {
     }
 }
 
-/// What needs no default: there is one of the four, and what an editor reads.
+/// The four kinds of check and `$schema` need no default.
 fn is_optional_kind(name: &str) -> bool {
     ["http", "tcp", "unix", "exec", "$schema"].contains(&name)
 }
@@ -265,10 +265,9 @@ fn the_defaults_of_each_profile_are_those_of_the_code() {
     }
 }
 
-/// What a reload takes over: all keys of the file but those that the code names for a restart, and two that nothing
-/// depends on while it runs.
+/// A reload applies all keys except those that need a restart and two that have no effect at run time.
 #[test]
-fn what_a_reload_takes_over_is_said() {
+fn the_reloadable_keys_are_documented() {
     let code = read("src/config/reload.rs");
     let function = |name: &str| {
         let body = code.split(&format!("\nfn {name}(")).nth(1).expect("it is there");
@@ -339,12 +338,12 @@ fn events_are_all_named() {
 }
 
 #[test]
-fn what_picored_looks_at_in_its_environment_is_there_and_nothing_else() {
+fn the_documented_environment_matches_the_code() {
     let code = code("cli") + &code_of_driver();
     let mut wanted = BTreeSet::new();
     for line in code.lines().filter(|line| line.contains("env::var") || line.contains("var_os")) {
         wanted.extend(quoted(line).map(str::to_owned));
-        // A constant, whatever file it is of.
+        // The name may be a constant from any file.
         let arguments = line.split("env::var").skip(1).filter_map(|rest| rest.split(['(', ')']).nth(1));
         for name in arguments.filter(|name| !name.is_empty()) {
             let constant = format!("const {name}: &str = \"");
@@ -394,7 +393,7 @@ fn every_file_is_there() {
     }
 }
 
-/// Limits that an operator can meet: what the manual says, with the value for `{}`.
+/// The limits that operators can reach, with the manual's wording. `{}` stands for the value.
 fn limits() -> Vec<(&'static str, u64, &'static str)> {
     let n = |n: usize| n as u64;
     vec![
@@ -432,7 +431,7 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
     ]
 }
 
-/// Limits inside: nobody who only uses the program meets them as such.
+/// Internal limits, which the manual need not list.
 const INSIDE: [&str; 31] = [
     "INCARNATION_MAX",
     "LAMPORT_MAX",

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// IPv6 by its letters.
+/// Checks only the characters of an IPv6 address.
 const V6: &str = r"[0-9A-Fa-f]*:[0-9A-Fa-f:.]*";
 /// No control character.
 pub const PRINTABLE: &str = r"^[^\u0000-\u001f\u007f-\u009f]*$";
@@ -61,7 +61,7 @@ pub fn socket() -> String {
 pub fn join_target() -> String {
     let (v4, port) = (v4(), port());
     let label = "[A-Za-z0-9_-]{1,63}";
-    // A last label of digits alone is a slip of the pen: no top-level domain is a number.
+    // No top-level domain is numeric, so `10.0.0.256` is a typo rather than a name.
     let name = format!(r"(?!(?:[^:]*\.)?[0-9]+\.?(?:$|:)){label}(?:\.{label})*\.?");
     format!(r"^(?:{v4}(?:{port})?|{V6}|\[{V6}\](?:{port})?|{name}(?:{port})?)$")
 }
@@ -110,7 +110,7 @@ pub fn percent() -> String {
     format!("^{}%$", range(1, 100))
 }
 
-/// A duration in one unit, within the range; or in several (`1h30m`), which no pattern adds up.
+/// Matches a duration. The range is checked only for a single unit, not for sums such as `1h30m`.
 pub fn duration(from: Duration, to: Duration) -> String {
     let mut units = Vec::new();
     for (unit, millis) in [("ms", 1), ("s?", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)] {
@@ -137,7 +137,7 @@ pub fn size(from: u64, to: u64) -> String {
 }
 
 #[test]
-fn a_range_is_written_as_people_would() {
+fn a_range_becomes_a_compact_pattern() {
     assert_eq!(range(0, 9), "0*(?:[0-9])");
     assert_eq!(range(1, 100), "0*(?:[1-9]|[1-9][0-9]|100)");
     assert_eq!(range(7, 65), "0*(?:[7-9]|[1-5][0-9]|6[0-5])");

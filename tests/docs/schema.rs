@@ -56,7 +56,7 @@ fn p_path() -> String {
     r"^/[^\u0000-\u001f\u007f-\u009f]*[^/\u0000-\u001f\u007f-\u009f]$".into()
 }
 
-/// Objects whose keys a person chooses, comments among them.
+/// An object with operator-chosen keys and comments.
 fn named(names: &str, of: Value) -> Members {
     members([
         ("type", json!("object")),
@@ -69,7 +69,7 @@ fn words<const N: usize>(events: [&'static str; N]) -> Vec<&'static str> {
     events.to_vec()
 }
 
-/// What the tables do not say, since code of its own reads it.
+/// Returns the schema for a key that has its own parser.
 fn by_hand(table: &str, key: &Key) -> Option<Members> {
     let ref_to = |name: &str| json!({ "$ref": format!("#/$defs/{name}") });
     let addresses = || list_of(string(&p::ip()), ADDRESSES_PER_INSTANCE_MAX);
@@ -204,13 +204,13 @@ fn default(key: &Key) -> Option<Value> {
     }
 }
 
-/// The first sentence that the manual says of each key: that is what an editor shows.
+/// Returns the manual's first sentence for each key, which editors display.
 fn sentences(table: &Table) -> BTreeMap<String, String> {
     let page = parts(&read("etc/man/picored.json.5"));
     let part = page.into_iter().find(|part| part.heading == table.heading).expect("a heading for each table");
     let sentence = |entry: &crate::man::Entry| {
         let name = entry.headers[0].split(' ').next().unwrap_or("").to_owned();
-        // A request of fonts between words leaves a blank before its comma.
+        // A font macro leaves a space before the following comma.
         let text = entry.text.split(". ").next().unwrap_or("").replace("  ", " ");
         (name, format!("{}.", text.trim().trim_end_matches('.')))
     };
@@ -238,7 +238,7 @@ fn object(table: &Table, durations: &mut BTreeMap<Duration, Vec<Duration>>) -> M
     all
 }
 
-/// What holds between the keys of one object.
+/// Returns the constraints between the keys of one object.
 fn together(table: &str) -> Members {
     match table {
         "" => members([("not", json!({ "required": ["keys", "keys_file"] }))]),
@@ -318,7 +318,7 @@ pub fn generated() -> String {
     text
 }
 
-/// Objects of the order that counts over several lines, the rest on one.
+/// Writes ordered objects on several lines and other values on one.
 fn write(out: &mut String, json: &Json, depth: usize) {
     match json {
         Json::Value(value) => out.push_str(&value.to_string()),
@@ -335,6 +335,6 @@ fn write(out: &mut String, json: &Json, depth: usize) {
 }
 
 #[test]
-fn the_schema_is_what_the_code_says() {
+fn the_schema_is_up_to_date() {
     is_up_to_date("etc/picored.schema.json", &generated());
 }

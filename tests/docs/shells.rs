@@ -80,7 +80,7 @@ struct Shell {
     arguments: &'static [&'static str],
 }
 
-/// As readline does it: the line in words, `=` a word of its own, and the function that was registered is called.
+/// Imitates readline: splits the line into words, with `=` as a word, and calls the completion function.
 const BASH: &str = r#"
 source "$0/picored.bash"
 complete -p picored | grep -q -- '-F _picored' || { echo "not registered" >&2; exit 1; }
@@ -93,7 +93,7 @@ _picored picored "${COMP_WORDS[COMP_CWORD]}" "${COMP_WORDS[COMP_CWORD - 1]}"
 printf '%s\n' "${COMPREPLY[@]}"
 "#;
 
-/// An interactive zsh on a terminal of its own is given the line and a tab; what it would offer is printed instead.
+/// Types the line and a tab into an interactive zsh and prints the candidates.
 const ZSH: &str = r#"
 zmodload zsh/zpty
 zpty z zsh -f -i
@@ -109,7 +109,7 @@ print -r -- $line
 
 fn check(shell: &Shell, daemon: &mut Daemon) {
     let all_begin = |found: &[String], with: &str| found.iter().all(|word| word.starts_with(with));
-    // A loaded machine may not answer within the second that is waited for names.
+    // On a busy machine the daemon may miss the completion's one-second timeout.
     let expect = |daemon: &Daemon, line: &str, wanted: &[&str]| {
         let began = Instant::now();
         let mut found = daemon.completed(shell, line);
@@ -140,7 +140,7 @@ fn check(shell: &Shell, daemon: &mut Daemon) {
     let files = daemon.completed(shell, "picored -c @/c");
     assert!(files.len() == 1 && files[0].ends_with("c.json"), "{files:?}");
 
-    // Without a daemon: nothing, at once and without a word (which `completed` looks for).
+    // Without a daemon, completion returns at once and silently.
     let began = Instant::now();
     expect(daemon, "picored -c @/c.json ping ", &[]);
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
@@ -153,7 +153,7 @@ fn check(shell: &Shell, daemon: &mut Daemon) {
     expect(daemon, "picored --socket @/s test-handler ", &["dns", "mail"]);
     expect(daemon, "picored -c @/c.json maint on --app ", &["db", "web"]);
     expect(daemon, "picored -c @/c.json maint on --node ", &["fra1"]);
-    // One that hangs is not waited for.
+    // A stuck daemon does not block completion.
     let pid = rustix::process::Pid::from_child(daemon.child.as_ref().expect("started"));
     rustix::process::kill_process(pid, rustix::process::Signal::STOP).expect("our child");
     let began = Instant::now();

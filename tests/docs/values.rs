@@ -1,4 +1,4 @@
-//! The schema and the program agree on what is a configuration, but for what a schema cannot say.
+//! Checks that the schema and the program accept the same configurations, as far as a schema can.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::facts::{TABLES, Table, quoted, read, root};
 use crate::skip::skip;
 
-/// Reads a configuration on each line, and says of each whether the schema takes it: 1 or 0.
+/// Reads one configuration per line and prints 1 if it is valid, otherwise 0.
 const VALIDATE: &str = r#"
 import json, sys
 from jsonschema import Draft202012Validator as V
@@ -24,7 +24,7 @@ for line in sys.stdin:
     print(1 if validator.is_valid(json.loads(line)) else 0)
 "#;
 
-/// A Python that has jsonschema: Debian's has it as python3-jsonschema. `None`, and said: none has.
+/// Finds a Python with jsonschema (Debian: python3-jsonschema). Reports it if there is none.
 fn python() -> Option<&'static str> {
     static FOUND: OnceLock<Option<&'static str>> = OnceLock::new();
     let found = FOUND.get_or_init(|| {
@@ -41,7 +41,7 @@ fn python() -> Option<&'static str> {
     *found
 }
 
-/// What the schema says of each text.
+/// Returns whether the schema accepts each text.
 fn judged(texts: &[String]) -> Option<Vec<bool>> {
     let mut command = Command::new(python()?);
     command.args(["-c", VALIDATE]).arg(root().join("etc/picored.schema.json"));
@@ -73,8 +73,8 @@ fn problems(text: &str) -> Vec<String> {
     }
 }
 
-/// What picored refuses and a schema cannot: what stands in more than one place, what a pattern would be too long for,
-/// files, and how JSON is written (1.0 and 1e3 are whole numbers to a schema, and the last of two keys counts).
+/// Errors that the schema cannot detect. They involve several keys, overlong patterns, files, or JSON
+/// notation such as 1.0 and duplicate keys.
 const BEYOND_A_SCHEMA: [&str; 21] = [
     "appears twice",
     "again; remove it",
@@ -99,7 +99,7 @@ const BEYOND_A_SCHEMA: [&str; 21] = [
     "the host name",
 ];
 
-/// `text` is a number that is whole to a schema alone.
+/// Whether only the schema regards the number as an integer.
 fn is_whole_to_a_schema(text: &str) -> bool {
     let numbers = text.split(|c: char| !(c.is_ascii_digit() || ".eE+-".contains(c)));
     numbers
@@ -116,12 +116,12 @@ fn is_sum(text: &str) -> bool {
         && units.count() > 1
 }
 
-/// What the schema refuses and picored takes: it does not look at the applications of a `serf` handler, which has none.
+/// The schema validates `apps` of a `serf` handler, which picored ignores.
 fn is_stricter(text: &str) -> bool {
     text.contains(r#""serf""#) && text.contains(r#""apps":"#)
 }
 
-/// Fails for those that they do not agree on. Returns how many picored took and refused.
+/// Asserts that the schema and picored agree. Returns the numbers of accepted and rejected texts.
 fn assert_agreed(texts: &[String]) -> (usize, usize) {
     let Some(verdicts) = judged(texts) else { return (0, 0) };
     let mut differences = Vec::new();
@@ -144,7 +144,7 @@ fn assert_agreed(texts: &[String]) -> (usize, usize) {
 }
 
 #[test]
-fn what_is_shipped_shown_and_printed_fits_the_schema() {
+fn shipped_and_generated_configurations_fit_the_schema() {
     let readme = read("README.md");
     let shown =
         readme.split("\n```json\n").nth(1).and_then(|rest| rest.split("\n```").next()).expect("one is shown");
@@ -167,7 +167,7 @@ fn what_is_shipped_shown_and_printed_fits_the_schema() {
             .expect("own file");
         path.display().to_string()
     };
-    // Which is not installed here.
+    // The program is not installed here.
     let path = of(
         "init.json",
         &init
@@ -190,10 +190,9 @@ fn what_is_shipped_shown_and_printed_fits_the_schema() {
     assert!(verdicts.iter().all(|fits| *fits), "{verdicts:?}");
 }
 
-/// Every piece of a configuration that the unit tests of `config` take or refuse, as each of the objects that it can
-/// be a part of.
+/// Tries every fragment from the unit tests of `config` in each kind of object.
 #[test]
-fn what_the_tests_of_the_configuration_hold_is_judged_alike() {
+fn schema_and_program_agree_on_the_unit_test_fragments() {
     let code = read("src/config/tests.rs");
     let pieces: Vec<&str> = code.split("r#\"").skip(1).filter_map(|rest| rest.split("\"#").next()).collect();
     assert!(pieces.len() > 50, "{} pieces", pieces.len());
@@ -218,7 +217,7 @@ fn what_the_tests_of_the_configuration_hold_is_judged_alike() {
     assert!(python().is_none() || taken > 3 && refused > 200, "{taken} taken, {refused} refused");
 }
 
-/// A configuration with this value for a key, and all else so that nothing else is wrong.
+/// Returns an otherwise valid configuration with this value for the key.
 fn with(table: &Table, key: &Key, value: &str) -> String {
     let rest = match (table.name, key.name) {
         ("app", "checks") => "",
@@ -252,7 +251,7 @@ fn with(table: &Table, key: &Key, value: &str) -> String {
     }
 }
 
-/// Values that the key may have, to be changed a little.
+/// Returns valid values to mutate.
 fn good_values(table: &Table, key: &Key) -> Vec<Value> {
     let example: Value = serde_json::from_str(&read("etc/picored.json")).expect("JSON");
     let places = match table.name {
@@ -283,7 +282,7 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
     values
 }
 
-/// Values at the edges of the type, and of others.
+/// Returns boundary values and values of other types.
 fn edges(key: &Key) -> Vec<Value> {
     let mut values: Vec<Value> = [
         "null",
@@ -357,7 +356,7 @@ fn edges(key: &Key) -> Vec<Value> {
     values
 }
 
-/// One letter of one string in it is removed, doubled or another one, or a number or an element is.
+/// Mutates one character, number or element.
 fn changed(rng: &mut Rng, value: &Value) -> Value {
     const LETTERS: &[u8] = b"0159:./-_aZ %#{}[]msKBd@,";
     let at = |rng: &mut Rng, len: usize| (rng.next_u64() % len.max(1) as u64) as usize;
@@ -407,7 +406,7 @@ fn schema_and_program_agree_on_each_single_key() {
     for table in &TABLES {
         for key in table.keys {
             let good = good_values(table, key);
-            // Where objects of their own stand there are tables of their own.
+            // Nested objects are covered by their own tables.
             let is_table = matches!(
                 (table.name, key.name),
                 ("", "apps" | "handlers" | "safety" | "log") | ("app", "checks")
@@ -428,9 +427,9 @@ fn schema_and_program_agree_on_each_single_key() {
     assert!(python().is_none() || taken > 400 && refused > 1_000, "{taken} taken, {refused} refused");
 }
 
-/// What is asked of the library above is what the command says.
+/// The tests above call the library. This one checks the command.
 #[test]
-fn check_config_says_the_same() {
+fn check_config_agrees_with_the_library() {
     let folder = Folder::new("command");
     let path = folder.0.join("c.json");
     for (text, code) in [
@@ -452,7 +451,7 @@ fn check_config_says_the_same() {
     }
 }
 
-/// A folder that goes away.
+/// Removed on drop.
 pub struct Folder(pub PathBuf);
 
 impl Folder {

@@ -1,5 +1,4 @@
-//! What strangers and broken peers send: the daemon goes on, its members stay, its memory stays, and it says what
-//! it got, by kind and not too often.
+//! Sends invalid traffic. The daemon must keep its members, bound its memory and throttle its log.
 
 use std::collections::VecDeque;
 use std::io::{Read, Write};
@@ -42,7 +41,7 @@ fn unhex(text: &str) -> Vec<u8> {
     (0..text.len() / 2).map(|i| u8::from_str_radix(&text[2 * i..2 * i + 2], 16).expect("hex")).collect()
 }
 
-/// A wrong turn somewhere in real bytes, or no sense at all.
+/// Returns a mutated real message or random bytes.
 fn spoil(rng: &mut Rng, real: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = real[rng.below(real.len())].clone();
     match rng.below(5) {
@@ -67,12 +66,12 @@ fn wait_until_read(daemon: &Daemon, sent: u64) {
         let before = daemon.status()["counters"]["packets_in"].as_u64().unwrap_or(0);
         std::thread::sleep(Duration::from_millis(200));
         let after = daemon.status()["counters"]["packets_in"].as_u64().unwrap_or(0);
-        // The two go on talking, about the members, too, that were invented for them.
+        // The two nodes keep gossiping, also about the invented members.
         after < before + 20 && after > sent / 10
     });
 }
 
-/// A cluster that is not the captured one: whatever survives mutation must not get in, so a key is set.
+/// Starts two nodes with a key, so that captured messages that survive mutation are still rejected.
 fn pair(extra: Value) -> (Daemon, Daemon) {
     let mut config = extra.clone();
     config["keys"] = json!([KEY_BASE64]);
@@ -85,7 +84,7 @@ fn pair(extra: Value) -> (Daemon, Daemon) {
     (a, b)
 }
 
-/// Sends spoiled packets and streams; `wrap` is what a holder of the key puts round them.
+/// Sends corrupted packets and streams. `wrap` can encrypt them.
 fn bombard(
     daemon: &mut Daemon,
     seed: u64,
@@ -121,7 +120,7 @@ fn a_hundred_thousand_bad_packets_change_nothing() {
         captured(&["capture_packets_plain", "capture_packets_enc16", "capture_packets_new_label_enc"], "hex");
     let streams =
         captured(&["capture_streams_plain", "capture_streams_enc16", "capture_streams_new_label_enc"], "hex");
-    // Once for the first touch of code and buffers, then what counts.
+    // Warm up code and buffers before measuring.
     bombard(&mut a, 1, &packets, &streams, |bytes, _| bytes);
     wait_until_read(&a, u64::from(PACKETS));
     let before = a.memory();
@@ -133,17 +132,15 @@ fn a_hundred_thousand_bad_packets_change_nothing() {
     members_are(&a, &["a", "b"]);
     members_are(&b, &["a", "b"]);
     assert!(a.status()["counters"]["bad"]["wrong-key"].as_u64().is_some_and(|n| n > 10_000));
-    // Two minutes at the most, and each kind once a minute at the most.
+    // The test takes at most two minutes, and each kind is logged at most once a minute.
     for kind in picored::wire::Error::KINDS {
         let lines = a.log().lines().filter(|line| line.contains("bad") && line.contains(kind)).count();
         assert!(lines <= 3, "{kind} was logged {lines} times");
     }
 }
 
-/// Goal: under a flood of junk and of connections that say next to nothing nobody is taken for dead, checks are on time,
-/// and memory stays.
-/// Method: 50,000 datagrams a second for ten seconds at one of two that probe each other each second, and up to 64
-/// connections at a time, of which each sends one more byte of a long message ten times a second.
+/// Sends 50,000 datagrams a second for ten seconds, while up to 64 connections trickle in long messages. No
+/// member may fail, checks must stay on time, and memory must not grow.
 #[test]
 fn a_flood_of_junk_delays_nothing_and_fails_nobody() {
     let web = Web::start();
@@ -199,8 +196,8 @@ fn a_flood_of_junk_delays_nothing_and_fails_nobody() {
         "{sent} packets, {connections} connections, {before:?} KiB before and at most {most:?}, slowest answer {slowest:?}"
     );
     assert!(sent > 20_000 && connections > 10, "only {sent} packets and {connections} connections");
-    // What else is resident is code, of which any minute may touch more: of the static program little. And glibc keeps 128 KiB
-    // at the end of its heap, which one exchange of members may touch for the first time.
+    // The other resident memory is code, which can be paged in at any time. glibc also reserves 128 KiB of
+    // heap, which a push/pull may touch for the first time.
     let is_static = std::env::var_os("PICORED_PROGRAM").is_some();
     let more = if is_static { 128 } else { 256 };
     assert!(most.1 <= before.1 + more, "anonymous memory grew from {before:?} to {most:?} KiB");
@@ -234,7 +231,7 @@ fn bad_content_from_a_holder_of_the_key_does_not_stop_it() {
     wait_until_read(&a, u64::from(2 * PACKETS));
     let after = a.memory();
     println!("memory in KiB (resident, anonymous): {before:?} before, {after:?} after");
-    // Who holds the key can invent members: up to the table's limit, 1,000 of them at some 700 bytes each.
+    // A peer with the key can invent up to 1,000 members of about 700 bytes each.
     assert!(after.1 <= before.1 + 1_500, "anonymous memory grew from {before:?} to {after:?} KiB");
     assert_eq!(a.member_state("b"), "alive");
 }
@@ -335,7 +332,7 @@ fn every_kind_of_bad_packet_is_counted_and_rarely_logged() {
 }
 
 #[test]
-fn idle_and_half_said_streams_do_not_keep_others_out() {
+fn idle_and_incomplete_streams_do_not_block_others() {
     let mut a = Daemon::new("a", json!({}));
     a.start();
     let open: Vec<TcpStream> = (0..60).filter_map(|_| half_said(a.addr)).collect();
@@ -348,7 +345,7 @@ fn idle_and_half_said_streams_do_not_keep_others_out() {
 
 /// Connections that picored has answered and closed linger until the other side has closed them, too.
 #[test]
-fn a_flood_of_connections_leaves_a_node_its_own() {
+fn a_flood_of_connections_does_not_block_outgoing_ones() {
     let mut b = Daemon::new("b", json!({}));
     let mut a = Daemon::new("a", json!({ "join": [b.addr.to_string()] }));
     a.start();

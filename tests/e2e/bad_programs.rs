@@ -10,8 +10,8 @@ use crate::daemon::{Daemon, signal, wait_for};
 use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(30);
-/// How late the loop may be. It ought to be far below the probe timeout of the quickest profile (200 ms), but a busy test
-/// machine must not fail a test. What is looked for is a loop that waits for a child: five seconds and more.
+/// The allowed loop delay. It is generous for busy machines, but still catches a loop that waits five seconds
+/// for a child.
 const LATE_MS: u64 = 2_000;
 
 /// A node with one app that is up, a handler made of `script`, and a check every 100 ms.
@@ -40,8 +40,8 @@ fn handler(daemon: &Daemon) -> Value {
     daemon.status()["handlers"][0].clone()
 }
 
-/// Waits for the end of the first run, and looks whether the checks go on and the loop was on time. A failed run is
-/// tried again after 4 s, so what came of it is read first.
+/// Waits for the first run and asserts that the loop stayed responsive. Reads the result first, because a
+/// retry follows after 4 s.
 fn first_run(daemon: &Daemon, web: &Web) -> Value {
     wait_for("the handler to start", SOON, || !handler(daemon)["last_run"].is_null());
     let served = || web.served.load(std::sync::atomic::Ordering::SeqCst);

@@ -1,4 +1,4 @@
-//! The command line as a person and a monitoring system meet it.
+//! Tests the command line as operators and monitoring systems use it.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ fn a_starter_configuration_passes_and_a_broken_one_is_explained() {
     std::process::Command::new("chmod").arg("600").arg(&path).status().expect("chmod");
     let path = path.to_str().expect("UTF-8");
     let (code, said, err) = run(&["-c", path, "check-config"]);
-    // The handler's program is not installed here: a problem of this machine, and said as such.
+    // The handler's program is not installed here, and the error must point that out.
     assert!(
         code == Some(0) || (code == Some(78) && (said.clone() + &err).contains("nsupdate")),
         "{said}{err}"
@@ -92,7 +92,7 @@ fn a_second_daemon_on_the_same_state_is_refused() {
 }
 
 #[test]
-fn a_file_that_a_person_is_editing_is_no_matter_for_cron_while_a_daemon_runs() {
+fn cron_ignores_a_broken_file_while_the_daemon_runs() {
     let mut daemon = Daemon::new("n1", json!({}));
     daemon.start();
     let whole = std::fs::read_to_string(daemon.config_path()).expect("the file");
@@ -103,14 +103,14 @@ fn a_file_that_a_person_is_editing_is_no_matter_for_cron_while_a_daemon_runs() {
         assert!(output.stdout.is_empty() && output.stderr.is_empty(), "{}", text(&output.stderr));
         assert_eq!(output.status.code(), Some(0));
     }
-    // It matters to one that is to start.
+    // A new daemon does need a valid file.
     daemon.kill();
     let output = daemon.run(&["run", "--cron"]);
     assert_eq!(output.status.code(), Some(78));
     assert!(text(&output.stderr).contains("not started"), "{}", text(&output.stderr));
 }
 
-/// A daemon that detached ends with its test, however that ends.
+/// Ends a detached daemon on drop.
 struct Detached(Daemon);
 
 impl Drop for Detached {
@@ -120,7 +120,7 @@ impl Drop for Detached {
 }
 
 #[test]
-fn from_cron_it_detaches_without_a_word_and_a_stopped_one_is_started_again() {
+fn run_cron_detaches_silently_and_restarts_a_stopped_daemon() {
     let daemon = Detached(Daemon::new("n1", json!({ "log": { "file": "/dev/null" } })));
     let pid = || {
         let output = daemon.0.run(&["run", "--cron"]);
@@ -134,8 +134,8 @@ fn from_cron_it_detaches_without_a_word_and_a_stopped_one_is_started_again() {
     };
     let first = pid();
     assert_eq!(pid(), first, "one that runs is left alone");
-    // A session of its own: it goes on when cron's does not. Both are read from /proc, where the tests' own
-    // is 0 if it began outside their PID namespace, as in a container.
+    // The daemon needs its own session to outlive cron's. Read both from /proc, because ours can be 0 in a
+    // container.
     let session = |pid: &str| {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("it runs");
         let (_, fields) = stat.rsplit_once(") ").expect("the name is in parentheses");
@@ -147,7 +147,7 @@ fn from_cron_it_detaches_without_a_word_and_a_stopped_one_is_started_again() {
 }
 
 #[test]
-fn one_that_hangs_is_replaced_from_cron_but_not_for_a_broken_file() {
+fn cron_replaces_a_stuck_daemon_unless_the_file_is_broken() {
     let mut daemon = Detached(Daemon::new("n1", json!({})));
     daemon.0.start();
     let first = daemon.0.pid();
@@ -162,7 +162,7 @@ fn one_that_hangs_is_replaced_from_cron_but_not_for_a_broken_file() {
     assert!(daemon.0.is_running());
 
     std::fs::write(daemon.0.config_path(), whole).expect("own folder");
-    // Stopped itself while it waits, as on a machine that sleeps: that ends its wait and must not end its patience.
+    // Suspending the command interrupts its read, but must not shorten the daemon's time to answer.
     let mut asks = std::process::Command::new(picored())
         .arg("-c")
         .arg(daemon.0.config_path())
@@ -190,12 +190,12 @@ fn one_that_hangs_is_replaced_from_cron_but_not_for_a_broken_file() {
 }
 
 #[test]
-fn stop_ends_also_who_does_not_answer_and_nobody_else() {
+fn stop_ends_an_unresponsive_daemon_but_no_other() {
     let [mut hangs, mut deaf] = ["n1", "n2"].map(|name| Daemon::new(name, json!({})));
     hangs.start();
     deaf.start();
     hangs.signal(Signal::STOP);
-    // Who is asked at another place is not the one that holds this state.
+    // A different socket does not identify the holder of this state.
     let elsewhere = deaf.config_path().with_file_name("nobody.sock");
     let elsewhere = elsewhere.to_str().expect("plain");
     assert_eq!(hangs.run(&["--socket", elsewhere, "stop"]).status.code(), Some(69));
@@ -221,9 +221,9 @@ fn stop_ends_also_who_does_not_answer_and_nobody_else() {
     assert_eq!(deaf.run(&["stop"]).status.code(), Some(69));
 }
 
-/// Its removal must not fail for ever.
+/// Otherwise uninstalling could never succeed.
 #[test]
-fn stop_ends_who_hangs_and_has_no_socket() {
+fn stop_ends_a_stuck_daemon_without_a_socket() {
     let mut daemon = Daemon::new("n1", json!({}));
     daemon.start();
     daemon.signal(Signal::STOP);
@@ -234,7 +234,7 @@ fn stop_ends_who_hangs_and_has_no_socket() {
 }
 
 #[test]
-fn who_listens_where_the_file_said_before_is_named() {
+fn a_daemon_at_the_previously_configured_socket_is_reported() {
     let mut daemon = Daemon::new("n1", json!({}));
     daemon.start();
     let old = daemon.config_path().with_file_name("picored.sock");
@@ -283,9 +283,9 @@ fn status_is_a_nagios_plugin() {
     }
 }
 
-/// Goal: nobody who follows the advice parts healthy servers.
+/// Advice to forget the other servers would split a healthy cluster.
 #[test]
-fn a_server_that_cannot_understand_the_others_is_told_why_and_not_to_forget_them() {
+fn a_server_that_cannot_decode_its_peers_does_not_advise_forgetting_them() {
     let key = |byte: char| format!("{}=", byte.to_string().repeat(43));
     let mut well = Daemon::new("n1", json!({ "keys": [key('A')] }));
     well.start();
@@ -332,7 +332,7 @@ fn events_are_followed_as_they_happen() {
 
 /// Goal: `events -f | head -1` ends when `head` has, and does not stay until something happens.
 #[test]
-fn who_follows_for_a_reader_that_is_gone_ends_and_a_full_disk_is_named() {
+fn following_events_ends_on_a_closed_pipe_and_reports_a_full_disk() {
     let mut daemon = Daemon::new("n1", json!({}));
     daemon.start();
     let events = |args: &[&str], output: std::process::Stdio| {

@@ -1,4 +1,4 @@
-//! Three nodes and what follows when a web server, a daemon or a runner goes and comes back.
+//! Tests a cluster of three while web servers, daemons and runners fail and recover.
 
 use std::process::Command;
 use std::sync::atomic::Ordering;
@@ -11,8 +11,7 @@ use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// Notes the run, then publishes what it is told as a line of a file that stands for the DNS: who sees the records
-/// sees the run.
+/// Logs the run and then writes the addresses to a file that stands in for DNS.
 const HANDLER: &str = r#"#!/bin/sh
 dir=$1
 printf '%s %s %s\n' "$PICORED_SELF" "$PICORED_REASON" "$PICORED_UP_ADDRS" >> "$dir/runs"
@@ -65,7 +64,7 @@ impl Cluster {
         self.outside.read("records").trim().to_owned()
     }
 
-    /// Who dies just after it has told something new may be held to be alive longer by whoever alone has heard of that.
+    /// Detection can take longer if a node dies just after an update that only one peer received.
     pub fn wait_for_records(&self, expected: &str) {
         wait_for(&format!("the records {expected:?}"), SOON * 2, || self.records() == expected);
     }
@@ -97,14 +96,14 @@ fn records_follow_the_web_servers_and_the_nodes() {
     cluster.nodes[2].start();
     cluster.wait_for_records("192.0.2.1 192.0.2.2 192.0.2.3");
 
-    // All apps down: the last set stays, and no run tells otherwise.
+    // With all apps down, the last set stays published.
     let runs = cluster.runs();
     cluster.webs.iter().for_each(|web| web.set_up(false));
     wait_for("all to be seen down", SOON, || {
         let status = cluster.nodes[0].status();
         status["apps"][0]["instances"].as_array().is_some_and(|all| all.iter().all(|i| i["state"] == "down"))
     });
-    // Four checks more are more than a debounce: a run that must not be would have begun.
+    // Four more checks outlast the debounce, so an unwanted run would have started.
     let served = |web: &Web| web.served.load(Ordering::SeqCst);
     let before: Vec<_> = cluster.webs.iter().map(served).collect();
     wait_for("more checks", SOON, || {
@@ -123,7 +122,7 @@ fn when_the_runner_dies_another_node_runs_the_handler() {
     cluster.wait_for_records("192.0.2.1 192.0.2.2 192.0.2.3");
     let runner = cluster.runner();
     let i = (0..3).find(|i| format!("n{}", i + 1) == runner).expect("the runner is one of the three");
-    // Killed before everybody knows that its run is over, it would be waited for: its timeout and 10 s more.
+    // Otherwise the others would wait for the run's timeout plus 10 s.
     wait_for_quiet(&cluster.nodes);
     cluster.nodes[i].kill();
     let rest: Vec<String> = (0..3).filter(|&j| j != i).map(|j| format!("192.0.2.{}", j + 1)).collect();
@@ -149,7 +148,7 @@ fn a_quick_restart_is_noticed_by_nobody() {
     cluster.wait_for_records("192.0.2.1 192.0.2.2 192.0.2.3");
     wait_for_quiet(&cluster.nodes);
     let (runs, runner) = (cluster.runs(), cluster.runner());
-    // Not the runner: what it last told is in no state file yet.
+    // Avoid the runner, whose latest run may not be stored yet.
     let i = (0..3).find(|i| format!("n{}", i + 1) != runner).expect("there is one runner at most");
     let (name, other) = (format!("n{}", i + 1), (i + 1) % 3);
     assert_eq!(cluster.nodes[i].run(&["stop"]).status.code(), Some(0));
@@ -191,9 +190,9 @@ fn a_node_with_another_key_stays_outside_and_is_counted() {
     assert_eq!(outside.member_state("inside"), "");
 }
 
-/// Goal: a shutdown that follows `maint on` finds the address gone, and the last server is told that its own stays.
+/// `maint on` must return only after the address is removed, and must report that the last address stays.
 #[test]
-fn maintenance_is_done_when_the_records_are_and_the_last_one_stays() {
+fn maint_on_waits_for_the_records_and_keeps_the_last_address() {
     let cluster = Cluster::new(2, "");
     cluster.wait_for_records("192.0.2.1 192.0.2.2");
     wait_for_quiet(&cluster.nodes);

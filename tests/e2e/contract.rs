@@ -1,4 +1,4 @@
-//! What a handler is given, as a real program sees it: arguments, environment, standard input, its surroundings.
+//! Checks the arguments, environment, input and process settings that a real handler receives.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// Writes all it is told into files beside it, the last one being `done.MODE.EVENT`.
+/// Dumps its inputs into files beside it, and writes `done.MODE.EVENT` last.
 const DUMP: &str = r#"#!/bin/sh
 exec 2>&1
 cd "$(dirname "$0")" && umask 022
@@ -24,7 +24,7 @@ mv -f early.$n about.$n
 touch done.$n
 "#;
 
-/// What must be seen before the script itself changes it.
+/// Captures the settings that the script changes later.
 const EARLY: &str = "{ pwd; umask; } > \"$(dirname \"$0\")/early.$PICORED_MODE.$PICORED_EVENT\"\n";
 
 struct Told {
@@ -57,7 +57,7 @@ impl Told {
         }
     }
 
-    /// The same whatever the mode.
+    /// Asserts the settings that all modes share.
     fn surroundings(&self) {
         self.has(&[
             ("LANG", "C"),
@@ -99,7 +99,7 @@ fn own((name, value): (&str, &str)) -> (String, String) {
 }
 
 #[test]
-fn a_handler_is_told_what_the_contract_says() {
+fn a_handler_receives_the_documented_input() {
     let web = Web::start();
     let mut daemon = Daemon::new("n1", json!({}));
     let script = daemon.folder.script("dump", &DUMP.replacen("exec 2>&1\n", EARLY, 1));
@@ -146,7 +146,7 @@ fn a_handler_is_told_what_the_contract_says() {
     assert!(call.args.starts_with("own argument web ") && call.args.ends_with(" up\n"), "{}", call.args);
     assert!(["203.0.113.1", "2001:db8::1"].contains(&addr), "{addr}");
 
-    // By a person: the gates hold the last good one otherwise.
+    // Force the state, because the safety rules would otherwise keep the last address.
     assert!(daemon.run(&["app", "web", "down"]).status.success());
     let down = Told::read(&folder, "event.app-down");
     down.has(&[("PICORED_NODE", "n1"), ("PICORED_ADDR", "203.0.113.1"), ("PICORED_ADDR6", "2001:db8::1")]);

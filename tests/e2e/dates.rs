@@ -1,5 +1,5 @@
-//! The date of one node jumps by days, forth and back, while it runs and between two lives. Deadlines are another
-//! clock's: nobody does anything because of it.
+//! Shifts one node's date by days, while it runs and across restarts. Deadlines use a monotonic clock, so
+//! nothing may change.
 
 use std::fs;
 use std::path::Path;
@@ -12,11 +12,11 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::daemon::{Daemon, Folder, picored, skip, wait_for, wait_for_quiet};
 
-/// Time costs nothing where all goes well; a loaded machine is slow.
+/// Generous, for busy machines.
 const SOON: Duration = Duration::from_secs(90);
 const DAY: i64 = 86_400;
 
-/// What lays itself between a program and the date; Debian's package `libfaketime`.
+/// The possible locations of `libfaketime`.
 const LIBRARIES: [&str; 4] = [
     "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1",
     "/usr/lib/aarch64-linux-gnu/faketime/libfaketime.so.1",
@@ -36,7 +36,7 @@ impl Dates {
         dates
     }
 
-    /// So many seconds after the machine's. Never half written: it is read at any time.
+    /// Sets the offset in seconds. The file is replaced atomically, because it can be read at any time.
     fn set(&self, off: i64) {
         let (new, file) = (self.folder.file("new"), self.folder.file("offset"));
         fs::write(&new, format!("{off:+}\n")).expect("own folder");
@@ -46,22 +46,22 @@ impl Dates {
     fn command(&self, preload: &str) -> Command {
         let mut command = Command::new(picored());
         command.env("LD_PRELOAD", preload).env("FAKETIME_TIMESTAMP_FILE", self.folder.file("offset"));
-        // What waits and measures time is left alone, and nothing is shared with others. (It makes its files in /dev/shm
-        // all the same, and takes them away when the process ends by itself: see [`remove_shared`].)
+        // Leave the monotonic clock alone and share no state. The library still creates files in /dev/shm;
+        // see [`remove_shared`].
         command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_NO_CACHE", "1");
         command.env("FAKETIME_DISABLE_SHM", "1").env("NO_FAKE_STAT", "1");
         command
     }
 }
 
-/// What the library leaves of a process that was killed.
+/// Removes the files that libfaketime leaves behind when a process is killed.
 fn remove_shared(pid: u32) {
     for name in [format!("faketime_shm_{pid}"), format!("sem.faketime_sem_{pid}")] {
         drop(fs::remove_file(Path::new("/dev/shm").join(name)));
     }
 }
 
-/// `None`, and said: it is not here.
+/// Finds libfaketime, or reports that the test is skipped.
 fn library() -> Option<&'static str> {
     let library = LIBRARIES.into_iter().find(|path| Path::new(path).exists());
     if library.is_none() {
@@ -75,10 +75,10 @@ struct Trouble {
     cluster: Cluster,
     dates: Vec<Dates>,
     preload: &'static str,
-    /// Its date jumps. It is not the runner: what that told last is in no state file yet.
+    /// The node whose date jumps. It is not the runner, whose latest run may not be stored yet.
     jumper: usize,
     failures: usize,
-    /// All that ran.
+    /// Every process that was started.
     pids: Vec<u32>,
 }
 
@@ -100,7 +100,7 @@ impl Trouble {
         cluster.wait_for_records("192.0.2.1 192.0.2.2 192.0.2.3");
         let runner = cluster.runner();
         let jumper = (0..3).find(|i| format!("n{}", i + 1) != runner).expect("there is one runner at most");
-        // Who runs is not forgotten; and failures that come later are the jumps'.
+        // Only a failed member can be forgotten. Any later failure is then due to a jump.
         wait_for("all to have seen it fail", SOON, || {
             cluster.nodes[..3].iter().all(|node| node.log().contains("event=node-failed"))
         });
@@ -137,7 +137,7 @@ impl Trouble {
         serde_json::from_str(&self.node().folder.read("state/state.json")).unwrap_or_default()
     }
 
-    /// Since when, by its state file, the node knows the first of the others to be as it is.
+    /// Returns the stored time of the first peer's last state change.
     fn since(&self) -> i64 {
         let state = self.state();
         let members = state["membership"]["members"].as_array().cloned().unwrap_or_default();
@@ -152,7 +152,7 @@ impl Trouble {
         wait_for(&format!("a state file of day {to}"), SOON, || (self.since() - before - moved).abs() < 60);
     }
 
-    /// Ten checks more, made neither at once nor late.
+    /// Asserts that ten more checks run at their normal pace.
     fn checks_go_on(&self) {
         let web = &self.cluster.webs[self.jumper];
         let (began, before) = (Instant::now(), web.served.load(Ordering::SeqCst));
@@ -161,7 +161,7 @@ impl Trouble {
         assert!(began.elapsed() > Duration::from_secs(2), "ten checks in {:?}", began.elapsed());
     }
 
-    /// The web server dies and is back: two runs. Without a change there was none.
+    /// Asserts that an outage and a recovery cause exactly two runs.
     fn changes_are_told(&self) {
         let runs = self.cluster.runs();
         self.checks_go_on();
@@ -173,7 +173,7 @@ impl Trouble {
         assert_eq!(self.cluster.runs(), runs + 2, "{}", self.cluster.outside.read("runs"));
     }
 
-    /// Nobody failed, what a person forgot stays forgotten, and what was said of another node holds.
+    /// Asserts that no member failed, and that `forget` and `maint` are still in effect.
     fn nothing_is_lost(&self) {
         assert_eq!(self.count_failures(), self.failures);
         let node = self.node();
@@ -185,7 +185,7 @@ impl Trouble {
         assert!((6_000..=7_200).contains(&left), "{words}");
     }
 
-    /// It ends, the date jumps, it begins anew.
+    /// Changes the date while the daemon is stopped.
     fn restart(&mut self, days: i64) {
         wait_for_quiet(&self.cluster.nodes[..3]);
         let node = &mut self.cluster.nodes[self.jumper];
@@ -209,7 +209,7 @@ fn a_date_that_jumps_by_days_changes_nothing() {
     let said = trouble.node().run(&["maint", "on", "--node", &other, "--app", "other", "--for", "2h"]);
     assert!(said.status.success());
 
-    // Maintenance of a time that ends while the date is another one.
+    // Timed maintenance must expire although the date has jumped.
     let runs = trouble.cluster.runs();
     let began = Instant::now();
     assert!(trouble.node().run(&["maint", "on", "--app", "web", "--for", "30s"]).status.success());
@@ -229,7 +229,7 @@ fn a_date_that_jumps_by_days_changes_nothing() {
     trouble.changes_are_told();
     trouble.nothing_is_lost();
 
-    // The next life finds a file of tomorrow.
+    // The next process finds a state file from the future.
     let runs = trouble.cluster.runs();
     trouble.restart(-1);
     trouble.checks_go_on();

@@ -54,7 +54,7 @@ fn a_thousand_checks_and_a_hundred_runs_leave_nothing_behind() {
         programs > 100 && web.served.load(std::sync::atomic::Ordering::SeqCst) + 3 * programs > 1_000
     });
     assert!(daemon.folder.read("runs").lines().count() >= 100);
-    // One that ended just now is about to be collected; one that was forgotten stays.
+    // A child that has just exited is a zombie briefly. A leaked one stays.
     wait_for("no zombie", Duration::from_secs(10), || {
         !daemon.children().iter().any(|(_, state, _)| *state == 'Z')
     });

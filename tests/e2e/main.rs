@@ -1,5 +1,4 @@
-//! The real binary, with real processes and sockets on loopback: does it start, check, run handlers, answer,
-//! stay small and end as the operator was told it would?
+//! End-to-end tests of the real binary, with real processes and loopback sockets.
 
 mod addresses;
 mod bad_input;

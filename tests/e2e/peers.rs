@@ -1,4 +1,4 @@
-//! Members as a person deals with them: pinged, joined, forgotten, and cut off from UDP by a firewall.
+//! Tests `ping`, `join` and `forget`, and members whose UDP is blocked.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::Shutdown;
@@ -40,14 +40,14 @@ fn is_time(ms: &Value) -> bool {
 }
 
 #[test]
-fn a_person_joins_pings_and_forgets_members() {
+fn an_operator_joins_pings_and_forgets_members() {
     let mut nodes = ["n1", "n2", "n3"].map(|name| Daemon::new(name, json!({})));
     nodes.iter_mut().for_each(Daemon::start);
     let [n1, n2, n3] = &mut nodes;
     let nobody = free_addr().to_string();
     let (code, out) = said(&n1.run(&["join", &nobody]));
     assert_eq!((code, out), (Some(1), format!("{nobody}: not joined: connection refused\n")));
-    // By its name, too: a child looks it up.
+    // Also join by host name, which a child process resolves.
     let (addr2, name3) = (n2.addr.to_string(), format!("localhost:{}", n3.addr.port()));
     let (code, out) = said(&n1.run(&["join", &nobody, &addr2, &name3]));
     assert_eq!(code, Some(0), "{out}");
@@ -83,7 +83,7 @@ fn a_person_joins_pings_and_forgets_members() {
     wait_for_state(n3, "n2", "failed");
     assert_eq!(said(&n1.run(&["forget", "n2"])).0, Some(0));
     assert_eq!((n1.member_state("n2"), n3.member_state("n2")), (String::new(), "failed".into()));
-    // n3 tells its table, in which n2 is.
+    // n3's member list includes n2.
     let (code, out) = said(&n1.run(&["join", &n3.addr.to_string()]));
     assert_eq!((code, n1.member_state("n2")), (Some(0), String::new()), "{out}");
     assert!(n1.log().contains("event=node-forgotten node=n2"));
@@ -102,7 +102,7 @@ fn a_client_that_goes_away_while_it_pings_leaves_nothing_behind() {
     gone.kill();
     wait_for_state(&node, "n2", "failed");
     for _ in 0..20 {
-        // More than can ping at once; each is gone long before the 3 s of a ping that nobody answers.
+        // Use more clients than can ping at once. Each disconnects well before the 3 s timeout.
         let client = asking(&node, "{\"cmd\":\"ping-members\"}\n");
         let mut line = String::new();
         BufReader::new(client).read_line(&mut line).expect("it answers");
@@ -112,7 +112,7 @@ fn a_client_that_goes_away_while_it_pings_leaves_nothing_behind() {
     assert_eq!((told.len(), &told[0]["node"]), (1, &json!("n2")), "{told:?}");
 }
 
-/// A client that asked.
+/// Connects and sends a request.
 fn asking(node: &Daemon, request: &str) -> UnixStream {
     let mut client = UnixStream::connect(node.folder.file("picored.sock")).expect("it listens");
     client.set_read_timeout(Some(SOON)).expect("a socket");
@@ -120,7 +120,7 @@ fn asking(node: &Daemon, request: &str) -> UnixStream {
     client
 }
 
-/// One that closed its own direction at once.
+/// Sends a request and shuts down the writing side.
 fn half_closed(node: &Daemon, request: &str) -> BufReader<UnixStream> {
     let client = asking(node, request);
     client.shutdown(Shutdown::Write).expect("a socket");
@@ -133,9 +133,9 @@ fn rest(mut client: BufReader<UnixStream>) -> Vec<String> {
     all.lines().map(str::to_owned).collect()
 }
 
-/// Goal: who says nothing more, as `echo … | socat` does, is told all that it asked for, and leaves nothing behind.
+/// `echo … | socat` behaves like this.
 #[test]
-fn a_client_that_closes_its_own_direction_is_answered_to_the_end() {
+fn a_half_closed_client_receives_the_whole_reply() {
     let mut node = Daemon::new("n1", json!({}));
     let mut gone = Daemon::new("n2", json!({ "join": [node.addr.to_string()] }));
     node.start();
@@ -168,7 +168,7 @@ fn a_client_that_closes_its_own_direction_is_answered_to_the_end() {
 struct Space(Child);
 
 impl Space {
-    /// `None`: it cannot be made here, because of rights or a missing program, which is said loudly.
+    /// Reports a skipped test and returns `None` if privileges or programs are missing.
     fn enter() -> Option<Self> {
         let mut holder = Command::new("unshare");
         holder.args(["--net", "cat"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
@@ -218,8 +218,7 @@ fn member(node: &Daemon, name: &str) -> Value {
     found.cloned().unwrap_or_default()
 }
 
-/// Goal: a firewall between two members is named once on both, with what to do, and nobody is called failed, though
-/// the third member reaches both.
+/// Blocks UDP between two of three members. Both must report it once, with advice, and no member may fail.
 fn blocked_udp() {
     let Some(_space) = Space::enter() else { return };
     let addrs = [(); 3].map(|()| free_addr());
@@ -254,7 +253,7 @@ fn blocked_udp() {
     assert!(told[0]["udp_ms"].is_null() && is_time(&told[0]["indirect_ms"]) && is_time(&told[0]["tcp_ms"]));
     assert_eq!(told[0]["via"], "n3");
     let (code, out) = said(&n1.run(&["ping"]));
-    // Lines are broken where they must be.
+    // Undo the line wrapping.
     let flat = out.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(code == Some(1) && flat.contains(&format!("open UDP port {p2} there and {p1} here")), "{out}");
 
@@ -272,16 +271,15 @@ fn blocked_udp() {
 
 #[test]
 fn udp_blocked_by_a_firewall_is_named_once_and_so_is_its_end() {
-    // Its own thread: that is what enters a namespace.
+    // Use a separate thread, because entering a namespace affects the calling thread.
     if let Err(panic) = std::thread::spawn(blocked_udp).join() {
         std::panic::resume_unwind(panic);
     }
 }
 
-/// Goal: a person sees what differs, and is not told to drop healthy servers.
-/// Method: the other one does not have it in "join": only what comes of its own tries can tell.
+/// The peer does not list this server in "join", so only this server's own attempts can reveal the mismatch.
 #[test]
-fn a_lone_server_with_another_label_is_told_so_and_not_to_forget_the_others() {
+fn a_label_mismatch_is_reported_without_advice_to_forget() {
     let mut n1 = Daemon::new("n1", json!({ "label": "ours" }));
     let mut n2 = Daemon::new("n2", json!({ "join": [n1.addr.to_string()] }));
     n1.start();
@@ -292,7 +290,7 @@ fn a_lone_server_with_another_label_is_told_so_and_not_to_forget_the_others() {
     assert!(!status().contains("forget"), "{}", status());
 }
 
-/// Goal: a key changed on one server only makes the others fail, which serve; to forget them would part healthy servers.
+/// Advice to forget the other servers would split a healthy cluster.
 #[test]
 fn a_server_that_serves_and_has_another_key_is_not_to_be_forgotten() {
     let web = std::net::TcpListener::bind("0.0.0.0:0").expect("a free port");

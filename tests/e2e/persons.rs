@@ -1,4 +1,4 @@
-//! What persons say to real daemons, and what they see.
+//! Tests the operator's commands against real daemons.
 
 use std::process::{Command, Output};
 use std::time::Duration;
@@ -15,7 +15,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// It was done; gives what it said.
+/// Asserts success and returns the output.
 fn done(output: &Output) -> String {
     assert_eq!(output.status.code(), Some(0), "{}{}", text(&output.stdout), text(&output.stderr));
     text(&output.stdout)
@@ -87,7 +87,7 @@ fn a_forced_state_and_the_maintenance_of_another_node_are_shown_there() {
     assert!(refused.status.code() == Some(1) && text(&refused.stderr).contains("no member n3"));
 }
 
-/// Which of the people, who all say it at once, each of the server that he is at, got through.
+/// Runs `maint on` on all servers at once and returns those where it succeeded.
 fn all_withdraw(cluster: &Cluster) -> Vec<usize> {
     let outputs: Vec<Output> = std::thread::scope(|scope| {
         let people: Vec<_> =
@@ -102,7 +102,7 @@ fn all_withdraw(cluster: &Cluster) -> Vec<usize> {
 }
 
 #[test]
-fn of_all_who_withdraw_their_servers_at_once_one_is_refused_and_serves() {
+fn simultaneous_maintenance_of_all_servers_is_refused_on_one() {
     for count in [2, 3] {
         let cluster = Cluster::new_with(count, "", |_| Command::new(picored()));
         let all: Vec<String> = (1..=count).map(|n| format!("192.0.2.{n}")).collect();
@@ -117,9 +117,9 @@ fn of_all_who_withdraw_their_servers_at_once_one_is_refused_and_serves() {
     }
 }
 
-/// Method: what is wrong with the second server is no person's word.
+/// The second server is unavailable for a reason other than an override.
 #[test]
-fn the_only_server_that_serves_is_not_withdrawn_and_an_earlier_word_about_it_stays() {
+fn refused_maintenance_of_the_last_server_keeps_earlier_overrides() {
     let cluster = Cluster::new_with(2, "", |_| Command::new(picored()));
     let records = || cluster.outside.read("records").trim().to_owned();
     wait_for("both to be published", SOON, || records() == "192.0.2.1 192.0.2.2");
@@ -142,7 +142,7 @@ fn the_only_server_that_serves_is_not_withdrawn_and_an_earlier_word_about_it_sta
 }
 
 #[test]
-fn who_is_alone_with_an_app_stays_published_and_in_maintenance() {
+fn the_only_instance_stays_published_and_in_maintenance() {
     let cluster = Cluster::new_with(1, "", |_| Command::new(picored()));
     wait_for("it to be published", SOON, || cluster.outside.read("records") == "192.0.2.1\n");
     let refused = cluster.nodes[0].run(&["maint", "on", "--reason", "new disk"]);
@@ -152,10 +152,9 @@ fn who_is_alone_with_an_app_stays_published_and_in_maintenance() {
     assert_eq!(cluster.nodes[0].status()["overrides"][0]["reason"], "new disk");
 }
 
-/// Goal: a shutdown that follows finds the address gone, though the handler was just publishing it.
-/// Method: its program writes the records first, and takes a while to end.
+/// The handler writes the records and then takes a while to exit.
 #[test]
-fn maintenance_waits_for_the_run_that_publishes_what_is_withdrawn() {
+fn maintenance_waits_for_a_run_that_is_publishing_the_address() {
     let cluster = Cluster::new_with(2, "", |_| Command::new(picored()));
     let records = || cluster.outside.read("records").trim().to_owned();
     wait_for("both to be published", SOON, || records() == "192.0.2.1 192.0.2.2");
@@ -169,12 +168,12 @@ fn maintenance_waits_for_the_run_that_publishes_what_is_withdrawn() {
     assert_eq!(records(), "192.0.2.2");
 }
 
-/// Says what it was told, its secret among it.
+/// Prints its input, including the secret.
 const HANDLER: &str = "#!/bin/sh\necho \"told $PICORED_UP_ADDRS in $ZONE with $TOKEN, dry run $PICORED_DRY_RUN\"\n\
     [ \"$PICORED_DRY_RUN\" = 1 ] || echo run >> \"$1/runs\"\n";
 
 #[test]
-fn why_sync_and_test_handler_show_what_is_told_and_no_secret() {
+fn why_sync_and_test_handler_show_the_input_without_secrets() {
     let (web, outside) = (Web::start(), Folder::new());
     let handler = outside.script("handler", HANDLER);
     let secrets = outside.file("secrets.env");
@@ -216,10 +215,9 @@ fn why_sync_and_test_handler_show_what_is_told_and_no_secret() {
     assert_eq!(outside.read("runs"), "run\n", "neither of these is a run");
 }
 
-/// Goal: a dry run is none in earnest, whatever the handler.
-/// Method: one that does not look at PICORED_DRY_RUN, and then one that cannot work.
+/// Uses a handler that ignores PICORED_DRY_RUN, and then one that fails.
 #[test]
-fn a_dry_sync_runs_no_handler_that_would_act_in_earnest_and_shows_the_plan_all_the_same() {
+fn a_dry_sync_skips_unsafe_handlers_and_still_shows_the_plan() {
     let (web, outside) = (Web::start(), Folder::new());
     let handler = outside.script("handler", "#!/bin/sh\necho run >> \"$1/runs\"\n");
     let dns = json!({ "run": [handler, outside.path], "debounce": "100ms", "min_interval": "0s" });
@@ -268,7 +266,7 @@ fn a_reload_adds_and_removes_apps_and_handlers() {
     assert_eq!(node.tag("n1", "a.db"), "", "all or nothing: {}", text(&refused.stderr));
 }
 
-/// Goal: a reload does not push out of the tags what holds because a person said it.
+/// A reload must not displace maintenance tags from the metadata.
 #[test]
 fn a_reload_that_leaves_no_room_for_another_nodes_maintenance_is_refused() {
     let web = Web::start();

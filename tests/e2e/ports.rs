@@ -5,8 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Below those that the kernel gives to outgoing connections (32768 and up): of these, one that is free now may be
-/// taken when the server starts, or starts again.
+/// Stay below the ephemeral ports (32768 and up), which an outgoing connection can take at any time.
 const FIRST: u32 = 10_000;
 const COUNT: u32 = 22_000;
 
@@ -24,8 +23,8 @@ pub fn free_port() -> u16 {
     panic!("no port is free for both UDP and TCP");
 }
 
-/// By the kernel's tables. To bind it would show it, too, but a child that another thread starts just then has the
-/// socket until it is its own program, and the port is taken for so long.
+/// Reads the kernel's tables. A trial bind could leak into a child that another thread is forking, and block
+/// the port until its exec.
 fn is_used(port: u16) -> bool {
     let end = format!(":{port:04X}");
     ["tcp", "tcp6", "udp", "udp6"].iter().any(|table| {

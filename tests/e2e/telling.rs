@@ -1,4 +1,4 @@
-//! What people hear of what handlers do, and who tells them.
+//! Tests how handler output and alerts reach the operator.
 
 use std::time::Duration;
 
@@ -18,9 +18,9 @@ fn events(daemon: &Daemon) -> String {
     String::from_utf8_lossy(&daemon.run(&["events"]).stdout).into_owned()
 }
 
-/// Goal: a record that somebody made by hand, and that a run deleted, can be found out afterwards.
+/// The log must show when a run deleted a manually created record.
 #[test]
-fn what_a_run_says_last_stands_in_log_and_events_without_its_secrets() {
+fn the_last_output_of_a_run_is_logged_without_secrets() {
     let folder = Folder::new();
     let script = "#!/bin/sh\necho looks\necho \"www: removed AAAA 2001:db8::1 with $TOKEN\"\n";
     let handler = folder.script("handler", script);
@@ -43,10 +43,10 @@ fn what_a_run_says_last_stands_in_log_and_events_without_its_secrets() {
     }
 }
 
-/// Goal: the last of two servers tells that the other died, and later that its own application is down. Then it leaves, and
-/// says that its address stays.
+/// The survivor reports its peer's failure, then its own app's failure, and on leaving that its address stays
+/// published.
 #[test]
-fn the_last_of_two_servers_tells_what_fails_and_what_it_leaves_behind() {
+fn the_last_of_two_servers_reports_failures_and_its_remaining_address() {
     let folder = Folder::new();
     let mail = folder.script("mail", "#!/bin/sh\necho \"$PICORED_EVENT $PICORED_NODE\" >>\"$1\"\n");
     let (mails, web) = (folder.file("mails"), folder.script("web", ""));
@@ -71,7 +71,7 @@ fn the_last_of_two_servers_tells_what_fails_and_what_it_leaves_behind() {
                 && log.contains("dns for web succeeded")
         })
     });
-    // Killed before the other one knows what it told, it would leave that in doubt.
+    // Let the peer learn the result of the last run before the kill.
     wait_for_quiet(&nodes);
     let [mut n1, mut n2] = nodes;
     n2.kill();

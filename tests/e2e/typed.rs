@@ -1,4 +1,4 @@
-//! Whatever a person types: it is kept and shown to the letter, and what is too long or not there is said to be so.
+//! Tests unusual, overlong and unknown arguments.
 
 use std::process::{Command, Output};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::daemon::{Daemon, Folder, picored, wait_for};
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// What shells, terminals, Nagios, JSON and logfmt each have their own ideas about.
+/// Texts with characters that are special to shells, terminals, Nagios, JSON or logfmt.
 const TEXTS: [&str; 9] = [
     r#"it's "gone""#,
     r"C:\new\table",
@@ -66,7 +66,7 @@ fn a_reason_is_kept_and_shown_as_it_was_typed() {
     assert!(log.lines().all(|line| line.starts_with("20")), "a line that is none of the log's: {log}");
 }
 
-/// Each place that takes text, with a text in it.
+/// Returns one command line for each argument that takes text.
 fn places(typed: &str) -> Vec<Vec<&str>> {
     vec![
         vec!["maint", "on", "--node", typed],
@@ -97,7 +97,7 @@ fn places(typed: &str) -> Vec<Vec<&str>> {
 }
 
 #[test]
-fn what_nobody_knows_is_refused_by_its_name() {
+fn an_unknown_name_is_quoted_in_the_error() {
     let mut node = with_an_app();
     for typed in TEXTS {
         for args in places(typed) {
@@ -119,7 +119,7 @@ fn what_nobody_knows_is_refused_by_its_name() {
 }
 
 #[test]
-fn what_is_too_long_is_said_to_be_so() {
+fn overlong_input_is_reported_as_too_long() {
     let mut node = with_an_app();
     for typed in ["x".repeat(5_000), "ü".repeat(5_000), "\"".repeat(3_000)] {
         for args in places(&typed) {
@@ -144,8 +144,7 @@ fn what_is_too_long_is_said_to_be_so() {
     assert!(node.is_running());
 }
 
-/// Goal: who mistypes the file's name does not stop the daemon that answers at the default socket.
-/// Method: there is none at the default socket in tests, so it must not even be tried.
+/// A mistyped path must not reach the daemon at the default socket, so that socket must not even be tried.
 #[test]
 fn a_file_that_is_named_and_not_there_is_an_error_for_every_command() {
     let folder = Folder::new();

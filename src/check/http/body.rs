@@ -1,13 +1,13 @@
-//! The body of a response while it passes by: where it ends, and whether it is the wanted one.
+//! Decodes and matches a response body as it streams in.
 
 use super::super::attempt::{Body, clean};
 use crate::limits::HTTP_BODY_MAX;
 
-/// How a body's end is told (RFC 9112, section 6).
+/// How the body is delimited (RFC 9112, section 6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Framing {
     UntilClose,
-    /// So many bytes are still to come.
+    /// The number of bytes that remain.
     Length(u64),
     Chunked(Chunk),
 }
@@ -19,7 +19,7 @@ pub enum Chunk {
         value: u64,
         digits: u8,
     },
-    /// What follows the size up to the end of its line; nothing that matters here.
+    /// The rest of the size line, which is ignored.
     Extension {
         value: u64,
     },
@@ -76,7 +76,7 @@ impl Framing {
 
 impl Chunk {
     const START: Self = Self::Size { value: 0, digits: 0 };
-    /// 2^60 bytes are more than any body has; what is left of the type's range keeps sums from overflowing.
+    /// Limits a chunk to 2^60 bytes, so that sums cannot overflow.
     const DIGITS_MAX: u8 = 15;
 
     /// The state after one more byte of a line; `None`: that was the last chunk.
@@ -111,7 +111,7 @@ pub struct Matcher {
 enum Wanted {
     Any,
     Contains(Search),
-    /// Byte for byte: a trailing newline counts. `matched` bytes of it were there.
+    /// An exact match. `matched` counts the bytes that have matched so far.
     Equals {
         text: Box<str>,
         matched: usize,
@@ -128,7 +128,7 @@ impl Matcher {
         Self { wanted, seen: 0 }
     }
 
-    /// More of the body. `Some`: it is decided, with the reason if the body is not the wanted one.
+    /// Consumes more of the body. Returns the result once it is known.
     pub fn look(&mut self, data: &[u8]) -> Option<Result<(), String>> {
         let room = HTTP_BODY_MAX.saturating_sub(self.seen);
         let data = data.get(..room).unwrap_or(data);
@@ -151,7 +151,7 @@ impl Matcher {
         }
     }
 
-    /// The body is complete, or as much of it as is looked at.
+    /// Returns the result at the end of the body or at the size limit.
     pub fn end(&self) -> Result<(), String> {
         match &self.wanted {
             Wanted::Any => Ok(()),
@@ -167,7 +167,7 @@ fn differs(text: &str) -> String {
     format!("body is not {}", quoted(text))
 }
 
-/// For a reason: short and on one line.
+/// Quotes a text for an error message, shortened to one line.
 fn quoted(text: &str) -> String {
     let line = clean(text.as_bytes());
     match line.char_indices().nth(QUOTED_MAX) {
@@ -181,7 +181,7 @@ const QUOTED_MAX: usize = 40;
 /// Finds a text in pieces of a body without keeping them (Knuth, Morris, Pratt 1977).
 struct Search {
     needle: Box<str>,
-    /// For each prefix of the needle: how long its longest proper prefix is that also ends it.
+    /// For each prefix of the needle, the length of its longest proper prefix that is also a suffix.
     fallback: Box<[u32]>,
     matched: usize,
 }
@@ -192,7 +192,7 @@ impl Search {
         let mut search = Self { needle: needle.into(), fallback: vec![0; bytes.len()].into(), matched: 0 };
         for (i, &byte) in bytes.iter().enumerate().skip(1) {
             search.step(byte);
-            // A needle as long as the configuration file's limit fits.
+            // The size limit of the configuration keeps this within `u32`.
             search.fallback[i] = search.matched as u32;
         }
         search.matched = 0;
@@ -203,7 +203,7 @@ impl Search {
         self.matched == self.needle.len()
     }
 
-    /// True once the needle was there.
+    /// Returns true once the needle has been found.
     fn feed(&mut self, data: &[u8]) -> bool {
         for &byte in data {
             if self.found() {
@@ -214,7 +214,7 @@ impl Search {
         self.found()
     }
 
-    /// One byte more, the needle not being found yet.
+    /// Consumes one byte. The needle must not have been found yet.
     fn step(&mut self, byte: u8) {
         let bytes = self.needle.as_bytes();
         while self.matched > 0 && bytes.get(self.matched) != Some(&byte) {

@@ -20,7 +20,7 @@ fn equals(text: &str) -> Body {
     Body::Equals(text.into())
 }
 
-/// What a server's whole answer gives, in pieces that end at the given places.
+/// Feeds a response, split at the given offsets, and returns the outcome.
 fn answer_in_pieces(target: &HttpTarget, response: &[u8], cuts: &[usize]) -> Outcome {
     let mut exchange = Exchange::new(target);
     let mut cuts: Vec<usize> = cuts.iter().map(|&cut| cut.min(response.len())).collect();
@@ -52,7 +52,7 @@ fn fails(body: Body, response: &str, reason: &str) {
 const OK: &str = "HTTP/1.1 200 OK\r\n\r\n";
 
 #[test]
-fn the_request_is_what_the_contract_says() {
+fn the_request_has_the_documented_form() {
     let exchange = Exchange::new(&target(Body::Any));
     let expected = format!(
         "GET /health?full=1 HTTP/1.1\r\nHost: www.example.org\r\nUser-Agent: picored/{}\r\n\
@@ -106,7 +106,7 @@ fn interim_responses_are_skipped() {
 }
 
 #[test]
-fn what_is_not_http_fails_at_once() {
+fn a_non_http_response_fails_at_once() {
     let mut exchange = Exchange::new(&target(Body::Any));
     assert_eq!(exchange.feed(b"SSH-2.0-Op"), Some(Outcome::Wrong("answer is not http/1".into())));
     fails(Body::Any, "", "closed without an answer");
@@ -114,7 +114,7 @@ fn what_is_not_http_fails_at_once() {
 }
 
 #[test]
-fn a_head_without_end_is_not_kept_growing() {
+fn the_size_of_a_head_is_limited() {
     let long = format!("HTTP/1.1 200 OK\r\nX: {}\r\n\r\n", "x".repeat(HTTP_HEAD_MAX));
     fails(Body::Any, &long, "answer's head too long");
     let many = format!("HTTP/1.1 200 OK\r\n{}\r\n", "A: b\r\n".repeat(HEADERS_MAX + 1));
@@ -130,7 +130,7 @@ fn a_body_contains_a_text_wherever_it_lies() {
 }
 
 #[test]
-fn a_match_is_told_before_the_body_ends() {
+fn a_match_is_reported_before_the_body_ends() {
     let mut exchange = Exchange::new(&target(contains("ready")));
     assert_eq!(exchange.feed(b"HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\nis rea"), None);
     assert_eq!(exchange.feed(b"dy"), Some(Outcome::Pass("http 200".into())));
