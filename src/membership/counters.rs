@@ -2,7 +2,6 @@
 
 use core::fmt;
 
-use super::Membership;
 use crate::limits;
 use crate::wire;
 
@@ -21,6 +20,8 @@ pub struct Counters {
     pub not_allowed: u64,
     /// Refused at a limit (streams, relays, replies, members).
     pub refused: u64,
+    /// The limit that was hit most recently.
+    pub last_refusal: Refusal,
     pub send_errors: u64,
 }
 
@@ -107,27 +108,18 @@ impl fmt::Display for Refusal {
     }
 }
 
-impl Membership {
-    pub fn counters(&self) -> &Counters {
-        &self.counters
-    }
-
-    /// Why [`Counters::refused`] grew last.
-    pub fn last_refusal(&self) -> Refusal {
-        self.last_refusal
-    }
-
+impl Counters {
     pub(super) fn refuse(&mut self, why: Refusal) {
-        self.counters.refused += 1;
+        self.refused += 1;
         self.last_refusal = why;
     }
 
     pub(super) fn count_bad(&mut self, error: wire::Error) {
-        self.counters.bad[error.kind()] += 1;
+        self.bad[error.kind()] += 1;
     }
 
     /// Whether a node can have reached this incarnation; else it would outbid all that the node can still say.
-    pub(super) fn is_incarnation(&mut self, incarnation: u32) -> bool {
+    pub(super) fn check_incarnation(&mut self, incarnation: u32) -> bool {
         let possible = incarnation <= limits::INCARNATION_MAX;
         if !possible {
             self.refuse(Refusal::Incarnation);
@@ -136,7 +128,7 @@ impl Membership {
     }
 
     /// Whether a cluster can have reached this Lamport time; else all that comes after it would be too old.
-    pub(super) fn is_lamport_time(&mut self, ltime: u64) -> bool {
+    pub(super) fn check_lamport_time(&mut self, ltime: u64) -> bool {
         let possible = ltime <= limits::LAMPORT_MAX;
         if !possible {
             self.refuse(Refusal::LamportTime);

@@ -119,7 +119,7 @@
 //!   slowest suspicion is over and 30 s more, and until the member says something with a greater incarnation. In Serf
 //!   a member is leaving until a join intent comes, and a crash weeks later a departure.
 //! - A member that is left by an intent alone is dead in a push/pull and told so by us, as in Serf, whose memberlist
-//!   does not know of intents: it can refute. Asked in each round are the failed only.
+//!   does not know of intents: it can refute. AskedRelay in each round are the failed only.
 //! - The own join intent goes out after the first join that works; Serf sends one after each `Join`.
 //! - A leave intent that asks to erase the member (`prune`) only makes it left: what a handler has to withdraw is
 //!   not forgotten by another node's word.

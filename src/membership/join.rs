@@ -1,509 +1,213 @@
-//! Whom to join: the configured targets, tried for ever (P 6), and those that a person names, tried once.
+//! Joining the configured targets and the members from the state file.
+//!
+//! An attempt looks up the target's name, then runs a push/pull with each of its addresses in turn. `target.rs` holds the
+//! state of one target. `picored join` is in `operator.rs`.
 
-use core::net::{IpAddr, Ipv4Addr, SocketAddr};
-use core::time::Duration;
-use std::rc::Rc;
+use core::net::{IpAddr, SocketAddr};
 
-use super::member::{AddrBytes, Table};
-use super::ping::{Tried, TryId};
-use super::sync::Cause;
-use super::{Action, Event, Membership, ResolveId, Target};
+use super::member::{AddrBytes, Member};
+use super::streams::Cause;
+use super::target::{
+    Join, JoinEntry, LeadsTo, Phase, RETRY_MIN, THIS_MACHINE, is_own_loopback, is_own_name, other_addrs,
+};
+use super::{Action, Changeable, Config, Event, Membership, ResolveId, Target};
 use crate::limits;
-use crate::rng::Rng;
 use crate::time::Instant;
 use crate::wire::stream::{NodeState, PushPull, WireState};
 
-/// Between two tries of one join target, at least and at most.
-pub(super) const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(60);
-const RETRY_JITTER_PERCENT: u32 = 20;
-
-/// An entry of `join` that does not lead to this node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct JoinEntry<'a> {
-    pub target: &'a Target,
-    /// Who is there, if that is known.
-    pub member: Option<&'a str>,
-    /// Where it leads: the literal address, or what the last look-up gave; empty: none worked yet.
-    pub addrs: &'a [SocketAddr],
-    /// Why the last try did not work; see [`IS_THERE`].
-    pub error: Option<&'a str>,
+pub(super) struct Joins {
+    pub targets: Vec<Join>,
+    /// Addresses from the state file that have not been tried yet. Each is tried once.
+    pub restored: Vec<SocketAddr>,
+    /// A member or a target changed during this input, so [`Membership::review_joins`] must run.
+    pub needs_review: bool,
 }
 
-/// How the errors begin of one who is there, and cannot be joined: another key, label or cluster. To forget it would part
-/// healthy servers.
-pub const IS_THERE: &str = "it is reachable, but";
-
-/// One entry of `join`: tried until it is reached, and again whenever nobody there is known to run.
-pub(super) struct Join {
-    target: Target,
-    /// Where it is: the literal address, or what the last look-up gave, without our own.
-    addrs: Vec<SocketAddr>,
-    /// The place in `addrs` of the next one to talk to in this try.
-    next_addr: usize,
-    next_try: Option<Instant>,
-    backoff: Duration,
-    busy: Busy,
-    reached: bool,
-    /// Those of `addrs` that answered the last time.
-    answered: Vec<SocketAddr>,
-    /// Why the last try did not work, and at which address; `None`: of the look-up.
-    error: Option<(Option<SocketAddr>, Box<str>)>,
-    /// Who is there, as far as is known.
-    member: Option<Rc<str>>,
-    /// All that it leads to is this node.
-    is_self: bool,
-    /// Not its own name, though: it may stand for all servers and give one of them at a time.
-    may_be_others: bool,
-    /// A person said to forget the member there: it is not tried until one runs there again.
-    rests: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Busy {
-    No,
-    Resolving(ResolveId),
-    Talking,
-}
-
-impl Target {
-    /// Whether two names that are not the same may stand for one server: in other letters (`FRA1`), or one with its domain
-    /// and one without.
-    pub fn are_alike(a: &str, b: &str) -> bool {
-        let bare = |name: &str| name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
-        let (short, long) = if a.len() <= b.len() { (bare(a), bare(b)) } else { (bare(b), bare(a)) };
-        let rest = long.strip_prefix(&*short);
-        a != b && rest.is_some_and(|rest| rest.is_empty() || (rest.starts_with('.') && !short.contains('.')))
+impl Joins {
+    pub fn new(config: &Config, now: Instant) -> Self {
+        let targets = config.join.iter().map(|target| Join::new(target.clone(), config.advertise, now));
+        Self { targets: targets.collect(), restored: Vec::new(), needs_review: true }
     }
-}
 
-impl Join {
-    /// `own` is the address that others reach this node at.
-    pub fn new(target: Target, own: SocketAddr, now: Instant) -> Self {
-        let is_self = target == Target::Addr(own);
-        let addrs = match &target {
-            Target::Addr(addr) => vec![*addr],
-            Target::Name { .. } => Vec::new(),
-        };
-        Self {
-            target,
-            addrs,
-            next_addr: 0,
-            next_try: Some(now),
-            backoff: RETRY_MIN,
-            busy: Busy::No,
-            reached: false,
-            answered: Vec::new(),
-            error: None,
-            member: None,
-            is_self,
-            may_be_others: false,
-            rests: false,
+    pub fn deadlines(&self) -> impl Iterator<Item = Instant> {
+        self.targets.iter().filter_map(Join::next_try)
+    }
+
+    pub fn has_target_at(&self, addr: SocketAddr) -> bool {
+        self.targets.iter().any(|join| join.addrs.contains(&addr))
+    }
+
+    /// Returns, for each target, a member at one of its addresses. Both lists may have 1,000 entries and this runs after
+    /// every change, so it avoids comparing each pair.
+    fn members_by_address<'m>(&self, members: &'m [Member]) -> Vec<Option<&'m Member>> {
+        let targets = self.targets.iter().enumerate();
+        let mut index: Vec<(SocketAddr, usize)> =
+            targets.flat_map(|(i, join)| join.addrs.iter().map(move |addr| (*addr, i))).collect();
+        index.sort_unstable();
+        let mut found = vec![None; self.targets.len()];
+        for member in members {
+            let from = index.partition_point(|(addr, _)| *addr < member.addr);
+            for &(_, i) in index[from..].iter().take_while(|(addr, _)| *addr == member.addr) {
+                found[i] = prefer_running(found[i], Some(member));
+            }
         }
+        found
     }
-
-    pub fn next_try(&self) -> Option<Instant> {
-        let is_done = self.rests || (self.is_self && !self.may_be_others);
-        self.next_try.filter(|_| self.busy == Busy::No && !is_done)
-    }
-
-    fn try_again(&mut self, now: Instant, rng: &mut Rng) {
-        self.next_try = Some(now + rng.jitter(self.backoff, RETRY_JITTER_PERCENT));
-        self.backoff = (self.backoff * 2).min(RETRY_MAX);
-    }
-
-    pub fn was_reached(&self) -> bool {
-        self.reached || self.is_self || self.rests
-    }
-
-    /// Where it leads, and to whom. `None`: to this node, to one that a person said to forget, or, behind a NAT, to a
-    /// member that advertises another address.
-    pub fn entry(&self) -> Option<JoinEntry<'_>> {
-        let is_unknown = self.reached && self.member.is_none();
-        let entry = JoinEntry {
-            target: &self.target,
-            member: self.member.as_deref(),
-            addrs: &self.addrs,
-            error: self.error.as_ref().map(|(_, error)| &**error),
-        };
-        (!self.is_self && !self.rests && !is_unknown).then_some(entry)
-    }
-
-    /// Of several addresses, one that answers says more than others that do not.
-    fn failed(&mut self, at: Option<SocketAddr>, error: &str) {
-        let says_more = |(known, text): &(Option<SocketAddr>, Box<str>)| {
-            text.starts_with(IS_THERE) && *known != at && known.is_some_and(|known| self.is_at(known))
-        };
-        if error.starts_with(IS_THERE) || !self.error.as_ref().is_some_and(says_more) {
-            self.error = Some((at, error.into()));
-        }
-    }
-
-    /// Where nobody answers, the member that has this host name is who is looked for: it may be reached at another address, by
-    /// IPv4 only, or no nameserver answers. It would have a second vote, which nobody ever gives. With it, whether it runs.
-    fn namesake<'t>(&self, table: &'t Table, own: &str) -> Option<(bool, &'t Rc<str>)> {
-        let Target::Name { host, port } = &self.target else { return None };
-        let short = host.split('.').next().unwrap_or_default();
-        let known = [&**host, short].into_iter().find_map(|name| table.get(name));
-        let known = known.filter(|m| self.error.is_some() && m.addr.port() == *port && *m.name != *own);
-        known.map(|member| (member.state.is_running() && member.heard, &member.name))
-    }
-
-    pub fn is_of(&self, target: &Target) -> bool {
-        self.target == *target
-    }
-
-    pub fn is_at(&self, addr: SocketAddr) -> bool {
-        self.addrs.contains(&addr)
-    }
-
-    /// The member at `addr` is forgotten. A target that leads elsewhere, too, is still tried.
-    pub fn forget(&mut self, addr: SocketAddr) {
-        self.rests |= !self.addrs.is_empty() && self.addrs.iter().all(|known| *known == addr);
-    }
-}
-
-/// A target that a person wants joined: each of its addresses is tried once.
-pub(super) struct Once {
-    id: TryId,
-    target: Target,
-    addrs: Vec<SocketAddr>,
-    /// The place in `addrs` of the next one to talk to.
-    next_addr: usize,
-    resolving: Option<ResolveId>,
-    pub deadline: Instant,
-    reached: bool,
-    /// Why the last address could not be joined.
-    error: Option<Box<str>>,
-    /// Nobody waits for it any more; it is kept while a look-up runs, so that these stay few.
-    cancelled: bool,
 }
 
 impl Membership {
-    // Joining.
-
-    /// Tries the join targets whose time has come.
     pub(super) fn join_when_due(&mut self, now: Instant) {
         if self.leaving.is_some() {
             return;
         }
-        for i in 0..self.joins.len() {
-            if self.joins[i].next_try().is_some_and(|at| at <= now) {
+        for i in 0..self.joins.targets.len() {
+            if self.joins.targets[i].next_try().is_some_and(|at| at <= now) {
                 self.try_join(now, i);
             }
         }
     }
 
     fn try_join(&mut self, now: Instant, i: usize) {
-        if let Target::Name { host, .. } = &self.joins[i].target {
-            let resolving = self.joins.iter().filter(|j| matches!(j.busy, Busy::Resolving(_))).count();
-            if resolving < limits::RESOLVES_MAX {
-                let id = self.streams.next_id();
-                self.actions.push_back(Action::Resolve { id, host: host.clone() });
-                self.joins[i].busy = Busy::Resolving(id);
-            } else {
-                self.joins[i].next_try = Some(now + RETRY_MIN);
-            }
+        let targets = &mut self.joins.targets;
+        targets[i].next_addr = 0;
+        let Target::Name { host, .. } = &targets[i].target else { return self.join_next_address(now, i) };
+        let resolving = targets.iter().filter(|join| matches!(join.phase, Phase::Resolving(_))).count();
+        if resolving < limits::RESOLVES_MAX {
+            let id = self.streams.next_id();
+            self.actions.push_back(Action::Resolve { id, host: host.clone() });
+            targets[i].phase = Phase::Resolving(id);
         } else {
-            self.talk(now, i);
+            targets[i].phase = Phase::Waiting { until: now + RETRY_MIN };
         }
     }
 
-    /// On many servers the own name leads nowhere: then it is this node's. One that leads to others, too, is theirs as well.
-    fn is_own_name(&self, target: &Target) -> bool {
-        let own_port = self.config.advertise.port();
-        matches!(target, Target::Name { host, port } if *port == own_port && host.eq_ignore_ascii_case(&self.config.node))
-    }
-
-    /// A look-up ended; no addresses: it failed, for `error`. [`THIS_MACHINE`] among them: the name is this machine's.
+    /// A lookup ended. If `addresses` is empty, `error` says why. See also [`THIS_MACHINE`].
     pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
         self.begin_input(now);
-        if let Some(i) = self.joins.iter().position(|join| join.busy == Busy::Resolving(id)) {
-            self.resolved(now, i, addresses, error);
-        } else if let Some(at) = self.joins_once.iter().position(|once| once.resolving == Some(id)) {
-            self.once_resolved(now, at, addresses, error);
+        match self.joins.targets.iter().position(|join| join.phase == Phase::Resolving(id)) {
+            Some(i) => self.target_resolved(now, i, addresses, error),
+            None => self.operator_join_resolved(now, id, addresses, error),
         }
         self.finish_input(now);
     }
 
-    fn resolved(&mut self, now: Instant, i: usize, addresses: &[IpAddr], error: &str) {
-        // Its own name with the domain, or without: known nowhere, though names are looked up here, or are those of members.
-        let is_known = |join: &Join| {
-            matches!(join.target, Target::Name { .. }) && !(join.addrs.is_empty() && join.member.is_none())
-        };
-        let is_own = self.is_own_name(&self.joins[i].target);
-        let are_others_known = self.joins.iter().any(is_known);
-        let knows_somebody = self.knows_somebody();
-        let join = &mut self.joins[i];
+    fn target_resolved(&mut self, now: Instant, i: usize, addresses: &[IpAddr], error: &str) {
+        let result = self.classify_lookup(&self.joins.targets[i].target, addresses, error);
+        let join = &mut self.joins.targets[i];
         let Target::Name { host, port } = &join.target else { return };
-        join.busy = Busy::No;
+        join.leads_to = match result {
+            Ok(leads_to) => leads_to,
+            Err(error) => {
+                self.events.push_back(Event::NotResolved { host: host.clone(), error: error.into() });
+                join.record_error(None, error);
+                return join.back_off(now, &mut self.rng);
+            }
+        };
+        if !addresses.is_empty() {
+            join.addrs = other_addrs(addresses, *port, self.config.advertise);
+        }
+        self.joins.needs_review = true;
+        match join.leads_to {
+            LeadsTo::Others => self.join_next_address(now, i),
+            LeadsTo::ThisNode => join.phase = Phase::Idle,
+            LeadsTo::ThisNodeSoFar => join.back_off(now, &mut self.rng),
+        }
+    }
+
+    /// Decides from the result of a lookup whether a host name means this node or other servers.
+    fn classify_lookup<'e>(
+        &self,
+        target: &Target,
+        addresses: &[IpAddr],
+        error: &'e str,
+    ) -> Result<LeadsTo, &'e str> {
+        let Target::Name { host, port } = target else { return Err(error) };
+        let own = self.config.advertise;
+        let is_own = is_own_name(target, &self.config);
         let is_alike = Target::are_alike(host, &self.config.node);
-        if addresses.is_empty() && (is_own || (is_alike && are_others_known)) {
-            join.is_self = true;
-            self.changed = true;
-            return;
+        if addresses.is_empty() {
+            // Many servers cannot resolve their own name. A name that is only similar to ours may be another server's
+            // while DNS is down, so it counts as ours only if other names work.
+            let is_ours = is_own || (is_alike && self.joins.targets.iter().any(Join::is_known_name));
+            return if is_ours { Ok(LeadsTo::ThisNode) } else { Err(error) };
         }
-        let (port, own) = (*port, self.config.advertise);
-        let is_ours = is_own || is_alike || addresses.contains(&THIS_MACHINE);
-        // A server that is a copy of another one may still have that one's name in its /etc/hosts. It would take itself for
-        // the only server, and publish itself alone. Beside others it is one that was renamed, or they know that one.
-        let is_copied = !(is_ours || knows_somebody)
-            && addresses.iter().all(|ip| leads_here(SocketAddr::new(*ip, port), own));
-        if addresses.is_empty() || is_copied {
-            let error = if addresses.is_empty() { error } else { COPIED };
-            self.events.push_back(Event::NotResolved { host: host.clone(), error: error.into() });
-            join.failed(None, error);
-            join.try_again(now, &mut self.rng);
-            return;
+        if !other_addrs(addresses, *port, own).is_empty() {
+            return Ok(LeadsTo::Others);
         }
-        join.addrs = others(addresses, port, own);
-        join.is_self = join.addrs.is_empty();
-        join.may_be_others = join.is_self && !is_ours;
-        self.changed = true;
-        if join.may_be_others {
-            return join.try_again(now, &mut self.rng);
+        if is_own || is_alike || addresses.contains(&THIS_MACHINE) {
+            return Ok(LeadsTo::ThisNode);
         }
-        self.talk(now, i);
-    }
-
-    /// Begins a try: each of the target's addresses in turn.
-    fn talk(&mut self, now: Instant, i: usize) {
-        self.joins[i].next_addr = 0;
-        if !self.talk_to_next(now, i) {
-            self.joins[i].next_try = None;
-        }
-    }
-
-    /// Talks to the next address of this try at which nobody is known to run; false if there is none. One that
-    /// answers is not enough: of four nodes behind one name, two and two could be content with each other.
-    fn talk_to_next(&mut self, now: Instant, i: usize) -> bool {
-        while let Some(&to) = self.joins[i].addrs.get(self.joins[i].next_addr) {
-            self.joins[i].next_addr += 1;
-            if self.leaving.is_some() || self.table.running_at(to).is_some() {
-                continue;
-            }
-            if self.push_pull(now, to, Cause::Target(i)) {
-                self.joins[i].busy = Busy::Talking;
-            } else {
-                self.joins[i].next_try = Some(now + RETRY_MIN);
-            }
-            return true;
-        }
-        false
-    }
-
-    /// An exchange with the join target `i`, at `peer`, is over. False: it only went as well as before. One that advertises
-    /// another address is tried for ever, and in time nobody would find anything else among the events.
-    pub(super) fn target_tried(
-        &mut self,
-        now: Instant,
-        i: usize,
-        peer: SocketAddr,
-        error: Option<&str>,
-    ) -> bool {
-        let (entry, failed) = (&mut self.joins[i], error.is_some());
-        entry.busy = Busy::No;
-        let was_well = entry.answered.contains(&peer);
-        entry.answered.retain(|addr| *addr != peer && entry.addrs.contains(addr));
-        if let Some(error) = error {
-            entry.failed(Some(peer), error);
+        // A cloned server may still have the original's name in /etc/hosts. If it believed that while it is alone, it
+        // would take itself for the whole cluster and publish only its own address.
+        let is_loopback = addresses.iter().all(|ip| is_own_loopback(SocketAddr::new(*ip, *port), own));
+        if is_loopback && !self.knows_somebody() {
+            Err(STALE_HOSTS_ENTRY)
         } else {
-            entry.error = None;
-            entry.answered.push(peer);
-            entry.reached = true;
-            entry.next_try = None;
+            Ok(LeadsTo::ThisNodeSoFar)
+        }
+    }
+
+    /// Starts a push/pull with the next address at which no member is known to run, or goes idle. The attempt continues
+    /// after a success, because four nodes behind one name could otherwise form two pairs.
+    fn join_next_address(&mut self, now: Instant, i: usize) {
+        let join = &mut self.joins.targets[i];
+        join.phase = Phase::Idle;
+        while let Some(&to) = join.addrs.get(join.next_addr) {
+            join.next_addr += 1;
+            if self.leaving.is_none() && self.table.running_at(to).is_none() {
+                self.joins.targets[i].phase = match self.push_pull(now, to, Cause::Target(i)) {
+                    true => Phase::Exchanging,
+                    false => Phase::Waiting { until: now + RETRY_MIN },
+                };
+                return;
+            }
+        }
+    }
+
+    /// A push/pull with target `i` ended.
+    pub(super) fn target_tried(&mut self, now: Instant, i: usize, peer: SocketAddr, error: Option<Box<str>>) {
+        let is_repeat = self.joins.targets[i].record_exchange(peer, error.as_deref());
+        if error.is_none() {
             self.announce_first_join();
         }
-        if !self.talk_to_next(now, i) && failed {
-            self.joins[i].try_again(now, &mut self.rng);
+        self.join_next_address(now, i);
+        if error.is_some() && self.joins.targets[i].phase == Phase::Idle {
+            self.joins.targets[i].back_off(now, &mut self.rng);
         }
-        self.changed = true;
-        failed || !was_well
+        self.joins.needs_review = true;
+        // A target behind a NAT is retried forever. Reporting each success as a join would flood the event log.
+        self.events.push_back(Event::Synced { addr: peer, join: !is_repeat, error });
     }
 
-    /// After a change: targets where nobody is known to run (any more) are tried again. That includes those that
-    /// answered but advertise another address, behind a NAT, say: an exchange a minute is what they cost.
+    /// Matches targets with members, and retries the targets at which no member is known to run. That includes a server
+    /// that answers but advertises another address; it costs one push/pull a minute.
     pub(super) fn review_joins(&mut self, now: Instant) {
-        // Once through the members, whatever stands in `join`: among 1,000 that all do, this is done at each change.
-        let places = self.joins.iter().enumerate();
-        let mut places: Vec<(SocketAddr, usize)> =
-            places.flat_map(|(i, join)| join.addrs.iter().map(move |addr| (*addr, i))).collect();
-        places.sort_unstable();
-        // Who is there: the first that runs, else the first of all.
-        let mut there: Vec<Option<(bool, &Rc<str>)>> = vec![None; self.joins.len()];
-        for member in self.table.members() {
-            let from = places.partition_point(|(addr, _)| *addr < member.addr);
-            let runs = member.state.is_running() && member.heard;
-            for (_, i) in places[from..].iter().take_while(|(addr, _)| *addr == member.addr) {
-                if there[*i].is_none_or(|(other_runs, _)| runs && !other_runs) {
-                    there[*i] = Some((runs, &member.name));
-                }
-            }
-        }
+        let by_address = self.joins.members_by_address(self.table.members());
         let knows_somebody = self.knows_somebody();
-        for (join, there) in self.joins.iter_mut().zip(there) {
-            join.may_be_others &= !knows_somebody;
-            let namesake = join.namesake(&self.table, &self.config.node);
-            // The one that runs, if one does.
-            let there = there
-                .into_iter()
-                .chain(namesake)
-                .reduce(|one, other| if other.0 && !one.0 { other } else { one });
-            if let Some((_, name)) = there.filter(|(_, name)| **name != self.config.node) {
-                join.member = Some(name.clone());
+        for (join, by_address) in self.joins.targets.iter_mut().zip(by_address) {
+            if knows_somebody && join.leads_to == LeadsTo::ThisNodeSoFar {
+                join.leads_to = LeadsTo::ThisNode;
             }
-            let is_done = join.is_self && !join.may_be_others;
-            if is_done || there.is_some_and(|(runs, _)| runs) {
-                (join.reached, join.rests) = (true, false);
-                join.next_try = None;
-                join.backoff = RETRY_MIN;
-            } else if join.next_try.is_none() && join.busy == Busy::No {
-                join.try_again(now, &mut self.rng);
-            }
+            let member = prefer_running(by_address, join.member_by_name(&self.table, &self.config.node));
+            join.review(now, member, &self.config.node, &mut self.rng);
         }
     }
 
-    /// A table with nobody but this node in it is our own: `peer` is ourselves under another address. One with our
-    /// name at an address that is not ours is that of a copy of this machine, which may yet be given its own name.
+    /// Detects that we connected to ourselves: the reply lists only this node. The address must match as well as the
+    /// name, because a clone of this machine has the same name until an operator changes it.
     pub(super) fn note_own_address(&mut self, cause: Cause, peer: SocketAddr, table: &PushPull<'_>) {
-        let (Cause::Target(i), [node]) = (cause, &table.nodes[..]) else { return };
-        if self.is_oneself(node) {
-            let join = &mut self.joins[i];
-            join.addrs.retain(|addr| *addr != peer);
-            join.next_addr = join.next_addr.saturating_sub(1);
-            join.is_self = join.addrs.is_empty();
+        if let (Cause::Target(i), [node]) = (cause, &table.nodes[..])
+            && self.is_this_node(node)
+        {
+            self.joins.targets[i].remove_own_address(peer);
         }
     }
 
     /// Whether `node` is this one: it has our name and our address.
-    fn is_oneself(&self, node: &NodeState<'_>) -> bool {
+    fn is_this_node(&self, node: &NodeState<'_>) -> bool {
         let me = self.me();
         let same_address = node.port == me.addr.port() && *node.addr == *me.addr_bytes().as_slice();
         *node.name == *me.name && same_address
-    }
-
-    // A person's joins.
-
-    /// Tries `target` once, each of its addresses, and says what came of it with [`Event::Tried`]. It is not
-    /// remembered. `None`: [`Membership::may_join`] says no.
-    pub fn join_once(&mut self, now: Instant, target: &Target) -> Option<TryId> {
-        if !self.may_join() {
-            return None;
-        }
-        self.begin_input(now);
-        let id = self.next_try_id();
-        let mut once = Once {
-            id,
-            target: target.clone(),
-            addrs: Vec::new(),
-            next_addr: 0,
-            resolving: None,
-            deadline: now + limits::JOIN_TIME_MAX,
-            reached: false,
-            error: None,
-            cancelled: false,
-        };
-        match target {
-            Target::Addr(addr) => {
-                once.addrs = Vec::from_iter((*addr != self.config.advertise).then_some(*addr))
-            }
-            Target::Name { .. } if self.is_own_name(target) => {}
-            Target::Name { host, .. } => {
-                let lookup = self.streams.next_id();
-                self.actions.push_back(Action::Resolve { id: lookup, host: host.clone() });
-                once.resolving = Some(lookup);
-            }
-        }
-        self.joins_once.push(once);
-        self.talk_once(now, self.joins_once.len() - 1);
-        self.finish_input(now);
-        Some(id)
-    }
-
-    /// Whether [`Membership::join_once`] would begin one more: not while this node leaves. Joins hold their places for
-    /// long, where nobody answers, so one is left to pings.
-    pub fn may_join(&self) -> bool {
-        self.leaving.is_none() && self.may_try() && self.joins_once.len() < limits::TRIES_MAX - 1
-    }
-
-    fn once_resolved(&mut self, now: Instant, at: usize, addresses: &[IpAddr], error: &str) {
-        let once = &mut self.joins_once[at];
-        once.resolving = None;
-        if let Target::Name { port, .. } = once.target {
-            once.addrs = others(addresses, port, self.config.advertise);
-        }
-        if addresses.is_empty() {
-            once.error = Some(error.into());
-        }
-        self.talk_once(now, at);
-    }
-
-    /// Goes on with the next address; after the last one, it is over.
-    fn talk_once(&mut self, now: Instant, at: usize) {
-        let once = &mut self.joins_once[at];
-        let (id, next) = (once.id, once.addrs.get(once.next_addr).copied());
-        if once.resolving.is_some() {
-            return;
-        }
-        if self.leaving.is_some() && next.is_some() {
-            once.error.get_or_insert(LEAVES.into());
-            return self.end_once(at);
-        }
-        match next.filter(|_| !once.cancelled) {
-            None => self.end_once(at),
-            Some(to) => {
-                once.next_addr += 1;
-                if !self.push_pull(now, to, Cause::Person(id)) {
-                    self.person_tried(now, id, Some("no connection is free here; try again".into()));
-                }
-            }
-        }
-    }
-
-    /// An exchange that a person wanted is over.
-    pub(super) fn person_tried(&mut self, now: Instant, id: TryId, error: Option<Box<str>>) {
-        if error.is_none() {
-            self.announce_first_join();
-            self.changed = true;
-        }
-        let Some(at) = self.joins_once.iter().position(|once| once.id == id) else { return };
-        let once = &mut self.joins_once[at];
-        once.reached |= error.is_none();
-        once.error = error;
-        self.talk_once(now, at);
-    }
-
-    fn end_once(&mut self, at: usize) {
-        let Once { id, reached, error, cancelled, .. } = self.joins_once.swap_remove(at);
-        if cancelled {
-            return;
-        }
-        let error = match reached {
-            true => None,
-            false if error.is_none() => Some(IS_SELF.into()),
-            false => error,
-        };
-        self.events.push_back(Event::Tried { id, result: Tried::Join { error } });
-    }
-
-    /// Joins of a person whose time is over.
-    pub(super) fn expire_joins_once(&mut self, now: Instant) {
-        while let Some(at) = self.joins_once.iter().position(|once| once.deadline <= now) {
-            self.abandon_streams(None, self.joins_once[at].id);
-            self.joins_once[at].error.get_or_insert("no answer in time".into());
-            self.end_once(at);
-        }
-    }
-
-    /// True if it was one.
-    pub(super) fn cancel_join_once(&mut self, id: TryId) -> bool {
-        let Some(at) = self.joins_once.iter().position(|once| once.id == id) else { return false };
-        self.abandon_streams(None, id);
-        self.joins_once[at].cancelled = true;
-        if self.joins_once[at].resolving.is_none() {
-            self.end_once(at);
-        }
-        true
     }
 
     /// Why an exchange joined nobody, though it worked.
@@ -511,13 +215,13 @@ impl Membership {
     /// A target of `join` whose members are all refused is not reached: a node with another "cluster" would take itself for
     /// the only one, and publish itself alone. Nor is one whose name another member has already, as on servers that all kept
     /// the host name of their image: nobody here would know of it, and its address would be taken out.
-    pub(super) fn joined_nobody(
+    pub(super) fn join_error(
         &self,
         cause: Cause,
         peer: SocketAddr,
         table: &PushPull<'_>,
     ) -> Option<&'static str> {
-        if !matches!(cause, Cause::Person(_) | Cause::Target(_)) {
+        if !matches!(cause, Cause::Operator(_) | Cause::Target(_)) {
             return None;
         }
         let is_there = |node: &NodeState<'_>| {
@@ -530,48 +234,85 @@ impl Membership {
         }
         let mut others = table.nodes.iter().filter(|node| *node.name != *self.config.node).peekable();
         if others.peek().is_none() {
-            let Cause::Person(_) = cause else { return None };
-            return Some(match table.nodes.iter().all(|node| self.is_oneself(node)) {
+            let Cause::Operator(_) = cause else { return None };
+            return Some(match table.nodes.iter().all(|node| self.is_this_node(node)) {
                 true => IS_SELF,
                 false => SAME_NAME,
             });
         }
         others.all(|node| self.table.get(node.name).is_none()).then_some(REFUSED)
     }
-}
 
-#[cfg(test)]
-impl Once {
-    pub fn id(&self) -> TryId {
-        self.id
+    /// Talks to the next member of the state file of which nothing was heard yet.
+    pub(super) fn rejoin_next(&mut self, now: Instant) {
+        if self.leaving.is_some() {
+            return;
+        }
+        while let Some(to) = self.joins.restored.pop() {
+            let is_silent = |m: &Member| m.addr == to && !m.heard && m.state.is_running();
+            if self.table.members().iter().any(is_silent) {
+                self.push_pull(now, to, Cause::Restored);
+                return;
+            }
+        }
+    }
+
+    /// The configured join entries that are not this node itself, each with the member that is there, if that is
+    /// known. Left out is one that was reached and whose member advertises another address: that member is in the
+    /// table under its own name.
+    pub fn join_entries(&self) -> impl Iterator<Item = JoinEntry<'_>> {
+        self.joins.targets.iter().filter_map(Join::entry)
+    }
+
+    /// Whether every configured join target was reached at least once since the start (or is oneself), and everybody
+    /// whom the state file says to run was heard, or has failed.
+    pub fn is_joined(&self) -> bool {
+        let is_silent = |m: &Member| !m.heard && m.state.is_running();
+        !self.joins.targets.iter().any(Join::is_missing) && !self.table.members().iter().any(is_silent)
+    }
+
+    /// Takes over what can be changed. A target that stays keeps what is known of it; a new one is joined at once.
+    pub fn reconfigure(&mut self, now: Instant, changes: Changeable) {
+        self.begin_input(now);
+        let Changeable { join, members, allow, forget_after } = changes;
+        self.set_joins(now, &join);
+        (self.config.join, self.config.members) = (join, members);
+        (self.config.allow, self.config.forget_after) = (allow, forget_after);
+        self.joins.needs_review = true;
+        self.finish_input(now);
+    }
+
+    fn set_joins(&mut self, now: Instant, targets: &[Target]) {
+        let mut before: Vec<Option<Join>> =
+            core::mem::take(&mut self.joins.targets).into_iter().map(Some).collect();
+        // Exchanges under way are for the target at a place of the old list.
+        let mut places = vec![None; before.len()];
+        for target in targets {
+            let known =
+                before.iter().position(|join| join.as_ref().is_some_and(|join| join.target == *target));
+            if let Some(at) = known {
+                places[at] = Some(self.joins.targets.len());
+            }
+            let known = known.and_then(|at| before[at].take());
+            let new = || Join::new(target.clone(), self.config.advertise, now);
+            self.joins.targets.push(known.unwrap_or_else(new));
+        }
+        self.streams.move_joins(|at| places.get(at).copied().flatten());
     }
 }
 
+/// Returns the first member that is known to run, or else the first one.
+fn prefer_running<'m>(a: Option<&'m Member>, b: Option<&'m Member>) -> Option<&'m Member> {
+    a.into_iter().chain(b).find(|member| member.is_known_to_run()).or(a).or(b)
+}
+
 /// Why a join of oneself is none.
-const IS_SELF: &str = "that is this node itself";
+pub(super) const IS_SELF: &str = "that is this node itself";
 /// Why a lone node is not joined.
 const SAME_NAME: &str = "the node there has this node's name: rename one of them (\"node\")";
 const NAME_TAKEN: &str = "the node there has the name of another member: rename one of them (\"node\")";
 const REFUSED: &str = "it is reachable, but its members were refused: their \"cluster\" differs, they are not in \"allow\", \
      or the member list is full (the log says which)";
-/// Why the rest of a join is not tried.
-const LEAVES: &str = "this node is leaving and cannot join others";
 
-const COPIED: &str = "it resolves to this server, which has another name: correct it in /etc/hosts";
-
-/// Not an address to reach anybody at. A look-up of the machine's own name gives it, behind those that are the machine's.
-pub const THIS_MACHINE: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
-
-/// A loopback address that stands for the one that others reach this node at.
-fn leads_here(addr: SocketAddr, own: SocketAddr) -> bool {
-    addr.ip().is_loopback() && addr.port() == own.port() && !own.ip().is_loopback()
-}
-
-/// What a look-up gave, without our own address: one name may stand for all nodes, this one among them. Debian gives a
-/// machine's own name 127.0.1.1.
-fn others(addresses: &[IpAddr], port: u16, own: SocketAddr) -> Vec<SocketAddr> {
-    let ours = addresses.iter().position(|ip| *ip == THIS_MACHINE).filter(|_| port == own.port());
-    let all = addresses.iter().skip(ours.unwrap_or(0)).filter(|ip| **ip != THIS_MACHINE);
-    let all = all.map(|ip| SocketAddr::new(ip.to_canonical(), port));
-    all.filter(|addr| *addr != own && !leads_here(*addr, own)).take(limits::MEMBERS_MAX).collect()
-}
+const STALE_HOSTS_ENTRY: &str =
+    "it resolves to this server, which has another name: correct it in /etc/hosts";

@@ -1,5 +1,6 @@
 //! One member, and the table of them: sorted by name, which is the identity, with the probe order beside it.
 
+use core::cell::Cell;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::rc::Rc;
@@ -7,8 +8,8 @@ use std::rc::Rc;
 use super::suspicion::Suspicion;
 use crate::rng::Rng;
 use crate::time::Instant;
-use crate::wire::Claim;
 use crate::wire::stream::WireState;
+use crate::wire::{Alive, Claim};
 
 /// A member's state (memberlist's names; people see [`State::as_str`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +39,7 @@ impl State {
 
 /// The one that had a member's name before it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Former {
+pub(super) struct PreviousOwner {
     /// When the name was taken over.
     pub since: Instant,
     /// Its last incarnation.
@@ -58,7 +59,7 @@ pub struct Member {
     pub(super) mapped: bool,
     pub incarnation: u32,
     /// The incarnation of its own announcement that `meta` is of. What others claim of it raises only the other one.
-    pub(super) told: u32,
+    pub(super) meta_incarnation: u32,
     pub state: State,
     /// Since when it is in that state.
     pub since: Instant,
@@ -76,9 +77,9 @@ pub struct Member {
     /// It is reached by TCP or by way of others, but its UDP pings go unanswered.
     pub udp_blocked: bool,
     /// Probes in a row that say otherwise than `udp_blocked`.
-    pub(super) udp_doubts: u8,
+    pub(super) udp_streak: u8,
     /// Who had the name before, if another address took it over.
-    pub(super) former: Option<Former>,
+    pub(super) previous_owner: Option<PreviousOwner>,
     /// While suspect.
     pub(super) suspicion: Option<Box<Suspicion>>,
     /// Serf's Lamport time of the last intent about it.
@@ -104,7 +105,7 @@ pub(super) enum Source {
     /// It ran when the state file was written, and nothing of it was heard since.
     File,
     /// By another's word only.
-    Word,
+    Peer,
 }
 
 impl Member {
@@ -115,7 +116,7 @@ impl Member {
             addr,
             mapped: false,
             incarnation: 1,
-            told: 0,
+            meta_incarnation: 0,
             state: State::Alive,
             since: now,
             heard: true,
@@ -125,8 +126,8 @@ impl Member {
             meta: [].into(),
             vsn: [0; 6],
             udp_blocked: false,
-            udp_doubts: 0,
-            former: None,
+            udp_streak: 0,
+            previous_owner: None,
             suspicion: None,
             intent_ltime: 0,
             intent_leaves: false,
@@ -135,6 +136,35 @@ impl Member {
             asked_at: None,
             failed_elsewhere: false,
         }
+    }
+
+    /// Stores the contents of an accepted alive message.
+    pub(super) fn set_alive(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16) {
+        let to = SocketAddr::new(addr.ip(), port);
+        if self.addr != to || !self.state.is_running() {
+            (self.udp_blocked, self.udp_streak) = (false, 0);
+        }
+        if self.state != State::Alive {
+            (self.state, self.since) = (State::Alive, now);
+        }
+        (self.addr, self.mapped) = (to, addr.is_mapped());
+        (self.heard, self.source) = (true, Source::Own);
+        (self.incarnation, self.meta_incarnation) = (alive.incarnation, alive.incarnation);
+        (self.suspicion, self.said_goodbye, self.failed_elsewhere) = (None, false, false);
+        if *self.meta != *alive.meta {
+            self.meta = alive.meta.into();
+        }
+        if let Ok(vsn) = alive.vsn.try_into() {
+            self.vsn = vsn;
+        }
+        if let Some(former) = &mut self.previous_owner {
+            former.successor = alive.incarnation;
+        }
+    }
+
+    /// Whether it is running according to the cluster, and not just according to the state file.
+    pub(super) fn is_known_to_run(&self) -> bool {
+        self.state.is_running() && self.heard
     }
 
     /// Whether `addr` and `port` say the same address in the same bytes as this member's own.
@@ -149,8 +179,13 @@ impl Member {
 
     /// Whether `claim` may be about the one that had this name before, of which there may still be news. A goodbye
     /// is its own, not the present one's, if it names an incarnation that the present one has not reached.
-    pub(super) fn may_mean_former(&self, now: Instant, claim: &Claim<'_>, dead_time: Duration) -> bool {
-        self.former.is_some_and(|former| {
+    pub(super) fn may_mean_previous_owner(
+        &self,
+        now: Instant,
+        claim: &Claim<'_>,
+        dead_time: Duration,
+    ) -> bool {
+        self.previous_owner.is_some_and(|former| {
             let is_recent = now.since(former.since) <= dead_time;
             let is_goodbye = claim.from == claim.node;
             is_recent
@@ -240,6 +275,8 @@ pub(super) struct Table {
     ring: Vec<u16>,
     /// The place in `ring` of the next probe.
     next: usize,
+    /// The cached result of [`Table::count_current`], keyed by time and table size.
+    current: Cell<Option<((Instant, usize), usize)>>,
 }
 
 impl Table {
@@ -261,7 +298,24 @@ impl Table {
 
     /// The member at `addr` that is known to run, and not only remembered, if there is one.
     pub fn running_at(&self, addr: SocketAddr) -> Option<&Member> {
-        self.members.iter().find(|m| m.addr == addr && m.state.is_running() && m.heard)
+        self.members.iter().find(|m| m.addr == addr && m.is_known_to_run())
+    }
+
+    /// Counts the members that memberlist would still have in its table. The result is cached, because merging a table of
+    /// suspects asks once for each of them.
+    pub fn count_current(&self, now: Instant, dead_time: Duration) -> usize {
+        let key = (now, self.members.len());
+        if let Some((_, count)) = self.current.get().filter(|(known, _)| *known == key) {
+            return count;
+        }
+        let count = self.members.iter().filter(|m| m.is_current(now, dead_time)).count();
+        self.current.set(Some((key, count)));
+        count
+    }
+
+    /// Call this when a member comes back, so that [`Table::count_current`] counts again.
+    pub fn invalidate_count(&mut self) {
+        self.current.set(None);
     }
 
     /// Adds a member that is not there yet, at a random place of the probe order (SWIM, 4.3).

@@ -25,37 +25,18 @@ use std::rc::Rc;
 use super::dissemination::Broadcasts;
 use super::member::{AddrBytes, State};
 use super::transmit::Outgoing;
-use super::{Event, Membership, QueryId, Refusal};
+use super::{Event, KeyChange, Membership, QueryId, Refusal};
 use crate::limits;
 use crate::time::Instant;
 use crate::wire::Message;
-use crate::wire::crypt::{Key, KeyError};
-use crate::wire::packet::Builder;
+use crate::wire::crypt::{Key, KeyError, KeyRing};
+use crate::wire::packet::{Builder, Envelope};
 use crate::wire::serf::query::{
     Query, QueryResponse, Record, Relay, Status, UserEvent, key_response, requested_key,
 };
 
 /// Nobody passes a message on for longer than this.
 const FOREIGN_TIME: Duration = Duration::from_secs(60);
-
-/// What a query wants done with a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyChange {
-    Install,
-    Use,
-    Remove,
-}
-
-impl KeyChange {
-    /// As a part of a name: `keys-install`, …
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Install => "install",
-            Self::Use => "use",
-            Self::Remove => "remove",
-        }
-    }
-}
 
 /// Events and queries: what was seen of them, what is on its way, what waits for an answer.
 #[derive(Debug)]
@@ -138,12 +119,12 @@ struct Seen {
     /// Nothing is news that is this old.
     floor: u64,
     /// Another node's clock was told, for the first time since this process began.
-    told: bool,
+    synced: bool,
 }
 
 impl Default for Seen {
     fn default() -> Self {
-        Self { clock: 1, newest: BTreeSet::new(), floor: 0, told: false }
+        Self { clock: 1, newest: BTreeSet::new(), floor: 0, synced: false }
     }
 }
 
@@ -171,7 +152,7 @@ impl Seen {
 
     /// `clock` is the next time that its owner would stamp.
     fn handle_clock(&mut self, clock: u64) {
-        if !core::mem::replace(&mut self.told, true) {
+        if !core::mem::replace(&mut self.synced, true) {
             // Who just came (back) has nothing to do with what was asked before: it may be a recorded packet.
             self.floor = self.floor.max(clock.saturating_sub(1));
         }
@@ -180,9 +161,31 @@ impl Seen {
 }
 
 impl Membership {
+    /// The keys in use, the one that encrypts first.
+    pub fn keys(&self) -> &KeyRing {
+        &self.envelope.keys
+    }
+
+    /// Other keys from now on. Between none and some there is no way while others run: false, and nothing changed.
+    pub fn set_keys(&mut self, now: Instant, keys: KeyRing) -> bool {
+        let possible = keys.is_empty() == self.keys().is_empty();
+        if possible {
+            self.begin_input(now);
+            self.swap_keys(keys);
+            self.finish_input(now);
+        }
+        possible
+    }
+
+    fn swap_keys(&mut self, keys: KeyRing) {
+        let envelope = Envelope { keys, ..(*self.envelope).clone() };
+        self.streams.keep_keys(&self.envelope, &envelope);
+        self.envelope = Rc::new(envelope);
+    }
+
     /// `serf event`: nothing to this node, but it carries its share.
     pub(super) fn handle_user_event(&mut self, payload: &[u8], event: &UserEvent<'_>) {
-        if !self.fits(payload) || !self.is_lamport_time(event.ltime) {
+        if !self.fits(payload) || !self.counters.check_lamport_time(event.ltime) {
             return;
         }
         // Two events at one time differ by what they say.
@@ -213,7 +216,7 @@ impl Membership {
         }
         // Beyond what is remembered it could go round for ever.
         if seen.len() >= limits::USER_MESSAGES_MAX {
-            return self.refuse(Refusal::UserMessages);
+            return self.counters.refuse(Refusal::UserMessages);
         }
         seen.push_back((now, id));
         pass_on(&mut self.queries.passed_on_events, 0, id, payload);
@@ -223,13 +226,13 @@ impl Membership {
     fn fits(&mut self, payload: &[u8]) -> bool {
         let fits = payload.len() < Builder::default().room(&self.envelope); // the type takes a byte
         if !fits {
-            self.refuse(Refusal::UserMessage);
+            self.counters.refuse(Refusal::UserMessage);
         }
         fits
     }
 
     pub(super) fn handle_query(&mut self, payload: &[u8], query: &Query<'_>) {
-        if !self.fits(payload) || !self.is_lamport_time(query.ltime) {
+        if !self.fits(payload) || !self.counters.check_lamport_time(query.ltime) {
             return;
         }
         let id = u64::from(query.id);
@@ -278,7 +281,7 @@ impl Membership {
             "_serf_use-key" => KeyChange::Use,
             "_serf_remove-key" => KeyChange::Remove,
             "_serf_list-keys" => return self.list_keys(asker),
-            "_serf_conflict" => return self.say_who_has(asker, query.payload),
+            "_serf_conflict" => return self.answer_conflict(asker, query.payload),
             // `_serf_ping` wants the acknowledgement alone.
             _ => return,
         };
@@ -321,8 +324,7 @@ impl Membership {
         let queries = &mut self.queries;
         if queries.waiting.len() >= limits::KEY_QUERIES_MAX {
             queries.waiting.pop_front();
-            self.counters.refused += 1;
-            self.last_refusal = Refusal::KeyQueries;
+            self.counters.refuse(Refusal::KeyQueries);
         }
         queries.last_id = queries.last_id.wrapping_add(1);
         queries.waiting.push_back(Waiting { id: queries.last_id, asker });
@@ -356,7 +358,7 @@ impl Membership {
     }
 
     /// `name` is the one that two agents have. Nobody speaks in its own dispute.
-    fn say_who_has(&mut self, asker: Asker, name: &[u8]) {
+    fn answer_conflict(&mut self, asker: Asker, name: &[u8]) {
         let known = core::str::from_utf8(name).ok().filter(|name| *name != &*self.config.node);
         let Some(member) = known.and_then(|name| self.table.get(name)) else { return };
         let status = match member.state {
@@ -384,7 +386,7 @@ impl Membership {
         if out.len() <= limits::QUERY_RESPONSE_MAX {
             self.send(Outgoing::User { to, payload: out.into() });
         } else {
-            self.refuse(Refusal::Answer);
+            self.counters.refuse(Refusal::Answer);
         }
     }
 }

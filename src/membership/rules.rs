@@ -4,33 +4,19 @@ use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::rc::Rc;
 
-use super::member::{AddrBytes, Former};
-use super::probe::{ASK_AGAIN, FOREIGN_AGAIN};
+use super::enquiry::{ASK_AGAIN, FOREIGN_AGAIN};
+use super::member::{AddrBytes, PreviousOwner};
+use super::retention::Tombstone;
 use super::suspicion::{self, Suspicion};
-use super::{Event, Member, Membership, Refusal, State};
+use super::{Event, Member, Membership, Refusal, State, versions};
 use crate::limits;
 use crate::time::Instant;
 use crate::wire::stream::WireState;
 use crate::wire::{self, Alive, Claim, Message, serf};
 
-/// For so long it is known who was forgotten.
-pub(super) const TOMBSTONE_TIME: Duration = Duration::from_secs(24 * 3600);
-
 /// From a member's leave intent until somebody suspects it: its own steps of leaving (5 s each, P 8.5), the next
 /// probe of it and a slow prober's second try, with as much again.
 const LEAVE_TIME: Duration = Duration::from_secs(30);
-
-/// A member that was forgotten, by a person's word or since its time was over, as it was last known.
-pub(super) struct Tombstone {
-    pub node: Rc<str>,
-    pub addr: SocketAddr,
-    pub incarnation: u32,
-    pub until: Instant,
-    /// When it was last asked whether it is there, since somebody says so.
-    pub asked_at: Option<Instant>,
-    /// It was: what is said of it is believed again.
-    pub answered: bool,
-}
 
 /// Why a member is not forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,31 +38,23 @@ impl Membership {
     /// says so, or somebody else is there now.
     pub(super) fn handle_alive_of(&mut self, now: Instant, alive: &Alive<'_>, from: Option<SocketAddr>) {
         let Some((addr, port)) = self.check_alive(now, alive, from) else { return };
+        let to = SocketAddr::new(addr.ip(), port);
         let about_me = *alive.node == *self.config.node;
         if about_me && self.leaving.is_some() {
             return;
         }
         let Some(known) = self.table.get(alive.node) else {
-            if !self.doubt_forgotten(now, alive, SocketAddr::new(addr.ip(), port)) {
+            if !self.check_forgotten(now, alive, to) {
                 self.add(now, alive, &addr, port);
             }
             return;
         };
-        let mut takeover = false;
-        // Serf writes an IPv4 address otherwise than picored, which may be there in its place now.
-        let is_there = (about_me || self.config.timing.reclaim_after.is_zero())
-            && known.addr == SocketAddr::new(addr.ip(), port);
-        if !is_there && !known.has_address(&addr, port) {
-            takeover = self.may_take_over(now, known);
-            if !takeover {
-                let addr = SocketAddr::new(addr.ip(), port);
-                let has_moved = from == Some(known.addr) && known.state.is_running() && !about_me;
-                return if has_moved {
-                    self.follow(now, alive, addr)
-                } else {
-                    self.conflict(now, alive, addr)
-                };
-            }
+        // Serf may encode an IPv4 address in 16 bytes. A picored that replaced the agent encodes the same address in 4.
+        let is_there = (about_me || self.config.timing.reclaim_after.is_zero()) && known.addr == to;
+        let takeover = !is_there && !known.has_address(&addr, port);
+        if takeover && !self.may_take_over(now, known) {
+            let has_moved = from == Some(known.addr) && known.state.is_running() && !about_me;
+            return if has_moved { self.follow(now, alive, to) } else { self.conflict(now, alive, to) };
         }
         if about_me {
             self.alive_about_me(alive, from.is_some() && is_there && addr.is_mapped());
@@ -90,7 +68,7 @@ impl Membership {
             // Proves nothing, but memberlist, which forgets, would believe it: ask the member itself.
             self.ask_whether_back(now, alive.node);
         } else if alive.incarnation == known.incarnation {
-            self.hear(alive.node);
+            self.mark_heard(alive.node);
         }
     }
 
@@ -104,26 +82,20 @@ impl Membership {
     ) -> Option<(AddrBytes, u16)> {
         let addr = AddrBytes::parse(alive.addr);
         let port = if alive.port == 0 { self.config.advertise.port() } else { alive.port };
-        let vsn_fits = match alive.vsn {
-            [] => true,
-            [min, max, _, _, _, _] => *min != 0 && *max != 0 && min <= max,
-            _ => false,
-        };
-        let too_long = match alive {
-            _ if alive.node.len() > limits::NAME_MAX => Some(Refusal::Name),
-            _ if alive.meta.len() > limits::META_MAX => Some(Refusal::Metadata),
-            _ => None,
-        };
-        if let Some(why) = too_long {
-            self.refuse(why);
+        if alive.node.len() > limits::NAME_MAX {
+            self.counters.refuse(Refusal::Name);
             return None;
         }
-        if !self.is_incarnation(alive.incarnation) {
+        if alive.meta.len() > limits::META_MAX {
+            self.counters.refuse(Refusal::Metadata);
             return None;
         }
-        let sound = !alive.node.is_empty() && vsn_fits;
+        if !self.counters.check_incarnation(alive.incarnation) {
+            return None;
+        }
+        let sound = !alive.node.is_empty() && versions::is_valid(alive.vsn);
         let Some(addr) = addr.filter(|addr| sound && is_unicast(addr.ip())) else {
-            self.count_bad(wire::Error::Malformed);
+            self.counters.count_bad(wire::Error::Malformed);
             return None;
         };
         // Of a former life here, in whatever cluster that was: it is outbid.
@@ -136,27 +108,39 @@ impl Membership {
         }
         let cluster = serf::tag(alive.meta, "cluster");
         if let Some(cluster) = cluster.filter(|cluster| **cluster != *self.config.cluster) {
-            let (node, cluster) = (alive.node.into(), cluster.into());
-            self.events.push_back(Event::ForeignCluster {
-                node,
-                cluster,
-                addr: SocketAddr::new(addr.ip(), port),
-            });
-            let (node, me) = (alive.node, self.config.node.clone());
-            let known = self.table.get_mut(node).filter(|m| *node != *me && m.has_address(&addr, port));
-            if let Some(member) = known {
-                // It answers, and not for this cluster.
-                member.asked_at = Some(now + FOREIGN_AGAIN);
-                let incarnation = member.incarnation;
-                if member.state.is_running() && (alive.incarnation > incarnation || from == Some(member.addr))
-                {
-                    // Of the life that was here: in the other cluster, which may hear of it, its present one goes on.
-                    self.handle_dead(now, &Claim { node, from: &me, incarnation });
-                }
-            }
+            self.refuse_foreign(now, alive, cluster, (addr, port), from);
             return None;
         }
         Some((addr, port))
+    }
+
+    /// Reports a node of another cluster. If it was a member here, it now counts as failed rather than left: it may still
+    /// serve, and it has not given up its vote.
+    fn refuse_foreign(
+        &mut self,
+        now: Instant,
+        alive: &Alive<'_>,
+        cluster: &str,
+        (addr, port): (AddrBytes, u16),
+        from: Option<SocketAddr>,
+    ) {
+        let (node, cluster) = (alive.node.into(), cluster.into());
+        self.events.push_back(Event::ForeignCluster {
+            node,
+            cluster,
+            addr: SocketAddr::new(addr.ip(), port),
+        });
+        let (node, me) = (alive.node, self.config.node.clone());
+        let known = self.table.get_mut(node).filter(|m| *node != *me && m.has_address(&addr, port));
+        if let Some(member) = known {
+            // It answers, and not for this cluster.
+            member.asked_at = Some(now + FOREIGN_AGAIN);
+            let incarnation = member.incarnation;
+            if member.state.is_running() && (alive.incarnation > incarnation || from == Some(member.addr)) {
+                // Of the life that was here: in the other cluster, which may hear of it, its present one goes on.
+                self.handle_dead(now, &Claim { node, from: &me, incarnation });
+            }
+        }
     }
 
     fn add(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16) {
@@ -165,7 +149,7 @@ impl Membership {
             return;
         }
         if self.table.members().len() >= limits::MEMBERS_MAX && !self.make_room() {
-            self.refuse(Refusal::Members);
+            self.counters.refuse(Refusal::Members);
             self.events.push_back(Event::TableFull { node: alive.node.into() });
             return;
         }
@@ -179,7 +163,7 @@ impl Membership {
         }
         self.table.insert(member, &mut self.rng);
         let returned = self.is_forgotten(now, alive.node);
-        self.tombstones.retain(|tombstone| *tombstone.node != *alive.node);
+        self.retention.tombstones.retain(|tombstone| *tombstone.node != *alive.node);
         self.apply_alive_as(now, alive, addr, port, returned);
     }
 
@@ -188,7 +172,8 @@ impl Membership {
         let Some(incarnation) = self.table.get(alive.node).map(|known| known.incarnation) else { return };
         self.apply_alive(now, alive, addr, port);
         if let Some(member) = self.table.get_mut(alive.node) {
-            member.former = Some(Former { since: now, incarnation, successor: alive.incarnation });
+            member.previous_owner =
+                Some(PreviousOwner { since: now, incarnation, successor: alive.incarnation });
         }
     }
 
@@ -196,58 +181,38 @@ impl Membership {
         self.apply_alive_as(now, alive, addr, port, true);
     }
 
+    /// Accepts an alive message, gossips it and reports what changed. `known` is false for a new member.
     fn apply_alive_as(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16, known: bool) {
         self.broadcast(alive.node, &Message::Alive(*alive));
         let Some(member) = self.table.get_mut(alive.node) else { return };
-        let (before, addr_before) = (member.state, member.addr);
-        let was_heard = core::mem::replace(&mut member.heard, true);
-        member.source = super::member::Source::Own;
-        if before == State::Dead && known {
-            member.returned = Some(now);
-        }
+        let (before, addr_before, was_heard) = (member.state, member.addr, member.heard);
         let new_meta = *member.meta != *alive.meta;
-        member.suspicion = None;
-        (member.incarnation, member.told) = (alive.incarnation, alive.incarnation);
-        if new_meta {
-            member.meta = alive.meta.into();
-        }
-        if let Ok(vsn) = alive.vsn.try_into() {
-            member.vsn = vsn;
-        }
-        (member.addr, member.mapped) = (SocketAddr::new(addr.ip(), port), addr.is_mapped());
         if known {
-            member.intent_leaves &= before.is_running(); // else that was before it came back
+            if before == State::Dead {
+                member.returned = Some(now);
+            }
+            // A leave intent from before its return no longer applies.
+            member.intent_leaves &= before.is_running();
             member.leave_heard = None;
         }
-        (member.said_goodbye, member.failed_elsewhere) = (false, false);
-        if let Some(former) = &mut member.former {
-            former.successor = alive.incarnation;
-        }
-        // Also one that was only remembered: a join target may wait for it.
-        self.changed |= before != State::Alive || !was_heard;
-        if before != State::Alive {
-            (member.state, member.since) = (State::Alive, now);
-            self.estimate.set(None);
-        }
+        member.set_alive(now, alive, addr, port);
         let (node, to) = (member.name.clone(), member.addr);
-        self.enquiries.retain(|enquiry| *enquiry.node != *node);
-        if addr_before != to || !before.is_running() {
-            (member.udp_blocked, member.udp_doubts) = (false, 0);
+        self.joins.needs_review |= before != State::Alive || !was_heard;
+        if before != State::Alive {
+            self.table.invalidate_count();
         }
+        self.enquiries.retain(|enquiry| *enquiry.node != *node);
         if known && addr_before != to {
             self.events.push_back(Event::Moved { node: node.clone(), from: addr_before, to });
         }
-        match before {
-            State::Dead | State::Left => self.events.push_back(Event::Joined { node, returned: known }),
-            _ if !was_heard => self.events.push_back(Event::Joined { node, returned: false }),
-            State::Suspect => {
-                self.events.push_back(Event::Recovered { node: node.clone() });
-                if new_meta {
-                    self.events.push_back(Event::Updated { node });
-                }
-            }
-            State::Alive if new_meta => self.events.push_back(Event::Updated { node }),
-            State::Alive => {}
+        if !before.is_running() || !was_heard {
+            return self.events.push_back(Event::Joined { node, returned: known && !before.is_running() });
+        }
+        if before == State::Suspect {
+            self.events.push_back(Event::Recovered { node: node.clone() });
+        }
+        if new_meta {
+            self.events.push_back(Event::Updated { node });
         }
     }
 
@@ -301,11 +266,13 @@ impl Membership {
         let dead_time = self.config.timing.gossip_to_the_dead;
         let leave_time = self.leave_intent_time(now);
         let said_goodbye = claim.from == claim.node;
-        let Some(member) = self.table.get_mut(claim.node) else { return self.miss(now, claim) };
+        let Some(member) = self.table.get_mut(claim.node) else {
+            return self.sync_about_unknown_dead(now, claim);
+        };
         if claim.incarnation < member.incarnation {
             return self.repeat_refutation(claim);
         }
-        if member.may_mean_former(now, claim, dead_time) {
+        if member.may_mean_previous_owner(now, claim, dead_time) {
             // It may be news of the one that had the name before: let the new one refute it. Nobody accuses itself.
             let me = self.config.node.clone();
             let from = if said_goodbye { &*me } else { claim.from };
@@ -329,7 +296,7 @@ impl Membership {
         let left = said_goodbye || has_announced_it;
         (member.incarnation, member.said_goodbye) = (claim.incarnation, said_goodbye);
         (member.state, member.since) = (if left { State::Left } else { State::Dead }, now);
-        self.changed = true;
+        self.joins.needs_review = true;
         self.broadcast(claim.node, &Message::Dead(*claim));
         let node: Rc<str> = claim.node.into();
         self.events.push_back(if left {
@@ -337,23 +304,6 @@ impl Membership {
         } else {
             Event::Failed { node, from: claim.from.into() }
         });
-    }
-
-    /// Somebody is called dead whom nobody told us of: it was dead, or about to be, when we joined. Whoever says so knows
-    /// its address, which may still be published.
-    fn miss(&mut self, now: Instant, claim: &Claim<'_>) {
-        let lately = self.missed_at.is_some_and(|at| now.since(at) < ASK_AGAIN);
-        if lately || claim.from == claim.node || self.is_forgotten(now, claim.node) {
-            return;
-        }
-        let Some(witness) = self.table.get(claim.from).filter(|member| member.state.is_running()) else {
-            return;
-        };
-        let is_other = witness.name != self.config.node;
-        if is_other && self.leaving.is_none() {
-            self.missed_at = Some(now);
-            self.sync_with(now, witness.addr);
-        }
     }
 
     /// How long a member that said that it leaves is taken to have left when it is silent: until the slowest
@@ -368,7 +318,7 @@ impl Membership {
     pub(super) fn expire_suspicions(&mut self, now: Instant) {
         let overdue = |m: &Member| m.suspicion.as_ref().is_some_and(|s| s.deadline() <= now);
         while let Some(member) = self.table.members_mut().iter_mut().find(|m| overdue(m)) {
-            member.former = None;
+            member.previous_owner = None;
             let (node, incarnation) = (member.name.clone(), member.incarnation);
             let from = self.config.node.clone();
             self.handle_dead(now, &Claim { node: &node, from: &from, incarnation });
@@ -384,7 +334,7 @@ impl Membership {
             me.incarnation = accused.saturating_add(1);
         }
         let incarnation = me.incarnation;
-        self.awareness.apply(1);
+        self.prober.awareness.apply(1);
         self.broadcast_own_alive();
         self.events.push_back(Event::Refuted { incarnation });
     }
@@ -393,7 +343,7 @@ impl Membership {
     /// memberlist says nothing, and is declared dead by those (deviations.rs).
     fn repeat_refutation(&mut self, claim: &Claim<'_>) {
         let me = &*self.config.node;
-        if claim.node == me && self.leaving.is_none() && !self.broadcasts.has(me) {
+        if claim.node == me && self.leaving.is_none() && !self.outbox.broadcasts.has(me) {
             self.broadcast_own_alive();
         }
     }
@@ -411,9 +361,9 @@ impl Membership {
 
     /// Queues news about `subject`, in place of older ones.
     pub(super) fn broadcast(&mut self, subject: &str, message: &Message<'_>) {
-        self.message.clear();
-        message.encode(&mut self.message);
-        self.broadcasts.push(subject, &self.message);
+        let mut bytes = Vec::new();
+        message.encode(&mut bytes);
+        self.outbox.broadcasts.push(subject, &bytes);
     }
 
     /// Whether another address may have the name of `member` now.
@@ -442,7 +392,10 @@ impl Membership {
     /// Forgets the member that has been gone for the longest, if there is one that is not expected back.
     fn make_room(&mut self) -> bool {
         let gone = |m: &&Member| {
-            !m.state.is_running() && !self.is_expected(m) && !self.is_kept(m) && m.name != self.config.node
+            !m.state.is_running()
+                && !self.is_expected(m)
+                && !self.retention.is_kept(m)
+                && m.name != self.config.node
         };
         let oldest = self.table.members().iter().filter(gone).min_by_key(|m| m.since);
         let Some(name) = oldest.map(|m| m.name.clone()) else { return false };
@@ -465,37 +418,18 @@ impl Membership {
             return Err(NotForgotten::Running(state));
         }
         let (expected, addr) = (self.is_expected(member), member.addr);
+        self.retention.record_forgotten(now, member);
         self.begin_input(now);
-        self.joins.iter_mut().for_each(|join| join.forget(addr));
+        self.joins.targets.iter_mut().for_each(|join| join.forget(addr));
         self.enquiries.retain(|enquiry| *enquiry.node != *node);
-        self.bury(now, node);
         self.forget(|m| *m.name == *node);
         self.finish_input(now);
         Ok(expected)
     }
 
-    /// For a while it is known that the member was forgotten.
-    fn bury(&mut self, now: Instant, node: &str) {
-        let Some(Member { addr, incarnation, .. }) = self.table.get(node) else { return };
-        let (node, addr, incarnation) = (node.into(), *addr, *incarnation);
-        let until = now + TOMBSTONE_TIME;
-        self.add_tombstone(
-            now,
-            Tombstone { node, addr, incarnation, until, asked_at: None, answered: false },
-        );
-    }
-
-    pub(super) fn add_tombstone(&mut self, now: Instant, new: Tombstone) {
-        self.tombstones.retain(|tombstone| tombstone.node != new.node && tombstone.until > now);
-        if self.tombstones.len() >= limits::TOMBSTONES_MAX {
-            self.tombstones.pop_front();
-        }
-        self.tombstones.push_back(new);
-    }
-
     /// Whether a claim that a stranger is alive may be older than a person's word to forget it. Then it is asked, as
     /// [`Membership::ask_whether_back`] does with failed members.
-    fn doubt_forgotten(&mut self, now: Instant, alive: &Alive<'_>, addr: SocketAddr) -> bool {
+    fn check_forgotten(&mut self, now: Instant, alive: &Alive<'_>, addr: SocketAddr) -> bool {
         let tells_nothing_new = |tombstone: &&mut Tombstone| {
             *tombstone.node == *alive.node
                 && now < tombstone.until
@@ -503,7 +437,9 @@ impl Membership {
                 && tombstone.addr == addr
                 && alive.incarnation <= tombstone.incarnation
         };
-        let Some(tombstone) = self.tombstones.iter_mut().find(tells_nothing_new) else { return false };
+        let Some(tombstone) = self.retention.tombstones.iter_mut().find(tells_nothing_new) else {
+            return false;
+        };
         if tombstone.asked_at.is_none_or(|at| now.since(at) >= ASK_AGAIN) {
             tombstone.asked_at = Some(now);
             let node = tombstone.node.clone();
@@ -512,16 +448,9 @@ impl Membership {
         true
     }
 
-    /// A forgotten member answered: it is there.
-    pub(super) fn forgotten_answered(&mut self, node: &str) {
-        for tombstone in self.tombstones.iter_mut().filter(|tombstone| *tombstone.node == *node) {
-            tombstone.answered = true;
-        }
-    }
-
     /// Whether it was forgotten lately, and was not alive since.
     pub fn is_forgotten(&self, now: Instant, node: &str) -> bool {
-        self.tombstones.iter().any(|tombstone| *tombstone.node == *node && now < tombstone.until)
+        self.retention.tombstones.iter().any(|tombstone| *tombstone.node == *node && now < tombstone.until)
     }
 
     /// At each end of the probe order: members that have been gone for long leave the table (P 7.7).
@@ -529,7 +458,9 @@ impl Membership {
         let expired: Vec<Rc<str>> =
             self.table.members().iter().filter(|m| self.is_overdue(now, m)).map(|m| m.name.clone()).collect();
         // Others may forget them a little later, and must not bring them back until then.
-        expired.iter().for_each(|node| self.bury(now, node));
+        for member in expired.iter().filter_map(|node| self.table.get(node)) {
+            self.retention.record_forgotten(now, member);
+        }
         if !expired.is_empty() {
             self.forget(|m| expired.contains(&m.name));
         }
@@ -540,14 +471,13 @@ impl Membership {
         !member.state.is_running()
             && now.since(member.since) > self.config.forget_after
             && (member.state == State::Left || !self.is_expected(member))
-            && !self.is_kept(member)
+            && !self.retention.is_kept(member)
             && member.name != self.config.node
     }
 
-    /// Failed, or left while too few others were up, and still published: whoever takes its address away must know it,
-    /// and a person must be able to say that it is to be forgotten.
-    fn is_kept(&self, member: &Member) -> bool {
-        !member.state.is_running() && self.kept.contains(&member.name)
+    /// Failed members with these names are not forgotten when their time is over; a person may still say so.
+    pub fn set_kept(&mut self, names: Vec<Rc<str>>) {
+        self.retention.kept = names;
     }
 
     fn forget(&mut self, gone: impl FnMut(&Member) -> bool) {
@@ -558,8 +488,7 @@ impl Membership {
 
     /// Named in `members`, or at an address of `join`.
     fn is_expected(&self, member: &Member) -> bool {
-        self.config.members.iter().any(|name| **name == *member.name)
-            || self.joins.iter().any(|join| join.is_at(member.addr))
+        self.config.members.iter().any(|name| **name == *member.name) || self.joins.has_target_at(member.addr)
     }
 }
 

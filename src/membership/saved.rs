@@ -3,15 +3,12 @@
 
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::rc::Rc;
 
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::join::JoinEntry;
 use super::member::{AddrBytes, Source};
-use super::rules::{TOMBSTONE_TIME, Tombstone};
-use super::sync::Cause;
+use super::retention::{TOMBSTONE_TIME, Tombstone};
 use super::{Event, Member, Membership, Refusal, State};
 use crate::limits;
 use crate::saved::{Part, Read};
@@ -84,20 +81,6 @@ struct Forgotten {
     until: u64,
 }
 
-/// What speaks against this node itself (`interfaces`, section 5, gate 2).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Evidence {
-    /// Lifeguard's health score.
-    pub score: u32,
-    /// Other running members, and to how many of them the system refused to send last.
-    pub others: usize,
-    pub unsendable: usize,
-    /// Probe rounds begun since the start, each with the end of the one before.
-    pub rounds: u64,
-    /// Another server has this node's name, and the others know that one by it.
-    pub namesake: Option<SocketAddr>,
-}
-
 /// What becomes a [`Saved`] in the file: written member by member, so that of a thousand no second table is made.
 pub struct Saving<'a> {
     membership: &'a Membership,
@@ -109,8 +92,11 @@ impl Serialize for Saving<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { membership, now, date } = *self;
         let others = membership.table.members().iter().filter(|m| m.name != membership.config.node);
-        let graves =
-            membership.tombstones.iter().filter(|tombstone| now < tombstone.until && !tombstone.answered);
+        let tombstones = membership
+            .retention
+            .tombstones
+            .iter()
+            .filter(|tombstone| now < tombstone.until && !tombstone.answered);
         let mut saved = serializer.serialize_struct("Saved", 4)?;
         saved.serialize_field("incarnation", &membership.me().incarnation)?;
         // As old as the file that some of it is of.
@@ -121,7 +107,7 @@ impl Serialize for Saving<'_> {
         saved.serialize_field("members", &Each(|| others.clone().map(member)))?;
         saved.serialize_field(
             "forgotten",
-            &Each(|| graves.clone().map(|grave| Forgotten::new(grave, date))),
+            &Each(|| tombstones.clone().map(|tombstone| Forgotten::new(tombstone, date))),
         )?;
         saved.end()
     }
@@ -163,7 +149,7 @@ impl Membership {
     /// left out.
     pub fn restore(&mut self, now: Instant, date: Date, saved: Saved) {
         self.begin_input(now);
-        if saved.incarnation > 0 && self.is_incarnation(saved.incarnation) {
+        if saved.incarnation > 0 && self.counters.check_incarnation(saved.incarnation) {
             // Others may know us with the one that was saved.
             self.me_mut().incarnation = saved.incarnation.saturating_add(1);
             self.broadcast_own_alive();
@@ -171,23 +157,23 @@ impl Membership {
         self.file = File::new(now, date, saved.at);
         for forgotten in saved.forgotten.into_iter().take(limits::TOMBSTONES_MAX) {
             if let Some(tombstone) = forgotten.tombstone(now, date) {
-                self.add_tombstone(now, tombstone);
+                self.retention.add_tombstone(now, tombstone);
             }
         }
         if let Some(first) = saved.members.get(limits::MEMBERS_MAX - 1) {
             let more = saved.members.len() - limits::MEMBERS_MAX;
             let node = format!("{} (and {more} more of the state file)", first.name).into();
-            self.refuse(Refusal::Members);
+            self.counters.refuse(Refusal::Members);
             self.events.push_back(Event::TableFull { node });
         }
         for member in saved.members.into_iter().take(limits::MEMBERS_MAX - 1) {
             self.restore_member(now, date, &member);
         }
-        self.rng.shuffle(&mut self.rejoins);
+        self.rng.shuffle(&mut self.joins.restored);
         for _ in 0..REJOINS_AT_ONCE {
             self.rejoin_next(now);
         }
-        self.changed = true;
+        self.joins.needs_review = true;
         self.finish_input(now);
     }
 
@@ -202,7 +188,7 @@ impl Membership {
             meta: &meta,
             vsn: &saved.vsn,
         };
-        let Some(mut member) = self.remembered(now, &alive) else { return };
+        let Some(mut member) = self.unheard_member(now, &alive) else { return };
         member.state = match saved.state {
             SavedState::Alive => State::Alive,
             SavedState::Failed => State::Dead,
@@ -214,68 +200,53 @@ impl Membership {
         // What was true of the running may not be any more; who had failed when we saw it, had.
         member.source = match saved.hearsay {
             _ if saved.of_file => Source::File,
-            true => Source::Word,
+            true => Source::Peer,
             false if member.state == State::Alive => Source::File,
             false => Source::Own,
         };
-        if member.state == State::Alive && !self.joins.iter().any(|join| join.is_at(member.addr)) {
-            self.rejoins.push(member.addr);
+        if member.state == State::Alive && !self.joins.has_target_at(member.addr) {
+            self.joins.restored.push(member.addr);
         }
         self.table.insert(member, &mut self.rng);
     }
 
     /// A member that is known at second hand; `None`: it is known already, or cannot be one.
-    fn remembered(&mut self, now: Instant, alive: &Alive<'_>) -> Option<Member> {
+    fn unheard_member(&mut self, now: Instant, alive: &Alive<'_>) -> Option<Member> {
         if alive.incarnation == 0 || self.table.get(alive.node).is_some() {
             return None;
         }
         let (addr, port) = self.check_alive(now, alive, None)?;
         let mut member = Member::new(alive.node, SocketAddr::new(addr.ip(), port), now);
         member.mapped = addr.is_mapped();
-        (member.incarnation, member.told) = (alive.incarnation, alive.incarnation);
-        (member.heard, member.source) = (false, Source::Word);
+        (member.incarnation, member.meta_incarnation) = (alive.incarnation, alive.incarnation);
+        (member.heard, member.source) = (false, Source::Peer);
         member.meta = alive.meta.into();
         member.vsn = alive.vsn.try_into().unwrap_or_default();
         Some(member)
     }
 
-    /// Talks to the next member of the state file of which nothing was heard yet.
-    pub(super) fn rejoin_next(&mut self, now: Instant) {
-        if self.leaving.is_some() {
-            return;
-        }
-        while let Some(to) = self.rejoins.pop() {
-            let is_silent = |m: &Member| m.addr == to && !m.heard && m.state.is_running();
-            if self.table.members().iter().any(is_silent) {
-                self.push_pull(now, to, Cause::Remembered);
-                return;
-            }
-        }
-    }
-
     /// It is there, and not only remembered.
-    pub(super) fn hear(&mut self, node: &str) {
+    pub(super) fn mark_heard(&mut self, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
         if member.heard || !member.state.is_running() {
             return;
         }
         (member.heard, member.source) = (true, Source::Own);
-        self.changed = true;
+        self.joins.needs_review = true;
         self.events.push_back(Event::Joined { node: node.into(), returned: false });
     }
 
     /// A peer reports a failed member that nobody knows here. memberlist ignores it; here whoever takes an address away
     /// must know whose it was (`interfaces`, section 5). Not if it was forgotten lately.
-    pub(super) fn take_over_failed(&mut self, now: Instant, node: &NodeState<'_>) {
+    pub(super) fn add_failed(&mut self, now: Instant, node: &NodeState<'_>) {
         self.take_last_tags(node);
         if self.is_forgotten(now, node.name) {
             return;
         }
-        let NodeState { name, addr, port, incarnation, meta, vsn, .. } = *node;
-        let alive = Alive { node: name, addr, port, incarnation, meta, vsn };
-        let Some(mut member) = self.remembered(now, &alive) else { return };
+        let name = node.name;
+        let Some(mut member) = self.unheard_member(now, &node.as_alive()) else { return };
         if self.table.members().len() >= limits::MEMBERS_MAX {
-            self.refuse(Refusal::Members);
+            self.counters.refuse(Refusal::Members);
             return self.events.push_back(Event::TableFull { node: name.into() });
         }
         member.state = State::Dead;
@@ -297,13 +268,14 @@ impl Membership {
     fn take_last_tags(&mut self, node: &NodeState<'_>) {
         let Some(member) = self.table.get_mut(node.name) else { return };
         let is_same = AddrBytes::parse(node.addr).is_some_and(|addr| member.has_address(&addr, node.port));
-        let is_news = node.incarnation > member.told && *node.meta != *member.meta;
+        let is_news = node.incarnation > member.meta_incarnation && *node.meta != *member.meta;
         if member.state != State::Dead || !is_same || !is_news || node.meta.len() > limits::META_MAX {
             return;
         }
         member.meta = node.meta.into();
-        (member.told, member.incarnation) = (node.incarnation, member.incarnation.max(node.incarnation));
-        self.changed = true;
+        (member.meta_incarnation, member.incarnation) =
+            (node.incarnation, member.incarnation.max(node.incarnation));
+        self.joins.needs_review = true;
         self.events.push_back(Event::LastTags { node: node.name.into() });
     }
 
@@ -317,11 +289,6 @@ impl Membership {
         }
     }
 
-    /// Failed members with these names are not forgotten when their time is over; a person may still say so.
-    pub fn set_kept(&mut self, names: Vec<Rc<str>>) {
-        self.kept = names;
-    }
-
     /// Whether others are told of it. By another's word only, it would be remembered for ever because everybody was told
     /// by the other. Who ran when the state file was written and has failed since may have been forgotten meanwhile: it
     /// is told of as long as whoever forgot it still knows that.
@@ -329,46 +296,13 @@ impl Membership {
         match member.source {
             Source::Own => true,
             Source::File => self.is_of_file(now, member),
-            Source::Word => false,
+            Source::Peer => false,
         }
     }
 
     fn is_of_file(&self, now: Instant, member: &Member) -> bool {
         let counts = || self.file.is_some_and(|file| now < file.counts_until);
         member.source == Source::File && member.state == State::Dead && counts()
-    }
-
-    /// A datagram goes to `to`, or could not go.
-    pub(super) fn note_sent(&mut self, to: SocketAddr, sent: bool) {
-        for member in self.table.members_mut().iter_mut().filter(|m| m.addr == to) {
-            member.unsendable = !sent;
-        }
-    }
-
-    pub fn evidence(&self, now: Instant) -> Evidence {
-        let others = || {
-            let is_other = |m: &&Member| m.state.is_running() && m.name != self.config.node;
-            self.table.members().iter().filter(is_other)
-        };
-        Evidence {
-            score: self.health_score(),
-            others: others().count(),
-            unsendable: others().filter(|m| m.unsendable).count(),
-            rounds: self.rounds,
-            namesake: self.own_name.namesake(now),
-        }
-    }
-
-    /// The configured join entries that are not this node itself, each with the member that is there, if that is
-    /// known. Left out is one that was reached and whose member advertises another address: that member is in the
-    /// table under its own name.
-    pub fn join_entries(&self) -> impl Iterator<Item = JoinEntry<'_>> {
-        self.joins.iter().filter_map(super::join::Join::entry)
-    }
-
-    /// Whether anybody else was heard since the start and runs.
-    pub fn knows_somebody(&self) -> bool {
-        self.table.members().iter().any(|m| m.heard && m.state.is_running() && m.name != self.config.node)
     }
 }
 

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::dissemination::Broadcasts;
 use super::queries::Queries;
-use super::{Event, Member, Membership, Refusal, State, Timer};
+use super::{Event, Member, Membership, Refusal, State};
 use crate::limits;
 use crate::time::Instant;
 use crate::wire::serf::{SerfMessage, UserState};
@@ -21,9 +21,9 @@ const STEP_MAX: Duration = Duration::from_secs(5);
 /// Answering goes on for so long after the dead message (Serf: `LeavePropagateDelay`).
 const LINGER: Duration = Duration::from_secs(1);
 /// How often a step looks whether its news are out.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Members that are told of our leaving by stream, too, which is reliable.
-const TOLD_DIRECTLY: usize = 3;
+const LEAVE_STREAMS: usize = 3;
 
 /// An intent about a member that is not known is kept for so long (Serf: `RecentIntentTimeout`).
 const BUFFERED_TIME: Duration = Duration::from_secs(300);
@@ -50,20 +50,35 @@ pub(super) struct Serf {
     own_join: u64,
 }
 
-/// The steps of leaving.
+/// The steps of leaving. Each is checked at `next_at`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Leave {
-    /// Serf's intent spreads, until this time at most.
+    /// Serf's leave intent is being gossiped.
     Intent {
         since: Instant,
+        next_at: Instant,
     },
-    /// memberlist's dead message spreads.
+    /// memberlist's dead message is being gossiped.
     Dead {
         since: Instant,
+        next_at: Instant,
     },
-    /// Done, but pings are still answered.
-    Linger,
+    /// Both are sent, but pings are still answered.
+    Linger {
+        next_at: Instant,
+    },
     Done,
+}
+
+impl Leave {
+    pub fn deadline(self) -> Option<Instant> {
+        match self {
+            Self::Intent { next_at, .. } | Self::Dead { next_at, .. } | Self::Linger { next_at } => {
+                Some(next_at)
+            }
+            Self::Done => None,
+        }
+    }
 }
 
 impl Serf {
@@ -162,7 +177,7 @@ impl Membership {
             Ok(SerfMessage::Query(query)) => self.handle_query(payload, &query),
             Ok(SerfMessage::Relay(relay)) => self.handle_relay(&relay),
             Ok(message) => self.handle_intent(now, &message),
-            Err(error) => self.count_bad(error),
+            Err(error) => self.counters.count_bad(error),
         }
     }
 
@@ -175,7 +190,7 @@ impl Membership {
             | SerfMessage::Relay(_)
             | SerfMessage::Other(_) => return,
         };
-        if !self.is_lamport_time(ltime) {
+        if !self.counters.check_lamport_time(ltime) {
             return;
         }
         self.serf.witness(ltime);
@@ -203,7 +218,7 @@ impl Membership {
         member.leave_heard = leaves.then_some(now);
         if leaves && member.state == State::Dead {
             (member.state, member.since) = (State::Left, now);
-            self.changed = true;
+            self.joins.needs_review = true;
             self.events.push_back(Event::Left { node: node.into() });
         }
         true
@@ -216,23 +231,23 @@ impl Membership {
         }
         let state = match UserState::decode(bytes) {
             Ok(state) => state,
-            Err(wire::Error::TooLong) => return self.refuse(Refusal::Exchange),
-            Err(error) => return self.count_bad(error),
+            Err(wire::Error::TooLong) => return self.counters.refuse(Refusal::Exchange),
+            Err(error) => return self.counters.count_bad(error),
         };
-        if state.ltime > 0 && self.is_lamport_time(state.ltime) {
+        if state.ltime > 0 && self.counters.check_lamport_time(state.ltime) {
             self.serf.witness(state.ltime - 1);
         }
-        if self.is_lamport_time(state.event_ltime) {
+        if self.counters.check_lamport_time(state.event_ltime) {
             self.queries.handle_event_clock(state.event_ltime);
         }
-        if self.is_lamport_time(state.query_ltime) {
+        if self.counters.check_lamport_time(state.query_ltime) {
             self.queries.handle_query_clock(state.query_ltime);
         }
         let left_members: BTreeSet<&str> = state.left_members.into_iter().collect();
         for (node, ltime) in state.status_ltimes {
             let left = left_members.contains(node);
             let ltime = if left { ltime.saturating_add(1) } else { ltime };
-            if !self.is_lamport_time(ltime) {
+            if !self.counters.check_lamport_time(ltime) {
                 continue;
             }
             // These count as intents, and the time of an intent is always witnessed (P 8.4): else each exchange
@@ -272,12 +287,11 @@ impl Membership {
     pub fn leave(&mut self, now: Instant) {
         self.begin_input(now);
         if self.leaving.is_none() {
-            self.leaving = Some(Leave::Intent { since: now });
-            if self.serf.active && self.has_company() {
+            self.leaving = Some(Leave::Intent { since: now, next_at: now + POLL_INTERVAL });
+            if self.serf.active && self.has_running_peers() {
                 self.announce_leave(now);
-                self.set_timer(Timer::Leave, now + LOOK_AGAIN);
             } else {
-                self.say_dead(now);
+                self.announce_dead(now);
             }
         }
         self.finish_input(now);
@@ -293,48 +307,49 @@ impl Membership {
         let mut payload = Vec::new();
         intent.encode(&mut payload);
         let picked =
-            self.table.pick(&mut self.rng, TOLD_DIRECTLY, |m| m.state == State::Alive && m.name != node);
+            self.table.pick(&mut self.rng, LEAVE_STREAMS, |m| m.state == State::Alive && m.name != node);
         let told: Vec<_> = picked.iter().map(|m| m.addr).collect();
         for to in told {
             self.send_user(now, to, &payload);
         }
     }
 
-    fn say_dead(&mut self, now: Instant) {
-        self.leaving = Some(Leave::Dead { since: now });
+    fn announce_dead(&mut self, now: Instant) {
+        self.leaving = Some(Leave::Dead { since: now, next_at: now + POLL_INTERVAL });
         let (node, incarnation) = (self.config.node.clone(), self.me().incarnation);
         self.handle_dead(now, &Claim { node: &node, from: &node, incarnation });
-        self.set_timer(Timer::Leave, now + LOOK_AGAIN);
     }
 
-    /// Looks whether the present step is done.
-    pub(super) fn leave_step(&mut self, now: Instant) {
-        let node = self.config.node.clone();
-        let alone = !self.has_company();
-        let out = |since: Instant, waits: bool| alone || !waits || now.since(since) >= STEP_MAX;
-        match self.leaving {
-            Some(Leave::Intent { since }) if out(since, self.serf.broadcasts.has(&node)) => {
-                if now.since(since) >= INTENT_LEAD || alone {
-                    self.say_dead(now);
-                } else {
-                    self.set_timer(Timer::Leave, since + INTENT_LEAD);
-                }
+    /// Moves on to the next step of leaving if the current one is complete.
+    pub(super) fn leave_when_due(&mut self, now: Instant) {
+        let Some(step) = self.leaving.filter(|step| step.deadline().is_some_and(|at| at <= now)) else {
+            return;
+        };
+        let alone = !self.has_running_peers();
+        let is_sending =
+            |queue: &Broadcasts, since| !alone && queue.has(&self.config.node) && now.since(since) < STEP_MAX;
+        let next_at = now + POLL_INTERVAL;
+        self.leaving = Some(match step {
+            Leave::Intent { since, .. } if is_sending(&self.serf.broadcasts, since) => {
+                Leave::Intent { since, next_at }
             }
-            Some(Leave::Dead { since }) if out(since, self.broadcasts.has(&node)) => {
-                self.leaving = Some(Leave::Linger);
-                self.set_timer(Timer::Leave, if alone { now } else { now + LINGER });
+            Leave::Intent { since, .. } if !alone && now.since(since) < INTENT_LEAD => {
+                Leave::Intent { since, next_at: since + INTENT_LEAD }
             }
-            Some(Leave::Linger) => {
-                self.leaving = Some(Leave::Done);
+            Leave::Intent { .. } => return self.announce_dead(now),
+            Leave::Dead { since, .. } if is_sending(&self.outbox.broadcasts, since) => {
+                Leave::Dead { since, next_at }
+            }
+            Leave::Dead { .. } => Leave::Linger { next_at: if alone { now } else { now + LINGER } },
+            Leave::Linger { .. } | Leave::Done => {
                 self.events.push_back(Event::LeaveDone);
+                Leave::Done
             }
-            Some(Leave::Intent { .. } | Leave::Dead { .. }) => self.set_timer(Timer::Leave, now + LOOK_AGAIN),
-            Some(Leave::Done) | None => {}
-        }
+        });
     }
 
     /// Whether anybody else runs.
-    fn has_company(&self) -> bool {
+    fn has_running_peers(&self) -> bool {
         self.table.members().iter().any(|m| m.state.is_running() && m.name != self.config.node)
     }
 }

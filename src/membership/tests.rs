@@ -1,8 +1,12 @@
 //! Membership as a whole: the real library's traces, and small clusters on a network without delay.
 
+use core::time::Duration;
+
 use super::*;
 use crate::rng::Seed;
 use crate::wire;
+use crate::wire::crypt::KeyRing;
+use crate::wire::packet::Builder;
 use crate::wire::serf::encode_tags;
 use crate::wire::stream::{NodeState, PushPull, WireState};
 use crate::wire::{Alive, Claim};

@@ -2,18 +2,48 @@
 //! for them (P 7.8, 7.9).
 
 use core::net::SocketAddr;
+use std::collections::VecDeque;
 use std::rc::Rc;
 
+use super::dissemination::Broadcasts;
 use super::member::AddrBytes;
-use super::{Config, Membership, Refusal, Timer};
+use super::{Config, Membership, Refusal};
 use crate::limits;
 use crate::time::Instant;
+use crate::wire::packet::Builder;
 use crate::wire::stream::WireState;
 use crate::wire::{Ack, Claim, IndirectPing, Message, Ping, Source};
 
 /// Packets from this size on are compressed if that makes them shorter. A ping or an ack without news is
 /// shorter, and never compresses.
 pub(super) const COMPRESS_FROM: usize = 200;
+
+/// Everything that waits to be sent by UDP.
+pub(super) struct Outbox {
+    outgoing: VecDeque<Outgoing>,
+    /// Alive, suspect and dead messages. Serf's messages have their own queues.
+    pub broadcasts: Broadcasts,
+    last_gossip: Instant,
+    /// `None` while there is nothing to gossip.
+    pub next_gossip: Option<Instant>,
+    /// Streams take their nonces from this counter too.
+    pub nonces: Nonces,
+    /// Reused, so that a ping allocates nothing.
+    builder: Builder,
+}
+
+impl Outbox {
+    pub fn new(first_nonce: [u8; 12]) -> Self {
+        Self {
+            outgoing: VecDeque::new(),
+            broadcasts: Broadcasts::default(),
+            last_gossip: Instant::ZERO,
+            next_gossip: None,
+            nonces: Nonces::new(first_nonce),
+            builder: Builder::default(),
+        }
+    }
+}
 
 /// A datagram that waits to be written.
 #[derive(Debug)]
@@ -77,67 +107,75 @@ impl Membership {
     /// Counts the nonces on from a new random start. Without it a machine that is cloned, or set back to a snapshot of its
     /// memory, would use some again with the same key, and who sees that can forge packets.
     pub fn renew_nonces(&mut self, start: [u8; 12]) {
-        self.nonces = Nonces::new(start);
+        self.outbox.nonces = Nonces::new(start);
     }
 
     /// Writes the next datagram into `buf` and says where it goes.
     pub fn poll_transmit(&mut self, now: Instant, buf: &mut Vec<u8>) -> Option<SocketAddr> {
         loop {
-            let outgoing = self.outgoing.pop_front()?;
-            self.builder.clear();
+            let outgoing = self.outbox.outgoing.pop_front()?;
+            self.outbox.builder.clear();
             let to = self.write(&outgoing);
             let alone = matches!(outgoing, Outgoing::Ping { suspect: Some(_), .. } | Outgoing::User { .. });
             if !alone {
                 self.piggyback(now);
             }
-            if self.builder.is_empty() {
+            if self.outbox.builder.is_empty() {
                 continue;
             }
-            let nonce = self.nonces.next();
+            let nonce = self.outbox.nonces.next();
             // The CRC header is optional for the sender (P 1.2) and adds nothing to UDP's checksum and the tag.
-            self.builder.finish(&self.envelope, nonce, false, buf);
+            self.outbox.builder.finish(&self.envelope, nonce, false, buf);
             self.note_sent(to, true);
             self.counters.packets_out += 1;
             self.counters.bytes_out += buf.len() as u64;
             self.arm_gossip(now);
-            self.asked_for = self.earliest_deadline();
+            self.deadline = self.earliest_deadline();
             return Some(to);
         }
     }
 
     /// Queues a datagram; beyond the limit it is dropped and counted, as the network might have done.
     pub(super) fn send(&mut self, outgoing: Outgoing) {
-        if self.outgoing.len() < limits::REPLIES_MAX {
-            self.outgoing.push_back(outgoing);
+        if self.outbox.outgoing.len() < limits::REPLIES_MAX {
+            self.outbox.outgoing.push_back(outgoing);
         } else {
-            self.refuse(Refusal::Datagrams);
+            self.counters.refuse(Refusal::Datagrams);
+        }
+    }
+
+    /// A datagram goes to `to`, or could not go.
+    pub(super) fn note_sent(&mut self, to: SocketAddr, sent: bool) {
+        for member in self.table.members_mut().iter_mut().filter(|m| m.addr == to) {
+            member.unsendable = !sent;
         }
     }
 
     fn write(&mut self, outgoing: &Outgoing) -> SocketAddr {
         let addr = self.me().addr_bytes();
         let source = source(&self.config, &addr);
+        let builder = &mut self.outbox.builder;
         match outgoing {
             Outgoing::Ping { to, node, seq, suspect } => {
                 // Without an address the answer comes to where the ping came from (P 3.2), which is right behind
                 // NAT, too. It would be a third of what a quiet node sends in datagrams.
                 let source = Source { node: source.node, ..Source::default() };
-                self.builder.push_message(&Message::Ping(Ping { node, seq: *seq, source }));
+                builder.push_message(&Message::Ping(Ping { node, seq: *seq, source }));
                 if let Some(incarnation) = *suspect {
                     let claim = Claim { node, from: &self.config.node, incarnation };
-                    self.builder.push_message(&Message::Suspect(claim));
+                    builder.push_message(&Message::Suspect(claim));
                 }
                 *to
             }
             Outgoing::IndirectPing { to, node, target, port, seq, nack } => {
                 let target = target.as_slice();
                 let ping = IndirectPing { node, seq: *seq, target, port: *port, nack: *nack, source };
-                self.builder.push_message(&Message::IndirectPing(ping));
+                builder.push_message(&Message::IndirectPing(ping));
                 *to
             }
             // The payload is for ping delegates; Serf logs an error if it is not a coordinate (P 8.7).
             Outgoing::Ack { to, seq, asker } => {
-                self.builder.push_message(&Message::Ack(Ack { seq: *seq, payload: &[] }));
+                builder.push_message(&Message::Ack(Ack { seq: *seq, payload: &[] }));
                 // Who asks us and is dead or left here does not know it (nobody gossips to the left): told at
                 // once, it refutes. Lifeguard's buddy system, which memberlist has for suspects only.
                 // Looked at only now: the packet with the ping may have had its refutation, too.
@@ -145,16 +183,16 @@ impl Membership {
                 if let Some(member) = asker.filter(|m| !m.state.is_running()) {
                     let from = if member.said_goodbye { &member.name } else { &self.config.node };
                     let claim = Claim { node: &member.name, from, incarnation: member.incarnation };
-                    self.builder.push_message(&Message::Dead(claim));
+                    builder.push_message(&Message::Dead(claim));
                 }
                 *to
             }
             Outgoing::Nack { to, seq } => {
-                self.builder.push_message(&Message::Nack { seq: *seq });
+                builder.push_message(&Message::Nack { seq: *seq });
                 *to
             }
             Outgoing::User { to, payload } => {
-                self.builder.push_message(&Message::User(payload));
+                builder.push_message(&Message::User(payload));
                 *to
             }
             Outgoing::Gossip { to } => *to,
@@ -164,7 +202,7 @@ impl Membership {
     /// Fills the packet up with news: membership first, then Serf's intents, queries and events.
     fn piggyback(&mut self, now: Instant) {
         let limit = self.retransmit_limit(now);
-        let (builder, envelope) = (&mut self.builder, &self.envelope);
+        let (builder, envelope) = (&mut self.outbox.builder, &self.envelope);
         let mut put = |bytes: &[u8]| {
             let fits = bytes.len() <= builder.room(envelope);
             if fits {
@@ -172,13 +210,13 @@ impl Membership {
             }
             fits
         };
-        self.broadcasts.take(limit, &mut put);
+        self.outbox.broadcasts.take(limit, &mut put);
         self.serf.broadcasts.take(limit, &mut put);
         self.queries.take(limit, &mut put);
     }
 
     fn has_news(&self) -> bool {
-        !self.broadcasts.is_empty() || !self.serf.broadcasts.is_empty() || !self.queries.is_empty()
+        !self.outbox.broadcasts.is_empty() || !self.serf.broadcasts.is_empty() || !self.queries.is_empty()
     }
 
     fn retransmit_limit(&self, now: Instant) -> u32 {
@@ -193,7 +231,7 @@ impl Membership {
 
     /// A gossip round: the news go to a few random members, the recently failed among them.
     pub(super) fn gossip(&mut self, now: Instant) {
-        self.last_gossip = now;
+        self.outbox.last_gossip = now;
         let dead_time = self.config.timing.gossip_to_the_dead;
         let me = &self.config.node;
         let targets = self.table.pick(&mut self.rng, self.config.timing.gossip_nodes, |m| {
@@ -208,13 +246,13 @@ impl Membership {
     /// While there are news and somebody to tell, gossip goes on; otherwise nothing wakes up for it.
     pub(super) fn arm_gossip(&mut self, now: Instant) {
         let news = self.has_news();
-        let timer = &mut self.timers[Timer::Gossip as usize];
+        let timer = &mut self.outbox.next_gossip;
         if !news {
             *timer = None;
         } else if timer.is_none()
             && self.table.members().iter().any(|m| m.state.is_running() && m.name != self.config.node)
         {
-            *timer = Some((self.last_gossip + self.config.timing.gossip_interval).max(now));
+            *timer = Some((self.outbox.last_gossip + self.config.timing.gossip_interval).max(now));
         }
     }
 }

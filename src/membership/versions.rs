@@ -5,6 +5,15 @@ pub fn speaks(vsn: &[u8; 6], own: &[u8; 6]) -> bool {
     (own[0]..=own[1]).contains(&vsn[2]) && (own[3]..=own[4]).contains(&vsn[5])
 }
 
+/// Whether the version vector of an alive message is acceptable. Very old peers send none.
+pub fn is_valid(vsn: &[u8]) -> bool {
+    match vsn {
+        [] => true,
+        [min, max, _, _, _, _] => *min != 0 && min <= max,
+        _ => false,
+    }
+}
+
 /// A member's versions, for [`verify_protocol`].
 pub struct Versions<'a> {
     pub name: &'a str,

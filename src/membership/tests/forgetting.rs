@@ -83,7 +83,7 @@ fn only_who_does_not_run_and_is_not_oneself_can_be_forgotten() {
     }
     assert_eq!(forget(&mut net, 0, "b"), Err(NotForgotten::Running(State::Suspect)));
     assert_eq!(net.nodes[0].members().len(), 3);
-    assert!(net.nodes[0].tombstones.is_empty());
+    assert!(net.nodes[0].retention.tombstones.is_empty());
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_forgotten_member_that_is_said_to_be_alive_is_asked() {
     claim_alive(&mut net, 3, incarnation);
     assert_eq!(net.state(0, "c"), Some(State::Alive), "it answered, and told its table");
     assert!(net.saw(|i, event| i == 0 && *event == Event::Joined { node: "c".into(), returned: true }));
-    assert!(net.nodes[0].tombstones.is_empty());
+    assert!(net.nodes[0].retention.tombstones.is_empty());
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn tombstones_are_bounded_and_end_after_a_day() {
         net.nodes[0].handle_dead(now, &Claim { node: &node, from: "a", incarnation });
         assert_eq!(net.nodes[0].forget_member(now, &node), Ok(false));
     }
-    assert_eq!(net.nodes[0].tombstones.len(), limits::TOMBSTONES_MAX);
+    assert_eq!(net.nodes[0].retention.tombstones.len(), limits::TOMBSTONES_MAX);
     let last = format!("n{}", limits::TOMBSTONES_MAX + 43);
     assert!(net.nodes[0].is_forgotten(net.now, &last) && !net.nodes[0].is_forgotten(net.now, "n0"));
     assert!(!net.nodes[0].is_forgotten(net.now + 24 * 3_600 * SECOND, &last));

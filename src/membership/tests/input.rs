@@ -27,7 +27,7 @@ fn an_accusation_whose_sender_has_no_possible_name_is_refused() {
         net.nodes[0].handle_packet(net.now, addr(3), &mut encoded(&message));
         assert_eq!(net.nodes[0].counters().refused, before + 1);
         assert_eq!(net.state(0, "b"), Some(State::Alive));
-        assert!(!net.nodes[0].broadcasts.has("b"));
+        assert!(!net.nodes[0].outbox.broadcasts.has("b"));
     }
 }
 
@@ -40,7 +40,7 @@ fn a_ping_for_somebody_else_repeats_no_name_that_nobody_can_have() {
         IndirectPing { node: &node, seq: 9, target: &[127, 0, 0, 2], port: 7946, nack: true, source };
     net.nodes[0].handle_packet(net.now, addr(2), &mut encoded(&Message::IndirectPing(request)));
     assert_eq!(net.nodes[0].poll_transmit(net.now, &mut Vec::new()), None);
-    assert!(net.nodes[0].relays.is_empty());
+    assert!(net.nodes[0].prober.relays.is_empty());
 }
 
 #[test]
@@ -101,10 +101,10 @@ fn a_refutation_that_was_missed_is_sent_again_to_who_still_suspects() {
         let claim = Claim { node, from, incarnation: outdated };
         net.nodes[1].handle_suspect(now, &claim);
         let refuted = net.nodes[1].me().incarnation;
-        assert!(refuted > outdated && net.nodes[1].broadcasts.has("b"));
-        net.nodes[1].broadcasts.take(0, |_| true); // sent to others, as often as it is
+        assert!(refuted > outdated && net.nodes[1].outbox.broadcasts.has("b"));
+        net.nodes[1].outbox.broadcasts.take(0, |_| true); // sent to others, as often as it is
         net.nodes[0].handle_suspect(now, &claim);
-        net.nodes[0].broadcasts.take(0, |_| true);
+        net.nodes[0].outbox.broadcasts.take(0, |_| true);
         let accuse = |b: &mut Membership| match dead {
             false => b.handle_suspect(now, &claim),
             true => b.handle_dead(now, &claim),
@@ -116,14 +116,14 @@ fn a_refutation_that_was_missed_is_sent_again_to_who_still_suspects() {
         assert_eq!(net.nodes[0].member("b").expect("known").incarnation, refuted, "the same one again");
         // Nobody answers for another, and who says goodbye does not take it back.
         for node in &mut net.nodes {
-            node.broadcasts.take(0, |_| true);
+            node.outbox.broadcasts.take(0, |_| true);
         }
         net.nodes[0].handle_suspect(net.now, &claim);
-        assert!(net.nodes[0].broadcasts.is_empty());
+        assert!(net.nodes[0].outbox.broadcasts.is_empty());
         net.nodes[1].leave(net.now);
-        net.nodes[1].broadcasts.take(0, |_| true);
+        net.nodes[1].outbox.broadcasts.take(0, |_| true);
         accuse(&mut net.nodes[1]);
-        assert!(net.nodes[1].broadcasts.is_empty());
+        assert!(net.nodes[1].outbox.broadcasts.is_empty());
     }
 }
 

@@ -55,7 +55,7 @@ fn a_name_that_stands_for_this_node_now_may_stand_for_another_one_later() {
     assert!(all_see_all(&net), "{:?}", net.log);
     // From then on each knows whom to ask.
     net.run(60 * SECOND);
-    assert!(net.nodes.iter().all(|node| node.joins.iter().all(|join| join.next_try().is_none())));
+    assert!(net.nodes.iter().all(|node| node.joins.targets.iter().all(|join| join.next_try().is_none())));
 }
 
 /// Debian's /etc/hosts gives a machine's own name 127.0.1.1, systemd's `myhostname` all addresses that the machine has. Taken
@@ -376,11 +376,14 @@ fn a_join_ends_in_time_and_a_cancelled_one_without_a_word() {
         net.nodes[0].join_once(now, &by_any_name()).expect("room");
         while net.nodes[0].poll_action().is_some() {}
     }
-    let second = net.nodes[0].joins_once[1].id();
+    let second = net.nodes[0].operator.joins[1].id;
     net.nodes[0].cancel_try(second);
-    assert_eq!(net.nodes[0].tries_under_way(), 2, "the look-up still runs");
+    assert_eq!(net.nodes[0].operator.deadlines().count(), 2, "the look-up still runs");
     net.run(limits::JOIN_TIME_MAX);
-    assert_eq!((tried(&net), net.nodes[0].tries_under_way()), (vec![Some("no answer in time")], 0));
+    assert_eq!(
+        (tried(&net), net.nodes[0].operator.deadlines().count()),
+        (vec![Some("no answer in time")], 0)
+    );
 }
 
 /// Goal: who is killed while it says goodbye has left, as for Serf's agents; once it is back, a crash is a crash.

@@ -48,7 +48,7 @@ fn who_was_made_left_by_an_intent_is_dead_to_memberlist() {
     net.run(5 * SECOND);
     let (now, incarnation) = (net.now, net.nodes[0].member("c").expect("known").incarnation);
     net.nodes[0].handle_dead(now, &Claim { node: "c", from: "b", incarnation });
-    net.nodes[0].broadcasts.take(0, |_| true); // only the tables are to tell
+    net.nodes[0].outbox.broadcasts.take(0, |_| true); // only the tables are to tell
     hear_leave(&mut net, 0, "c");
     assert_eq!((net.state(0, "c"), net.state(1, "c")), (Some(State::Left), Some(State::Alive)));
     net.nodes[1].begin_input(now);
@@ -71,7 +71,7 @@ fn who_pings_and_is_left_here_is_told_so_in_its_own_name_only_if_it_said_so() {
         hear_leave(&mut net, 0, "c");
         net.nodes[0].handle_dead(now, &Claim { node: "c", from, incarnation });
         assert_eq!(net.state(0, "c"), Some(State::Left));
-        net.nodes[0].broadcasts.take(0, |_| true); // the news of it
+        net.nodes[0].outbox.broadcasts.take(0, |_| true); // the news of it
         let source = crate::wire::Source { addr: &[127, 0, 0, 3], port: 7946, node: "c" };
         net.nodes[0].handle_ping(now, addr(3), &crate::wire::Ping { seq: 1, node: "a", source });
         let by = if says_goodbye { "c" } else { "a" };

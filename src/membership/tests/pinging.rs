@@ -103,7 +103,7 @@ fn pings_of_a_person_suspect_and_doubt_nobody() {
         net.add(config);
     }
     net.run(10 * SECOND);
-    net.nodes[0].awareness.apply(2);
+    net.nodes[0].prober.awareness.apply(2);
     net.stopped[1] = true;
     for _ in 0..10 {
         ping(&mut net, 0, "b");
@@ -200,7 +200,8 @@ fn a_member_that_answers_late_is_not_blocked() {
         net.no_packets.push((1, 0));
         for _ in 0..300 {
             net.run(100 * MS);
-            if let Some(seq) = net.nodes[0].missed.as_ref().map(|missed| missed.seq()).filter(|_| late) {
+            if let Some(seq) = net.nodes[0].prober.missed.as_ref().map(|missed| missed.seq()).filter(|_| late)
+            {
                 let now = net.now;
                 net.nodes[0].handle_ack(now, seq);
             }

@@ -124,8 +124,8 @@ fn a_ping_beyond_those_that_are_relayed_at_once_gets_its_nack_now() {
 fn a_round_that_is_nearly_due_comes_with_the_packet_that_wakes_us() {
     let mut net = Net::new(&NAMES[..2]);
     net.run(5 * SECOND);
-    let probes = |net: &Net| net.nodes[0].rounds;
-    let due = net.nodes[0].timers[Timer::Probe as usize].unwrap();
+    let probes = |net: &Net| net.nodes[0].prober.rounds;
+    let due = net.nodes[0].prober.next_round;
     let interval = net.nodes[0].config.timing.probe_interval;
     let (before, mut junk) = (probes(&net), [0xff]);
     let early = interval / EARLY;
@@ -133,7 +133,7 @@ fn a_round_that_is_nearly_due_comes_with_the_packet_that_wakes_us() {
     assert_eq!(probes(&net), before, "more than a tenth early");
     net.nodes[0].handle_packet(due - early, addr(2), &mut junk);
     assert_eq!(probes(&net), before + 1);
-    assert_eq!(net.nodes[0].timers[Timer::Probe as usize], Some(due - early + interval));
+    assert_eq!(net.nodes[0].prober.next_round, due - early + interval);
     net.nodes[0].handle_packet(due, addr(2), &mut junk);
     assert_eq!(probes(&net), before + 1, "once");
 }
@@ -143,13 +143,13 @@ fn an_ack_of_another_ping_answers_no_probe() {
     let mut net = Net::new(&NAMES[..2]);
     net.run(5 * SECOND);
     net.stopped[1] = true;
-    while net.nodes[0].probe.is_none() {
+    while net.nodes[0].prober.probe.is_none() {
         net.run(SECOND / 10);
     }
     // Its number has not been given yet, and a late one is as strange.
-    let (now, strange) = (net.now, net.nodes[0].next_seq().wrapping_add(1_000));
+    let (now, strange) = (net.now, net.nodes[0].prober.next_seq().wrapping_add(1_000));
     net.nodes[0].handle_ack(now, strange);
-    assert!(net.nodes[0].probe.is_some());
+    assert!(net.nodes[0].prober.probe.is_some());
 }
 
 /// A second node of the name "b" starts at another address and joins "a".
@@ -164,7 +164,7 @@ fn held_by(net: &Net) -> Option<SocketAddr> {
 
 impl Membership {
     fn is_probing(&self, node: &str) -> bool {
-        self.probe.as_ref().is_some_and(|probe| probe.is_of(node))
+        self.prober.probe.as_ref().is_some_and(|probe| probe.is_of(node))
     }
 }
 

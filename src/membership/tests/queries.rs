@@ -28,7 +28,7 @@ fn node(ring: KeyRing) -> Membership {
     m
 }
 
-pub struct Asked<'a> {
+pub struct AskedRelay<'a> {
     ltime: u64,
     id: u32,
     name: &'a str,
@@ -38,13 +38,13 @@ pub struct Asked<'a> {
     only: Option<&'a str>,
 }
 
-impl Default for Asked<'_> {
+impl Default for AskedRelay<'_> {
     fn default() -> Self {
         Self { ltime: 1, id: 1, name: "load", payload: b"", addr: [127, 0, 0, 9], flags: 0, only: None }
     }
 }
 
-impl Asked<'_> {
+impl AskedRelay<'_> {
     pub fn at(ltime: u64) -> Self {
         Self { ltime, ..Self::default() }
     }
@@ -153,7 +153,7 @@ fn change(
     let mut payload = vec![7, 0x81];
     msgpack::write_str(&mut payload, "Key");
     msgpack::write_bytes(&mut payload, key);
-    let query = Asked { ltime, name, payload: &payload, ..Asked::default() }.payload();
+    let query = AskedRelay { ltime, name, payload: &payload, ..AskedRelay::default() }.payload();
     m.handle_user(T, &query);
     while let Some(event) = m.poll_event() {
         if let Event::KeysAsked { id, from, .. } = event {
@@ -171,8 +171,8 @@ fn change(
 #[test]
 fn queries_and_events_are_passed_on_once_as_they_came() {
     let mut m = node(KeyRing::default());
-    let query = Asked { ltime: 5, ..Asked::default() }.payload();
-    let silent = Asked { ltime: 5, id: 2, flags: 2, ..Asked::default() }.payload();
+    let query = AskedRelay { ltime: 5, ..AskedRelay::default() }.payload();
+    let silent = AskedRelay { ltime: 5, id: 2, flags: 2, ..AskedRelay::default() }.payload();
     let (deploy, other) = (event(3, "deploy", b"1"), event(3, "deploy", b"2"));
     for payload in [&query, &deploy, &query, &silent, &other, &deploy] {
         m.handle_user(T, payload);
@@ -201,7 +201,7 @@ fn what_fits_into_a_packet_is_passed_on_and_what_is_too_long_or_too_old_is_not()
         payload(&vec![7; length - head])
     };
     let one_event = |bytes: &[u8]| event(1, "e", bytes);
-    let query = |bytes: &[u8]| Asked { payload: bytes, ..Asked::default() }.payload();
+    let query = |bytes: &[u8]| AskedRelay { payload: bytes, ..AskedRelay::default() }.payload();
     for payload in [&one_event as &dyn Fn(&[u8]) -> Vec<u8>, &query] {
         let mut m = node(keys(&[&OLD]));
         m.handle_user(T, &of_length(room + 1, payload));
@@ -216,7 +216,7 @@ fn what_fits_into_a_packet_is_passed_on_and_what_is_too_long_or_too_old_is_not()
         assert!(gossiped);
     }
     let mut m = node(KeyRing::default());
-    let at = |ltime| Asked { ltime, ..Asked::default() }.payload();
+    let at = |ltime| AskedRelay { ltime, ..AskedRelay::default() }.payload();
     m.handle_user(T, &at(1_000));
     m.handle_user(T, &at(1_001 - limits::SERF_SEEN_MAX as u64 - 1));
     assert_eq!(passed_on(&mut m).len(), 1);
@@ -230,7 +230,7 @@ fn a_flood_is_bounded_and_what_is_forgotten_is_no_news_again() {
     let flood = || (0..3 * limits::SERF_SEEN_MAX as u32).map(|n| (7 + u64::from(n / 100), n));
     let all = |m: &mut Membership| {
         for (ltime, id) in flood() {
-            m.handle_user(T, &Asked { ltime, id, ..Asked::default() }.payload());
+            m.handle_user(T, &AskedRelay { ltime, id, ..AskedRelay::default() }.payload());
         }
     };
     all(&mut m);
@@ -243,19 +243,19 @@ fn a_flood_is_bounded_and_what_is_forgotten_is_no_news_again() {
 #[test]
 fn an_acknowledgement_goes_to_members_only_and_only_from_those_asked() {
     let mut m = node(KeyRing::default());
-    let asked = |ltime| Asked { ltime, flags: 1, name: "_serf_ping", ..Asked::default() };
+    let asked = |ltime| AskedRelay { ltime, flags: 1, name: "_serf_ping", ..AskedRelay::default() };
     m.handle_user(T, &asked(1).payload());
     let acks = sent(&mut m);
     assert_eq!(acks.len(), 1);
     assert_eq!((acks[0].0, acks[0].1[0]), (addr(9), 5));
-    m.handle_user(T, &Asked { only: Some("self"), ..asked(2) }.payload());
+    m.handle_user(T, &AskedRelay { only: Some("self"), ..asked(2) }.payload());
     assert_eq!(sent(&mut m).len(), 1);
     for silent in [
-        Asked { addr: [192, 0, 2, 1], ..asked(3) },
-        Asked { addr: [127, 0, 0, 1], ..asked(4) }, // our own
-        Asked { only: Some("other"), ..asked(5) },
-        Asked { flags: 0, ..asked(6) },
-        Asked { flags: 1, ..asked(1) }, // again
+        AskedRelay { addr: [192, 0, 2, 1], ..asked(3) },
+        AskedRelay { addr: [127, 0, 0, 1], ..asked(4) }, // our own
+        AskedRelay { only: Some("other"), ..asked(5) },
+        AskedRelay { flags: 0, ..asked(6) },
+        AskedRelay { flags: 1, ..asked(1) }, // again
     ] {
         m.handle_user(T, &silent.payload());
         assert!(sent(&mut m).is_empty(), "{} {:?}", silent.ltime, silent.addr);
@@ -307,8 +307,12 @@ fn all_keys_fit_into_the_answer_that_lists_them() {
     let mut m = node(keys(&all));
     m.config.node = "n".repeat(limits::NAME_MAX).into();
     m.table.insert(Member::new(&m.config.node, addr(1), T), &mut m.rng);
-    let list =
-        Asked { ltime: limits::LAMPORT_MAX, id: u32::MAX, name: "_serf_list-keys", ..Asked::default() };
+    let list = AskedRelay {
+        ltime: limits::LAMPORT_MAX,
+        id: u32::MAX,
+        name: "_serf_list-keys",
+        ..AskedRelay::default()
+    };
     m.handle_user(T, &list.payload());
     let answers = sent(&mut m);
     assert_eq!(answers.len(), 1);
@@ -322,7 +326,7 @@ fn a_newcomer_does_not_do_what_was_asked_before_it_came() {
     let mut bytes = Vec::new();
     state.encode(&mut bytes);
     m.handle_user_state(T, &bytes);
-    let ping = |ltime| Asked { ltime, flags: 1, ..Asked::default() }.payload();
+    let ping = |ltime| AskedRelay { ltime, flags: 1, ..AskedRelay::default() }.payload();
     m.handle_user(T, &ping(8));
     assert!(sent(&mut m).is_empty());
     m.handle_user(T, &ping(9));
@@ -337,7 +341,7 @@ fn only_the_first_exchange_says_what_is_old() {
         UserState { query_ltime, ..UserState::default() }.encode(&mut bytes);
         m.handle_user_state(T, &bytes);
     };
-    let ping = |ltime| Asked { ltime, flags: 1, ..Asked::default() }.payload();
+    let ping = |ltime| AskedRelay { ltime, flags: 1, ..AskedRelay::default() }.payload();
     let mut m = node(KeyRing::default());
     told(&mut m, 1);
     told(&mut m, 2);
@@ -359,7 +363,7 @@ fn a_request_that_cannot_be_read_fails() {
     let mut m = node(keys(&[&OLD]));
     let names = ["_serf_install-key", "_serf_use-key", "_serf_remove-key"];
     for (ltime, name) in (1..).zip(names) {
-        m.handle_user(T, &Asked { ltime, name, payload: &[7, 0xC1], ..Asked::default() }.payload());
+        m.handle_user(T, &AskedRelay { ltime, name, payload: &[7, 0xC1], ..AskedRelay::default() }.payload());
         let answers = sent(&mut m);
         assert_eq!(answers.len(), 1, "{name}");
         let (result, message) = answer(&answers[0].1);
@@ -378,7 +382,7 @@ fn who_has_a_name_is_said_of_others_that_are_known() {
         ltime += 1;
         m.handle_user(
             T,
-            &Asked { ltime, name: "_serf_conflict", payload: name, ..Asked::default() }.payload(),
+            &AskedRelay { ltime, name: "_serf_conflict", payload: name, ..AskedRelay::default() }.payload(),
         );
         sent(m)
     };
@@ -413,9 +417,13 @@ fn the_largest_record_of_a_member_fits_into_an_answer() {
     let mut member = Member::new(&name, "[2001:db8::1]:65535".parse().expect("an address"), T);
     member.meta = vec![b'x'; limits::META_MAX].into();
     m.table.insert(member, &mut m.rng);
-    let asked =
-        Asked { ltime: limits::LAMPORT_MAX, id: u32::MAX, name: "_serf_conflict", ..Asked::default() };
-    m.handle_user(T, &Asked { payload: name.as_bytes(), ..asked }.payload());
+    let asked = AskedRelay {
+        ltime: limits::LAMPORT_MAX,
+        id: u32::MAX,
+        name: "_serf_conflict",
+        ..AskedRelay::default()
+    };
+    m.handle_user(T, &AskedRelay { payload: name.as_bytes(), ..asked }.payload());
     assert_eq!(sent(&mut m).len(), 1);
 }
 

@@ -100,7 +100,7 @@ fn a_lamport_time_that_no_cluster_reaches_moves_no_clock() {
             hears(&mut net, &Message::User(&said));
         }
         hears(&mut net, &Message::User(&queries::event(ltime, "deploy", b"")));
-        hears(&mut net, &Message::User(&queries::Asked::at(ltime).payload()));
+        hears(&mut net, &Message::User(&queries::AskedRelay::at(ltime).payload()));
         for left_members in [vec![], vec!["b", "x"]] {
             let status_ltimes = vec![("a", ltime), ("b", ltime), ("x", ltime)];
             let state =
@@ -171,7 +171,7 @@ fn a_table_larger_than_picored_reads_is_named_as_that() {
     encode_push_pull(true, nodes.iter().copied(), &[], &mut answer);
     let answer = seal(&Envelope::default(), false, [0; 12], &answer);
     let a = &mut net.nodes[0];
-    a.push_pull(net.now, addr(7), super::super::sync::Cause::Member);
+    a.push_pull(net.now, addr(7), super::super::streams::Cause::Member);
     let opened = core::iter::from_fn(|| a.poll_action()).find_map(|action| match action {
         Action::StreamOpen { id, .. } => Some(id),
         _ => None,

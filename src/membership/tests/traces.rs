@@ -76,7 +76,7 @@ fn table(m: &Membership) -> Vec<Value> {
 
 fn broadcasts(m: &mut Membership) -> Vec<String> {
     let mut all = Vec::new();
-    m.broadcasts.take(0, |bytes| {
+    m.outbox.broadcasts.take(0, |bytes| {
         all.push(bytes.iter().map(|b| format!("{b:02x}")).collect::<String>());
         true
     });

@@ -3,7 +3,7 @@
 use crate::limits::{STREAM_MAX, STREAM_NODES_MAX};
 use crate::wire::msgpack::{self, Reader as Msgpack};
 use crate::wire::{
-    ACK, Ack, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER, field_bytes, field_str, field_uint,
+    ACK, Ack, Alive, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER, field_bytes, field_str, field_uint,
     read_vsn, sound_vsn,
 };
 
@@ -55,6 +55,12 @@ impl WireState {
 }
 
 impl<'a> NodeState<'a> {
+    /// Returns the alive message with the same fields, whatever the state is.
+    pub fn as_alive(&self) -> Alive<'a> {
+        let Self { name, addr, port, incarnation, meta, vsn, .. } = *self;
+        Alive { node: name, addr, port, incarnation, meta, vsn }
+    }
+
     pub(super) fn read(reader: &mut Msgpack<'a>) -> Result<Self, Error> {
         let mut node = Self {
             name: "",

@@ -1,0 +1,364 @@
+//! Pings that a person asks for: what gets through to a member, and how fast. They are told to nobody else: the
+//! failure detector and the health score know nothing of them.
+
+use core::net::{IpAddr, SocketAddr};
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use super::join::IS_SELF;
+use super::member::State;
+use super::probe::NACK_FROM;
+use super::streams::Cause;
+use super::target::{is_own_name, other_addrs};
+use super::transmit::Outgoing;
+use super::{Action, Answer, Event, Membership, Pinged, ResolveId, SendError, Target, Tried, TryId};
+use crate::limits;
+use crate::time::Instant;
+
+/// The pings and joins that operators are waiting for.
+#[derive(Default)]
+pub(super) struct OperatorRequests {
+    pings: Vec<MemberPing>,
+    pub joins: Vec<OperatorJoin>,
+    last_id: TryId,
+}
+
+impl OperatorRequests {
+    pub fn deadlines(&self) -> impl Iterator<Item = Instant> {
+        self.pings.iter().map(|ping| ping.deadline).chain(self.joins.iter().map(|join| join.deadline))
+    }
+
+    fn next_id(&mut self) -> TryId {
+        self.last_id = self.last_id.wrapping_add(1);
+        self.last_id
+    }
+}
+
+/// A target that a person wants joined: each of its addresses is tried once.
+pub(super) struct OperatorJoin {
+    pub id: TryId,
+    target: Target,
+    untried: VecDeque<SocketAddr>,
+    resolving: Option<ResolveId>,
+    deadline: Instant,
+    reached: bool,
+    /// Why the last address could not be joined.
+    error: Option<Box<str>>,
+    /// Nobody waits for it any more; it is kept while a look-up runs, so that these stay few.
+    cancelled: bool,
+}
+
+/// A ping that is under way.
+struct MemberPing {
+    id: TryId,
+    node: Rc<str>,
+    addr: SocketAddr,
+    started: Instant,
+    deadline: Instant,
+    /// Of the direct ping and of that over TCP.
+    seq: u32,
+    relays: Vec<AskedRelay>,
+    udp: Option<Answer>,
+    indirect: Option<Answer>,
+    via: Option<Rc<str>>,
+    tcp: Option<Answer>,
+}
+
+/// A member that was asked to ping it for us. Each has its own number, so that we know whose answer came.
+struct AskedRelay {
+    node: Rc<str>,
+    addr: SocketAddr,
+    seq: u32,
+    /// It said that it had no answer, or could not be asked.
+    gave_up: bool,
+}
+
+impl MemberPing {
+    fn is_done(&self) -> bool {
+        self.udp.is_some() && self.indirect.is_some() && self.tcp.is_some()
+    }
+
+    fn relay_gave_up(&mut self, at: usize) {
+        self.relays[at].gave_up = true;
+        if self.relays.iter().all(|relay| relay.gave_up) {
+            self.indirect.get_or_insert(Answer::Missing(NO_ANSWER.into()));
+        }
+    }
+}
+
+/// Why the rest of a join is not tried.
+const LEAVES: &str = "this node is leaving and cannot join others";
+
+const NO_ANSWER: &str = "no answer";
+
+impl Membership {
+    /// Pings `node` in every way; what came of it is said with [`Event::Tried`], within [`limits::PING_TIME_MAX`].
+    /// `None`: there is no such member, or [`limits::TRIES_MAX`] tries are under way.
+    pub fn ping_member(&mut self, now: Instant, node: &str) -> Option<TryId> {
+        let (node, addr) = self.table.get(node).map(|m| (m.name.clone(), m.addr))?;
+        if !self.may_try() {
+            return None;
+        }
+        self.begin_input(now);
+        let (id, seq, deadline) =
+            (self.operator.next_id(), self.prober.next_seq(), now + limits::PING_TIME_MAX);
+        self.send(Outgoing::Ping { to: addr, node: node.clone(), seq, suspect: None });
+        let relays = self.ask_relays(&node);
+        let indirect = relays.is_empty().then(|| Answer::Missing("no other member to ask".into()));
+        let tcp = match self.tcp_ping(addr, &node, seq, deadline) {
+            true => None,
+            false => Some(Answer::Missing("no connection is free here; try again".into())),
+        };
+        let (udp, via) = (None, None);
+        let started = now;
+        self.operator.pings.push(MemberPing {
+            id,
+            node,
+            addr,
+            started,
+            deadline,
+            seq,
+            relays,
+            udp,
+            indirect,
+            via,
+            tcp,
+        });
+        self.finish_input(now);
+        Some(id)
+    }
+
+    fn ask_relays(&mut self, node: &str) -> Vec<AskedRelay> {
+        let Some(target) = self.table.get(node) else { return Vec::new() };
+        let (target, port) = (target.addr_bytes(), target.addr.port());
+        let me = &self.config.node;
+        let picked = self.table.pick(&mut self.rng, self.config.timing.indirect_checks, |m| {
+            m.state == State::Alive && m.name != *me && *m.name != *node
+        });
+        let picked: Vec<_> = picked.iter().map(|m| (m.name.clone(), m.addr, m.vsn[1] >= NACK_FROM)).collect();
+        let ask = |(relay, addr, nack): (Rc<str>, SocketAddr, bool)| {
+            let seq = self.prober.next_seq();
+            self.send(Outgoing::IndirectPing { to: addr, node: node.into(), target, port, seq, nack });
+            AskedRelay { node: relay, addr, seq, gave_up: false }
+        };
+        picked.into_iter().map(ask).collect()
+    }
+
+    /// An ack; false if it answers no ping of a person.
+    pub(super) fn ping_answered(&mut self, now: Instant, seq: u32) -> bool {
+        for ping in &mut self.operator.pings {
+            let took = Answer::Took(now.since(ping.started));
+            if ping.seq == seq {
+                ping.udp.get_or_insert(took);
+                return true;
+            }
+            if let Some(relay) = ping.relays.iter().find(|relay| relay.seq == seq) {
+                if ping.indirect.is_none() {
+                    (ping.indirect, ping.via) = (Some(took), Some(relay.node.clone()));
+                }
+                return true;
+            }
+        }
+        false
+    }
+
+    /// A relay had no answer from the member.
+    pub(super) fn ping_nacked(&mut self, seq: u32) {
+        for ping in &mut self.operator.pings {
+            if let Some(at) = ping.relays.iter().position(|relay| relay.seq == seq) {
+                return ping.relay_gave_up(at);
+            }
+        }
+    }
+
+    /// A TCP ping of a person was answered, or (`error`) was not.
+    pub(super) fn ping_by_tcp_done(&mut self, now: Instant, seq: u32, error: Option<&str>) {
+        if let Some(ping) = self.operator.pings.iter_mut().find(|ping| ping.seq == seq) {
+            let answer = match error {
+                None => Answer::Took(now.since(ping.started)),
+                Some(error) => Answer::Missing(error.into()),
+            };
+            ping.tcp.get_or_insert(answer);
+        }
+    }
+
+    /// This machine could not send to `to`.
+    pub(super) fn ping_not_sent(&mut self, to: SocketAddr, error: SendError) {
+        let text = match error {
+            SendError::Unreachable => "this machine has no route to it",
+            SendError::NotPermitted => "a firewall on this machine blocks it",
+            SendError::NoBuffers => "this machine's send buffers are full",
+            SendError::Other => "this machine cannot send to it",
+        };
+        for ping in &mut self.operator.pings {
+            if ping.addr == to {
+                ping.udp.get_or_insert(Answer::Missing(text.into()));
+            }
+            if let Some(at) = ping.relays.iter().position(|relay| relay.addr == to) {
+                ping.relay_gave_up(at);
+            }
+        }
+    }
+
+    /// Pings of a person whose time is over.
+    pub(super) fn expire_pings(&mut self, now: Instant) {
+        for ping in self.operator.pings.iter_mut().filter(|ping| ping.deadline <= now) {
+            for answer in [&mut ping.udp, &mut ping.indirect, &mut ping.tcp] {
+                answer.get_or_insert_with(|| Answer::Missing(NO_ANSWER.into()));
+            }
+        }
+    }
+
+    /// After every input: says what came of those that are done.
+    pub(super) fn report_pings(&mut self) {
+        while let Some(at) = self.operator.pings.iter().position(MemberPing::is_done) {
+            let MemberPing { id, node, addr, relays, udp, indirect, via, tcp, .. } =
+                self.operator.pings.swap_remove(at);
+            let (Some(udp), Some(indirect), Some(tcp)) = (udp, indirect, tcp) else { return };
+            let relays = relays.into_iter().map(|relay| relay.node).collect();
+            let pinged = Pinged { node, addr, udp, indirect, via, relays, tcp };
+            self.events.push_back(Event::Tried { id, result: Tried::Ping(Box::new(pinged)) });
+        }
+    }
+
+    /// Nobody waits for it any more: nothing more is said of it.
+    pub fn cancel_try(&mut self, id: TryId) {
+        if self.cancel_operator_join(id) {
+            return;
+        }
+        if let Some(at) = self.operator.pings.iter().position(|ping| ping.id == id) {
+            let ping = self.operator.pings.swap_remove(at);
+            self.abandon_streams(Some(ping.seq), id);
+        }
+    }
+
+    /// Whether [`Membership::ping_member`] would begin one more; see [`Membership::may_join`].
+    pub fn may_try(&self) -> bool {
+        self.operator.pings.len() + self.operator.joins.len() < limits::TRIES_MAX
+    }
+
+    /// Tries `target` once, each of its addresses, and says what came of it with [`Event::Tried`]. It is not
+    /// remembered. `None`: [`Membership::may_join`] says no.
+    pub fn join_once(&mut self, now: Instant, target: &Target) -> Option<TryId> {
+        if !self.may_join() {
+            return None;
+        }
+        self.begin_input(now);
+        let id = self.operator.next_id();
+        let mut join = OperatorJoin {
+            id,
+            target: target.clone(),
+            untried: VecDeque::new(),
+            resolving: None,
+            deadline: now + limits::JOIN_TIME_MAX,
+            reached: false,
+            error: None,
+            cancelled: false,
+        };
+        match target {
+            Target::Addr(addr) => join.untried.extend((*addr != self.config.advertise).then_some(*addr)),
+            Target::Name { .. } if is_own_name(target, &self.config) => {}
+            Target::Name { host, .. } => {
+                let lookup = self.streams.next_id();
+                self.actions.push_back(Action::Resolve { id: lookup, host: host.clone() });
+                join.resolving = Some(lookup);
+            }
+        }
+        self.operator.joins.push(join);
+        self.continue_operator_join(now, self.operator.joins.len() - 1);
+        self.finish_input(now);
+        Some(id)
+    }
+
+    /// Whether [`Membership::join_once`] would begin one more: not while this node leaves. Joins hold their places for
+    /// long, where nobody answers, so one is left to pings.
+    pub fn may_join(&self) -> bool {
+        self.leaving.is_none() && self.may_try() && self.operator.joins.len() < limits::TRIES_MAX - 1
+    }
+
+    pub(super) fn operator_join_resolved(
+        &mut self,
+        now: Instant,
+        id: ResolveId,
+        addresses: &[IpAddr],
+        error: &str,
+    ) {
+        let Some(at) = self.operator.joins.iter().position(|join| join.resolving == Some(id)) else { return };
+        let join = &mut self.operator.joins[at];
+        join.resolving = None;
+        if let Target::Name { port, .. } = join.target {
+            join.untried = other_addrs(addresses, port, self.config.advertise).into();
+        }
+        if addresses.is_empty() {
+            join.error = Some(error.into());
+        }
+        self.continue_operator_join(now, at);
+    }
+
+    /// Goes on with the next address; after the last one, it is over.
+    fn continue_operator_join(&mut self, now: Instant, at: usize) {
+        let join = &mut self.operator.joins[at];
+        let (id, next) = (join.id, join.untried.pop_front());
+        if join.resolving.is_some() {
+            return;
+        }
+        if self.leaving.is_some() && next.is_some() {
+            join.error.get_or_insert(LEAVES.into());
+            return self.end_operator_join(at);
+        }
+        match next.filter(|_| !join.cancelled) {
+            None => self.end_operator_join(at),
+            Some(to) => {
+                if !self.push_pull(now, to, Cause::Operator(id)) {
+                    self.operator_join_tried(now, id, Some("no connection is free here; try again".into()));
+                }
+            }
+        }
+    }
+
+    /// An exchange that a person wanted is over.
+    pub(super) fn operator_join_tried(&mut self, now: Instant, id: TryId, error: Option<Box<str>>) {
+        if error.is_none() {
+            self.announce_first_join();
+            self.joins.needs_review = true;
+        }
+        let Some(at) = self.operator.joins.iter().position(|join| join.id == id) else { return };
+        let join = &mut self.operator.joins[at];
+        join.reached |= error.is_none();
+        join.error = error;
+        self.continue_operator_join(now, at);
+    }
+
+    fn end_operator_join(&mut self, at: usize) {
+        let OperatorJoin { id, reached, error, cancelled, .. } = self.operator.joins.swap_remove(at);
+        if cancelled {
+            return;
+        }
+        let error = match reached {
+            true => None,
+            false if error.is_none() => Some(IS_SELF.into()),
+            false => error,
+        };
+        self.events.push_back(Event::Tried { id, result: Tried::Join { error } });
+    }
+
+    /// Joins of a person whose time is over.
+    pub(super) fn expire_operator_joins(&mut self, now: Instant) {
+        while let Some(at) = self.operator.joins.iter().position(|join| join.deadline <= now) {
+            self.abandon_streams(None, self.operator.joins[at].id);
+            self.operator.joins[at].error.get_or_insert("no answer in time".into());
+            self.end_operator_join(at);
+        }
+    }
+
+    /// True if it was one.
+    fn cancel_operator_join(&mut self, id: TryId) -> bool {
+        let Some(at) = self.operator.joins.iter().position(|join| join.id == id) else { return false };
+        self.abandon_streams(None, id);
+        self.operator.joins[at].cancelled = true;
+        if self.operator.joins[at].resolving.is_none() {
+            self.end_operator_join(at);
+        }
+        true
+    }
+}

@@ -1,0 +1,436 @@
+//! Full exchanges over TCP: join, periodic anti-entropy, and the streams that carry them (P 6, 7.6, 7.8).
+
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::target::{IS_THERE, RETRY_MIN};
+use super::transmit::source;
+use super::{Action, Event, Membership, Refusal, StreamEvent, StreamId, TryId};
+use crate::limits;
+use crate::time::Instant;
+use crate::wire::packet::Envelope;
+use crate::wire::stream::{self, Reader, Received, StreamError, StreamMessage};
+use crate::wire::{self, Ack, Message, Ping};
+
+/// The longest request for records, in bytes. Longer ones are neither sent nor served.
+const RECORDS_REQUEST_MAX: usize = 64 * 1024;
+
+/// The time limit for connecting, sending a request for records and receiving the answer.
+const RECORDS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What a stream is for.
+#[derive(Debug)]
+enum Purpose {
+    /// The other side opened it.
+    Accepted,
+    /// We exchange tables.
+    PushPull { cause: Cause },
+    /// We ask whether it answers over TCP.
+    Ping { seq: u32 },
+    /// We tell something and expect no answer.
+    User,
+    /// We ask this member for records.
+    Records { node: Rc<str> },
+}
+
+/// Why tables are exchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// With a member, to be of one mind.
+    Member,
+    /// Once more with a suspect: what it says to being one.
+    Refutation,
+    /// The join target of this index is tried.
+    Target(usize),
+    /// A person wants it joined.
+    Operator(TryId),
+    /// The state file has a member there.
+    Restored,
+}
+
+impl Cause {
+    pub fn is_join(self) -> bool {
+        !matches!(self, Self::Member | Self::Refutation)
+    }
+}
+
+/// One TCP exchange.
+struct Stream {
+    id: StreamId,
+    peer: SocketAddr,
+    purpose: Purpose,
+    deadline: Instant,
+    reader: Reader,
+    /// What to say once connected.
+    request: Vec<u8>,
+    /// What to read it with, if keys were removed after it was opened.
+    envelope: Option<Rc<Envelope>>,
+}
+
+/// All exchanges that are under way.
+#[derive(Default)]
+pub(super) struct Streams {
+    open: Vec<Stream>,
+    last_id: StreamId,
+}
+
+impl Streams {
+    pub fn deadlines(&self) -> impl Iterator<Item = Instant> {
+        self.open.iter().map(|stream| stream.deadline)
+    }
+
+    /// What was opened before keys were removed is read with them to its end.
+    pub fn keep_keys(&mut self, before: &Rc<Envelope>, now: &Envelope) {
+        for stream in &mut self.open {
+            let known = &stream.envelope.as_ref().unwrap_or(before).keys.keys;
+            let mut keys = now.keys.clone();
+            keys.keys.extend(known.iter().filter(|key| !now.keys.keys.contains(key)).cloned());
+            keys.keys.truncate(2 * limits::KEYS_MAX);
+            stream.envelope = Some(Rc::new(Envelope { keys, ..now.clone() }));
+        }
+    }
+
+    /// The join targets have other places now.
+    pub fn move_joins(&mut self, place: impl Fn(usize) -> Option<usize>) {
+        for stream in &mut self.open {
+            if let Purpose::PushPull { cause } = &mut stream.purpose
+                && let Cause::Target(i) = *cause
+            {
+                *cause = place(i).map_or(Cause::Member, Cause::Target);
+            }
+        }
+    }
+
+    /// Whether the stream at `at` may take so many bytes more. Those that others opened leave room for our own, or four of
+    /// them, half full, would keep us from every table.
+    fn has_room(&self, at: usize, more: usize) -> bool {
+        let held = |(i, stream): (usize, &Stream)| match i == at {
+            true => stream.reader.held_with(more),
+            false => stream.reader.held(),
+        };
+        let own = match self.open[at].purpose {
+            Purpose::Accepted => limits::STREAM_MAX,
+            _ => 0,
+        };
+        self.open.iter().enumerate().map(held).sum::<usize>() + own <= limits::STREAMS_TOTAL_MAX
+    }
+
+    fn position(&self, id: StreamId) -> Option<usize> {
+        self.open.iter().position(|stream| stream.id == id)
+    }
+
+    fn accepted(&self) -> usize {
+        self.open.iter().filter(|stream| matches!(stream.purpose, Purpose::Accepted)).count()
+    }
+
+    pub fn next_id(&mut self) -> StreamId {
+        self.last_id = self.last_id.wrapping_add(1);
+        self.last_id
+    }
+}
+
+impl Membership {
+    /// A connection came in; `None`: refuse it.
+    pub fn accept_stream(&mut self, now: Instant, from: SocketAddr) -> Option<StreamId> {
+        self.begin_input(now);
+        let full = self.streams.accepted() >= limits::STREAMS_MAX - limits::OWN_STREAMS;
+        let id = if full || !self.is_allowed(from.ip()) {
+            self.refuse_stream(from);
+            None
+        } else {
+            self.counters.streams_in += 1;
+            self.add_stream(from, Purpose::Accepted, Vec::new(), now + self.config.timing.tcp_timeout)
+        };
+        self.finish_input(now);
+        id
+    }
+
+    /// A connection came in for which there is no room: it is counted only.
+    pub fn refuse_stream(&mut self, from: SocketAddr) {
+        match self.is_allowed(from.ip()) {
+            true => self.counters.refuse(Refusal::Streams),
+            false => self.counters.not_allowed += 1,
+        }
+    }
+
+    /// Whom a stream is with.
+    pub fn stream_peer(&self, id: StreamId) -> Option<SocketAddr> {
+        self.streams.open.iter().find(|stream| stream.id == id).map(|stream| stream.peer)
+    }
+
+    pub fn handle_stream(&mut self, now: Instant, id: StreamId, event: StreamEvent<'_>) {
+        self.begin_input(now);
+        if let Some(at) = self.streams.position(id) {
+            match event {
+                StreamEvent::Connected => self.stream_connected(at),
+                StreamEvent::Data(bytes) => self.stream_data(now, at, bytes),
+                StreamEvent::Closed("") => self.stream_failed(now, at, "closed without an answer"),
+                StreamEvent::Closed(reason) => self.stream_failed(now, at, reason),
+            }
+        }
+        self.finish_input(now);
+    }
+
+    pub(super) fn expire_streams(&mut self, now: Instant) {
+        while let Some(at) = self.streams.open.iter().position(|stream| stream.deadline <= now) {
+            self.stream_failed(now, at, NO_ANSWER);
+        }
+    }
+
+    /// Starts a TCP ping (P 6.2), to be answered until `deadline`; false if there is no stream left.
+    pub(super) fn tcp_ping(&mut self, to: SocketAddr, node: &str, seq: u32, deadline: Instant) -> bool {
+        let addr = self.me().addr_bytes();
+        let source = source(&self.config, &addr);
+        let mut request = Vec::new();
+        Message::Ping(Ping { node, seq, source }).encode(&mut request);
+        self.open_stream(to, Purpose::Ping { seq }, request, deadline)
+    }
+
+    /// Sends a user message by stream (P 6.3).
+    pub(super) fn send_user(&mut self, now: Instant, to: SocketAddr, payload: &[u8]) {
+        let mut request = Vec::new();
+        stream::encode_user(payload, &mut request);
+        let deadline = now + self.config.timing.tcp_timeout;
+        self.open_stream(to, Purpose::User, request, deadline);
+    }
+
+    /// Sends `request` to the member `node`. Exactly one [`Event::RecordsReceived`] follows.
+    pub fn request_records(&mut self, now: Instant, node: &str, request: &[u8]) {
+        self.begin_input(now);
+        let to =
+            self.table.get(node).map(|member| member.addr).filter(|_| request.len() <= RECORDS_REQUEST_MAX);
+        let purpose = Purpose::Records { node: node.into() };
+        if !to
+            .is_some_and(|to| self.open_stream(to, purpose, records_message(request), now + RECORDS_TIMEOUT))
+        {
+            self.events.push_back(Event::RecordsReceived { node: node.into(), answer: None });
+        }
+        self.finish_input(now);
+    }
+
+    /// Answers an [`Event::RecordsRequested`] and closes its stream. Does nothing if the stream is already closed.
+    /// An answer that is too long for a stream makes the peer's request fail.
+    pub fn answer_records(&mut self, now: Instant, id: StreamId, answer: &[u8]) {
+        self.begin_input(now);
+        if let Some(at) = self.streams.position(id) {
+            if answer.len() <= limits::STREAM_MAX {
+                self.reply(at, &records_message(answer));
+            }
+            self.close_stream(at);
+        }
+        self.finish_input(now);
+    }
+
+    /// Exchanges tables with the node at `to`, from which something was just heard. A connection to it that has
+    /// not come about for a while was begun when it could not be reached, and is not waited for.
+    pub(super) fn sync_with(&mut self, now: Instant, to: SocketAddr) {
+        let tcp_timeout = self.config.timing.tcp_timeout;
+        let hangs = |s: &Stream| !s.request.is_empty() && s.deadline + RETRY_MIN <= now + tcp_timeout;
+        let busy = |s: &Stream| s.peer == to && matches!(s.purpose, Purpose::PushPull { .. }) && !hangs(s);
+        if !self.streams.open.iter().any(busy) {
+            self.push_pull(now, to, Cause::Member);
+        }
+    }
+
+    /// Opens an exchange of tables; false if there is no stream left.
+    pub(super) fn push_pull(&mut self, now: Instant, to: SocketAddr, cause: Cause) -> bool {
+        let request = self.encode_table(now, cause.is_join());
+        let deadline = now + self.config.timing.tcp_timeout;
+        self.open_stream(to, Purpose::PushPull { cause }, request, deadline)
+    }
+
+    fn open_stream(&mut self, to: SocketAddr, purpose: Purpose, request: Vec<u8>, deadline: Instant) -> bool {
+        let request = stream::seal(&self.envelope, true, self.outbox.nonces.next(), &request);
+        let Some(id) = self.add_stream(to, purpose, request, deadline) else { return false };
+        self.counters.streams_out += 1;
+        self.actions.push_back(Action::StreamOpen { id, to });
+        true
+    }
+
+    fn add_stream(
+        &mut self,
+        peer: SocketAddr,
+        purpose: Purpose,
+        request: Vec<u8>,
+        deadline: Instant,
+    ) -> Option<StreamId> {
+        if self.streams.open.len() >= limits::STREAMS_MAX {
+            self.counters.refuse(Refusal::Streams);
+            return None;
+        }
+        let id = self.streams.next_id();
+        let reader = Reader::new(matches!(purpose, Purpose::Accepted));
+        let envelope = None;
+        self.streams.open.push(Stream { id, peer, purpose, deadline, reader, request, envelope });
+        Some(id)
+    }
+
+    fn stream_connected(&mut self, at: usize) {
+        let stream = &mut self.streams.open[at];
+        let (id, bytes) = (stream.id, core::mem::take(&mut stream.request));
+        self.counters.bytes_out += bytes.len() as u64;
+        self.actions.push_back(Action::StreamSend { id, bytes });
+        if matches!(stream.purpose, Purpose::User) {
+            self.close_stream(at);
+        }
+    }
+
+    fn stream_data(&mut self, now: Instant, at: usize, bytes: &[u8]) {
+        self.counters.bytes_in += bytes.len() as u64;
+        if !self.streams.has_room(at, bytes.len()) {
+            self.counters.refuse(Refusal::StreamBytes);
+            return self.stream_failed(now, at, "too many bytes held by all streams");
+        }
+        let stream = &mut self.streams.open[at];
+        let envelope = stream.envelope.as_ref().unwrap_or(&self.envelope);
+        match stream.reader.feed(envelope, bytes) {
+            Ok(None) => {}
+            Ok(Some(received)) => self.stream_complete(now, at, &received),
+            Err(StreamError { error: wire::Error::TooLong, .. }) => {
+                let (error, addr) = (format!("it sends {}", Refusal::Exchange), stream.peer);
+                if let Purpose::Accepted = stream.purpose {
+                    let error = Some(error.as_str().into());
+                    self.events.push_back(Event::Synced { addr, join: false, error });
+                }
+                self.stream_failed(now, at, &error);
+            }
+            Err(problem) => {
+                self.counters.count_bad(problem.error);
+                if let Some(text) = problem.reply {
+                    let mut reply = Vec::new();
+                    stream::encode_error(text, &mut reply);
+                    self.reply(at, &reply);
+                }
+                self.stream_failed(now, at, UNREADABLE);
+            }
+        }
+    }
+
+    /// The other side has said all it had to say.
+    fn stream_complete(&mut self, now: Instant, at: usize, received: &Received) {
+        let message = match received.message() {
+            Ok(message) => message,
+            Err(error) => {
+                self.counters.count_bad(error);
+                return self.stream_failed(now, at, UNREADABLE);
+            }
+        };
+        match (&self.streams.open[at].purpose, message) {
+            (Purpose::Accepted, message) => self.serve(now, at, message),
+            (Purpose::PushPull { .. }, StreamMessage::PushPull(table)) => {
+                let Stream { peer, purpose, .. } = self.close_stream(at);
+                let Purpose::PushPull { cause } = purpose else { return };
+                self.push_pull_answered(now, peer, cause, &table);
+            }
+            (Purpose::PushPull { .. }, StreamMessage::Error(text)) => {
+                let text = format!("refused: {text}");
+                self.stream_failed(now, at, &text);
+            }
+            (Purpose::Ping { seq }, StreamMessage::Ack(ack)) => {
+                if *seq != ack.seq {
+                    return self.stream_failed(now, at, "an answer to another ping");
+                }
+                self.close_stream(at);
+                self.tcp_ping_answered(now, ack.seq);
+            }
+            (Purpose::Records { node }, StreamMessage::Records(answer)) => {
+                self.events
+                    .push_back(Event::RecordsReceived { node: node.clone(), answer: Some(answer.into()) });
+                self.close_stream(at);
+            }
+            _ => self.stream_failed(now, at, "an unexpected answer"),
+        }
+    }
+
+    /// Answers what another node asks on a stream that it opened.
+    fn serve(&mut self, now: Instant, at: usize, message: StreamMessage<'_>) {
+        match message {
+            StreamMessage::PushPull(table) => {
+                // The answer is the table as it was before (P 6.1).
+                let reply = self.encode_table(now, table.join);
+                self.reply(at, &reply);
+                let Stream { peer: addr, .. } = self.close_stream(at);
+                if let Err(error) = self.merge(now, &table, None) {
+                    self.events.push_back(Event::Synced { addr, join: false, error: Some(error) });
+                }
+            }
+            StreamMessage::Ping(ping) => {
+                self.own_name.pinged(now, &ping, &self.config.node);
+                if ping.node.is_empty() || *ping.node == *self.config.node {
+                    let mut reply = Vec::new();
+                    Message::Ack(Ack { seq: ping.seq, payload: &[] }).encode(&mut reply);
+                    self.reply(at, &reply);
+                }
+                self.close_stream(at);
+            }
+            StreamMessage::User(payload) => {
+                self.close_stream(at);
+                self.handle_user(now, payload);
+            }
+            StreamMessage::Records(request) if request.len() > RECORDS_REQUEST_MAX => {
+                self.counters.count_bad(wire::Error::TooLong);
+                self.close_stream(at);
+            }
+            StreamMessage::Records(request) => {
+                // The stream stays open until `answer_records` or its deadline closes it.
+                let id = self.streams.open[at].id;
+                self.events.push_back(Event::RecordsRequested { id, request: request.into() });
+            }
+            StreamMessage::Ack(_) | StreamMessage::Error(_) => {
+                self.close_stream(at);
+            }
+        }
+    }
+
+    fn reply(&mut self, at: usize, body: &[u8]) {
+        let bytes = stream::seal(&self.envelope, false, self.outbox.nonces.next(), body);
+        self.counters.bytes_out += bytes.len() as u64;
+        self.actions.push_back(Action::StreamSend { id: self.streams.open[at].id, bytes });
+    }
+
+    fn stream_failed(&mut self, now: Instant, at: usize, reason: &str) {
+        let stream = self.close_stream(at);
+        match stream.purpose {
+            Purpose::PushPull { cause } => {
+                // Who takes what is said, and then hangs up: so do memberlist's programs with another label.
+                let is_there = stream.request.is_empty() && reason != NO_ANSWER;
+                let error = if is_there { format!("{IS_THERE} {reason}") } else { reason.into() };
+                self.push_pull_done(now, stream.peer, cause, Some(error.into()));
+            }
+            Purpose::Ping { seq } => self.ping_by_tcp_done(now, seq, Some(reason)),
+            Purpose::Records { node } => self.events.push_back(Event::RecordsReceived { node, answer: None }),
+            Purpose::Accepted | Purpose::User => {}
+        }
+    }
+
+    /// Closes the streams of something that a person gave up: a ping's, by its number, and a join's.
+    pub(super) fn abandon_streams(&mut self, ping: Option<u32>, join: TryId) {
+        let is_its = |stream: &Stream| match stream.purpose {
+            Purpose::Ping { seq } => ping == Some(seq),
+            Purpose::PushPull { cause } => cause == Cause::Operator(join),
+            Purpose::Accepted | Purpose::User | Purpose::Records { .. } => false,
+        };
+        while let Some(at) = self.streams.open.iter().position(is_its) {
+            self.close_stream(at);
+        }
+    }
+
+    fn close_stream(&mut self, at: usize) -> Stream {
+        let stream = self.streams.open.swap_remove(at);
+        self.actions.push_back(Action::StreamClose { id: stream.id });
+        if self.streams.open.is_empty() {
+            self.streams.open.shrink_to_fit();
+        }
+        stream
+    }
+}
+
+fn records_message(payload: &[u8]) -> Vec<u8> {
+    let mut message = Vec::new();
+    stream::encode_records(payload, &mut message);
+    message
+}
+
+const UNREADABLE: &str = "its answer is unreadable (another key, label or protocol?)";
+const NO_ANSWER: &str = "no answer in time";
