@@ -1,11 +1,11 @@
-//! What waits to be handed out.
+//! Output queues that release their memory after a burst.
 
 use std::collections::VecDeque;
 
 /// An empty queue keeps room for this many.
 const KEPT: usize = 32;
 
-/// The first of `queue`. When a burst is over, the memory that it took is given back.
+/// Pops the first element, and shrinks the queue once it is empty.
 pub fn pop<T>(queue: &mut VecDeque<T>) -> Option<T> {
     let first = queue.pop_front();
     if queue.is_empty() && queue.capacity() > KEPT {
@@ -19,7 +19,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_leaves_no_room_behind() {
+    fn memory_is_released_after_a_burst() {
         let mut queue: VecDeque<usize> = (0..1_000).collect();
         assert!((0..1_000).all(|n| pop(&mut queue) == Some(n)));
         assert!(queue.capacity() <= KEPT);

@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-/// What the core needs of chance, drawn by the driver from the kernel, by the simulator from its seed.
+/// All the randomness that the core gets. The driver draws it from the kernel, and the simulator from its seed.
 #[derive(Clone, Copy, Debug)]
 pub struct Seed {
     /// Seeds [`Rng`].
@@ -46,7 +46,7 @@ impl Rng {
 
     /// A number in `0..n`; 0 if `n` is 0.
     pub fn below(&mut self, n: usize) -> usize {
-        // Multiply-shift; its bias of n / 2^64 matters to nobody here.
+        // Multiply-shift. Its bias of n / 2^64 is negligible.
         ((u128::from(self.next_u64()) * n as u128) >> 64) as usize
     }
 

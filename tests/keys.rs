@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 const OLD: &str = "cGljb3JlZCBhbmQgc2VyZiwgb25seSBmb3IgdGVzdHM=";
 const NEW: &str = "YW5vdGhlciBvbmUsIGZvciB0ZXN0cyBhcyB3ZWxsLi4=";
 const SOON: Duration = Duration::from_secs(30);
-/// Longer than it takes to suspect somebody with the profile `lan`. (With `local` each node sends a query on twice
-/// only, and one time in nine not all of four get it, Serf agents among themselves too.)
+/// Longer than it takes to suspect a member with the profile `lan`. The profile `local` is unsuitable: it forwards
+/// a query only twice, so one query in nine misses a node, even among Serf agents alone.
 const A_WHILE: Duration = Duration::from_secs(5);
 
 fn serf_is_missing() -> bool {
@@ -70,7 +70,7 @@ impl Agent {
     fn run(&self, args: &[&str]) -> Output {
         let (command, options) = args.split_first().expect("a command");
         let mut serf = Command::new("serf");
-        // Options come before what is not one.
+        // Options must precede the other arguments.
         serf.arg(command).args(["-rpc-addr", &self.rpc]).args(options).output().expect("serf starts")
     }
 
@@ -81,7 +81,7 @@ impl Agent {
         found.and_then(|m| m["status"].as_str()).unwrap_or_default().to_owned()
     }
 
-    /// `serf keys` says that all nodes did it.
+    /// Runs `serf keys` and checks that all nodes succeeded.
     fn keys(&self, what: &str, key: &str) -> String {
         let output = self.run(&["keys", &format!("-{what}={key}")]);
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -135,7 +135,7 @@ impl Cluster {
         self.folder.file(&format!("n{}.keys", index + 1))
     }
 
-    /// What is not alive somewhere: (who says so, of whom, what).
+    /// Returns (observer, member, state) for each member that some node does not see alive.
     fn not_alive(&self) -> Vec<(String, String, String)> {
         let mut found = Vec::new();
         let mut look = |of: &str, by: &str, state: String| {
@@ -155,11 +155,11 @@ impl Cluster {
         wait_for("all to be alive everywhere", SOON, || self.not_alive().is_empty());
     }
 
-    /// Nobody is lost for as long as it would take to notice.
+    /// Checks that no member is lost during the time it would take to notice.
     fn stays_whole(&self, after: &str) {
         let started = std::time::Instant::now();
         while started.elapsed() < A_WHILE {
-            // A suspicion is refuted by who has the right keys, and by nobody else.
+            // Only a member with the right keys can refute a suspicion.
             let lost: Vec<_> =
                 self.not_alive().into_iter().filter(|(.., state)| state != "suspect").collect();
             assert!(lost.is_empty(), "after {after}: {lost:?}");
@@ -172,7 +172,7 @@ impl Cluster {
         self.wait_until_whole();
     }
 
-    /// All files hold these.
+    /// Checks that every key file holds `keys`.
     fn files_hold(&self, keys: &[&str], after: &str) {
         let files = self.agents.iter().map(|agent| agent.keys.clone());
         for file in files.chain((0..self.nodes.len()).map(|i| self.node_keys(i))) {
@@ -232,7 +232,7 @@ fn serf_keys_rotates_the_keys_of_agents_and_picoreds_and_nobody_is_lost() {
             assert_eq!(log.matches(event).count(), 1, "{event}\n{log}");
         }
     }
-    // Queries for some: those named acknowledge them; a regular expression over tags is met in silence by picored.
+    // Named nodes acknowledge a filtered query. picored does not answer one with a tag filter.
     for (filter, acks) in [("-node=n1", json!(["n1"])), ("-tag=role=web", json!(["s2"]))] {
         let query = cluster.agents[0].run(&["query", "-format=json", "-timeout=2s", filter, "load"]);
         let said: Value = serde_json::from_slice(&query.stdout).unwrap_or_default();
@@ -247,7 +247,7 @@ fn picored_reload_rotates_the_keys_node_after_node_while_agents_follow_by_serf_k
         return;
     }
     let cluster = Cluster::start(1, 2);
-    // The agents alone would hear of no key by a file, and picored of each by the query: both come to the same.
+    // Agents do not reload a key file, and picored also receives their queries. Both ways must agree.
     for i in 0..2 {
         assert_eq!(cluster.reload(i, &[OLD, NEW]), "now in effect: keys\n");
         cluster.stays_whole("a second key");
@@ -272,9 +272,9 @@ fn picored_reload_rotates_the_keys_node_after_node_while_agents_follow_by_serf_k
     assert!(complaints.is_empty(), "{complaints:#?}");
 }
 
-/// Goal: keys that stand in the configuration itself change in memory, which the asker and the log are told.
+/// Goal: inline keys change only in memory, and both the response and the log say so.
 #[test]
-fn keys_in_the_configuration_itself_change_until_the_next_start_and_everybody_is_told() {
+fn inline_keys_change_until_the_next_start_and_that_is_reported() {
     if serf_is_missing() {
         return;
     }
@@ -293,12 +293,12 @@ fn keys_in_the_configuration_itself_change_until_the_next_start_and_everybody_is
     let status = cluster.nodes[0].run(&["status"]);
     let said = String::from_utf8_lossy(&status.stdout);
     assert!(status.status.code() == Some(1) && said.contains("a restart would cut this node off"), "{said}");
-    // To go back to the file's, for whatever reason it is read again, would cut the node off.
+    // A reload must not restore the configured keys, which would cut the node off.
     let output = cluster.nodes[0].run(&["reload"]);
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && said.contains("the keys set by `serf keys` stay in use"), "{said}");
     cluster.agents[0].keys("remove", OLD);
-    // Nor does an upgrade, which nobody takes for a change of keys.
+    // Neither must an upgrade.
     let output = cluster.nodes[0].run(&["restart"]);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && said.contains("a restart would cut this node off"), "{said}");
@@ -321,7 +321,7 @@ fn picoreds_rotate_their_keys_by_reload_alone_and_by_signal() {
         }
         cluster.stays_whole(&format!("step {step}"));
     }
-    // The old key is gone: nobody hears who has nothing else.
+    // The old key is gone, so a node that has only that key cannot join.
     let folder = Folder::new();
     let keys = folder.file("keys");
     write_keys(&keys, &[OLD]);
@@ -333,7 +333,7 @@ fn picoreds_rotate_their_keys_by_reload_alone_and_by_signal() {
 }
 
 #[test]
-fn a_reload_that_finds_something_wrong_says_what_and_changes_nothing() {
+fn a_failed_reload_reports_the_problem_and_changes_nothing() {
     let folder = Folder::new();
     let keys = folder.file("keys");
     write_keys(&keys, &[OLD]);
@@ -352,7 +352,7 @@ fn a_reload_that_finds_something_wrong_says_what_and_changes_nothing() {
     write_keys(&keys, &[OLD]);
     let mut config: Value = serde_json::from_str(&node.folder.read("picored.json")).expect("ours");
     config["tags"] = json!({ "site": "north" });
-    // A log that cannot be opened: nothing at all is taken over.
+    // If the log cannot be opened, no setting is applied.
     config["log"] = json!({ "level": "debug", "file": node.folder.file("none/new-log") });
     node.configure(&config);
     let said = String::from_utf8_lossy(&node.run(&["reload"]).stderr).into_owned();
@@ -379,9 +379,9 @@ fn a_reload_that_finds_something_wrong_says_what_and_changes_nothing() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("there is no such file"), "{output:?}");
 }
 
-/// Goal: a log that could not be opened at the start is tried again, and told as in effect once.
+/// Goal: a reload retries a log that could not be opened at the start, and reports it once.
 #[test]
-fn a_log_that_could_not_be_opened_is_taken_up_by_a_reload() {
+fn a_reload_retries_a_log_that_could_not_be_opened() {
     let folder = Folder::new();
     let file = folder.file("later/log");
     let mut node = Daemon::new("n1", json!({ "log": { "level": "info", "file": file } }));
@@ -397,7 +397,7 @@ fn a_log_that_could_not_be_opened_is_taken_up_by_a_reload() {
     assert_eq!(folder.read("later/log").matches("event=reload result=done").count(), 2);
 }
 
-/// Goal: keys that a person has put into the file, and not reloaded yet, are not lost to `serf keys`.
+/// Goal: `serf keys` does not overwrite keys that an operator has added to the file but not yet reloaded.
 #[test]
 fn a_key_file_that_was_changed_meanwhile_is_not_overwritten() {
     if serf_is_missing() {
@@ -411,7 +411,7 @@ fn a_key_file_that_was_changed_meanwhile_is_not_overwritten() {
     assert!(!refused.status.success() && said.contains("changed and not reloaded"), "{refused:?}");
     assert_eq!(keys_in(&cluster.node_keys(0)), json!(staged));
     assert_eq!(cluster.nodes[0].run(&["status"]).status.code(), Some(1));
-    // A person puts both together.
+    // The operator merges both sets of keys.
     assert_eq!(cluster.reload(0, &[OLD, NEW, staged[1]]), "now in effect: keys\n");
     assert_eq!(cluster.nodes[0].run(&["status"]).status.code(), Some(0));
     cluster.agents[0].keys("use", NEW);

@@ -5,7 +5,7 @@ use core::time::Duration;
 /// memberlist's `AwarenessMaxMultiplier`: scores are 0 to 7.
 const SCORE_MAX: u32 = 7;
 
-/// The local health score. 0 is well; each point makes the probe interval longer by once its length.
+/// The local health score. 0 is healthy, and each point adds one probe interval to the time a probe may take.
 #[derive(Clone, Debug, Default)]
 pub struct Awareness {
     score: u32,
@@ -21,7 +21,7 @@ impl Awareness {
         self.score
     }
 
-    /// LHA-Probe: the probe interval, made longer while this node is not sure of itself.
+    /// LHA-Probe: scales `interval` by the score.
     pub fn scale(&self, interval: Duration) -> Duration {
         interval * (self.score + 1)
     }
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_score_follows_the_library() {
+    fn the_score_matches_memberlist() {
         let table: serde_json::Value =
             serde_json::from_str(include_str!("../../tests/vectors/tables.json")).expect("vector is JSON");
         let mut awareness = Awareness::default();

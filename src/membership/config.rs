@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use crate::wire::crypt::KeyRing;
 
-/// Everything that membership needs to know from outside.
 #[derive(Clone)]
 pub struct Config {
     /// This node's name.
@@ -17,20 +16,20 @@ pub struct Config {
     pub advertise: SocketAddr,
     pub label: Box<[u8]>,
     pub keys: KeyRing,
-    /// DMin, DMax, DCur (protocol page, 3.9).
+    /// DMin, DMax and DCur of the version vector.
     pub delegate_versions: [u8; 3],
     pub timing: Timing,
-    /// Whom to join; tried for ever.
+    /// The targets to join. They are retried forever.
     pub join: Vec<Target>,
     /// Names that are expected and never forgotten.
     pub members: Vec<Box<str>>,
-    /// Sources that are heard; empty: all.
+    /// The networks that may talk to this node. An empty list allows all.
     pub allow: Vec<Cidr>,
     /// Failed members that are neither in `members` nor in `join` are forgotten after this.
     pub forget_after: Duration,
 }
 
-/// The part of [`Config`] that [`Membership::reconfigure`] takes over, but for the keys.
+/// The settings that [`super::Membership::reconfigure`] can change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changeable {
     pub join: Vec<Target>,
@@ -50,7 +49,7 @@ impl Changeable {
     }
 }
 
-/// memberlist's timing parameters (protocol page, 7.2).
+/// memberlist's timing parameters, under the names of its `Config`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Timing {
     pub probe_interval: Duration,
@@ -75,8 +74,7 @@ pub enum Target {
 }
 
 impl Target {
-    /// Whether two names that are not the same may stand for one server: in other letters (`FRA1`), or one with its domain
-    /// and one without.
+    /// Whether two different names may mean the same server: they differ only in case, or one lacks the domain.
     pub fn are_alike(a: &str, b: &str) -> bool {
         let bare = |name: &str| name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
         let (short, long) = if a.len() <= b.len() { (bare(a), bare(b)) } else { (bare(b), bare(a)) };

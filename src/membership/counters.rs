@@ -1,4 +1,4 @@
-//! What is counted, and which limit refused something last.
+//! Traffic counters, and the reasons for refusing input.
 
 use core::fmt;
 
@@ -14,7 +14,7 @@ pub struct Counters {
     pub bytes_out: u64,
     pub streams_in: u64,
     pub streams_out: u64,
-    /// By [`crate::wire::Error::kind`].
+    /// Undecodable input, indexed by [`crate::wire::Error::kind`].
     pub bad: [u64; 8],
     /// Sources that `allow` does not name.
     pub not_allowed: u64,
@@ -25,7 +25,7 @@ pub struct Counters {
     pub send_errors: u64,
 }
 
-/// Why something was refused that is not malformed. Shown to people: which limit it is, and what to do, if anything.
+/// Why well-formed input was refused. The text tells the operator which limit was hit and what to do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Refusal {
     #[default]
@@ -118,7 +118,8 @@ impl Counters {
         self.bad[error.kind()] += 1;
     }
 
-    /// Whether a node can have reached this incarnation; else it would outbid all that the node can still say.
+    /// Returns false, and counts a refusal, for an implausibly high incarnation. The accused node could never
+    /// refute it.
     pub(super) fn check_incarnation(&mut self, incarnation: u32) -> bool {
         let possible = incarnation <= limits::INCARNATION_MAX;
         if !possible {
@@ -127,7 +128,7 @@ impl Counters {
         possible
     }
 
-    /// Whether a cluster can have reached this Lamport time; else all that comes after it would be too old.
+    /// Returns false, and counts a refusal, for an implausibly high time. All later messages would look too old.
     pub(super) fn check_lamport_time(&mut self, ltime: u64) -> bool {
         let possible = ltime <= limits::LAMPORT_MAX;
         if !possible {

@@ -1,5 +1,5 @@
-//! News on their way: each is sent a limited number of times, with whatever packet goes out
-//! (SWIM, section 4.1; memberlist's TransmitLimitedQueue; protocol page, 7.9).
+//! The broadcast queue. Each message is piggybacked on a limited number of outgoing packets, as in SWIM and
+//! memberlist's `TransmitLimitedQueue`.
 
 use core::cmp::Reverse;
 use core::hash::Hasher as _;
@@ -7,12 +7,12 @@ use std::hash::DefaultHasher;
 
 use crate::limits::BROADCASTS_MAX;
 
-/// One piece of news, encoded once.
+/// One encoded message.
 #[derive(Debug)]
 struct Broadcast {
-    /// What it is about; newer news of the same subject replaces it.
+    /// A newer message with the same subject replaces this one.
     subject: Box<str>,
-    /// Of the subject: each new piece is compared with all.
+    /// The hash of `subject`, which speeds up the search in `push`.
     hash: u64,
     bytes: Box<[u8]>,
     sent: u32,
@@ -20,8 +20,8 @@ struct Broadcast {
     id: u64,
 }
 
-/// The queue. Sent from its end: fewest transmissions first, then longest, then newest. So a thousand new ones, after a join,
-/// move few others.
+/// Messages are sent in this order: fewest transmissions, then longest, then newest. The vector is sorted in
+/// reverse, so the many insertions after a join move few elements.
 #[derive(Debug)]
 pub struct Broadcasts {
     queue: Vec<Broadcast>,
@@ -36,12 +36,13 @@ impl Default for Broadcasts {
 }
 
 impl Broadcasts {
-    /// A queue of at most `max` pieces.
+    /// Creates a queue of at most `max` messages.
     pub fn with_max(max: usize) -> Self {
         Self { queue: Vec::new(), next_id: 0, max }
     }
 
-    /// Queues `bytes` about `subject`, in place of what waited about it. A full queue drops its most sent piece.
+    /// Queues `bytes`, replacing any message about `subject`. A full queue drops the message that was sent most
+    /// often.
     pub fn push(&mut self, subject: &str, bytes: &[u8]) {
         let hash = hash_of(subject);
         if let Some(at) = self.queue.iter().position(|b| b.hash == hash && *b.subject == *subject) {
@@ -56,8 +57,8 @@ impl Broadcasts {
         self.queue.insert(at, new);
     }
 
-    /// Offers each piece in order to `put`, which says whether it had room for it. A piece that was sent
-    /// `limit` times is dropped.
+    /// Offers each message to `put`, which returns whether it had room. Drops messages that were sent `limit`
+    /// times.
     pub fn take(&mut self, limit: u32, mut put: impl FnMut(&[u8]) -> bool) {
         let mut any = false;
         for broadcast in self.queue.iter_mut().rev() {
@@ -69,13 +70,13 @@ impl Broadcasts {
         if any {
             self.queue.retain(|b| b.sent < limit);
             if self.queue.len() < self.queue.capacity() / 4 {
-                self.queue.shrink_to(2 * self.queue.len()); // many at once, after a join, are rare
+                self.queue.shrink_to(2 * self.queue.len()); // release the memory after a burst
             }
             self.queue.sort_unstable_by_key(|b| Reverse(order(b)));
         }
     }
 
-    /// Whether news of `subject` still waits.
+    /// Whether a message about `subject` is queued.
     pub fn has(&self, subject: &str) -> bool {
         self.queue.iter().any(|b| *b.subject == *subject)
     }
@@ -95,7 +96,7 @@ fn order(b: &Broadcast) -> (u32, Reverse<usize>, Reverse<u64>) {
     (b.sent, Reverse(b.bytes.len()), Reverse(b.id))
 }
 
-/// How often each piece is sent: `mult * ceil(log10(members + 1))`, which is the number of digits of `members`.
+/// How often each message is sent: `mult * ceil(log10(members + 1))`, or `mult` times the digits of `members`.
 pub fn retransmit_limit(mult: u32, members: usize) -> u32 {
     mult * members.checked_ilog10().map_or(0, |log| log + 1)
 }
@@ -106,7 +107,7 @@ mod tests {
     use serde_json::Value;
 
     #[test]
-    fn the_limit_is_the_librarys() {
+    fn the_retransmit_limit_matches_memberlist() {
         let tables: Value =
             serde_json::from_str(include_str!("../../tests/vectors/tables.json")).expect("vector is JSON");
         for row in tables["retransmit_limit"].as_array().expect("a list") {
@@ -121,7 +122,7 @@ mod tests {
     /// Goal: order, budget, replacement and limit are those of the real library.
     /// Method: replay its recorded operations; a message's bytes are its id, padded to its length.
     #[test]
-    fn the_queue_behaves_like_the_librarys() {
+    fn the_queue_matches_memberlist() {
         let file: Value = serde_json::from_str(include_str!("../../tests/vectors/broadcast_queue.json"))
             .expect("vector is JSON");
         for case in file["cases"].as_array().expect("a list") {

@@ -11,20 +11,21 @@ use super::{Member, Membership};
 use crate::time::Instant;
 use crate::wire::{Alive, Claim, Ping};
 
-/// Members asked out of turn at once.
+/// The most enquiries that run at once.
 const ENQUIRIES_MAX: usize = 8;
 /// Pings that a member must leave unanswered before another address gets its name.
 const CHALLENGE_PINGS: u32 = 3;
-/// A failed or forgotten member is not asked more often than this because somebody claims that it is alive.
+/// The minimum pause before a peer's claim triggers the same ping or push/pull again.
 pub(super) const ASK_AGAIN: Duration = Duration::from_secs(5);
-/// And one that answers, but for another cluster, this seldom.
+/// The pause before we ping a member again that has moved to another cluster.
 pub(super) const FOREIGN_AGAIN: Duration = Duration::from_secs(60);
-/// Each member is pinged once in a probe interval or so, by anybody, and this often at least.
+/// A node that the cluster knows is pinged about once per probe interval, and at least this often.
 const PING_GAP_MAX: Duration = Duration::from_secs(60);
-/// An exchange of tables with anybody repeats it; in the largest clusters they are six minutes apart.
+/// How long another server's claim to our name counts. Every push/pull repeats the claim, and push/pulls are six
+/// minutes apart in the largest clusters.
 const CLAIM_LIFETIME: Duration = Duration::from_secs(600);
 
-/// A member that was asked out of turn whether it is there.
+/// An enquiry that waits for its ack.
 #[derive(Debug)]
 pub(super) struct Enquiry {
     pub node: Rc<str>,
@@ -43,7 +44,6 @@ impl Enquiry {
         *self.node == *node && matches!(self.purpose, Purpose::Challenge { .. })
     }
 
-    /// As [`Enquiry::challenges`], and a ping was left unanswered.
     fn has_unanswered_challenge(&self, node: &str) -> bool {
         let silent = |left| left < CHALLENGE_PINGS - 1;
         *self.node == *node
@@ -53,11 +53,11 @@ impl Enquiry {
 
 #[derive(Debug)]
 enum Purpose {
-    /// It is failed; is it back?
+    /// Checks whether a failed or forgotten member is back.
     Revival,
-    /// Another address claims its name. Silence gives the name away, if the member's probe fails, too.
+    /// Another address claims the member's name. It gets the name if these pings and a full probe all fail.
     Challenge { pings_left: u32, claim: Box<OwnedAlive> },
-    /// It says itself, at the address where it is known, that it is at this one now.
+    /// The member announced a new address from its old one. Checks that the new one is reachable.
     Move { claim: Box<OwnedAlive> },
 }
 
@@ -85,7 +85,7 @@ impl OwnedAlive {
 }
 
 impl Membership {
-    /// Asks a failed member, because somebody says that it is alive.
+    /// Pings a failed member that a peer reports as alive.
     pub(super) fn ask_whether_back(&mut self, now: Instant, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
         if member.asked_at.is_some_and(|at| now.since(at) < ASK_AGAIN) {
@@ -96,7 +96,7 @@ impl Membership {
         self.enquire(now, node, addr, Purpose::Revival);
     }
 
-    /// One of the failed members, the one that was not asked for the longest, is asked in each round.
+    /// Pings the failed member that has waited longest. This runs in every probe round and heals partitions.
     pub(super) fn ping_failed_member(&mut self, now: Instant) {
         let is_due = |m: &&Member| m.state == State::Dead && m.asked_at.is_none_or(|at| at <= now);
         let failed = self.table.members().iter().filter(is_due);
@@ -108,8 +108,8 @@ impl Membership {
         }
     }
 
-    /// Another address claims the name of a running member: is the old one still there? Direct pings ask at once;
-    /// if the first has no answer the next probe is the member's, which relays or TCP alone may reach from here.
+    /// Another address claims the name of a running member, so this pings the old address. If the first ping fails,
+    /// the member is probed next, because it may be reachable only through relays or TCP.
     pub(super) fn challenge(&mut self, now: Instant, alive: &Alive<'_>) {
         let Some(member) = self.table.get(alive.node) else { return };
         let (node, addr) = (member.name.clone(), member.addr);
@@ -119,15 +119,14 @@ impl Membership {
                 && (before.addr.ip(), before.port) == (claim.addr.ip(), claim.port)
                 && before.incarnation < claim.incarnation
             {
-                *before = claim; // its newest metadata
+                *before = claim; // keep the newest metadata
             }
             return;
         }
         self.enquire(now, node, addr, Purpose::Challenge { pings_left: CHALLENGE_PINGS - 1, claim });
     }
 
-    /// A member that still hears at its address says there that it is at another one now, which may be one that nobody
-    /// reaches: a ping tries it first.
+    /// A member announced the new address `to` from its old one. Pings the new address before switching to it.
     pub(super) fn follow(&mut self, now: Instant, alive: &Alive<'_>, to: SocketAddr) {
         if let Some(claim) = OwnedAlive::new(alive) {
             self.enquiries.retain(|enquiry| !enquiry.challenges(alive.node));
@@ -135,7 +134,7 @@ impl Membership {
         }
     }
 
-    /// If the new address was silent, what the member says of itself counts all the same, but the old address stays.
+    /// Applies the announcement of a move. If the new address did not answer, the member keeps its old one.
     fn follow_to(&mut self, now: Instant, node: &str, claim: &OwnedAlive, answered: bool) {
         let alive = claim.of(node);
         let Some(member) = self.table.get(node).filter(|m| m.state.is_running()) else { return };
@@ -147,7 +146,6 @@ impl Membership {
         }
     }
 
-    /// Asks whether it is back after all.
     pub(super) fn enquire_revival(&mut self, now: Instant, node: Rc<str>, addr: SocketAddr) {
         self.enquire(now, node, addr, Purpose::Revival);
     }
@@ -163,7 +161,6 @@ impl Membership {
         self.enquiries.push(Enquiry { node, addr, seq, deadline, purpose });
     }
 
-    /// Enquiries that nobody answered.
     pub(super) fn expire_enquiries(&mut self, now: Instant) {
         while let Some(at) = self.enquiries.iter().position(|enquiry| enquiry.deadline <= now) {
             let Enquiry { node, addr, purpose, .. } = self.enquiries.swap_remove(at);
@@ -174,7 +171,7 @@ impl Membership {
                     self.reassign_name(now, &node, addr, &claim);
                 }
                 Purpose::Challenge { pings_left, claim } => {
-                    // After the last one they go on, at the same pace, until the probe has decided.
+                    // After the last counted ping, keep pinging until the probe has a result.
                     let pings_left = pings_left.saturating_sub(1);
                     self.enquire(now, node, addr, Purpose::Challenge { pings_left, claim });
                 }
@@ -186,15 +183,14 @@ impl Membership {
         self.table.get(node).is_some_and(|m| m.state == State::Alive)
     }
 
-    /// The index of a member to probe out of turn, since its name is claimed and it did not answer at once. The others
-    /// keep every second probe at least, however many claims there are.
+    /// Returns the index of a member to probe out of turn, because it missed a ping while its name is claimed.
     pub(super) fn challenged(&self) -> Option<usize> {
         let doubted =
             |m: &Member| self.enquiries.iter().any(|enquiry| enquiry.has_unanswered_challenge(&m.name));
         self.table.members().iter().position(|m| m.state == State::Alive && doubted(m))
     }
 
-    /// The old address was silent to everybody: the claim is taken as if the member had been failed before.
+    /// Nobody could reach the old address. Declares the member dead, then accepts the claim.
     fn reassign_name(&mut self, now: Instant, node: &str, silent: SocketAddr, claim: &OwnedAlive) {
         let Some(member) = self.table.get_mut(node).filter(|m| m.addr == silent && m.state.is_running())
         else {
@@ -212,7 +208,7 @@ impl Membership {
         match enquiry.purpose {
             Purpose::Revival => {
                 self.retention.record_answer(&enquiry.node);
-                // It runs, and does not know what we think of it: the exchange makes it refute.
+                // It does not know that we consider it dead. The push/pull makes it refute that.
                 self.sync_with(now, enquiry.addr);
             }
             Purpose::Challenge { .. } => self.ask_for_table(now, &enquiry.node),
@@ -220,7 +216,7 @@ impl Membership {
         }
     }
 
-    /// The member answered, by whatever way: its name stays its own.
+    /// The member answered a probe, so it keeps its name.
     pub(super) fn end_challenge(&mut self, now: Instant, node: &str) {
         let before = self.enquiries.len();
         self.enquiries.retain(|enquiry| !enquiry.challenges(node));
@@ -229,8 +225,8 @@ impl Membership {
         }
     }
 
-    /// It answers, and what it says of itself was not heard: its refutation, or where it is since a restart, if its name is
-    /// claimed from another address while it still hears at the old one.
+    /// Starts a rate-limited push/pull with a member that answers pings but whose alive message we missed. That
+    /// message may be a refutation, or announce a new address after a restart.
     pub(super) fn ask_for_table(&mut self, now: Instant, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
         if member.asked_at.is_none_or(|at| now.since(at) >= ASK_AGAIN) {
@@ -241,24 +237,25 @@ impl Membership {
     }
 }
 
-/// Whether this node is the one that the others know under its name. Whoever does pings it by that, all the time.
+/// Detects that the cluster knows another server under this node's name. The server that the cluster knows is
+/// pinged by that name regularly.
 #[derive(Debug, Default)]
 pub(super) struct OwnName {
     /// When another member pinged this node by its name.
     pinged_at: Option<Instant>,
-    /// Another server was said to have the name, when and where.
+    /// The time and address of the last conflicting claim.
     claimed: Option<(Instant, SocketAddr)>,
 }
 
 impl OwnName {
-    /// By UDP or TCP.
+    /// Records a UDP or TCP ping.
     pub fn pinged(&mut self, now: Instant, ping: &Ping<'_>, own: &str) {
         if *ping.node == *own && *ping.source.node != *own {
             (self.pinged_at, self.claimed) = (Some(now), None);
         }
     }
 
-    /// Counts only if this node is not known by it itself.
+    /// Records a conflicting claim, unless this node was pinged by its name recently.
     pub fn claimed_at(&mut self, now: Instant, addr: SocketAddr) {
         if self.pinged_at.is_none_or(|at| now.since(at) > PING_GAP_MAX) {
             self.claimed = Some((now, addr));

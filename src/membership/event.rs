@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::rc::Rc;
 
-/// What happened in the cluster. Members are named by their names.
+/// What happened in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// New, or back from failed or left.
@@ -16,7 +16,7 @@ pub enum Event {
         node: Rc<str>,
         from: Rc<str>,
     },
-    /// Suspect, and alive after all.
+    /// A suspect refuted the suspicion.
     Recovered {
         node: Rc<str>,
     },
@@ -37,11 +37,11 @@ pub enum Event {
         from: SocketAddr,
         to: SocketAddr,
     },
-    /// Its time was over, or a person said so; it is in the table no more.
+    /// It was removed from the table, by `forget_after`, by an operator, or to make room.
     Forgotten {
         node: Rc<str>,
     },
-    /// Somebody else claims this name.
+    /// Another address claims this name.
     Conflict {
         node: Rc<str>,
         addr: SocketAddr,
@@ -52,23 +52,23 @@ pub enum Event {
         cluster: Box<str>,
         addr: SocketAddr,
     },
-    /// What a failed member had said last came by way of a peer. Serf knows no such event.
+    /// A peer supplied newer tags of a failed member. Serf has no such event.
     LastTags {
         node: Rc<str>,
     },
-    /// A push/pull told of a failed member that was not known here; it is in the table now.
+    /// A push/pull listed an unknown failed member, which is now in the table.
     FoundFailed {
         node: Rc<str>,
     },
-    /// A push/pull showed other tags of this node than it has now: older ones, or those of a former life.
+    /// A push/pull listed this node with different tags. They are outdated, or belong to a previous process.
     OwnSeen {
         meta: Box<[u8]>,
     },
-    /// We were accused and answered.
+    /// This node refuted a claim about itself.
     Refuted {
         incarnation: u32,
     },
-    /// A push/pull that we started did (`None`) or did not work.
+    /// A push/pull ended. One that a peer started is reported only if it failed.
     Synced {
         addr: SocketAddr,
         join: bool,
@@ -79,7 +79,7 @@ pub enum Event {
         host: Box<str>,
         error: Box<str>,
     },
-    /// Of several probes in a row only TCP or other members got through to it.
+    /// Several probes in a row reached the member only by TCP or through relays.
     UdpBlocked {
         node: Rc<str>,
         addr: SocketAddr,
@@ -88,21 +88,21 @@ pub enum Event {
     UdpRestored {
         node: Rc<str>,
     },
-    /// What a person wanted tried is done.
+    /// An operator's ping or join ended.
     Tried {
         id: TryId,
         result: Tried,
     },
-    /// The table is full; this one was refused, or several of the state file.
+    /// The table is full, so this node was refused.
     TableFull {
         node: Rc<str>,
     },
-    /// A query changed the keys, or (`changed` is false) found them as it wants them. They are to be stored; then
-    /// [`Membership::handle_keys_stored`] answers it.
+    /// A query asked for a key change; `changed` is false if there was nothing to do. Store the keys, then call
+    /// [`super::Membership::handle_keys_stored`] to answer the query.
     KeysAsked {
         id: QueryId,
         change: KeyChange,
-        /// Of the key that it is about; see [`crate::wire::crypt::Key::fingerprint`].
+        /// See [`crate::wire::crypt::Key::fingerprint`].
         fingerprint: Box<str>,
         /// The node that asks.
         from: Rc<str>,
@@ -114,17 +114,17 @@ pub enum Event {
         from: Rc<str>,
         error: Box<str>,
     },
-    /// A peer asks for records. Answer with [`Membership::answer_records`].
+    /// A peer asks for records. Answer with [`super::Membership::answer_records`].
     RecordsRequested {
         id: StreamId,
         request: Box<[u8]>,
     },
-    /// The result of [`Membership::request_records`]. `answer` is `None` if the request failed or timed out.
+    /// The result of [`super::Membership::request_records`]. `answer` is `None` if the request failed or timed out.
     RecordsReceived {
         node: Rc<str>,
         answer: Option<Box<[u8]>>,
     },
-    /// [`Membership::leave`] is done; the process may end.
+    /// [`super::Membership::leave`] is complete, and the process may exit.
     LeaveDone,
 }
 
@@ -144,11 +144,11 @@ pub enum Action {
         id: StreamId,
         bytes: Vec<u8>,
     },
-    /// Flush what was sent, then close. Nothing more is heard of this id.
+    /// Flush, then close. Report no more events for this id.
     StreamClose {
         id: StreamId,
     },
-    /// Look the host name up; answer with [`Membership::handle_resolved`].
+    /// Look up the host name; answer with [`super::Membership::handle_resolved`].
     Resolve {
         id: ResolveId,
         host: Box<str>,
@@ -161,12 +161,12 @@ pub enum StreamEvent<'a> {
     /// Our connection is established.
     Connected,
     Data(&'a [u8]),
-    /// The other side closed its direction, or the connection broke (with the reason). The driver has
-    /// dropped its side unless the reason is empty (end of file: it can still be written to).
+    /// The connection broke for this reason, and the driver has dropped it. An empty reason means end of file; the
+    /// stream can then still be written to.
     Closed(&'a str),
 }
 
-/// Why a datagram could not be sent: evidence against this machine rather than the other one.
+/// Why this machine could not send a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SendError {
     Unreachable,
@@ -175,32 +175,29 @@ pub enum SendError {
     Other,
 }
 
-/// Something that a person wants tried: a ping, or a join.
+/// Identifies an operator's ping or join.
 pub type TryId = u32;
 
-/// What came of a try.
+/// The result of an operator's ping or join.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Tried {
     Ping(Box<Pinged>),
-    Join {
-        /// `None`: it worked.
-        error: Option<Box<str>>,
-    },
+    Join { error: Option<Box<str>> },
 }
 
-/// What got through to a member.
+/// The results of pinging a member in all three ways.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pinged {
     pub node: Rc<str>,
     pub addr: SocketAddr,
     pub udp: Answer,
-    /// By way of other members.
+    /// Through other members.
     pub indirect: Answer,
-    /// Whose ack came first.
+    /// The relay whose ack came first.
     pub via: Option<Rc<str>>,
     /// The members that were asked to ping it for us.
     pub relays: Vec<Rc<str>>,
-    /// The time is that of connecting and of the ping.
+    /// Includes the time to connect.
     pub tcp: Answer,
 }
 
@@ -220,7 +217,7 @@ pub enum KeyChange {
 }
 
 impl KeyChange {
-    /// As a part of a name: `keys-install`, …
+    /// The suffix of the log event's name, as in `keys-install`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Install => "install",

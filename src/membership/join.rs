@@ -210,11 +210,11 @@ impl Membership {
         *node.name == *me.name && same_address
     }
 
-    /// Why an exchange joined nobody, though it worked.
+    /// Returns why a completed push/pull does not count as a join.
     ///
-    /// A target of `join` whose members are all refused is not reached: a node with another "cluster" would take itself for
-    /// the only one, and publish itself alone. Nor is one whose name another member has already, as on servers that all kept
-    /// the host name of their image: nobody here would know of it, and its address would be taken out.
+    /// If we refused all of the peer's members, this node would otherwise take itself for the whole cluster and
+    /// publish only itself. If the peer's name belongs to another member, as on servers that kept their image's
+    /// host name, the peer stays unknown here and its address would be removed.
     pub(super) fn join_error(
         &self,
         cause: Cause,
@@ -243,7 +243,7 @@ impl Membership {
         others.all(|node| self.table.get(node.name).is_none()).then_some(REFUSED)
     }
 
-    /// Talks to the next member of the state file of which nothing was heard yet.
+    /// Starts a push/pull with the next member from the state file that has not been heard yet.
     pub(super) fn rejoin_next(&mut self, now: Instant) {
         if self.leaving.is_some() {
             return;
@@ -257,21 +257,20 @@ impl Membership {
         }
     }
 
-    /// The configured join entries that are not this node itself, each with the member that is there, if that is
-    /// known. Left out is one that was reached and whose member advertises another address: that member is in the
-    /// table under its own name.
+    /// Returns the entries of `join` that stand for other servers. It omits those that an operator forgot, and
+    /// those that answered but advertise another address, because their member is already in the table.
     pub fn join_entries(&self) -> impl Iterator<Item = JoinEntry<'_>> {
         self.joins.targets.iter().filter_map(Join::entry)
     }
 
-    /// Whether every configured join target was reached at least once since the start (or is oneself), and everybody
-    /// whom the state file says to run was heard, or has failed.
+    /// Whether every join target was reached at least once, and every running member from the state file was heard
+    /// or has failed.
     pub fn is_joined(&self) -> bool {
         let is_silent = |m: &Member| !m.heard && m.state.is_running();
         !self.joins.targets.iter().any(Join::is_missing) && !self.table.members().iter().any(is_silent)
     }
 
-    /// Takes over what can be changed. A target that stays keeps what is known of it; a new one is joined at once.
+    /// Applies new settings. Existing join targets keep their state, and new ones are tried at once.
     pub fn reconfigure(&mut self, now: Instant, changes: Changeable) {
         self.begin_input(now);
         let Changeable { join, members, allow, forget_after } = changes;
@@ -285,7 +284,7 @@ impl Membership {
     fn set_joins(&mut self, now: Instant, targets: &[Target]) {
         let mut before: Vec<Option<Join>> =
             core::mem::take(&mut self.joins.targets).into_iter().map(Some).collect();
-        // Exchanges under way are for the target at a place of the old list.
+        // Running push/pulls refer to their target by its old index.
         let mut places = vec![None; before.len()];
         for target in targets {
             let known =
@@ -306,9 +305,7 @@ fn prefer_running<'m>(a: Option<&'m Member>, b: Option<&'m Member>) -> Option<&'
     a.into_iter().chain(b).find(|member| member.is_known_to_run()).or(a).or(b)
 }
 
-/// Why a join of oneself is none.
 pub(super) const IS_SELF: &str = "that is this node itself";
-/// Why a lone node is not joined.
 const SAME_NAME: &str = "the node there has this node's name: rename one of them (\"node\")";
 const NAME_TAKEN: &str = "the node there has the name of another member: rename one of them (\"node\")";
 const REFUSED: &str = "it is reachable, but its members were refused: their \"cluster\" differs, they are not in \"allow\", \

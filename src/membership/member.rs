@@ -1,4 +1,4 @@
-//! One member, and the table of them: sorted by name, which is the identity, with the probe order beside it.
+//! The member table and its entries. A member's name is its identity.
 
 use core::cell::Cell;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -11,7 +11,7 @@ use crate::time::Instant;
 use crate::wire::stream::WireState;
 use crate::wire::{Alive, Claim};
 
-/// A member's state (memberlist's names; people see [`State::as_str`]).
+/// A member's state, as memberlist names it. Operators see [`State::as_str`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
     Alive,
@@ -31,13 +31,12 @@ impl State {
         }
     }
 
-    /// Alive or suspect: as far as is known, it runs.
     pub fn is_running(self) -> bool {
         matches!(self, Self::Alive | Self::Suspect)
     }
 }
 
-/// The one that had a member's name before it.
+/// The server that had a member's name before another address took it over.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PreviousOwner {
     /// When the name was taken over.
@@ -48,68 +47,64 @@ pub(super) struct PreviousOwner {
     pub successor: u32,
 }
 
-/// What is known of a member.
+/// One entry of the member table.
 #[derive(Clone, Debug)]
 pub struct Member {
     pub name: Rc<str>,
-    /// Where it is reached.
+    /// Its advertised address.
     pub addr: SocketAddr,
-    /// It says its IPv4 address in the 16-byte mapped form, and its address is passed on so
-    /// (protocol page, 3.7, the verbatim rule).
+    /// It encodes its IPv4 address in 16 bytes. We must forward that form, because memberlist compares the bytes.
     pub(super) mapped: bool,
     pub incarnation: u32,
-    /// The incarnation of its own announcement that `meta` is of. What others claim of it raises only the other one.
+    /// The incarnation of the alive message that carried `meta`. Accusations raise only `incarnation`.
     pub(super) meta_incarnation: u32,
     pub state: State,
-    /// Since when it is in that state.
+    /// When it entered that state.
     pub since: Instant,
-    /// Something of it was heard since this node started: it is not only remembered from the state file.
+    /// It has been reported alive, or has answered, since this process started.
     pub heard: bool,
-    /// When it came back from failed; `None`: it never was, as far as is known.
+    /// When it last came back after failing.
     pub returned: Option<Instant>,
-    /// How this node knows that it is in its state.
     pub(super) source: Source,
     /// The system refused to send the last datagram to it.
     pub(super) unsendable: bool,
     /// Serf-format tags ([`crate::wire::serf::tags`]).
     pub meta: Box<[u8]>,
     pub vsn: [u8; 6],
-    /// It is reached by TCP or by way of others, but its UDP pings go unanswered.
+    /// It is reachable by TCP or through relays, but direct UDP pings go unanswered.
     pub udp_blocked: bool,
-    /// Probes in a row that say otherwise than `udp_blocked`.
+    /// The number of consecutive probes that contradict `udp_blocked`.
     pub(super) udp_streak: u8,
-    /// Who had the name before, if another address took it over.
     pub(super) previous_owner: Option<PreviousOwner>,
-    /// While suspect.
+    /// Set while it is suspect.
     pub(super) suspicion: Option<Box<Suspicion>>,
     /// Serf's Lamport time of the last intent about it.
     pub(super) intent_ltime: u64,
     /// That intent was to leave.
     pub(super) intent_leaves: bool,
-    /// When that was heard. `None` also once it said something since: then it does not leave after all.
+    /// When the leave intent arrived. A newer alive message clears this.
     pub(super) leave_heard: Option<Instant>,
-    /// It left by its own memberlist goodbye. Who is left by Serf's intent alone is dead to memberlist, which lets a
-    /// member refute that.
+    /// It sent its own dead message. A member that left only by a Serf intent is dead to memberlist, not left.
     pub(super) said_goodbye: bool,
-    /// When it was last asked, out of turn, whether it is alive after all.
+    /// When it was last contacted out of turn. A time in the future postpones the next contact.
     pub(super) asked_at: Option<Instant>,
-    /// It ran for this node, and another one's table already had it as failed: who was there then has told people.
+    /// A peer's table listed it as failed while it was running here. So others have already reported the failure.
     pub failed_elsewhere: bool,
 }
 
-/// How something is known of a member, which says whether it is passed on.
+/// Where our knowledge of a member comes from. This decides whether push/pulls include it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
-    /// Something of it was heard, or was not heard any more.
+    /// This node saw it alive.
     Own,
-    /// It ran when the state file was written, and nothing of it was heard since.
+    /// It was running when the state file was written, and has not been heard since.
     File,
-    /// By another's word only.
+    /// A peer listed it as failed.
     Peer,
 }
 
 impl Member {
-    /// A member that is alive since `now`, with its first incarnation and nothing known of it but its address.
+    /// Creates an alive member. The incarnation starts at 1, because memberlist ignores 0.
     pub fn new(name: &str, addr: SocketAddr, now: Instant) -> Self {
         Self {
             name: name.into(),
@@ -167,7 +162,7 @@ impl Member {
         self.state.is_running() && self.heard
     }
 
-    /// Whether `addr` and `port` say the same address in the same bytes as this member's own.
+    /// Compares the encoded address, as memberlist does.
     pub(super) fn has_address(&self, addr: &AddrBytes, port: u16) -> bool {
         self.addr.port() == port && AddrBytes::new(self.addr.ip(), self.mapped).as_slice() == addr.as_slice()
     }
@@ -177,8 +172,8 @@ impl Member {
         AddrBytes::new(self.addr.ip(), self.mapped)
     }
 
-    /// Whether `claim` may be about the one that had this name before, of which there may still be news. A goodbye
-    /// is its own, not the present one's, if it names an incarnation that the present one has not reached.
+    /// Whether `claim` may be late gossip about the previous owner of the name. A goodbye is the previous owner's
+    /// only if the current owner has not reached its incarnation.
     pub(super) fn may_mean_previous_owner(
         &self,
         now: Instant,
@@ -273,7 +268,7 @@ pub(super) struct Table {
     members: Vec<Member>,
     /// The probe order: a permutation of the indexes of `members`.
     ring: Vec<u16>,
-    /// The place in `ring` of the next probe.
+    /// The position of the next probe in `ring`.
     next: usize,
     /// The cached result of [`Table::count_current`], keyed by time and table size.
     current: Cell<Option<((Instant, usize), usize)>>,
@@ -296,7 +291,6 @@ impl Table {
         self.position(name).ok().map(|i| &mut self.members[i])
     }
 
-    /// The member at `addr` that is known to run, and not only remembered, if there is one.
     pub fn running_at(&self, addr: SocketAddr) -> Option<&Member> {
         self.members.iter().find(|m| m.addr == addr && m.is_known_to_run())
     }
@@ -318,7 +312,7 @@ impl Table {
         self.current.set(None);
     }
 
-    /// Adds a member that is not there yet, at a random place of the probe order (SWIM, 4.3).
+    /// Adds a new member at a random position of the probe order, as SWIM prescribes.
     pub fn insert(&mut self, member: Member, rng: &mut Rng) {
         let Err(at) = self.position(&member.name) else { return };
         if at < self.members.len() {
@@ -332,7 +326,7 @@ impl Table {
         self.ring.swap(rng.below(last + 1), last);
     }
 
-    /// Removes the members for which `gone` says so and returns their names.
+    /// Removes the members that match `gone` and returns their names.
     pub fn remove_if(&mut self, mut gone: impl FnMut(&Member) -> bool) -> Vec<Rc<str>> {
         let mut names = Vec::new();
         for at in (0..self.members.len()).rev() {
@@ -350,15 +344,15 @@ impl Table {
         names
     }
 
-    /// The next one to probe for which `wanted` says so. At the end of the order, which is then shuffled
-    /// anew, `wrapped` is true and the walk goes on from the start, once.
+    /// Returns the index of the next member that matches `wanted`, and whether the order wrapped and was
+    /// reshuffled.
     pub fn next_to_probe(
         &mut self,
         rng: &mut Rng,
         wanted: impl Fn(&Member) -> bool,
     ) -> (Option<usize>, bool) {
         let mut wrapped = false;
-        // To the end of this order and once through the next: it may be the same that comes last here and first there.
+        // Search the rest of this order and all of the next, because the shuffle may put the only match anywhere.
         while !self.ring.is_empty() {
             if self.next >= self.ring.len() {
                 if wrapped {
@@ -377,7 +371,7 @@ impl Table {
         (None, wrapped)
     }
 
-    /// Up to `count` different random members for which `wanted` says so.
+    /// Picks up to `count` distinct random members that match `wanted`.
     pub fn pick(&self, rng: &mut Rng, count: usize, wanted: impl Fn(&Member) -> bool) -> Vec<&Member> {
         let mut candidates: Vec<&Member> = self.members.iter().filter(|m| wanted(m)).collect();
         let count = count.min(candidates.len());
@@ -411,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn one_round_of_probes_meets_every_member_once() {
+    fn one_pass_probes_every_member_once() {
         let names = ["e", "b", "a", "d", "c"];
         let (mut table, mut rng) = table(&names);
         table.next = table.ring.len();
@@ -424,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn the_only_one_wanted_is_met_each_time() {
+    fn the_only_candidate_is_probed_every_time() {
         let (mut table, mut rng) = table(&["me", "other"]);
         for _ in 0..100 {
             assert!(table.next_to_probe(&mut rng, |m| &*m.name != "me").0.is_some());
@@ -445,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn a_walk_with_nobody_wanted_ends() {
+    fn the_search_ends_without_a_candidate() {
         let (mut table, mut rng) = table(&["a", "b"]);
         assert_eq!(table.next_to_probe(&mut rng, |_| false).0, None);
         assert_eq!(Table::default().next_to_probe(&mut rng, |_| true), (None, false));
@@ -464,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn mapped_and_plain_ipv4_are_one_address_but_other_bytes() {
+    fn mapped_and_plain_ipv4_are_the_same_address_in_different_bytes() {
         let plain = AddrBytes::parse(&[127, 0, 0, 2]).expect("4 bytes");
         let mapped = AddrBytes::new(plain.ip(), true);
         assert_eq!(mapped.as_slice().len(), 16);

@@ -1,12 +1,22 @@
-//! SWIM with Lifeguard, as memberlist does it, and the Serf layer: who is in the cluster and in what state.
+//! Cluster membership: SWIM with Lifeguard as memberlist implements it, plus the Serf layer. `src/wire/README.md`
+//! describes the protocol and lists where picored deviates from it.
 //!
-//! The protocol is memberlist's; `P n.m` in comments names a section of the protocol page. Where picored differs, on
-//! purpose and without its peers noticing, is listed with the reasons in `deviations.rs`.
+//! [`Membership`] is one state machine. This file has its fields and dispatches its inputs. Each of these files
+//! implements one part of it:
+//!
+//! - `rules`: how alive, suspect and dead messages change the member table
+//! - `probe`, `enquiry`: failure detection, and pings that check a doubtful claim
+//! - `join`, `sync`: finding the cluster, and exchanging tables
+//! - `serf`, `queries`: intents and leaving; user events, queries and key changes
+//! - `operator`: `picored ping` and `picored join`
+//! - `transmit`, `streams`: UDP and TCP
+//! - `saved`: the state file, and other second-hand knowledge
+//!
+//! The other files hold plain data types that do not depend on [`Membership`].
 
 mod awareness;
 mod config;
 mod counters;
-mod deviations;
 mod dissemination;
 mod enquiry;
 mod event;
@@ -51,7 +61,7 @@ pub use rules::NotForgotten;
 pub use saved::{Saved, Saving, stamp};
 pub use target::{IS_THERE, JoinEntry, THIS_MACHINE};
 
-/// The state machine. One input, then drain `poll_transmit`, `poll_action`, `poll_event` until `None`.
+/// The state machine. After each input, drain `poll_transmit`, `poll_action` and `poll_event`.
 pub struct Membership {
     config: Config,
     envelope: Rc<Envelope>,
@@ -83,7 +93,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// Starts alone, with `meta` as own metadata; the first join is due at once.
+    /// Creates a cluster of one, with `meta` as this node's metadata. The first join is due at once.
     pub fn new(config: Config, meta: &[u8], seed: Seed, now: Instant) -> Self {
         let mut rng = Rng::new(seed.rng);
         let envelope = Envelope {
@@ -129,7 +139,7 @@ impl Membership {
         self.finish_input(now);
     }
 
-    // What happened.
+    // Inputs.
 
     pub fn handle_packet(&mut self, now: Instant, from: SocketAddr, packet: &mut [u8]) {
         self.begin_input(now);
@@ -154,8 +164,8 @@ impl Membership {
     }
 
     fn handle_message(&mut self, now: Instant, from: SocketAddr, message: Message<'_>) {
-        // No node has a name that long, and what repeats it would fit no datagram. All other names are checked,
-        // or looked up, before anything is done with them.
+        // We copy these names into outgoing messages, which must fit a datagram. The handlers check all other
+        // names.
         let (repeated, incarnation) = match &message {
             Message::Suspect(claim) | Message::Dead(claim) => (claim.from, claim.incarnation),
             Message::IndirectPing(request) => (request.node, 0),
@@ -180,7 +190,7 @@ impl Membership {
         }
     }
 
-    /// A datagram could not be sent: evidence against this machine rather than against whom it was for.
+    /// A datagram could not be sent. That counts against this machine, not against the recipient.
     pub fn handle_send_error(&mut self, now: Instant, to: SocketAddr, error: SendError) {
         self.begin_input(now);
         self.counters.send_errors += 1;
@@ -213,10 +223,9 @@ impl Membership {
         self.finish_input(now);
     }
 
-    // What the program wants.
+    // Commands and outputs.
 
-    /// New own metadata: told to everybody if it differs. At most [`crate::limits::META_MAX`] bytes; longer
-    /// metadata is not taken.
+    /// Sets this node's metadata and gossips it if it changed. Ignores more than [`limits::META_MAX`] bytes.
     pub fn set_meta(&mut self, now: Instant, meta: &[u8]) {
         self.begin_input(now);
         debug_assert!(meta.len() <= limits::META_MAX, "metadata is checked when the configuration is loaded");
@@ -230,7 +239,6 @@ impl Membership {
         self.finish_input(now);
     }
 
-    /// What to do for membership, besides sending datagrams.
     pub fn poll_action(&mut self) -> Option<Action> {
         queue::pop(&mut self.actions)
     }
@@ -239,12 +247,12 @@ impl Membership {
         queue::pop(&mut self.events)
     }
 
-    /// When [`Membership::handle_timeout`] is to be called at the latest.
+    /// When to call [`Membership::handle_timeout`].
     pub fn next_deadline(&self) -> Option<Instant> {
         self.deadline
     }
 
-    // What is true.
+    // Getters.
 
     /// All members, this node among them, sorted by name.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &Member> {
@@ -255,12 +263,12 @@ impl Membership {
         self.table.get(name)
     }
 
-    /// Lifeguard's local health score, 0 (well) to 7.
+    /// Lifeguard's local health score, from 0 (healthy) to 7.
     pub fn health_score(&self) -> u32 {
         self.prober.awareness.score()
     }
 
-    /// Whether anybody else was heard since the start and runs.
+    /// Whether any other member is known to run.
     pub fn knows_somebody(&self) -> bool {
         self.table.members().iter().any(|m| m.is_known_to_run() && m.name != self.config.node)
     }
@@ -275,12 +283,12 @@ impl Membership {
 
     // Helpers for all parts.
 
-    /// Looks whether we were not running (suspended, starved) since the deadline that we had asked for, before
-    /// anything is changed. Suspects get that time back, and a probe in it proves nothing.
+    /// Runs before every input, and detects that the process was suspended or starved past its deadline. Suspects
+    /// get the lost time back, and outstanding pings are dropped.
     fn begin_input(&mut self, now: Instant) {
         let last_input = core::mem::replace(&mut self.last_input, now);
         let Some(deadline) = self.deadline.take() else { return };
-        // Several inputs may come at once, after one and the same gap.
+        // Count a pause only once, even if several inputs follow it.
         let gap = now.since(deadline.max(last_input));
         if gap <= limits::LATE {
             return;
@@ -294,7 +302,7 @@ impl Membership {
         self.enquiries.clear();
     }
 
-    /// After every input: whatever follows from it that is no message's own business.
+    /// Runs after every input.
     fn finish_input(&mut self, now: Instant) {
         if core::mem::take(&mut self.joins.needs_review) {
             self.review_joins(now);
@@ -304,7 +312,6 @@ impl Membership {
         self.deadline = self.earliest_deadline();
     }
 
-    /// The earliest of all that waits.
     fn earliest_deadline(&self) -> Option<Instant> {
         let suspicions =
             self.table.members().iter().filter_map(|m| m.suspicion.as_ref().map(|s| s.deadline()));
@@ -333,13 +340,13 @@ impl Membership {
             .expect("this node is put into the table at the start and never removed")
     }
 
-    /// memberlist speaks protocol 2 and understands 1 to 5 (P 3.9); the rest is the application's.
+    /// Like memberlist, we speak protocol 2 and understand 1 to 5. The delegate versions are configured.
     fn own_vsn(&self) -> [u8; 6] {
         let [min, max, current] = self.config.delegate_versions;
         [1, 5, 2, min, max, current]
     }
 
-    /// The table's size as memberlist would count it: without those gone for long. A table of suspects asks for it at each.
+    /// The cluster size for memberlist's formulas. It excludes members that have been gone for long.
     fn estimated_members(&self, now: Instant) -> usize {
         self.table.count_current(now, self.config.timing.gossip_to_the_dead)
     }

@@ -1,5 +1,5 @@
-//! Pings that a person asks for: what gets through to a member, and how fast. They are told to nobody else: the
-//! failure detector and the health score know nothing of them.
+//! The pings and joins that an operator requests. These pings affect neither failure detection nor the health
+//! score.
 
 use core::net::{IpAddr, SocketAddr};
 use std::collections::VecDeque;
@@ -34,7 +34,7 @@ impl OperatorRequests {
     }
 }
 
-/// A target that a person wants joined: each of its addresses is tried once.
+/// A running `picored join`. Each address of the target is tried once.
 pub(super) struct OperatorJoin {
     pub id: TryId,
     target: Target,
@@ -44,18 +44,18 @@ pub(super) struct OperatorJoin {
     reached: bool,
     /// Why the last address could not be joined.
     error: Option<Box<str>>,
-    /// Nobody waits for it any more; it is kept while a look-up runs, so that these stay few.
+    /// A cancelled join keeps its slot until its lookup ends, which limits the number of lookups.
     cancelled: bool,
 }
 
-/// A ping that is under way.
+/// A running `picored ping`.
 struct MemberPing {
     id: TryId,
     node: Rc<str>,
     addr: SocketAddr,
     started: Instant,
     deadline: Instant,
-    /// Of the direct ping and of that over TCP.
+    /// The sequence number of both the direct ping and the TCP ping.
     seq: u32,
     relays: Vec<AskedRelay>,
     udp: Option<Answer>,
@@ -64,12 +64,12 @@ struct MemberPing {
     tcp: Option<Answer>,
 }
 
-/// A member that was asked to ping it for us. Each has its own number, so that we know whose answer came.
+/// A relay for an operator's ping. Each has its own sequence number, which identifies its ack.
 struct AskedRelay {
     node: Rc<str>,
     addr: SocketAddr,
     seq: u32,
-    /// It said that it had no answer, or could not be asked.
+    /// It sent a nack, or we could not send to it.
     gave_up: bool,
 }
 
@@ -86,14 +86,13 @@ impl MemberPing {
     }
 }
 
-/// Why the rest of a join is not tried.
 const LEAVES: &str = "this node is leaving and cannot join others";
 
 const NO_ANSWER: &str = "no answer";
 
 impl Membership {
-    /// Pings `node` in every way; what came of it is said with [`Event::Tried`], within [`limits::PING_TIME_MAX`].
-    /// `None`: there is no such member, or [`limits::TRIES_MAX`] tries are under way.
+    /// Pings `node` directly, through relays and by TCP. [`Event::Tried`] follows within [`limits::PING_TIME_MAX`].
+    /// Returns `None` if the member is unknown or [`Membership::may_try`] is false.
     pub fn ping_member(&mut self, now: Instant, node: &str) -> Option<TryId> {
         let (node, addr) = self.table.get(node).map(|m| (m.name.clone(), m.addr))?;
         if !self.may_try() {
@@ -144,7 +143,7 @@ impl Membership {
         picked.into_iter().map(ask).collect()
     }
 
-    /// An ack; false if it answers no ping of a person.
+    /// Returns whether the ack belongs to an operator's ping.
     pub(super) fn ping_answered(&mut self, now: Instant, seq: u32) -> bool {
         for ping in &mut self.operator.pings {
             let took = Answer::Took(now.since(ping.started));
@@ -171,7 +170,7 @@ impl Membership {
         }
     }
 
-    /// A TCP ping of a person was answered, or (`error`) was not.
+    /// A TCP ping ended. Ignored unless it is an operator's.
     pub(super) fn ping_by_tcp_done(&mut self, now: Instant, seq: u32, error: Option<&str>) {
         if let Some(ping) = self.operator.pings.iter_mut().find(|ping| ping.seq == seq) {
             let answer = match error {
@@ -200,7 +199,6 @@ impl Membership {
         }
     }
 
-    /// Pings of a person whose time is over.
     pub(super) fn expire_pings(&mut self, now: Instant) {
         for ping in self.operator.pings.iter_mut().filter(|ping| ping.deadline <= now) {
             for answer in [&mut ping.udp, &mut ping.indirect, &mut ping.tcp] {
@@ -209,7 +207,7 @@ impl Membership {
         }
     }
 
-    /// After every input: says what came of those that are done.
+    /// Reports the pings that have all three results.
     pub(super) fn report_pings(&mut self) {
         while let Some(at) = self.operator.pings.iter().position(MemberPing::is_done) {
             let MemberPing { id, node, addr, relays, udp, indirect, via, tcp, .. } =
@@ -221,7 +219,7 @@ impl Membership {
         }
     }
 
-    /// Nobody waits for it any more: nothing more is said of it.
+    /// Cancels a ping or join. No event follows.
     pub fn cancel_try(&mut self, id: TryId) {
         if self.cancel_operator_join(id) {
             return;
@@ -232,13 +230,13 @@ impl Membership {
         }
     }
 
-    /// Whether [`Membership::ping_member`] would begin one more; see [`Membership::may_join`].
+    /// Whether there is a free slot for [`Membership::ping_member`].
     pub fn may_try(&self) -> bool {
         self.operator.pings.len() + self.operator.joins.len() < limits::TRIES_MAX
     }
 
-    /// Tries `target` once, each of its addresses, and says what came of it with [`Event::Tried`]. It is not
-    /// remembered. `None`: [`Membership::may_join`] says no.
+    /// Tries each address of `target` once, and reports the result with [`Event::Tried`]. The target is not stored.
+    /// Returns `None` if [`Membership::may_join`] is false.
     pub fn join_once(&mut self, now: Instant, target: &Target) -> Option<TryId> {
         if !self.may_join() {
             return None;
@@ -270,8 +268,8 @@ impl Membership {
         Some(id)
     }
 
-    /// Whether [`Membership::join_once`] would begin one more: not while this node leaves. Joins hold their places for
-    /// long, where nobody answers, so one is left to pings.
+    /// Whether [`Membership::join_once`] can start. Unanswered joins hold their slots for long, so one slot is
+    /// reserved for pings.
     pub fn may_join(&self) -> bool {
         self.leaving.is_none() && self.may_try() && self.operator.joins.len() < limits::TRIES_MAX - 1
     }
@@ -295,7 +293,7 @@ impl Membership {
         self.continue_operator_join(now, at);
     }
 
-    /// Goes on with the next address; after the last one, it is over.
+    /// Tries the next address, or ends the join after the last one.
     fn continue_operator_join(&mut self, now: Instant, at: usize) {
         let join = &mut self.operator.joins[at];
         let (id, next) = (join.id, join.untried.pop_front());
@@ -316,7 +314,7 @@ impl Membership {
         }
     }
 
-    /// An exchange that a person wanted is over.
+    /// A push/pull of an operator's join ended.
     pub(super) fn operator_join_tried(&mut self, now: Instant, id: TryId, error: Option<Box<str>>) {
         if error.is_none() {
             self.announce_first_join();
@@ -342,7 +340,6 @@ impl Membership {
         self.events.push_back(Event::Tried { id, result: Tried::Join { error } });
     }
 
-    /// Joins of a person whose time is over.
     pub(super) fn expire_operator_joins(&mut self, now: Instant) {
         while let Some(at) = self.operator.joins.iter().position(|join| join.deadline <= now) {
             self.abandon_streams(None, self.operator.joins[at].id);
@@ -351,7 +348,7 @@ impl Membership {
         }
     }
 
-    /// True if it was one.
+    /// Returns whether `id` is a join.
     fn cancel_operator_join(&mut self, id: TryId) -> bool {
         let Some(at) = self.operator.joins.iter().position(|join| join.id == id) else { return false };
         self.abandon_streams(None, id);

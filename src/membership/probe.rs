@@ -1,5 +1,5 @@
-//! Who still answers: pings, indirect pings, TCP pings (SWIM, sections 3.1 and 4.1; Lifeguard, LHA-Probe;
-//! P 7.4), and relaying other members' pings.
+//! Failure detection with direct, indirect and TCP pings (SWIM, and Lifeguard's LHA-Probe). This file also answers
+//! and relays other members' pings.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -14,13 +14,13 @@ use crate::rng::Rng;
 use crate::time::Instant;
 use crate::wire::{Claim, IndirectPing, Ping, Source};
 
-/// From this PMax on a member answers TCP pings, and from the other one on it sends nacks (P 3.9).
+/// The lowest PMax of a member that answers TCP pings, and of one that sends nacks.
 const TCP_PING_FROM: u8 = 3;
 pub(super) const NACK_FROM: u8 = 4;
-/// Probes in a row after which the way by UDP to a member counts as blocked, or as free again. Lost packets are no
-/// firewall: where one in a hundred is lost, so many pings in a row are in two of ten million probes.
+/// The consecutive probes after which UDP to a member counts as blocked, or as working again. At 1 % packet loss,
+/// this many fail by chance twice in ten million probes.
 const UDP_PROBES: u8 = 4;
-/// A round begins early by at most one part of so many of the interval.
+/// A round may start early by the probe interval divided by this.
 pub(super) const EARLY: u32 = 10;
 
 /// The state of the failure detector.
@@ -77,39 +77,39 @@ impl Prober {
 pub(super) struct Probe {
     node: Rc<str>,
     addr: SocketAddr,
-    /// As it was when the probe began: that is what would be suspected.
+    /// The member's incarnation when the probe began. A suspicion would name this one.
     incarnation: u32,
     seq: u32,
     /// When to try relays and TCP; `None` once that is done.
     ask_others_at: Option<Instant>,
     ends: Instant,
-    /// The ping could not leave this machine: that alone accuses nobody.
+    /// This machine could not send the ping. That alone is no reason for a suspicion.
     send_failed: bool,
-    /// Who was asked to ping it, too, but for those whom nothing could be sent to either.
+    /// The relays that we could send a request to.
     relays: Vec<SocketAddr>,
-    /// The number of the pings by way of relays: whose address an ack comes from does not say whose it is.
+    /// Indirect pings have their own sequence number, because an ack's source address does not show which way it
+    /// came.
     relayed_seq: Option<u32>,
     nacks_wanted: u32,
     nacks: u32,
     tcp_answered: bool,
 }
 
-/// What speaks against this node itself (`interfaces`, section 5, gate 2).
+/// Signs that this node itself has a problem. The self-check rule reads them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Evidence {
     /// Lifeguard's health score.
     pub score: u32,
-    /// Other running members, and to how many of them the system refused to send last.
+    /// The number of other running members. `unsendable` counts those to which the last send failed.
     pub others: usize,
     pub unsendable: usize,
-    /// Probe rounds begun since the start, each with the end of the one before.
+    /// Probe rounds begun since the start.
     pub rounds: u64,
-    /// Another server has this node's name, and the others know that one by it.
+    /// Another server that the cluster knows under this node's name.
     pub namesake: Option<SocketAddr>,
 }
 
-/// A probe that only relays or TCP answered. Until the next one begins the member's own ack may still come, from
-/// far away.
+/// A probe that only relays or TCP answered. A slow direct ack still counts until the next round begins.
 #[derive(Debug)]
 pub(super) struct Missed {
     node: Rc<str>,
@@ -160,8 +160,8 @@ impl Membership {
         }
     }
 
-    /// A packet has woken us, and the next round is not far: it comes now, so that nothing need wake us for it. Rounds
-    /// are so 0.9 to 1 interval apart, and those of a cluster tend to fall together, each ping being another's reason.
+    /// Starts the next round now if it is almost due. A packet has already woken the process, so this saves a
+    /// wake-up. Rounds are therefore 0.9 to 1 interval apart, and the rounds of a cluster tend to align.
     pub(super) fn probe_early(&mut self, now: Instant) {
         let slack = self.config.timing.probe_interval / EARLY;
         let soon = self.prober.next_round <= now + slack;
@@ -170,8 +170,7 @@ impl Membership {
         }
     }
 
-    /// The next member in the order is pinged. One probe at a time: while one still runs (its interval was
-    /// scaled), the round is skipped.
+    /// Starts a round and probes the next member, unless the previous probe is still running.
     fn probe_next(&mut self, now: Instant) {
         self.prober.next_round = now + self.config.timing.probe_interval;
         self.prober.rounds += 1;
@@ -221,7 +220,7 @@ impl Membership {
         });
     }
 
-    /// No answer in time: ask through others, and over TCP.
+    /// The direct ping timed out, so try relays and TCP.
     fn probe_timed_out(&mut self) {
         let Some(probe) = &self.prober.probe else { return };
         let (node, seq, ends, to) = (probe.node.clone(), probe.seq, probe.ends, probe.addr);
@@ -259,7 +258,7 @@ impl Membership {
             self.udp_missed(probe);
             return;
         }
-        // A crashed server may take its route with it; but then others can be asked, and have no answer either.
+        // A crashed server's route may vanish with it. So a send error excuses it only if no relay could be asked.
         if probe.send_failed && probe.relays.is_empty() {
             return;
         }
@@ -277,7 +276,7 @@ impl Membership {
             self.end_challenge(now, &node);
             self.mark_heard(&node);
             if self.table.get(&node).is_some_and(|m| m.state == State::Suspect) {
-                // Where UDP is blocked it hears neither that nor is it heard.
+                // With UDP blocked, only a push/pull can carry the suspicion and its refutation.
                 self.ask_for_table(now, &node);
             }
         } else {
@@ -285,7 +284,7 @@ impl Membership {
         }
     }
 
-    /// Somebody asks whether we are there. Members need not be known to be answered.
+    /// Answers a ping, even from an unknown node.
     pub(super) fn handle_ping(&mut self, now: Instant, from: SocketAddr, ping: &Ping<'_>) {
         self.own_name.pinged(now, ping, &self.config.node);
         if ping.node.is_empty() || *ping.node == *self.config.node {
@@ -305,7 +304,7 @@ impl Membership {
     ) {
         let port = if request.port == 0 { self.config.advertise.port() } else { request.port };
         let target = AddrBytes::parse(request.target).map(|addr| SocketAddr::new(addr.ip(), port));
-        // Only to members: else anybody could have us send packets anywhere (P 9).
+        // Relay only to members, or anybody could make us send packets anywhere.
         let known = |to: &SocketAddr| self.table.members().iter().any(|m| m.addr == *to);
         let target = target.filter(known);
         let requester = self.reply_address(from, &request.source);
@@ -327,14 +326,13 @@ impl Membership {
         });
         match target {
             Some(to) => self.send(Outgoing::Ping { to, node: request.node.into(), seq, suspect: None }),
-            // Silence would say that this node is ill, or the asker: it gets its nack when the time is over, as from
-            // memberlist (net.go, handleIndirectPing), whatever has become of the ping.
+            // Without a nack, the requester would doubt its own health. It gets one at the deadline, as from
+            // memberlist (net.go, handleIndirectPing).
             None => self.counters.refuse(Refusal::NoMember),
         }
     }
 
-    /// An answer to a probe, to a relayed ping, or to an enquiry; else it came too late. Acks are not checked for
-    /// their source (P 7.4), which is why our numbers start at a random one.
+    /// Matches an ack with its ping by sequence number alone, as memberlist does. Late acks are ignored.
     pub(super) fn handle_ack(&mut self, now: Instant, seq: u32) {
         if let Some(probe) =
             self.prober.probe.take_if(|probe| probe.seq == seq || probe.relayed_seq == Some(seq))
@@ -360,8 +358,8 @@ impl Membership {
         }
     }
 
-    /// A suspect that answers has mostly refuted that already; if its word did not come in all this time, it was lost, and is
-    /// not said again. An exchange brings it, or tells the suspect.
+    /// A suspect that answers has usually sent a refutation. If that has not arrived after two intervals, it was
+    /// lost. A push/pull fetches it, or informs the suspect.
     pub(super) fn suspect_answered(&mut self, now: Instant, node: &str) {
         let patience = self.config.timing.probe_interval * 2;
         let is_late = |m: &Member| m.state == State::Suspect && now.since(m.since) >= patience;
@@ -370,7 +368,7 @@ impl Membership {
         }
     }
 
-    /// A relay is well, but the target did not answer it.
+    /// A relay is reachable, but the target did not answer it.
     pub(super) fn handle_nack(&mut self, seq: u32) {
         if let Some(probe) = self.prober.probe.as_mut().filter(|probe| probe.relayed_seq == Some(seq)) {
             probe.nacks = (probe.nacks + 1).min(probe.nacks_wanted);
@@ -379,7 +377,7 @@ impl Membership {
         }
     }
 
-    /// Relayed pings that were not answered: say so, if wanted.
+    /// Sends the requested nacks for relayed pings that timed out.
     pub(super) fn expire_relays(&mut self, now: Instant) {
         while let Some(at) = self.prober.relays.iter().position(|relay| relay.deadline <= now) {
             let relay = self.prober.relays.swap_remove(at);
@@ -403,8 +401,8 @@ impl Membership {
         }
     }
 
-    /// Where an answer goes: to the address that the sender names if that is a member's, else to where the
-    /// packet came from, so that nobody can have our answers sent to a third party (P 9).
+    /// Returns the address that the sender names if it belongs to that member, or else the packet's source. This
+    /// keeps senders from directing our replies at a third party.
     fn reply_address(&self, from: SocketAddr, source: &Source<'_>) -> SocketAddr {
         let named = AddrBytes::parse(source.addr)
             .filter(|_| source.port != 0)
@@ -415,7 +413,7 @@ impl Membership {
         }
     }
 
-    /// The member that asks: as it says itself, else by its address.
+    /// Identifies the sender of a ping by name, or by address if the ping has no name.
     fn pinger(&self, addr: SocketAddr, node: &str) -> Option<Rc<str>> {
         let member = match node {
             "" => self.table.members().iter().find(|m| m.addr == addr),
@@ -429,8 +427,7 @@ impl Membership {
         self.prober.missed = Some(Missed { node: probe.node, seq: probe.seq });
     }
 
-    /// Whether the direct ping of a probe got `through`. Said only when it has changed for good, and once: memberlist
-    /// warns at each probe that TCP alone answers, and says nothing where relays do.
+    /// Records whether a probe's direct ping got `through`, and reports a lasting change once.
     fn note_udp(&mut self, node: &str, through: bool) {
         let Some(member) = self.table.get_mut(node) else { return };
         if member.udp_blocked != through {

@@ -1,19 +1,5 @@
-//! Serf's user events and queries (P 8.2): each is passed on once, and a query that asks this node about the keys,
-//! or whether it is there, is answered.
-//!
-//! Where picored differs from a Serf agent, on purpose and without its peers being worse off:
-//!
-//! - Queries of the application's get the acknowledgement that they want, and no answer.
-//! - In a dispute over a name (`_serf_conflict`) picored says who has it, as an agent does, so that an agent among
-//!   picoreds is not outvoted by silence. Of a name that is not known here an agent sends an empty record, which
-//!   counts against whoever asks; picored sends nothing.
-//! - Answers go to members' addresses only: a query can name any address, and a cluster that answers there is a weapon.
-//! - A query that filters by tags, which takes regular expressions, is passed on and not answered.
-//! - Our answers are not relayed by way of others (`RelayFactor`): a help against loss that nobody counts on. Those of
-//!   others we send on, to members' addresses only.
-//! - Events and queries are passed on if they fit into a packet: Serf's limits of their size are settings of agents.
-//! - Who has just started does not do what was asked before, which may be a recorded packet.
-//! - A ring has [`limits::KEYS_MAX`] keys at most; Serf's has no limit.
+//! Serf's user events and queries. Each is forwarded once. picored acknowledges queries, and answers those about
+//! keys and name conflicts. `src/wire/README.md` lists the differences from a Serf agent.
 
 use core::hash::{Hash, Hasher};
 use core::net::SocketAddr;
@@ -35,19 +21,19 @@ use crate::wire::serf::query::{
     Query, QueryResponse, Record, Relay, Status, UserEvent, key_response, requested_key,
 };
 
-/// Nobody passes a message on for longer than this.
+/// How long another application's message is remembered. No node gossips a message for longer.
 const FOREIGN_TIME: Duration = Duration::from_secs(60);
 
-/// Events and queries: what was seen of them, what is on its way, what waits for an answer.
+/// The events and queries that were seen, are being forwarded, or wait for an answer.
 #[derive(Debug)]
 pub(super) struct Queries {
     seen_events: Seen,
     seen_queries: Seen,
     passed_on_events: Broadcasts,
     passed_on_queries: Broadcasts,
-    /// Another application's messages that were passed on, and when.
+    /// The times and hashes of another application's messages that were forwarded.
     foreign: VecDeque<(Instant, u64)>,
-    /// Those that are answered once the keys are stored.
+    /// Queries that are answered once the keys are stored.
     waiting: VecDeque<Waiting>,
     last_id: QueryId,
 }
@@ -89,7 +75,7 @@ impl Queries {
         self.seen_queries.clock
     }
 
-    /// Another node's clock, out of a push/pull: it stamps what comes next.
+    /// Takes a peer's clock from a push/pull.
     pub fn handle_event_clock(&mut self, ltime: u64) {
         self.seen_events.handle_clock(ltime);
     }
@@ -103,22 +89,22 @@ impl Queries {
         self.passed_on_queries.is_empty() && self.passed_on_events.is_empty()
     }
 
-    /// See [`Broadcasts::take`]. Queries first: somebody waits for them.
+    /// See [`Broadcasts::take`]. Queries go first, because their sender is waiting.
     pub fn take(&mut self, limit: u32, put: &mut impl FnMut(&[u8]) -> bool) {
         self.passed_on_queries.take(limit, &mut *put);
         self.passed_on_events.take(limit, put);
     }
 }
 
-/// A Lamport clock, and what was seen of late.
+/// A Lamport clock with a duplicate filter.
 #[derive(Debug)]
 struct Seen {
     clock: u64,
-    /// Time and identity of the newest.
+    /// The times and ids of the newest messages.
     newest: BTreeSet<(u64, u64)>,
-    /// Nothing is news that is this old.
+    /// Messages at or before this time are ignored.
     floor: u64,
-    /// Another node's clock was told, for the first time since this process began.
+    /// This process has received a peer's clock.
     synced: bool,
 }
 
@@ -129,7 +115,7 @@ impl Default for Seen {
 }
 
 impl Seen {
-    /// Notes it. True if it was not seen before and is not too old to tell.
+    /// Records a message. Returns false if it is a duplicate or too old.
     fn is_news(&mut self, ltime: u64, id: u64) -> bool {
         if ltime >= self.clock {
             self.clock = ltime.saturating_add(1);
@@ -141,7 +127,7 @@ impl Seen {
         if !self.newest.insert((ltime, id)) {
             return false;
         }
-        // What is forgotten must not become news again: else a flood would go round for ever.
+        // Raise the floor when evicting, or a flood of messages would circulate forever.
         if self.newest.len() > limits::SERF_SEEN_MAX
             && let Some((oldest, _)) = self.newest.pop_first()
         {
@@ -153,7 +139,7 @@ impl Seen {
     /// `clock` is the next time that its owner would stamp.
     fn handle_clock(&mut self, clock: u64) {
         if !core::mem::replace(&mut self.synced, true) {
-            // Who just came (back) has nothing to do with what was asked before: it may be a recorded packet.
+            // Ignore everything from before this process joined, because it could be a replayed packet.
             self.floor = self.floor.max(clock.saturating_sub(1));
         }
         self.clock = self.clock.max(clock);
@@ -161,12 +147,12 @@ impl Seen {
 }
 
 impl Membership {
-    /// The keys in use, the one that encrypts first.
+    /// The keys in use. The first one encrypts.
     pub fn keys(&self) -> &KeyRing {
         &self.envelope.keys
     }
 
-    /// Other keys from now on. Between none and some there is no way while others run: false, and nothing changed.
+    /// Replaces the keys. Returns false and changes nothing if that would turn encryption on or off.
     pub fn set_keys(&mut self, now: Instant, keys: KeyRing) -> bool {
         let possible = keys.is_empty() == self.keys().is_empty();
         if possible {
@@ -183,12 +169,12 @@ impl Membership {
         self.envelope = Rc::new(envelope);
     }
 
-    /// `serf event`: nothing to this node, but it carries its share.
+    /// Forwards a `serf event`. picored does not act on it.
     pub(super) fn handle_user_event(&mut self, payload: &[u8], event: &UserEvent<'_>) {
         if !self.fits(payload) || !self.counters.check_lamport_time(event.ltime) {
             return;
         }
-        // Two events at one time differ by what they say.
+        // Events have no id, so their content distinguishes those with the same time.
         let mut hasher = DefaultHasher::new();
         (event.name, event.payload).hash(&mut hasher);
         let id = hasher.finish();
@@ -197,9 +183,8 @@ impl Membership {
         }
     }
 
-    /// A message of another application's, where the cluster is not Serf's. memberlist passes none on: its programs do that
-    /// themselves, each what is news to it, and count on all members to do so (Alertmanager, Loki, Cortex). What comes
-    /// by stream is for this node alone.
+    /// Forwards a gossiped user message in a cluster that does not run Serf. memberlist leaves forwarding to its
+    /// applications, and they rely on every member doing it (Alertmanager, Loki, Cortex).
     pub(super) fn pass_on_foreign(&mut self, now: Instant, payload: &[u8]) {
         if payload.is_empty() || !self.fits(payload) {
             return;
@@ -214,7 +199,7 @@ impl Membership {
         if seen.iter().any(|(_, known)| *known == id) {
             return;
         }
-        // Beyond what is remembered it could go round for ever.
+        // A message that we forward without remembering it could circulate forever.
         if seen.len() >= limits::USER_MESSAGES_MAX {
             return self.counters.refuse(Refusal::UserMessages);
         }
@@ -222,7 +207,7 @@ impl Membership {
         pass_on(&mut self.queries.passed_on_events, 0, id, payload);
     }
 
-    /// Whether a user message goes into one packet; if not, that is counted.
+    /// Whether a user message fits one packet. Counts a refusal if not.
     fn fits(&mut self, payload: &[u8]) -> bool {
         let fits = payload.len() < Builder::default().room(&self.envelope); // the type takes a byte
         if !fits {
@@ -252,20 +237,21 @@ impl Membership {
         }
     }
 
-    /// Where the answers to a query go. Only to a member: else one packet would make all nodes send to anybody.
+    /// Returns where to send the answers. Only members qualify, or one packet could make all nodes send to any
+    /// address.
     fn asker(&self, query: &Query<'_>) -> Option<Asker> {
         let to = self.others_addr(query.addr, query.port)?;
         Some(Asker { to, ltime: query.ltime, query: query.id })
     }
 
-    /// Another member's address, as it came.
+    /// Parses an address, and returns it if it belongs to another member.
     fn others_addr(&self, addr: &[u8], port: u16) -> Option<SocketAddr> {
         let to = SocketAddr::new(AddrBytes::parse(addr)?.ip(), port);
         let is_members = self.table.members().iter().any(|m| m.addr == to && m.name != self.config.node);
         is_members.then_some(to)
     }
 
-    /// Sends it on.
+    /// Forwards another node's query response.
     pub(super) fn handle_relay(&mut self, relay: &Relay<'_>) {
         if let Some(to) = self.others_addr(relay.addr, relay.port)
             && !relay.message.is_empty()
@@ -282,7 +268,7 @@ impl Membership {
             "_serf_remove-key" => KeyChange::Remove,
             "_serf_list-keys" => return self.list_keys(asker),
             "_serf_conflict" => return self.answer_conflict(asker, query.payload),
-            // `_serf_ping` wants the acknowledgement alone.
+            // `_serf_ping` and the application's queries get only the acknowledgement.
             _ => return,
         };
         let from: Rc<str> = name_of(query.source_node).into();
@@ -300,9 +286,9 @@ impl Membership {
         }
     }
 
-    /// Whether they are others now, or why they may not be.
+    /// Returns whether the keys changed.
     fn change_keys(&mut self, change: KeyChange, key: &[u8]) -> Result<bool, Box<str>> {
-        // The query came in the clear then, from anybody.
+        // Without keys, the query was not authenticated.
         if self.envelope.keys.is_empty() {
             return Err(NOT_ENCRYPTED.into());
         }
@@ -319,7 +305,7 @@ impl Membership {
         Ok(changed)
     }
 
-    /// The oldest makes room; its asker hears nothing, as if the answer had been lost.
+    /// Queues a query until the keys are stored. A full queue drops its oldest query without an answer.
     fn wait(&mut self, asker: Asker) -> QueryId {
         let queries = &mut self.queries;
         if queries.waiting.len() >= limits::KEY_QUERIES_MAX {
@@ -331,9 +317,8 @@ impl Membership {
         queries.last_id
     }
 
-    /// The keys that [`Event::KeysAsked`] told of were stored (`Ok`, with a word about it if there is one to say), or
-    /// hold in memory only, and why. This answers the query; its asker counts an `Err` as a failure. What is said
-    /// should be no longer than [`limits::REASON_MAX`].
+    /// Answers the query behind an [`Event::KeysAsked`]. `Ok` means that the keys were stored, and may carry a
+    /// remark. `Err` says why they are only in memory. Keep the text within [`limits::REASON_MAX`].
     pub fn handle_keys_stored(&mut self, now: Instant, id: QueryId, result: Result<&str, &str>) {
         self.begin_input(now);
         if let Some(at) = self.queries.waiting.iter().position(|waiting| waiting.id == id)
@@ -348,7 +333,7 @@ impl Membership {
         self.respond(asker, false, &key_response(result, message, &[]));
     }
 
-    /// All of them fit into an answer: there are [`limits::KEYS_MAX`] at most.
+    /// The list always fits one answer, because there are at most [`limits::KEYS_MAX`] keys.
     fn list_keys(&mut self, asker: Asker) {
         if self.envelope.keys.is_empty() {
             return self.respond_about_keys(asker, false, NOT_ENCRYPTED);
@@ -357,7 +342,7 @@ impl Membership {
         self.respond(asker, false, &response);
     }
 
-    /// `name` is the one that two agents have. Nobody speaks in its own dispute.
+    /// Tells an agent which address owns the disputed `name`. A node does not vote on its own name.
     fn answer_conflict(&mut self, asker: Asker, name: &[u8]) {
         let known = core::str::from_utf8(name).ok().filter(|name| *name != &*self.config.node);
         let Some(member) = known.and_then(|name| self.table.get(name)) else { return };
@@ -401,7 +386,7 @@ fn pass_on(queue: &mut Broadcasts, ltime: u64, id: u64, payload: &[u8]) {
     queue.push(&format!("{ltime} {id}"), &bytes);
 }
 
-/// No node has a longer one.
+/// Replaces an overlong name with an empty one.
 fn name_of(node: &str) -> Box<str> {
     if node.len() <= limits::NAME_MAX { node.into() } else { "".into() }
 }
@@ -411,7 +396,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_remembered_is_bounded_and_what_is_forgotten_is_no_news() {
+    fn the_filter_is_bounded_and_evicted_messages_stay_duplicates() {
         let mut seen = Seen::default();
         let all = || (1..=2_000).map(|n| (1 + n / 10, n));
         assert_eq!(all().filter(|&(ltime, id)| seen.is_news(ltime, id)).count(), 2_000);
@@ -422,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_at_its_end_stays_there() {
+    fn the_clock_saturates() {
         let mut seen = Seen::default();
         assert!(seen.is_news(u64::MAX, 1));
         assert_eq!(seen.clock, u64::MAX);

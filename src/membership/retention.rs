@@ -9,7 +9,7 @@ use super::member::Member;
 use crate::limits;
 use crate::time::Instant;
 
-/// For so long it is known who was forgotten.
+/// How long a tombstone lasts.
 pub(super) const TOMBSTONE_TIME: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Default)]
@@ -20,21 +20,21 @@ pub(super) struct Retention {
     pub tombstones: VecDeque<Tombstone>,
 }
 
-/// A member that was forgotten, by a person's word or since its time was over, as it was last known.
+/// The last known data of a forgotten member. It keeps stale gossip from bringing the member back.
 pub(super) struct Tombstone {
     pub node: Rc<str>,
     pub addr: SocketAddr,
     pub incarnation: u32,
     pub until: Instant,
-    /// When it was last asked whether it is there, since somebody says so.
+    /// When it was last pinged because a peer reported it alive.
     pub asked_at: Option<Instant>,
-    /// It was: what is said of it is believed again.
+    /// It answered that ping, so alive messages about it are accepted again.
     pub answered: bool,
 }
 
 impl Retention {
-    /// Failed, or left while too few others were up, and still published: whoever takes its address away must know it,
-    /// and a person must be able to say that it is to be forgotten.
+    /// Whether `member` is gone but still published. The node that removes its address must know it, and an
+    /// operator must be able to forget it by name.
     pub fn is_kept(&self, member: &Member) -> bool {
         !member.state.is_running() && self.kept.contains(&member.name)
     }

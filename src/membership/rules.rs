@@ -1,4 +1,5 @@
-//! Which news beat which: alive, suspect, dead, and what follows (SWIM, section 4.2; P 7.5).
+//! How alive, suspect and dead messages change the member table (memberlist's state.go), and when members are
+//! forgotten.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -14,8 +15,8 @@ use crate::time::Instant;
 use crate::wire::stream::WireState;
 use crate::wire::{self, Alive, Claim, Message, serf};
 
-/// From a member's leave intent until somebody suspects it: its own steps of leaving (5 s each, P 8.5), the next
-/// probe of it and a slow prober's second try, with as much again.
+/// The longest expected time from a leave intent to the first suspicion. It is twice the sum of the two steps of
+/// leaving (5 s each), the next probe and a slow prober's second attempt.
 const LEAVE_TIME: Duration = Duration::from_secs(30);
 
 /// Why a member is not forgotten.
@@ -29,13 +30,13 @@ pub enum NotForgotten {
 }
 
 impl Membership {
-    /// alive(a): a member says that it is there, with an incarnation that only itself may raise.
+    /// Handles a gossiped alive message (memberlist's aliveNode).
     pub(super) fn handle_alive(&mut self, now: Instant, alive: &Alive<'_>) {
         self.handle_alive_of(now, alive, None);
     }
 
-    /// The same in the table of whoever answers at `from`. If that is the member's address here, it has moved: itself it
-    /// says so, or somebody else is there now.
+    /// Handles an alive message. `from` is the peer whose push/pull reply contained it. If the reply came from the
+    /// member's known address and lists a different one, the member has moved.
     pub(super) fn handle_alive_of(&mut self, now: Instant, alive: &Alive<'_>, from: Option<SocketAddr>) {
         let Some((addr, port)) = self.check_alive(now, alive, from) else { return };
         let to = SocketAddr::new(addr.ip(), port);
@@ -65,15 +66,16 @@ impl Membership {
         } else if known.wire_state() == WireState::Dead
             || (known.state == State::Left && now.since(known.since) > LEAVE_TIME)
         {
-            // Proves nothing, but memberlist, which forgets, would believe it: ask the member itself.
+            // The incarnation proves nothing, but memberlist would have forgotten the member and believe it. So
+            // ask.
             self.ask_whether_back(now, alive.node);
         } else if alive.incarnation == known.incarnation {
             self.mark_heard(alive.node);
         }
     }
 
-    /// Refuses what no real peer sends, or what must not be passed on; and members of another cluster. A member that says
-    /// to be of another one now counts as failed: it may still serve, and has not given up its vote.
+    /// Validates an alive message and returns its address. Refuses malformed messages, addresses outside `allow`,
+    /// and members of another cluster.
     pub(super) fn check_alive(
         &mut self,
         now: Instant,
@@ -98,7 +100,7 @@ impl Membership {
             self.counters.count_bad(wire::Error::Malformed);
             return None;
         };
-        // Of a former life here, in whatever cluster that was: it is outbid.
+        // This describes a previous process of this node. It must be refuted, whatever its cluster was.
         if *alive.node == *self.config.node && self.me().addr == SocketAddr::new(addr.ip(), port) {
             return Some((addr, port));
         }
@@ -133,18 +135,18 @@ impl Membership {
         let (node, me) = (alive.node, self.config.node.clone());
         let known = self.table.get_mut(node).filter(|m| *node != *me && m.has_address(&addr, port));
         if let Some(member) = known {
-            // It answers, and not for this cluster.
+            // It would answer every ping, so ask it less often.
             member.asked_at = Some(now + FOREIGN_AGAIN);
             let incarnation = member.incarnation;
             if member.state.is_running() && (alive.incarnation > incarnation || from == Some(member.addr)) {
-                // Of the life that was here: in the other cluster, which may hear of it, its present one goes on.
+                // Use the old incarnation, so that the claim does no harm if it reaches the other cluster.
                 self.handle_dead(now, &Claim { node, from: &me, incarnation });
             }
         }
     }
 
     fn add(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16) {
-        // memberlist would keep a dead entry for an incarnation of 0; it serves nobody (P 7.5).
+        // memberlist would keep a useless dead entry for incarnation 0.
         if alive.incarnation == 0 {
             return;
         }
@@ -154,7 +156,7 @@ impl Membership {
             return;
         }
         let mut member = Member::new(alive.node, SocketAddr::new(addr.ip(), port), now);
-        // memberlist, too, adds it as dead and lets the alive message wake it up.
+        // Like memberlist, add it as dead and then apply the alive message.
         (member.state, member.incarnation) = (State::Dead, 0);
         member.mapped = addr.is_mapped();
         if let Some(intent) = self.serf.take_buffered(now, alive.node) {
@@ -167,7 +169,7 @@ impl Membership {
         self.apply_alive_as(now, alive, addr, port, returned);
     }
 
-    /// The name goes to another address.
+    /// Moves the name to another address.
     pub(super) fn take_over(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16) {
         let Some(incarnation) = self.table.get(alive.node).map(|known| known.incarnation) else { return };
         self.apply_alive(now, alive, addr, port);
@@ -216,9 +218,10 @@ impl Membership {
         }
     }
 
-    /// Somebody passes on what we are said to have said. `mapped`: whom we asked for its table has our address there as a
-    /// Serf agent writes it, which was here before. Such peers compare the bytes, and would believe nothing that has it
-    /// otherwise (P 3.7, 7.5).
+    /// Refutes an alive message about this node unless it is outdated or correct.
+    ///
+    /// `mapped` means that a peer has our address in the 16-byte form, from a Serf agent that ran here before.
+    /// memberlist compares the bytes and would ignore the 4-byte form, so we adopt the longer one.
     fn alive_about_me(&mut self, alive: &Alive<'_>, mapped: bool) {
         let me = self.me_mut();
         if mapped && !me.mapped {
@@ -232,7 +235,7 @@ impl Membership {
         self.refute(alive.incarnation);
     }
 
-    /// suspect(s): somebody could not reach a member.
+    /// Handles a suspect message (memberlist's suspectNode).
     pub(super) fn handle_suspect(&mut self, now: Instant, claim: &Claim<'_>) {
         let members = self.estimated_members(now);
         let timing = &self.config.timing;
@@ -261,7 +264,8 @@ impl Membership {
         self.events.push_back(Event::Suspected { node: claim.node.into(), from: claim.from.into() });
     }
 
-    /// dead(d): a member's time to refute is over, or (said by itself) it leaves.
+    /// Handles a dead message (memberlist's deadNode). One that a member sends about itself is a goodbye: it has
+    /// left.
     pub(super) fn handle_dead(&mut self, now: Instant, claim: &Claim<'_>) {
         let dead_time = self.config.timing.gossip_to_the_dead;
         let leave_time = self.leave_intent_time(now);
@@ -273,7 +277,7 @@ impl Membership {
             return self.repeat_refutation(claim);
         }
         if member.may_mean_previous_owner(now, claim, dead_time) {
-            // It may be news of the one that had the name before: let the new one refute it. Nobody accuses itself.
+            // Reduce it to a suspicion, which the new owner can refute. The accuser must not be the member itself.
             let me = self.config.node.clone();
             let from = if said_goodbye { &*me } else { claim.from };
             return self.handle_suspect(now, &Claim { from, ..*claim });
@@ -287,11 +291,11 @@ impl Membership {
             self.refute(claim.incarnation);
             return;
         }
-        // Who is about to leave does not contradict; but that it is gone is its own word.
+        // A leaving node does not refute its death. It turns the claim into its own goodbye.
         let me = self.config.node.clone();
         let own = Claim { from: &me, ..*claim };
         let (claim, said_goodbye) = if about_me { (&own, true) } else { (claim, said_goodbye) };
-        // Who said that it leaves and then is silent has left, as Serf sees it (P 8.4): its own word may have been lost.
+        // As in Serf, a member that dies after a leave intent has left. Its goodbye may have been lost.
         let has_announced_it = member.leave_heard.is_some_and(|at| now.since(at) <= leave_time);
         let left = said_goodbye || has_announced_it;
         (member.incarnation, member.said_goodbye) = (claim.incarnation, said_goodbye);
@@ -306,15 +310,14 @@ impl Membership {
         });
     }
 
-    /// How long a member that said that it leaves is taken to have left when it is silent: until the slowest
-    /// suspicion of it is over. After that it has changed its mind, or the intent was an old one.
+    /// How long a leave intent turns a death into a departure: until the slowest suspicion would have ended.
     fn leave_intent_time(&self, now: Instant) -> Duration {
         let timing = &self.config.timing;
         let members = self.estimated_members(now);
         LEAVE_TIME + suspicion::timeout_max(timing.suspicion_mult, members, timing.probe_interval)
     }
 
-    /// Suspects that did not refute in time are declared dead, by us.
+    /// Declares the suspects dead that did not refute in time.
     pub(super) fn expire_suspicions(&mut self, now: Instant) {
         let overdue = |m: &Member| m.suspicion.as_ref().is_some_and(|s| s.deadline() <= now);
         while let Some(member) = self.table.members_mut().iter_mut().find(|m| overdue(m)) {
@@ -325,8 +328,8 @@ impl Membership {
         }
     }
 
-    /// We were accused, or mistaken for a former self: outbid it. `accused` is the incarnation that was meant.
-    /// At the very end of the numbers nothing outbids it; we are believed again when the others have forgotten us.
+    /// Announces an incarnation above `accused`. The number saturates; peers then believe us again only after they
+    /// have forgotten us.
     fn refute(&mut self, accused: u32) {
         let me = self.me_mut();
         me.incarnation = me.incarnation.saturating_add(1);
@@ -339,8 +342,8 @@ impl Membership {
         self.events.push_back(Event::Refuted { incarnation });
     }
 
-    /// We were accused of what we have refuted long ago: whoever says so has missed that, and it is not sent any more.
-    /// memberlist says nothing, and is declared dead by those (deviations.rs).
+    /// Repeats our alive message when an accusation names an old incarnation, because the accuser missed the
+    /// refutation. memberlist stays silent here, and the accuser then declares it dead.
     fn repeat_refutation(&mut self, claim: &Claim<'_>) {
         let me = &*self.config.node;
         if claim.node == me && self.leaving.is_none() && !self.outbox.broadcasts.has(me) {
@@ -359,7 +362,7 @@ impl Membership {
         self.broadcast(&node, &Message::Alive(alive));
     }
 
-    /// Queues news about `subject`, in place of older ones.
+    /// Queues `message` for gossip, replacing any older one about `subject`.
     pub(super) fn broadcast(&mut self, subject: &str, message: &Message<'_>) {
         let mut bytes = Vec::new();
         message.encode(&mut bytes);
@@ -371,14 +374,13 @@ impl Membership {
         match member.state {
             State::Left if member.said_goodbye => *member.name != *self.config.node,
             State::Dead | State::Left => now.since(member.since) >= self.config.timing.reclaim_after,
-            // Whom only the state file has there may have moved since.
+            // A member known only from the state file may have moved since.
             State::Alive | State::Suspect => !member.heard,
         }
     }
 
-    /// Another address claims the name of a member that is not known to be gone. If it is our own, or names are
-    /// to be kept for a time, there is nothing to do but to say so; else the old address is asked whether it is
-    /// still there.
+    /// Reports that another address claims a name that is in use. Challenges the old address, unless the name is
+    /// ours or `reclaim_after` is set.
     fn conflict(&mut self, now: Instant, alive: &Alive<'_>, addr: SocketAddr) {
         self.events.push_back(Event::Conflict { node: alive.node.into(), addr });
         if *alive.node == *self.config.node {
@@ -403,11 +405,11 @@ impl Membership {
         true
     }
 
-    /// What a person says: the failed or left member is forgotten now and not when its time is over. Where `join`
-    /// leads to nobody else, that is not tried any more. Only its being alive brings it back. For [`TOMBSTONE_TIME`]
-    /// a claim of that which says no more than was known is checked: one node that missed its death must not do so.
+    /// Forgets a failed or left member at an operator's request, and stops trying join targets that lead only to
+    /// it. It comes back only if it is really alive; see [`Tombstone`].
     ///
-    /// `Ok`: whether `members` or `join` names it, so that the next start asks for it again. Errors change nothing.
+    /// Returns whether `members` or `join` names it, in which case the next start expects it again. An error
+    /// changes nothing.
     pub fn forget_member(&mut self, now: Instant, node: &str) -> Result<bool, NotForgotten> {
         let member = self.table.get(node).ok_or(NotForgotten::Unknown)?;
         let state = member.state;
@@ -427,8 +429,7 @@ impl Membership {
         Ok(expected)
     }
 
-    /// Whether a claim that a stranger is alive may be older than a person's word to forget it. Then it is asked, as
-    /// [`Membership::ask_whether_back`] does with failed members.
+    /// Returns true if `alive` may be stale gossip about a forgotten member, and pings that member to find out.
     fn check_forgotten(&mut self, now: Instant, alive: &Alive<'_>, addr: SocketAddr) -> bool {
         let tells_nothing_new = |tombstone: &&mut Tombstone| {
             *tombstone.node == *alive.node
@@ -448,16 +449,16 @@ impl Membership {
         true
     }
 
-    /// Whether it was forgotten lately, and was not alive since.
+    /// Whether `node` was forgotten recently and has not come back.
     pub fn is_forgotten(&self, now: Instant, node: &str) -> bool {
         self.retention.tombstones.iter().any(|tombstone| *tombstone.node == *node && now < tombstone.until)
     }
 
-    /// At each end of the probe order: members that have been gone for long leave the table (P 7.7).
+    /// Removes the members that have been gone for `forget_after`. Runs whenever the probe order wraps.
     pub(super) fn forget_old(&mut self, now: Instant) {
         let expired: Vec<Rc<str>> =
             self.table.members().iter().filter(|m| self.is_overdue(now, m)).map(|m| m.name.clone()).collect();
-        // Others may forget them a little later, and must not bring them back until then.
+        // Peers may forget them a little later, and must not bring them back meanwhile.
         for member in expired.iter().filter_map(|node| self.table.get(node)) {
             self.retention.record_forgotten(now, member);
         }
@@ -466,7 +467,7 @@ impl Membership {
         }
     }
 
-    /// Gone for so long that it is to be forgotten.
+    /// Whether `member` is due to be forgotten.
     pub(super) fn is_overdue(&self, now: Instant, member: &Member) -> bool {
         !member.state.is_running()
             && now.since(member.since) > self.config.forget_after
@@ -475,7 +476,7 @@ impl Membership {
             && member.name != self.config.node
     }
 
-    /// Failed members with these names are not forgotten when their time is over; a person may still say so.
+    /// Exempts these members from `forget_after`. An operator can still forget them.
     pub fn set_kept(&mut self, names: Vec<Rc<str>>) {
         self.retention.kept = names;
     }

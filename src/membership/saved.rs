@@ -1,5 +1,4 @@
-//! What membership must know after a restart (`interfaces`, section 6), and what it knows at second hand: from the
-//! state file, or by the word of a peer.
+//! Membership's part of the state file, and members that are known only from that file or from a peer's table.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -16,19 +15,19 @@ use crate::time::{Date, Instant};
 use crate::wire::stream::NodeState;
 use crate::wire::{Alive, base64};
 
-/// Members of the state file that are talked to at once at the start. One that answers tells of all others.
+/// How many members from the state file are contacted at once. One reply lists all the others.
 const REJOINS_AT_ONCE: usize = 2;
 
-/// By so much the file's own date may be older than what it says: so often it is written at least.
+/// The resolution of the file's timestamp. The file is written at least this often.
 pub const STAMP: Duration = Duration::from_secs(3_600);
 
-/// Own incarnation, members with addresses and tags, forgotten names.
+/// The saved state, as it is read.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Saved {
-    /// This node's; 0: unknown.
+    /// This node's incarnation, or 0 if unknown.
     #[serde(default, deserialize_with = "or_default")]
     pub incarnation: u32,
-    /// Unix time, in whole [`STAMP`]s: all this was so then, or later. 0: unknown.
+    /// The Unix time of the contents, rounded down to a [`STAMP`], or 0 if unknown.
     #[serde(default, deserialize_with = "or_default")]
     at: u64,
     #[serde(default, deserialize_with = "or_default")]
@@ -37,7 +36,7 @@ pub struct Saved {
     forgotten: Vec<Forgotten>,
 }
 
-/// A member but this node itself.
+/// A member other than this node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct SavedMember {
     name: Box<str>,
@@ -50,7 +49,7 @@ struct SavedMember {
     said_goodbye: bool,
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     hearsay: bool,
-    /// It failed in that life, whose own state file had it running: see [`Membership::is_passed_on`].
+    /// It was restored as running and failed without being heard; see [`Membership::is_passed_on`].
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
     of_file: bool,
     /// Unix time.
@@ -65,7 +64,7 @@ struct SavedMember {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum SavedState {
-    /// Suspects too: a suspicion does not outlive its observer.
+    /// Includes suspects, because a suspicion does not survive a restart.
     Alive,
     Failed,
     Left,
@@ -81,7 +80,7 @@ struct Forgotten {
     until: u64,
 }
 
-/// What becomes a [`Saved`] in the file: written member by member, so that of a thousand no second table is made.
+/// Serializes like a [`Saved`], without copying the member table first.
 pub struct Saving<'a> {
     membership: &'a Membership,
     now: Instant,
@@ -99,7 +98,7 @@ impl Serialize for Saving<'_> {
             .filter(|tombstone| now < tombstone.until && !tombstone.answered);
         let mut saved = serializer.serialize_struct("Saved", 4)?;
         saved.serialize_field("incarnation", &membership.me().incarnation)?;
-        // As old as the file that some of it is of.
+        // Keep the previous file's timestamp while some entries still rest on that file.
         let of_file = |m: &&Member| membership.is_of_file(now, m);
         let former = membership.file.filter(|_| others.clone().any(|m| of_file(&m)));
         saved.serialize_field("at", &former.map_or(stamp(date.unix(now)), |file| file.at))?;
@@ -113,7 +112,7 @@ impl Serialize for Saving<'_> {
     }
 }
 
-/// A list of which each is made when it is written.
+/// Serializes an iterator as a list.
 struct Each<F>(F);
 
 impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for Each<F> {
@@ -127,7 +126,7 @@ impl Saved {
         or_default(part.0).map_err(|error| error.to_string())
     }
 
-    /// Where the members are that did not leave.
+    /// The addresses of the members that have not left.
     pub fn addrs(&self) -> impl Iterator<Item = SocketAddr> {
         self.members.iter().filter(|member| member.state != SavedState::Left).map(|member| member.addr)
     }
@@ -139,18 +138,18 @@ fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(field: D
 }
 
 impl Membership {
-    /// What a restart must not forget. `date`: for what has an age.
+    /// Returns the state to save. `date` converts instants to Unix time.
     pub fn saved(&self, now: Instant, date: Date) -> Saving<'_> {
         Saving { membership: self, now, date }
     }
 
-    /// Takes up what was saved; right after [`Membership::new`]. Who was running then is taken to run, but counts as
-    /// not heard; each is tried as if it stood in `join`. What makes no sense, or the configuration refuses by now, is
-    /// left out.
+    /// Restores the saved state; call it right after [`Membership::new`]. Members that were running count as alive
+    /// but unheard, and are contacted. Entries that are invalid, or that the configuration now refuses, are
+    /// skipped.
     pub fn restore(&mut self, now: Instant, date: Date, saved: Saved) {
         self.begin_input(now);
         if saved.incarnation > 0 && self.counters.check_incarnation(saved.incarnation) {
-            // Others may know us with the one that was saved.
+            // Peers may still have the saved incarnation.
             self.me_mut().incarnation = saved.incarnation.saturating_add(1);
             self.broadcast_own_alive();
         }
@@ -197,7 +196,7 @@ impl Membership {
         member.since = date.past(saved.since);
         member.returned = saved.returned.map(|unix| date.past(unix));
         member.said_goodbye = saved.said_goodbye;
-        // What was true of the running may not be any more; who had failed when we saw it, had.
+        // A saved `alive` may be outdated, but a failure that we observed remains our own knowledge.
         member.source = match saved.hearsay {
             _ if saved.of_file => Source::File,
             true => Source::Peer,
@@ -210,7 +209,7 @@ impl Membership {
         self.table.insert(member, &mut self.rng);
     }
 
-    /// A member that is known at second hand; `None`: it is known already, or cannot be one.
+    /// Builds a member from second-hand data. Returns `None` if it is invalid or already known.
     fn unheard_member(&mut self, now: Instant, alive: &Alive<'_>) -> Option<Member> {
         if alive.incarnation == 0 || self.table.get(alive.node).is_some() {
             return None;
@@ -225,7 +224,7 @@ impl Membership {
         Some(member)
     }
 
-    /// It is there, and not only remembered.
+    /// Confirms that a member from the state file is running.
     pub(super) fn mark_heard(&mut self, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
         if member.heard || !member.state.is_running() {
@@ -236,8 +235,8 @@ impl Membership {
         self.events.push_back(Event::Joined { node: node.into(), returned: false });
     }
 
-    /// A peer reports a failed member that nobody knows here. memberlist ignores it; here whoever takes an address away
-    /// must know whose it was (`interfaces`, section 5). Not if it was forgotten lately.
+    /// Adds an unknown member that a peer lists as failed, unless it was forgotten recently. memberlist ignores
+    /// such entries, but a node that removes an address must know whose it was.
     pub(super) fn add_failed(&mut self, now: Instant, node: &NodeState<'_>) {
         self.take_last_tags(node);
         if self.is_forgotten(now, node.name) {
@@ -253,7 +252,7 @@ impl Membership {
         if let Some(intent) = self.serf.take_buffered(now, name) {
             (member.intent_ltime, member.intent_leaves) = (intent.ltime, intent.leaves);
             if intent.leaves {
-                member.state = State::Left; // as Serf sees it: it had said that it leaves
+                member.state = State::Left; // as in Serf
             }
         }
         let has_failed = member.state == State::Dead;
@@ -263,8 +262,8 @@ impl Membership {
         }
     }
 
-    /// What a failed member said last may have reached the peer alone, say that it is in maintenance: all must count it
-    /// alike. memberlist leaves the two tables as they are.
+    /// Adopts newer tags of a failed member. Its last update, such as entering maintenance, may have reached only
+    /// the peer, and all nodes must count it the same way. memberlist does not do this.
     fn take_last_tags(&mut self, node: &NodeState<'_>) {
         let Some(member) = self.table.get_mut(node.name) else { return };
         let is_same = AddrBytes::parse(node.addr).is_some_and(|addr| member.has_address(&addr, node.port));
@@ -279,7 +278,7 @@ impl Membership {
         self.events.push_back(Event::LastTags { node: node.name.into() });
     }
 
-    /// A peer's table has an entry for this node. Another one of our name that runs elsewhere is not meant.
+    /// Reports a peer's entry for this node if its tags differ. Ignores a live server elsewhere that has our name.
     pub(super) fn see_own_tags(&mut self, node: &NodeState<'_>) {
         let me = self.me();
         let is_here = AddrBytes::parse(node.addr).is_some_and(|addr| me.has_address(&addr, node.port));
@@ -289,9 +288,9 @@ impl Membership {
         }
     }
 
-    /// Whether others are told of it. By another's word only, it would be remembered for ever because everybody was told
-    /// by the other. Who ran when the state file was written and has failed since may have been forgotten meanwhile: it
-    /// is told of as long as whoever forgot it still knows that.
+    /// Whether push/pulls include `member`. Members learned from a peer are omitted, or two nodes would remind each
+    /// other of them forever. A restored member that then failed may have been forgotten by the others meanwhile,
+    /// so it is included only while their tombstones would still exist.
     pub(super) fn is_passed_on(&self, now: Instant, member: &Member) -> bool {
         match member.source {
             Source::Own => true,
@@ -306,12 +305,12 @@ impl Membership {
     }
 }
 
-/// As [`Saved::at`] has it: what does not change is not written because time passes, but for this.
+/// Rounds a time down for [`Saved::at`], so that the passing of time alone rarely changes the file.
 pub fn stamp(unix: Duration) -> u64 {
     unix.as_secs() / STAMP.as_secs() * STAMP.as_secs()
 }
 
-/// Of the state file that this life began with.
+/// The age of the state file that this process started with.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct File {
     /// [`Saved::at`]
@@ -321,7 +320,7 @@ pub(super) struct File {
 }
 
 impl File {
-    /// `None`: its age is unknown, as its date is, or that is still to come; or it is too old.
+    /// Returns `None` if the timestamp is missing, in the future, or older than a tombstone lasts.
     fn new(now: Instant, date: Date, at: u64) -> Option<Self> {
         let age = date.unix(now).checked_sub(Duration::from_secs(at)).filter(|_| at > 0)?;
         Some(Self { at, counts_until: now + TOMBSTONE_TIME.checked_sub(age)? })
@@ -362,9 +361,9 @@ impl Forgotten {
         }
     }
 
-    /// `None`: its time is over.
+    /// Returns `None` if the tombstone has expired.
     fn tombstone(self, now: Instant, date: Date) -> Option<Tombstone> {
-        // Set back, the clock must not make it last for ever.
+        // Cap the time, in case the clock was set back.
         let left = date.left(self.until).min(TOMBSTONE_TIME);
         let Self { name: node, addr, incarnation, .. } = self;
         let until = now + left;

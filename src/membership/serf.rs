@@ -1,5 +1,5 @@
-//! The Serf layer: intents with Lamport times, its part of a push/pull, and leaving so that Serf calls it
-//! left and not failed (P 8.2 to 8.5). Events and queries are in `queries`.
+//! The Serf layer: join and leave intents, Serf's part of a push/pull, and leaving gracefully. Events and queries
+//! are in `queries.rs`.
 
 use core::time::Duration;
 use std::collections::{BTreeSet, VecDeque};
@@ -13,31 +13,30 @@ use crate::time::Instant;
 use crate::wire::serf::{SerfMessage, UserState};
 use crate::wire::{self, Claim, Message};
 
-/// The intent and the dead message must not be worked off in the wrong order by a receiver that takes the
-/// newest first (P 8.5).
+/// The minimum time between the leave intent and the dead message. memberlist processes its queue newest first.
 const INTENT_LEAD: Duration = Duration::from_millis(300);
-/// The intent's own time, and the dead message's (Serf: `BroadcastTimeout`).
+/// The time limit for gossiping the intent, and again for the dead message (Serf: `BroadcastTimeout`).
 const STEP_MAX: Duration = Duration::from_secs(5);
-/// Answering goes on for so long after the dead message (Serf: `LeavePropagateDelay`).
+/// How long pings are still answered after the dead message (Serf: `LeavePropagateDelay`).
 const LINGER: Duration = Duration::from_secs(1);
-/// How often a step looks whether its news are out.
+/// How often a step of leaving checks whether its message has been sent.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Members that are told of our leaving by stream, too, which is reliable.
+/// How many members also get the leave intent by TCP, which is reliable.
 const LEAVE_STREAMS: usize = 3;
 
-/// An intent about a member that is not known is kept for so long (Serf: `RecentIntentTimeout`).
+/// How long an intent about an unknown member is kept (Serf: `RecentIntentTimeout`).
 const BUFFERED_TIME: Duration = Duration::from_secs(300);
 
 /// An intent that came before its member.
 pub(super) struct Intent {
     node: Rc<str>,
     pub ltime: u64,
-    /// It is to leave, not to join.
+    /// True for a leave intent, false for a join intent.
     pub leaves: bool,
     pub heard: Instant,
 }
 
-/// The Lamport clock and the intents on their way.
+/// The Lamport clock and the queued intents.
 pub(super) struct Serf {
     /// Whether the cluster's application is Serf: plain memberlist programs have other user messages.
     active: bool,
@@ -46,7 +45,7 @@ pub(super) struct Serf {
     pub broadcasts: Broadcasts,
     /// The newest intents about members that are not known (yet).
     buffered: VecDeque<Intent>,
-    /// Time of the own last join intent.
+    /// The Lamport time of our last join intent, or 0.
     own_join: u64,
 }
 
@@ -115,7 +114,7 @@ impl Serf {
         self.buffered.retain(|intent| now.since(intent.heard) <= BUFFERED_TIME);
     }
 
-    /// Remembers the newest intent about a stranger. True if it is news.
+    /// Keeps the newest intent about an unknown member. Returns whether this one is new.
     fn buffer(&mut self, now: Instant, node: &str, ltime: u64, leaves: bool) -> bool {
         self.expire_buffered(now);
         let known =
@@ -139,8 +138,8 @@ impl Serf {
         self.broadcasts.push(node, &bytes);
     }
 
-    /// Our part of a push/pull; nothing where the application is not Serf. A member that left without an intent, as
-    /// bare memberlist programs do, is failed to Serf's agents (P 8.4); named here it would be left to some of them.
+    /// Encodes Serf's part of a push/pull, which is empty without Serf. Members that left without an intent are not
+    /// listed as left: Serf agents consider them failed, and listing them would make the agents disagree.
     pub fn encode_user_state(&self, members: &[Member], queries: &Queries) -> Vec<u8> {
         let mut out = Vec::new();
         if self.active {
@@ -166,7 +165,7 @@ impl Serf {
 }
 
 impl Membership {
-    /// A user message: what is news is noted and passed on; what is not known here is somebody else's.
+    /// Dispatches a Serf message. Unknown types are ignored.
     pub(super) fn handle_user(&mut self, now: Instant, payload: &[u8]) {
         if !self.serf.active {
             return;
@@ -195,7 +194,7 @@ impl Membership {
         }
         self.serf.witness(ltime);
         if leaves && *node == *self.config.node && self.leaving.is_none() {
-            // Somebody says that we leave: say that we are there.
+            // Refute a false leave intent about this node.
             if ltime >= self.serf.own_join {
                 self.announce_join();
             }
@@ -206,7 +205,8 @@ impl Membership {
         }
     }
 
-    /// True if it is news. A leave intent about a failed member makes it left, as Serf's force-leave does.
+    /// Returns whether the intent is new. A leave intent turns a failed member into a left one, like `serf
+    /// force-leave`.
     fn note_intent(&mut self, now: Instant, node: &str, ltime: u64, leaves: bool) -> bool {
         let Some(member) = self.table.get_mut(node) else {
             return self.serf.buffer(now, node, ltime, leaves);
@@ -224,7 +224,7 @@ impl Membership {
         true
     }
 
-    /// What a Serf agent adds to a push/pull (P 8.3).
+    /// Merges Serf's part of a push/pull.
     pub(super) fn handle_user_state(&mut self, now: Instant, bytes: &[u8]) {
         if !self.serf.active || bytes.is_empty() {
             return;
@@ -250,8 +250,8 @@ impl Membership {
             if !self.counters.check_lamport_time(ltime) {
                 continue;
             }
-            // These count as intents, and the time of an intent is always witnessed (P 8.4): else each exchange
-            // would raise that of a left member beyond all clocks, and its return would be old news.
+            // Witness these like any intent. Otherwise each push/pull would raise a left member's time further
+            // beyond all clocks, and its next join intent would look outdated.
             self.serf.witness(ltime);
             if *node != *self.config.node {
                 self.note_intent(now, node, ltime, left);
@@ -261,14 +261,14 @@ impl Membership {
         }
     }
 
-    /// After the first join that worked. Later ones find a cluster that knows us.
+    /// Sends a join intent after the first successful join only.
     pub(super) fn announce_first_join(&mut self) {
         if self.serf.own_join == 0 {
             self.announce_join();
         }
     }
 
-    /// Says, in Serf's terms, that this node is there (P 8.5, 2).
+    /// Gossips a join intent for this node.
     fn announce_join(&mut self) {
         if !self.serf.active || self.leaving.is_some() {
             return;
@@ -283,7 +283,7 @@ impl Membership {
 
     // Leaving.
 
-    /// Says goodbye: Serf's intent first, then memberlist's dead message. Ends with [`Event::LeaveDone`].
+    /// Leaves the cluster: sends Serf's intent, then memberlist's dead message. Ends with [`Event::LeaveDone`].
     pub fn leave(&mut self, now: Instant) {
         self.begin_input(now);
         if self.leaving.is_none() {
@@ -348,7 +348,6 @@ impl Membership {
         });
     }
 
-    /// Whether anybody else runs.
     fn has_running_peers(&self) -> bool {
         self.table.members().iter().any(|m| m.state.is_running() && m.name != self.config.node)
     }

@@ -1,4 +1,4 @@
-//! Full exchanges over TCP: join, periodic anti-entropy, and the streams that carry them (P 6, 7.6, 7.8).
+//! TCP streams. Each carries one request and at most one reply: a push/pull, a ping, a user message or records.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -26,9 +26,9 @@ enum Purpose {
     Accepted,
     /// We exchange tables.
     PushPull { cause: Cause },
-    /// We ask whether it answers over TCP.
+    /// We send a TCP ping.
     Ping { seq: u32 },
-    /// We tell something and expect no answer.
+    /// We send a user message, which has no reply.
     User,
     /// We ask this member for records.
     Records { node: Rc<str> },
@@ -37,15 +37,15 @@ enum Purpose {
 /// Why tables are exchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// With a member, to be of one mind.
+    /// To bring our table and a member's into agreement.
     Member,
-    /// Once more with a suspect: what it says to being one.
+    /// To fetch the refutation of a suspect that has just learned of the suspicion.
     Refutation,
-    /// The join target of this index is tried.
+    /// To join the target with this index.
     Target(usize),
-    /// A person wants it joined.
+    /// For `picored join`.
     Operator(TryId),
-    /// The state file has a member there.
+    /// To rejoin a member from the state file.
     Restored,
 }
 
@@ -62,9 +62,9 @@ struct Stream {
     purpose: Purpose,
     deadline: Instant,
     reader: Reader,
-    /// What to say once connected.
+    /// The bytes to send once connected; empty afterwards.
     request: Vec<u8>,
-    /// What to read it with, if keys were removed after it was opened.
+    /// The old and new keys, if they changed after the stream was opened.
     envelope: Option<Rc<Envelope>>,
 }
 
@@ -80,7 +80,7 @@ impl Streams {
         self.open.iter().map(|stream| stream.deadline)
     }
 
-    /// What was opened before keys were removed is read with them to its end.
+    /// Lets open streams go on decrypting with keys that are being removed.
     pub fn keep_keys(&mut self, before: &Rc<Envelope>, now: &Envelope) {
         for stream in &mut self.open {
             let known = &stream.envelope.as_ref().unwrap_or(before).keys.keys;
@@ -91,7 +91,7 @@ impl Streams {
         }
     }
 
-    /// The join targets have other places now.
+    /// Updates the indexes of the join targets after the list changed.
     pub fn move_joins(&mut self, place: impl Fn(usize) -> Option<usize>) {
         for stream in &mut self.open {
             if let Purpose::PushPull { cause } = &mut stream.purpose
@@ -102,8 +102,8 @@ impl Streams {
         }
     }
 
-    /// Whether the stream at `at` may take so many bytes more. Those that others opened leave room for our own, or four of
-    /// them, half full, would keep us from every table.
+    /// Whether the stream at `at` may buffer `more` bytes. Incoming streams must leave room for one of ours, or a
+    /// few stalled peers could block all our push/pulls.
     fn has_room(&self, at: usize, more: usize) -> bool {
         let held = |(i, stream): (usize, &Stream)| match i == at {
             true => stream.reader.held_with(more),
@@ -131,7 +131,7 @@ impl Streams {
 }
 
 impl Membership {
-    /// A connection came in; `None`: refuse it.
+    /// Registers an incoming connection. Returns `None` if the driver must close it.
     pub fn accept_stream(&mut self, now: Instant, from: SocketAddr) -> Option<StreamId> {
         self.begin_input(now);
         let full = self.streams.accepted() >= limits::STREAMS_MAX - limits::OWN_STREAMS;
@@ -146,7 +146,7 @@ impl Membership {
         id
     }
 
-    /// A connection came in for which there is no room: it is counted only.
+    /// Counts an incoming connection that was refused.
     pub fn refuse_stream(&mut self, from: SocketAddr) {
         match self.is_allowed(from.ip()) {
             true => self.counters.refuse(Refusal::Streams),
@@ -154,7 +154,6 @@ impl Membership {
         }
     }
 
-    /// Whom a stream is with.
     pub fn stream_peer(&self, id: StreamId) -> Option<SocketAddr> {
         self.streams.open.iter().find(|stream| stream.id == id).map(|stream| stream.peer)
     }
@@ -178,7 +177,7 @@ impl Membership {
         }
     }
 
-    /// Starts a TCP ping (P 6.2), to be answered until `deadline`; false if there is no stream left.
+    /// Starts a TCP ping. Returns false if no stream is free.
     pub(super) fn tcp_ping(&mut self, to: SocketAddr, node: &str, seq: u32, deadline: Instant) -> bool {
         let addr = self.me().addr_bytes();
         let source = source(&self.config, &addr);
@@ -187,7 +186,7 @@ impl Membership {
         self.open_stream(to, Purpose::Ping { seq }, request, deadline)
     }
 
-    /// Sends a user message by stream (P 6.3).
+    /// Sends a user message by TCP.
     pub(super) fn send_user(&mut self, now: Instant, to: SocketAddr, payload: &[u8]) {
         let mut request = Vec::new();
         stream::encode_user(payload, &mut request);
@@ -222,8 +221,8 @@ impl Membership {
         self.finish_input(now);
     }
 
-    /// Exchanges tables with the node at `to`, from which something was just heard. A connection to it that has
-    /// not come about for a while was begun when it could not be reached, and is not waited for.
+    /// Starts a push/pull with `to` unless one is running. An attempt that has been connecting for a while does not
+    /// count, because it probably began when the peer was unreachable.
     pub(super) fn sync_with(&mut self, now: Instant, to: SocketAddr) {
         let tcp_timeout = self.config.timing.tcp_timeout;
         let hangs = |s: &Stream| !s.request.is_empty() && s.deadline + RETRY_MIN <= now + tcp_timeout;
@@ -233,7 +232,7 @@ impl Membership {
         }
     }
 
-    /// Opens an exchange of tables; false if there is no stream left.
+    /// Starts a push/pull. Returns false if no stream is free.
     pub(super) fn push_pull(&mut self, now: Instant, to: SocketAddr, cause: Cause) -> bool {
         let request = self.encode_table(now, cause.is_join());
         let deadline = now + self.config.timing.tcp_timeout;
@@ -307,7 +306,7 @@ impl Membership {
         }
     }
 
-    /// The other side has said all it had to say.
+    /// Handles a complete request or reply.
     fn stream_complete(&mut self, now: Instant, at: usize, received: &Received) {
         let message = match received.message() {
             Ok(message) => message,
@@ -343,11 +342,11 @@ impl Membership {
         }
     }
 
-    /// Answers what another node asks on a stream that it opened.
+    /// Handles the request on an incoming stream.
     fn serve(&mut self, now: Instant, at: usize, message: StreamMessage<'_>) {
         match message {
             StreamMessage::PushPull(table) => {
-                // The answer is the table as it was before (P 6.1).
+                // Like memberlist, reply before merging.
                 let reply = self.encode_table(now, table.join);
                 self.reply(at, &reply);
                 let Stream { peer: addr, .. } = self.close_stream(at);
@@ -393,7 +392,7 @@ impl Membership {
         let stream = self.close_stream(at);
         match stream.purpose {
             Purpose::PushPull { cause } => {
-                // Who takes what is said, and then hangs up: so do memberlist's programs with another label.
+                // A peer that accepts the request and hangs up is reachable. memberlist does that on a wrong label.
                 let is_there = stream.request.is_empty() && reason != NO_ANSWER;
                 let error = if is_there { format!("{IS_THERE} {reason}") } else { reason.into() };
                 self.push_pull_done(now, stream.peer, cause, Some(error.into()));
@@ -404,7 +403,7 @@ impl Membership {
         }
     }
 
-    /// Closes the streams of something that a person gave up: a ping's, by its number, and a join's.
+    /// Closes the streams of an operator's request. `ping` is the ping's sequence number.
     pub(super) fn abandon_streams(&mut self, ping: Option<u32>, join: TryId) {
         let is_its = |stream: &Stream| match stream.purpose {
             Purpose::Ping { seq } => ping == Some(seq),

@@ -1,11 +1,10 @@
-//! How long a suspect member has to refute: the timeout that shrinks as others confirm
-//! (Lifeguard, LHA-Suspicion; protocol page, 7.5.1).
+//! The time a suspect has to refute. It shrinks as other members confirm the suspicion (Lifeguard's LHA-Suspicion).
 
 use core::time::Duration;
 
 use crate::time::Instant;
 
-/// Accusers remembered: the first, and the confirmations that count. `suspicion_mult` is small.
+/// The most accusers that are remembered. Usual values of `suspicion_mult` need far fewer.
 const ACCUSERS_MAX: usize = 16;
 
 /// One running suspicion.
@@ -16,17 +15,17 @@ pub struct Suspicion {
     max: Duration,
     /// Confirmations that shorten the timeout.
     wanted: u32,
-    /// Who accused, the first one included.
+    /// The accusers, including the first.
     accusers: Vec<Box<str>>,
     deadline: Instant,
 }
 
 impl Suspicion {
-    /// Starts a suspicion, first raised by `from`. `members` is the table's size, oneself included.
+    /// Starts a suspicion raised by `from`. `members` is the cluster size, including this node.
     pub fn new(now: Instant, from: &str, members: usize, mult: u32, probe_interval: Duration) -> Self {
         let min = timeout_min(mult, members, probe_interval);
         let mut wanted = mult.saturating_sub(2);
-        // With fewer than that many others there is nobody to wait for.
+        // The cluster is too small to supply that many confirmations.
         if members.saturating_sub(2) < wanted as usize {
             wanted = 0;
         }
@@ -35,7 +34,7 @@ impl Suspicion {
         Self { started: now, min, max, wanted, accusers: vec![from.into()], deadline: now + timeout }
     }
 
-    /// `from` accuses, too. True if that is news worth passing on.
+    /// Adds `from` as an accuser. Returns whether the confirmation counted and should be gossiped.
     pub fn confirm(&mut self, from: &str) -> bool {
         let confirmations = self.confirmations();
         if confirmations >= self.wanted
@@ -54,13 +53,13 @@ impl Suspicion {
         self.deadline
     }
 
-    /// Time passed in which this node was not running: it does not count against the suspect.
+    /// Extends the timeout by a time in which this process was not running.
     pub fn postpone(&mut self, gap: Duration) {
         self.started += gap;
         self.deadline += gap;
     }
 
-    /// Confirmations that counted; the first accuser is none.
+    /// The first accuser does not count as a confirmation.
     pub fn confirmations(&self) -> u32 {
         (self.accusers.len() as u32).saturating_sub(1)
     }
@@ -74,7 +73,7 @@ impl Suspicion {
 /// memberlist's `SuspicionMaxTimeoutMult`, the same in all its profiles.
 const TIMEOUT_MAX_MULT: u32 = 6;
 
-/// The timeout while confirmations are wanted and none came: the longest of a cluster of `members`.
+/// The timeout before any of the wanted confirmations has arrived.
 pub fn timeout_max(mult: u32, members: usize, probe_interval: Duration) -> Duration {
     timeout_min(mult, members, probe_interval) * TIMEOUT_MAX_MULT
 }
@@ -110,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_timeout_is_the_librarys() {
+    fn the_shortest_timeout_matches_memberlist() {
         let tables = tables();
         for row in tables["suspicion_timeout_min"].as_array().expect("a list") {
             let n = row["n"].as_u64().expect("a number") as usize;
@@ -121,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_remaining_time_is_the_librarys() {
+    fn the_remaining_time_matches_memberlist() {
         let tables = tables();
         let rows = tables["suspicion_remaining"].as_array().expect("a list");
         assert!(rows.len() > 40);
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn three_members_wait_for_nobodys_confirmation() {
+    fn a_cluster_of_three_needs_no_confirmations() {
         let suspicion = Suspicion::new(Instant::ZERO, "a", 3, 4, Duration::from_secs(1));
         assert_eq!(suspicion.deadline(), Instant::ZERO + Duration::from_secs(4));
     }

@@ -35,10 +35,10 @@ impl SyncSchedule {
 }
 
 impl Membership {
-    /// At its interval, one random member (P 7.8).
+    /// Starts a push/pull with a random member and schedules the next one.
     pub(super) fn periodic_push_pull(&mut self, now: Instant) {
         let interval = push_pull_scale(self.config.timing.push_pull_interval, self.estimated_members(now));
-        // Those that started together shall not all do so together from now on.
+        // A random first pause spreads out nodes that started together.
         let is_first = core::mem::replace(&mut self.sync.is_first, false);
         let pause = if is_first { self.rng.duration_below(interval) } else { interval };
         self.sync.next_at = now + pause;
@@ -49,9 +49,8 @@ impl Membership {
         }
     }
 
-    /// The whole table as one message. Left out are members that memberlist would have forgotten and whose versions
-    /// could spoil the exchange for others; those known at second hand ([`Membership::is_passed_on`]); and those that
-    /// are to be forgotten.
+    /// Encodes the table as a push/pull. It omits second-hand members ([`Membership::is_passed_on`]), members due
+    /// to be forgotten, and long-gone members whose versions could make the peer reject the table.
     pub(super) fn encode_table(&self, now: Instant, join: bool) -> Vec<u8> {
         let dead_time = self.config.timing.gossip_to_the_dead;
         let own = self.own_vsn();
@@ -78,7 +77,7 @@ impl Membership {
         out
     }
 
-    /// Takes over what another table knows better (P 7.6). An error changes nothing. `from`: where that was asked for.
+    /// Merges a peer's table. `from` is the peer's address if we opened the stream. An error changes nothing.
     pub(super) fn merge(
         &mut self,
         now: Instant,
@@ -88,7 +87,7 @@ impl Membership {
         self.verify_versions(now, table)?;
         let believed = table.nodes.iter().filter(|node| self.counters.check_incarnation(node.incarnation));
         let mut believed: Vec<&NodeState<'_>> = believed.collect();
-        // memberlist sends them in no order; in the table's own, a thousand new ones take their places without moving others.
+        // memberlist sends them unordered. In name order, inserting many new members moves few entries.
         believed.sort_by_key(|node| node.name);
         let me = self.config.node.clone();
         for node in &believed {
@@ -99,7 +98,7 @@ impl Membership {
             match node.state {
                 WireState::Alive => self.handle_alive_of(now, &node.as_alive(), from),
                 WireState::Left => self.handle_dead(now, &Claim { from: node.name, ..accuse }),
-                // A death by hearsay is only a suspicion.
+                // As in memberlist, a death in a peer's table only starts a suspicion.
                 WireState::Dead | WireState::Suspect => {
                     if let Some(member) = self.table.get_mut(node.name) {
                         member.failed_elsewhere |= node.state == WireState::Dead && member.state.is_running();
@@ -116,7 +115,7 @@ impl Membership {
         Ok(())
     }
 
-    /// memberlist's verifyProtocol over the received table and our own (P 3.9).
+    /// Runs memberlist's verifyProtocol over both tables.
     fn verify_versions(&self, now: Instant, table: &PushPull<'_>) -> Result<(), Box<str>> {
         let dead_time = self.config.timing.gossip_to_the_dead;
         let remote = table.nodes.iter().map(|node| Versions {
@@ -148,7 +147,7 @@ impl Membership {
         let error = error.or_else(|| self.join_error(cause, peer, table).map(Into::into));
         let is_suspect = |m: &Member| m.addr == peer && m.state == State::Suspect;
         if error.is_none() && cause != Cause::Refutation && self.table.members().iter().any(is_suspect) {
-            // Its answer was made before it read that it is suspected (P 6.1), and by UDP it may be heard by nobody.
+            // The peer replied before it read that it is suspected, and its gossip may not reach anybody.
             self.push_pull(now, peer, Cause::Refutation);
         }
         self.push_pull_done(now, peer, cause, error);
@@ -167,14 +166,14 @@ impl Membership {
             Cause::Restored => {
                 self.rejoin_next(now);
                 if error.is_some() {
-                    return; // it may be gone for long
+                    return; // it may have been gone for long
                 }
                 self.announce_first_join();
             }
             Cause::Operator(id) => {
                 self.operator_join_tried(now, id, error.clone());
                 if error.is_some() {
-                    return; // the person is told, nobody else
+                    return; // only the operator gets the error
                 }
             }
         }
@@ -182,8 +181,8 @@ impl Membership {
         self.events.push_back(Event::Synced { addr: peer, join, error });
     }
 
-    /// Somebody is called dead whom nobody told us of: it was dead, or about to be, when we joined. Whoever says so knows
-    /// its address, which may still be published.
+    /// Fetches the accuser's table when an unknown member is declared dead. That member was already failing when we
+    /// joined, and its address may still be published.
     pub(super) fn sync_about_unknown_dead(&mut self, now: Instant, claim: &Claim<'_>) {
         let lately = self.sync.unknown_dead_at.is_some_and(|at| now.since(at) < ASK_AGAIN);
         if lately || claim.from == claim.node || self.is_forgotten(now, claim.node) {
@@ -199,9 +198,9 @@ impl Membership {
         }
     }
 
-    /// Who knows nobody and is pinged was restarted before the others noticed: they have no news for it, and if it
-    /// is the join target of all the others it has none itself. An exchange, with the source of the packet only,
-    /// brings everybody back.
+    /// Fetches the sender's table when a node that knows no members is pinged. Such a node restarted before its
+    /// peers noticed, so they gossip nothing to it, and it may have no join targets. Only the packet's source is
+    /// contacted.
     pub(super) fn sync_if_pinged_alone(&mut self, now: Instant, from: SocketAddr, ping: &Ping<'_>) {
         let lately = self.sync.pinged_alone_at.is_some_and(|at| now.since(at) < ASK_AGAIN);
         if lately || self.table.members().len() > 1 || *ping.source.node == *self.config.node {
@@ -213,7 +212,7 @@ impl Membership {
     }
 }
 
-/// The push/pull interval of a cluster of this size: `ceil(log2(members / 32)) + 1` times as long from 33 members on (P 7.8).
+/// Scales the interval by `ceil(log2(members / 32)) + 1` above 32 members (memberlist's pushPullScale).
 fn push_pull_scale(interval: Duration, members: usize) -> Duration {
     const SCALE_FROM: usize = 32;
     interval * (members.max(SCALE_FROM).next_power_of_two().ilog2() - SCALE_FROM.ilog2() + 1)
@@ -225,7 +224,7 @@ mod tests {
     use serde_json::Value;
 
     #[test]
-    fn the_push_pull_interval_is_the_librarys() {
+    fn the_push_pull_interval_matches_memberlist() {
         let tables: Value =
             serde_json::from_str(include_str!("../../tests/vectors/tables.json")).expect("vector is JSON");
         for row in tables["push_pull_scale"].as_array().expect("a list") {

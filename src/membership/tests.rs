@@ -1,4 +1,4 @@
-//! Membership as a whole: the real library's traces, and small clusters on a network without delay.
+//! Tests of the whole state machine: replays of memberlist's traces, and small clusters on a network without delay.
 
 use core::time::Duration;
 
@@ -41,6 +41,7 @@ mod leaving;
 mod pinging;
 mod probing;
 mod queries;
+mod records;
 mod refusing;
 mod restoring;
 mod traces;
@@ -52,7 +53,7 @@ struct Net {
     now: Instant,
     nodes: Vec<Membership>,
     stopped: Vec<bool>,
-    /// (from, to): no datagrams; no streams.
+    /// The (from, to) pairs that drop datagrams. `no_streams` does the same for streams.
     no_packets: Vec<(usize, usize)>,
     no_streams: Vec<(usize, usize)>,
     /// (opener, its id, acceptor, its id).
@@ -68,7 +69,7 @@ struct Net {
     no_route: Vec<SocketAddr>,
     /// Nodes whose packets come from another address, as a NAT makes it.
     masked: Vec<(usize, SocketAddr)>,
-    /// What each node's look-ups give.
+    /// The result of each node's lookups.
     answers: Vec<Vec<IpAddr>>,
 }
 
@@ -131,7 +132,7 @@ impl Net {
         self.now = end;
     }
 
-    /// Carries everything that is on its way until nothing is.
+    /// Delivers all pending traffic until the network is quiet.
     fn settle(&mut self) {
         let mut quiet = false;
         while !quiet {
@@ -194,7 +195,7 @@ impl Net {
     }
 
     fn other_end(&self, i: usize, id: StreamId) -> Option<(usize, StreamId)> {
-        // The latest: a restarted node counts its streams from the start again.
+        // Search backwards, because a restarted node reuses stream ids.
         self.streams.iter().rev().find_map(|&(a, a_id, b, b_id)| match () {
             () if (a, a_id) == (i, id) => Some((b, b_id)),
             () if (b, b_id) == (i, id) => Some((a, a_id)),
@@ -240,7 +241,7 @@ fn a_stopped_node_is_suspected_then_failed_and_comes_back() {
     net.run(9 * SECOND);
     assert_eq!((net.state(0, "c"), net.state(1, "c")), (Some(State::Dead), Some(State::Dead)));
     let since = net.nodes[0].member("c").expect("kept").since;
-    // Probed within 2 s (a round of two), suspected after 1 s at the latest times 2, failed 4 s after that.
+    // c is probed within 2 s, suspected at most 2 s later, and declared dead 4 s after that.
     assert!(since.since(stopped_at) >= 4 * SECOND && since.since(stopped_at) <= 10 * SECOND);
     net.stopped[2] = false;
     net.run(10 * SECOND);
@@ -258,7 +259,7 @@ fn a_cut_between_two_is_bridged_by_the_third() {
 }
 
 #[test]
-fn blocked_udp_is_named_once_and_nobody_fails() {
+fn blocked_udp_is_reported_once_and_nobody_fails() {
     let mut net = Net::new(&["a", "b"]);
     net.run(5 * SECOND);
     net.cut_packets(0, 1);
@@ -308,7 +309,7 @@ fn new_metadata_reach_everybody() {
 }
 
 #[test]
-fn a_restarted_node_outbids_its_former_self() {
+fn a_restarted_node_exceeds_its_previous_incarnation() {
     let mut net = Net::new(&["a", "b"]);
     net.run(5 * SECOND);
     for i in 0..3u8 {
@@ -390,7 +391,7 @@ fn members_of_another_cluster_are_refused() {
 }
 
 #[test]
-fn who_is_of_another_cluster_now_counts_as_failed() {
+fn a_member_that_switches_clusters_counts_as_failed() {
     // With its state file, and without.
     for (before, now) in [(1, 2), (9, 1)] {
         let mut net = Net::new(&["a", "b", "c"]);
@@ -407,9 +408,10 @@ fn who_is_of_another_cluster_now_counts_as_failed() {
     }
 }
 
-/// Who is not running is what makes room, but for this node, which goes on until its goodbye is said.
+/// A full table evicts members that are not running. A leaving node is in that state, but still needs its own
+/// entry.
 #[test]
-fn a_node_that_leaves_makes_no_room_in_a_full_table_by_forgetting_itself() {
+fn a_leaving_node_does_not_evict_itself_from_a_full_table() {
     let mut net = Net::new(&["a"]);
     let claim = |net: &mut Net, i: usize| {
         let node = format!("n{i}");
@@ -448,7 +450,7 @@ fn both_halves_of_a_healed_cut_find_each_other() {
 }
 
 #[test]
-fn time_in_which_we_did_not_run_fails_nobody() {
+fn a_suspended_node_declares_nobody_failed() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(5 * SECOND);
     net.cut_packets(0, 1);
@@ -494,7 +496,7 @@ fn a_quiet_cluster_gossips_nothing() {
 }
 
 #[test]
-fn a_target_that_advertises_another_address_is_not_joined_without_end() {
+fn a_target_that_advertises_another_address_is_retried_slowly() {
     let mut net = Net::new(&["a"]);
     let mut config = config("b", addr(2));
     config.join = vec![Target::Addr(addr(99))];
@@ -527,7 +529,7 @@ fn long_gone_members_are_forgotten_unless_they_are_expected() {
 }
 
 #[test]
-fn a_network_is_its_prefix() {
+fn a_cidr_matches_by_prefix() {
     let net = |addr: &str, prefix| Cidr { addr: addr.parse().expect("an address"), prefix };
     let ip = |addr: &str| addr.parse::<IpAddr>().expect("an address");
     assert!(net("203.0.113.0", 24).contains(ip("203.0.113.200")));

@@ -1,5 +1,4 @@
-//! Datagrams on their way out: small intents that become bytes, with news piggybacked, when the driver asks
-//! for them (P 7.8, 7.9).
+//! Outgoing datagrams. They are queued as small values and encoded, with piggybacked gossip, when the driver polls.
 
 use core::net::SocketAddr;
 use std::collections::VecDeque;
@@ -14,8 +13,7 @@ use crate::wire::packet::Builder;
 use crate::wire::stream::WireState;
 use crate::wire::{Ack, Claim, IndirectPing, Message, Ping, Source};
 
-/// Packets from this size on are compressed if that makes them shorter. A ping or an ack without news is
-/// shorter, and never compresses.
+/// The smallest packet that is worth compressing. A bare ping or ack is smaller and never shrinks.
 pub(super) const COMPRESS_FROM: usize = 200;
 
 /// Everything that waits to be sent by UDP.
@@ -48,7 +46,7 @@ impl Outbox {
 /// A datagram that waits to be written.
 #[derive(Debug)]
 pub(super) enum Outgoing {
-    /// `suspect`: tell it that it is suspected, at this incarnation, so that it can refute at once.
+    /// With `suspect`, the packet also accuses the member at that incarnation, so that it can refute at once.
     Ping {
         to: SocketAddr,
         node: Rc<str>,
@@ -73,12 +71,12 @@ pub(super) enum Outgoing {
         to: SocketAddr,
         seq: u32,
     },
-    /// Serf's: an answer to a query.
+    /// A response to a Serf query.
     User {
         to: SocketAddr,
         payload: Box<[u8]>,
     },
-    /// Nothing but news.
+    /// Only broadcasts.
     Gossip {
         to: SocketAddr,
     },
@@ -104,13 +102,13 @@ impl Nonces {
 }
 
 impl Membership {
-    /// Counts the nonces on from a new random start. Without it a machine that is cloned, or set back to a snapshot of its
-    /// memory, would use some again with the same key, and who sees that can forge packets.
+    /// Restarts the nonce counter at a new random value. Otherwise a cloned or restored virtual machine would reuse
+    /// nonces with the same key, which lets an observer forge packets.
     pub fn renew_nonces(&mut self, start: [u8; 12]) {
         self.outbox.nonces = Nonces::new(start);
     }
 
-    /// Writes the next datagram into `buf` and says where it goes.
+    /// Writes the next datagram into `buf` and returns its destination.
     pub fn poll_transmit(&mut self, now: Instant, buf: &mut Vec<u8>) -> Option<SocketAddr> {
         loop {
             let outgoing = self.outbox.outgoing.pop_front()?;
@@ -124,7 +122,7 @@ impl Membership {
                 continue;
             }
             let nonce = self.outbox.nonces.next();
-            // The CRC header is optional for the sender (P 1.2) and adds nothing to UDP's checksum and the tag.
+            // The CRC header is optional, and adds nothing to the UDP checksum and the GCM tag.
             self.outbox.builder.finish(&self.envelope, nonce, false, buf);
             self.note_sent(to, true);
             self.counters.packets_out += 1;
@@ -135,7 +133,7 @@ impl Membership {
         }
     }
 
-    /// Queues a datagram; beyond the limit it is dropped and counted, as the network might have done.
+    /// Queues a datagram. If the queue is full, the datagram is dropped and counted.
     pub(super) fn send(&mut self, outgoing: Outgoing) {
         if self.outbox.outgoing.len() < limits::REPLIES_MAX {
             self.outbox.outgoing.push_back(outgoing);
@@ -144,7 +142,7 @@ impl Membership {
         }
     }
 
-    /// A datagram goes to `to`, or could not go.
+    /// Records whether the last datagram to `to` could be sent.
     pub(super) fn note_sent(&mut self, to: SocketAddr, sent: bool) {
         for member in self.table.members_mut().iter_mut().filter(|m| m.addr == to) {
             member.unsendable = !sent;
@@ -157,8 +155,8 @@ impl Membership {
         let builder = &mut self.outbox.builder;
         match outgoing {
             Outgoing::Ping { to, node, seq, suspect } => {
-                // Without an address the answer comes to where the ping came from (P 3.2), which is right behind
-                // NAT, too. It would be a third of what a quiet node sends in datagrams.
+                // Without a source address, the ack goes to the packet's source, which also works behind a NAT.
+                // Omitting it saves a third of an idle node's UDP traffic.
                 let source = Source { node: source.node, ..Source::default() };
                 builder.push_message(&Message::Ping(Ping { node, seq: *seq, source }));
                 if let Some(incarnation) = *suspect {
@@ -173,12 +171,12 @@ impl Membership {
                 builder.push_message(&Message::IndirectPing(ping));
                 *to
             }
-            // The payload is for ping delegates; Serf logs an error if it is not a coordinate (P 8.7).
+            // The payload stays empty. Serf logs an error for any other payload that is not a coordinate.
             Outgoing::Ack { to, seq, asker } => {
                 builder.push_message(&Message::Ack(Ack { seq: *seq, payload: &[] }));
-                // Who asks us and is dead or left here does not know it (nobody gossips to the left): told at
-                // once, it refutes. Lifeguard's buddy system, which memberlist has for suspects only.
-                // Looked at only now: the packet with the ping may have had its refutation, too.
+                // Tell a sender that we consider it dead or left, so that it refutes at once. This extends
+                // Lifeguard's buddy system. The state is read only now, because the ping's packet may also have
+                // carried the refutation.
                 let asker = asker.as_ref().and_then(|name| self.table.get(name));
                 if let Some(member) = asker.filter(|m| !m.state.is_running()) {
                     let from = if member.said_goodbye { &member.name } else { &self.config.node };
@@ -199,7 +197,7 @@ impl Membership {
         }
     }
 
-    /// Fills the packet up with news: membership first, then Serf's intents, queries and events.
+    /// Fills the packet with broadcasts: membership first, then Serf's intents, queries and events.
     fn piggyback(&mut self, now: Instant) {
         let limit = self.retransmit_limit(now);
         let (builder, envelope) = (&mut self.outbox.builder, &self.envelope);
@@ -229,7 +227,7 @@ impl Membership {
         )
     }
 
-    /// A gossip round: the news go to a few random members, the recently failed among them.
+    /// Sends broadcasts to a few random members, which may include recently failed ones.
     pub(super) fn gossip(&mut self, now: Instant) {
         self.outbox.last_gossip = now;
         let dead_time = self.config.timing.gossip_to_the_dead;
@@ -243,7 +241,7 @@ impl Membership {
         }
     }
 
-    /// While there are news and somebody to tell, gossip goes on; otherwise nothing wakes up for it.
+    /// Schedules gossip only while there are broadcasts and peers, so that an idle node does not wake up for it.
     pub(super) fn arm_gossip(&mut self, now: Instant) {
         let news = self.has_news();
         let timer = &mut self.outbox.next_gossip;
@@ -257,7 +255,7 @@ impl Membership {
     }
 }
 
-/// Who sends a ping, with our address in the protocol's form.
+/// Returns this node's source fields for a ping.
 pub(super) fn source<'a>(config: &'a Config, addr: &'a AddrBytes) -> Source<'a> {
     Source { addr: addr.as_slice(), port: config.advertise.port(), node: &config.node }
 }
@@ -267,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nonces_count_on_from_their_start_and_wrap() {
+    fn nonces_count_up_and_wrap() {
         let mut nonces = Nonces::new([0xFF; 12]);
         assert_eq!(nonces.next(), [0; 12]);
         let mut second = [0; 12];

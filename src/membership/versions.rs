@@ -1,4 +1,4 @@
-//! Version vectors: who speaks what, and whether two tables can be one cluster (P 3.9).
+//! Version vectors, and the check that two tables can form one cluster.
 
 /// Whether a member's present versions are within what `own` understands.
 pub fn speaks(vsn: &[u8; 6], own: &[u8; 6]) -> bool {
@@ -19,11 +19,11 @@ pub struct Versions<'a> {
     pub name: &'a str,
     pub alive: bool,
     pub vsn: [u8; 6],
-    /// The entry had a version vector at all; without one it has no say in the ranges.
+    /// The entry has a version vector. Entries without one do not narrow the allowed ranges.
     pub known: bool,
 }
 
-/// Everybody must speak what every living one understands (memberlist, verifyProtocol).
+/// Checks that every member speaks a version that all alive members understand (memberlist's verifyProtocol).
 pub fn verify_protocol<'a>(all: impl Iterator<Item = Versions<'a>> + Clone) -> Result<(), Box<str>> {
     for (base, what) in [(0, "protocol"), (3, "delegate protocol")] {
         let living = || all.clone().filter(|v| v.alive && v.known);
@@ -58,7 +58,7 @@ mod tests {
     use serde_json::Value;
 
     #[test]
-    fn tables_are_accepted_and_refused_as_the_library_does() {
+    fn version_checks_match_memberlist() {
         let file: Value = serde_json::from_str(include_str!("../../tests/vectors/verify_protocol.json"))
             .expect("vector is JSON");
         for case in file["cases"].as_array().expect("a list") {
@@ -77,7 +77,7 @@ mod tests {
             };
             let (local, remote) = (list("local", "local"), list("remote", "remote"));
             let verdict = verify_protocol(local.iter().chain(&remote).map(|v| Versions { ..*v }));
-            // Where the old library dies, the newest one says what it should have said.
+            // Where the old library panics, use the result of the newest one.
             let ok = case["ok"].as_bool().or(case["newest"]["ok"].as_bool()).expect("a verdict");
             assert_eq!(verdict.is_ok(), ok, "{}: {verdict:?}", case["name"]);
         }

@@ -1,6 +1,6 @@
 //! CRC-32/IEEE (zlib's), for the CRC header of packets.
 
-/// By nibble: 64 bytes of table instead of a KiB, and still faster than any link this runs over.
+/// One entry per nibble. That takes 64 bytes instead of 1 KiB and is fast enough.
 const TABLE: [u32; 16] = table();
 
 /// The checksum of `bytes`.
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_check_value_of_the_catalogue_comes_out() {
+    fn the_standard_check_value_matches() {
         assert_eq!(crc32(b"123456789"), 0xCBF4_3926);
         assert_eq!(crc32(b""), 0);
     }

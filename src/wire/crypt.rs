@@ -1,4 +1,4 @@
-//! AES-GCM with a key ring (protocol page, section 5). The nonce is an argument.
+//! AES-GCM with a key ring. The nonce is an argument.
 
 use core::fmt;
 
@@ -22,7 +22,7 @@ const OVERHEAD: usize = HEAD + TAG;
 /// AES's block: version 0 pads to it (PKCS#7, 1 to 16 bytes).
 const BLOCK: usize = 16;
 
-/// One key. Does not show itself in debug output.
+/// One key. Debug output does not reveal it.
 #[derive(Clone)]
 pub struct Key {
     bytes: Box<[u8]>,
@@ -49,13 +49,13 @@ impl Key {
         Some(Self { bytes: bytes.into(), cipher })
     }
 
-    /// The key itself: for the key file and for `serf keys -list`, for nobody else.
+    /// The secret bytes. Use them only for the key file and `serf keys -list`.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Eight hexadecimal digits that tell keys apart and say nothing of them: the start of the tag over nothing,
-    /// under a nonce that no counter comes to.
+    /// Returns eight hex digits that identify the key without revealing it. They are the start of the GCM tag of an
+    /// empty message under a fixed nonce.
     pub fn fingerprint(&self) -> String {
         let tag = self.encrypt(&[0xFF; 12], b"picored key fingerprint", &mut []);
         tag.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
@@ -71,7 +71,7 @@ impl Key {
         tag.expect("only 64 GiB and more are too much for GCM").into()
     }
 
-    /// Leaves `text` as it is unless the tag fits.
+    /// Leaves `text` unchanged unless the tag verifies.
     fn decrypt(&self, nonce: &[u8; 12], aad: &[u8], text: &mut [u8], tag: &[u8; TAG]) -> bool {
         let (nonce, tag) = (Array::from(*nonce), Array::from(*tag));
         let result = match &self.cipher {
@@ -97,14 +97,14 @@ impl PartialEq for Key {
 
 impl Eq for Key {}
 
-/// Why the keys stay as they are. Its text is an answer to `serf keys`.
+/// Why a key change was refused. `serf keys` shows the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyError {
     /// Neither 16 nor 24 nor 32 bytes.
     Length,
-    /// [`KEYS_MAX`] are there.
+    /// The ring already has [`KEYS_MAX`] keys.
     Full,
-    /// Nobody installed it.
+    /// The key is not installed.
     Unknown,
     /// The one that encrypts cannot be removed.
     Primary,
@@ -134,9 +134,9 @@ impl KeyRing {
         self.keys.is_empty()
     }
 
-    // Serf's rules for a ring (P 8.2). Each gives whether anything changed.
+    // These follow Serf's rules for a key ring. Each returns whether the ring changed.
 
-    /// Adds a key that decrypts; one that is there already stays where it is.
+    /// Adds a key for decryption. An existing key keeps its position.
     pub fn install(&mut self, bytes: &[u8]) -> Result<bool, KeyError> {
         let key = Key::new(bytes).ok_or(KeyError::Length)?;
         if self.keys.contains(&key) {
@@ -157,7 +157,7 @@ impl KeyRing {
         Ok(at > 0)
     }
 
-    /// Removes a key. That it is not there is no error.
+    /// Removes a key. Removing an unknown key is not an error.
     pub fn remove(&mut self, bytes: &[u8]) -> Result<bool, KeyError> {
         match self.position(bytes) {
             None => Ok(false),
@@ -240,8 +240,8 @@ impl KeyRing {
     }
 }
 
-/// How long `text` is without its PKCS#7 padding. The version byte is not authenticated, so the whole
-/// padding is looked at, not only its length (Go looks at neither, and crashes).
+/// Returns the length of `text` without PKCS#7 padding. The version byte is not authenticated, so every padding
+/// byte is checked. memberlist checks none and can panic.
 fn unpadded(text: &[u8]) -> Result<usize, Error> {
     let padding = usize::from(*text.last().ok_or(Error::Malformed)?);
     let len = text.len().checked_sub(padding).ok_or(Error::Malformed)?;
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_lengths_of_aes_make_a_key() {
+    fn a_key_must_have_an_aes_length() {
         let good: Vec<usize> = (0..70).filter(|&len| Key::new(&vec![7; len]).is_some()).collect();
         assert_eq!(good, [16, 24, 32]);
     }
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn debug_output_says_nothing_of_a_key() {
+    fn debug_output_does_not_reveal_a_key() {
         let shown = format!("{:?} {:?}", ring(&[&[0xAB; 16]]), ring(&[]));
         assert_eq!(shown, "KeyRing { keys: [Key(..)] } KeyRing { keys: [] }");
     }

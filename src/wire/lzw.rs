@@ -1,4 +1,4 @@
-//! The compress message: `{Algo: 0, Buf: LZW}` (protocol page, section 4).
+//! The compress message: `{Algo: 0, Buf: LZW}`.
 //!
 //! Coder and decoder hold tens of KiB each; they live only as long as one call.
 
@@ -38,8 +38,8 @@ pub enum Input<'a> {
     Within(Range<usize>),
 }
 
-/// Appends what `input` inflates to, so that `out` holds at most `limit` bytes; on an error `out` is as
-/// before. Nothing at all is an error too: there is no empty message.
+/// Appends the inflated `input`, up to a total of `limit` bytes in `out`. An empty result is an error. Errors leave
+/// `out` unchanged.
 pub fn inflate(input: Input<'_>, out: &mut Vec<u8>, limit: usize) -> Result<(), Error> {
     let start = out.len();
     let result = inflate_onto(&input, out, limit);
@@ -62,7 +62,7 @@ fn inflate_onto(input: &Input<'_>, out: &mut Vec<u8>, limit: usize) -> Result<()
             Input::Apart(bytes) => bytes,
             Input::Within(range) => held.get(range.clone()).unwrap_or_default(),
         };
-        // At the limit one more byte is asked for, to tell a full buffer from one that overflows.
+        // At the limit, request one more byte to distinguish a full buffer from an overflow.
         let mut beyond = [0];
         let full = space.is_empty();
         let space = if full { &mut beyond[..] } else { space };
@@ -75,7 +75,7 @@ fn inflate_onto(input: &Input<'_>, out: &mut Vec<u8>, limit: usize) -> Result<()
         idle = if step.consumed_in + step.consumed_out == 0 { idle + 1 } else { 0 };
         match step.status {
             Ok(LzwStatus::Done) => return Ok(()),
-            // The second idle round guards against a decoder that would say "go on" for ever.
+            // A second idle round ends the loop, in case the decoder never reports an end.
             Ok(LzwStatus::NoProgress) => return Err(Error::Truncated),
             Ok(LzwStatus::Ok) if idle > 1 => return Err(Error::Truncated),
             Ok(LzwStatus::Ok) => {}
@@ -85,7 +85,7 @@ fn inflate_onto(input: &Input<'_>, out: &mut Vec<u8>, limit: usize) -> Result<()
 }
 
 /// Appends the compress message (type byte and map) that holds `body`, which must not be empty: old Serf
-/// agents crash on an empty one (protocol page, section 10).
+/// agents crash on an empty one.
 pub fn write(body: &[u8], out: &mut Vec<u8>) {
     let buf = deflate(body);
     out.push(COMPRESSED);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_deflated_comes_back_whole() {
+    fn compression_round_trips() {
         for len in [1, 2, 300, 4_096, 5_000, 70_000] {
             let body: Vec<u8> = (0..len).map(|i: u32| (i.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
             assert_eq!(inflated(&deflate(&body), 70_000).unwrap(), body);

@@ -1,4 +1,4 @@
-//! Bytes ↔ messages of the memberlist protocol and of the Serf layer on top. No state, no clock.
+//! Encodes and decodes the messages of memberlist and Serf. `src/wire/README.md` describes the protocol.
 
 pub mod base64;
 mod crc;
@@ -13,7 +13,7 @@ use core::fmt;
 
 use msgpack::Reader;
 
-// Type bytes (protocol page, 3.1). The layers' own files know the rest of what these mean.
+// Type bytes.
 const PING: u8 = 0;
 const INDIRECT_PING: u8 = 1;
 const ACK: u8 = 2;
@@ -32,22 +32,22 @@ const ERROR: u8 = 13;
 const RECORDS: u8 = 200;
 const LABEL: u8 = 244;
 
-/// Why bytes were not a message. Nothing was changed by them.
+/// Why input could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Error {
-    /// They end too early.
+    /// The input ends too early.
     Truncated,
-    /// They are not what the protocol says.
+    /// The input violates the protocol.
     Malformed,
     /// A message type, algorithm or version that is not known here.
     Unsupported(u8),
     /// More wrappers, or deeper msgpack, than any real peer sends.
     TooDeep,
-    /// Larger than the limit, inflated or as they came.
+    /// Larger than the limit, before or after decompression.
     TooLong,
-    /// The cluster label is missing, or another one.
+    /// The cluster label is missing or different.
     WrongLabel,
-    /// No key of ours fits (or they are not encrypted and we have a key).
+    /// None of our keys decrypts it, or only one side uses encryption.
     NotAuthentic,
     /// The CRC header does not match.
     Checksum,
@@ -89,34 +89,34 @@ impl fmt::Display for Error {
 
 impl core::error::Error for Error {}
 
-/// A protocol version vector: `[PMin, PMax, PCur, DMin, DMax, DCur]` (protocol page, 3.9).
+/// A protocol version vector: `[PMin, PMax, PCur, DMin, DMax, DCur]`.
 pub type Vsn = [u8; 6];
 
-/// One message of a packet (protocol page, section 3). Borrows the packet.
+/// One message of a packet. Borrows the packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Message<'a> {
-    /// 0: are you there?
+    /// Requests an ack.
     Ping(Ping<'a>),
-    /// 1: please ping that one for me.
+    /// Asks the receiver to ping another member.
     IndirectPing(IndirectPing<'a>),
-    /// 2: I am (or: it is).
+    /// Answers a direct or indirect ping.
     Ack(Ack<'a>),
-    /// 11: it did not answer me.
+    /// The target of an indirect ping did not answer.
     Nack {
         /// The requester's number.
         seq: u32,
     },
-    /// 3: I could not reach that one.
+    /// A member failed a probe.
     Suspect(Claim<'a>),
-    /// 5: that one is dead, or (said by itself) left.
+    /// A member is dead. If it is the sender itself, it has left.
     Dead(Claim<'a>),
-    /// 4: that one is there, with these data.
+    /// Announces a member's address, metadata and incarnation.
     Alive(Alive<'a>),
-    /// 8: bytes of the application.
+    /// An application's message.
     User(&'a [u8]),
 }
 
-/// Who sent a ping, as it says itself; all empty from old peers.
+/// The sender that a ping names. Old peers leave all fields empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Source<'a> {
     /// 0, 4 or 16 bytes.
@@ -128,7 +128,7 @@ pub struct Source<'a> {
 /// See [`Message::Ping`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ping<'a> {
-    /// Whom it is meant for; empty: whoever receives it.
+    /// The intended receiver. If empty, any receiver answers.
     pub node: &'a str,
     pub seq: u32,
     pub source: Source<'a>,
@@ -152,7 +152,7 @@ pub struct IndirectPing<'a> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ack<'a> {
     pub seq: u32,
-    /// Of the ping delegate; Serf puts a coordinate here.
+    /// Set by memberlist's ping delegate. Serf puts a network coordinate here.
     pub payload: &'a [u8],
 }
 
@@ -160,7 +160,7 @@ pub struct Ack<'a> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Claim<'a> {
     pub node: &'a str,
-    /// Who says so.
+    /// The member that makes the claim.
     pub from: &'a str,
     pub incarnation: u32,
 }
@@ -169,7 +169,7 @@ pub struct Claim<'a> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Alive<'a> {
     pub node: &'a str,
-    /// As received: 4 or 16 bytes, compared as bytes (protocol page, 3.7).
+    /// As received: 4 or 16 bytes, compared as bytes.
     pub addr: &'a [u8],
     pub port: u16,
     pub incarnation: u32,
@@ -229,7 +229,7 @@ impl<'a> Source<'a> {
         Ok(true)
     }
 
-    /// How many of the three fields are there at all.
+    /// Counts the fields that are set.
     fn fields(&self) -> usize {
         usize::from(!self.addr.is_empty()) + usize::from(!self.node.is_empty()) + usize::from(self.port != 0)
     }
@@ -372,19 +372,18 @@ impl<'a> Alive<'a> {
         field_bytes(out, "Meta", self.meta);
         field_str(out, "Node", self.node);
         field_uint(out, "Port", self.port);
-        field_bytes(out, "Vsn", sound_vsn(self.vsn));
+        field_bytes(out, "Vsn", sendable_vsn(self.vsn));
     }
 }
 
-/// A version vector is six bytes or none at all: one to five crash old peers that it would be passed on
-/// to (protocol page, 3.9), so they make the message malformed.
+/// Reads a version vector. One of 1 to 5 bytes is malformed, because forwarding it would crash old peers.
 fn read_vsn<'a>(value: &mut Reader<'a>) -> Result<&'a [u8], Error> {
     let vsn = value.bytes()?;
     if vsn.is_empty() { Ok(vsn) } else { vsn.get(..6).ok_or(Error::Malformed) }
 }
 
-/// What may be sent of a version vector; see [`read_vsn`].
-fn sound_vsn(vsn: &[u8]) -> &[u8] {
+/// Returns six bytes or none; see [`read_vsn`].
+fn sendable_vsn(vsn: &[u8]) -> &[u8] {
     vsn.get(..6).unwrap_or_default()
 }
 
@@ -429,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn types_that_are_no_packet_messages_are_named() {
+    fn other_type_bytes_are_reported_as_unsupported() {
         for kind in [PUSH_PULL, COMPOUND, COMPRESSED, ENCRYPTED, CRC, ERROR, RECORDS, LABEL, 14, 255] {
             assert_eq!(Message::decode(&[kind, 0x80]), Err(Error::Unsupported(kind)));
         }

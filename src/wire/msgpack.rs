@@ -1,9 +1,8 @@
-//! memberlist's dialect of MessagePack (protocol page, section 2): the old raw type for strings and
-//! bytes, structs as maps with sorted keys, nil for what is empty.
+//! memberlist's dialect of MessagePack: the old raw type for strings and bytes, structs as maps with sorted keys,
+//! and nil for empty values.
 //!
-//! From `rmp` come the marker bytes and their names. Its readers and writers are not used: they are
-//! generic over I/O traits, know `bin` and `str8` but not the old raw type, and their errors would
-//! have to be taken apart again to tell "ends too early" (wait for more of a stream) from "wrong".
+//! Only the markers come from `rmp`. Its readers and writers do not know the old raw type, and their errors make it
+//! awkward to distinguish an incomplete stream from a malformed one.
 
 use rmp::Marker;
 
@@ -13,7 +12,7 @@ use super::Error;
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
-    /// How many more map entries and skipped values will be looked at.
+    /// The remaining budget of map entries and skipped values.
     values: usize,
 }
 
@@ -21,13 +20,13 @@ pub struct Reader<'a> {
 pub type Field<'a, 'f> = dyn FnMut(&[u8], &mut Reader<'a>) -> Result<bool, Error> + 'f;
 
 impl<'a> Reader<'a> {
-    /// Reads `bytes`; the work is bounded by their number.
+    /// Creates a reader whose work is bounded only by the length of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self::with_limit(bytes, usize::MAX)
     }
 
-    /// Like [`Reader::new`], and gives up with [`Error::TooLong`] after `values` map entries and
-    /// skipped values, so that what is read again and again (a stream that comes byte by byte) stays cheap.
+    /// Creates a reader that fails with [`Error::TooLong`] after `values` map entries and skipped values. This
+    /// bounds the cost of re-reading a stream that arrives byte by byte.
     pub fn with_limit(bytes: &'a [u8], values: usize) -> Self {
         Self { rest: bytes, values }
     }
@@ -131,9 +130,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A text: raw, `str8`, or `bin` (as the newest peers take it); nil is empty.
-    ///
-    /// Go's strings are bytes. Ours go to terminals, JSON and environments, so what is not UTF-8 is refused.
+    /// Reads a string from raw, `str8` or `bin`; nil is empty. Unlike Go, this requires UTF-8, because our strings
+    /// end up in terminals, JSON and environments.
     pub fn str(&mut self) -> Result<&'a str, Error> {
         core::str::from_utf8(self.raw()?).map_err(|_| Error::Malformed)
     }
@@ -170,7 +168,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// What follows the next marker (which is read): so many bytes, then so many values.
+    /// Reads a marker and returns how many bytes and how many values follow it.
     fn extent(&mut self) -> Result<(usize, u64), Error> {
         let marker = self.marker()?;
         Ok(match marker {
@@ -202,7 +200,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// A text as Go takes it, any bytes; see [`Reader::str`].
+    /// Like [`Reader::str`], but accepts any bytes.
     pub fn raw(&mut self) -> Result<&'a [u8], Error> {
         let len = match self.marker()? {
             Marker::Null => 0,
@@ -319,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_come_back_in_every_width() {
+    fn numbers_round_trip_in_every_width() {
         for n in [0, 127, 128, 255, 256, 65_535, 65_536, u64::from(u32::MAX), 1 << 32, u64::MAX] {
             let mut out = Vec::new();
             write_uint(&mut out, n);
@@ -330,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_changes_its_head_at_32_and_at_65536_bytes() {
+    fn the_string_header_changes_at_32_and_65536_bytes() {
         for (len, head) in [(0, 0xA0), (31, 0xBF), (32, 0xDA), (65_535, 0xDA), (65_536, 0xDB)] {
             let mut out = Vec::new();
             let text = "x".repeat(len);
@@ -349,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn declared_sizes_are_not_believed() {
+    fn declared_sizes_are_not_trusted() {
         assert_eq!(Reader::new(&[0xDB, 0xFF, 0xFF, 0xFF, 0xFF]).bytes(), Err(Error::Truncated));
         assert_eq!(Reader::new(&[0xDD, 0xFF, 0xFF, 0xFF, 0xFF]).skip(), Err(Error::Truncated));
         assert_eq!(Reader::new(&[0xDF, 0xFF, 0xFF, 0xFF, 0xFF]).skip(), Err(Error::Truncated));

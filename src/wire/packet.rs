@@ -1,4 +1,4 @@
-//! The layers of a datagram: label, encryption, CRC, compression, compound (protocol page, 1.2).
+//! The layers of a datagram: label, encryption, CRC, compression, compound.
 
 use core::ops::Range;
 
@@ -14,10 +14,10 @@ use crate::limits::{
 
 /// Type byte and checksum of the CRC header.
 const CRC_HEAD: usize = 1 + 4;
-/// What the scratch buffer keeps between packets; an honest packet inflates to less.
+/// The capacity that the scratch buffer keeps between packets. A normal packet inflates to less.
 const SCRATCH_KEPT: usize = 4 * 1024;
 
-/// What is put round every packet and stream of this cluster.
+/// The settings of the layers around every packet and stream.
 #[derive(Clone, Default)]
 pub struct Envelope {
     /// memberlist's cluster label; empty: none. At most 255 bytes.
@@ -35,7 +35,7 @@ impl Envelope {
         if self.label.is_empty() { 0 } else { 2 + self.label().len() }
     }
 
-    /// The label; more than its length byte can say is not part of it.
+    /// The label, cut to the 255 bytes that the header allows.
     pub(super) fn label(&self) -> &[u8] {
         self.label.get(..255).unwrap_or(&self.label)
     }
@@ -48,7 +48,7 @@ impl Envelope {
         }
     }
 
-    /// The length of the label header at the front of `bytes`, once it is complete and ours.
+    /// Checks the label header at the front of `bytes` and returns its length.
     pub(super) fn check_label(&self, bytes: &[u8]) -> Result<usize, Error> {
         let label = self.label();
         match (bytes.first().ok_or(Error::Truncated)?, label.is_empty()) {
@@ -64,10 +64,10 @@ impl Envelope {
     }
 }
 
-/// Takes the layers off `packet` (in place) and gives each message, or why it was none, to `each`.
+/// Unwraps `packet` in place and passes each message to `each`.
 ///
-/// An error of the whole packet is returned, one of a single part goes to `each`. `scratch` holds what
-/// is decompressed; it is cleared first, and bounded by [`crate::limits::PACKET_IN_MAX`].
+/// An error in the whole packet is returned; an error in one part goes to `each`. `scratch` receives the
+/// decompressed data, at most [`crate::limits::PACKET_IN_MAX`] bytes.
 pub fn open(
     envelope: &Envelope,
     packet: &mut [u8],
@@ -111,7 +111,7 @@ struct Walk<'w> {
     inflations_left: usize,
 }
 
-/// Where a part of the packet lies. Not a slice: the scratch buffer grows while parts of it are looked at.
+/// The position of a part. A slice would not work, because the scratch buffer grows while its parts are read.
 struct Part {
     /// In the scratch buffer, not in the packet.
     inflated: bool,
@@ -143,7 +143,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Hands out the parts one by one. When the last ones are cut off, those before them still count.
+    /// Dispatches each part. If the last parts are truncated, the earlier ones still count.
     fn compound(&mut self, part: &Part, depth: usize) -> Result<(), Error> {
         let bytes = part.of(self.packet, self.scratch);
         let count = usize::from(*bytes.get(1).ok_or(Error::Truncated)?);
@@ -173,14 +173,13 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Inflates onto the end of the scratch buffer, which never shrinks within a packet: so its limit is
-    /// one for all of the packet.
+    /// Inflates onto the end of the scratch buffer, so that one size limit covers the whole packet.
     fn compressed(&mut self, part: &Part, depth: usize) -> Result<(), Error> {
         self.inflations_left = self.inflations_left.checked_sub(1).ok_or(Error::TooDeep)?;
         let start = self.scratch.len();
         let input = if part.inflated {
             let buf = read_compressed(part.of(&[], self.scratch))?;
-            // A part of the scratch buffer (or empty, and then anywhere): say where, to let go of the borrow.
+            // `buf` is empty or lies in the scratch buffer. Convert it to a range to end the borrow.
             let offset = (buf.as_ptr() as usize).wrapping_sub(self.scratch.as_ptr() as usize);
             Input::Within(offset..offset.saturating_add(buf.len()))
         } else {
@@ -213,9 +212,8 @@ impl Builder {
         self.lengths.clear();
     }
 
-    /// Adds one encoded message. The caller has looked at [`Builder::room`].
-    ///
-    /// One that could not be sent (empty, which crashes old peers, or too many) is left out.
+    /// Adds one encoded message; check [`Builder::room`] first. Skips a message beyond the part limit, and an empty
+    /// one, which would crash old peers.
     pub fn push(&mut self, message: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(message);
@@ -233,9 +231,8 @@ impl Builder {
         self.lengths.is_empty()
     }
 
-    /// How long another message may be so that the datagram stays within
-    /// [`crate::limits::PACKET_OUT_MAX`], all headers counted; 0 also when it has
-    /// [`crate::limits::COMPOUND_PARTS_MAX`] parts.
+    /// Returns the longest message that still fits [`crate::limits::PACKET_OUT_MAX`] with all headers, or 0 once
+    /// there are [`crate::limits::COMPOUND_PARTS_MAX`] parts.
     pub fn room(&self, envelope: &Envelope) -> usize {
         let parts = self.lengths.len() + 1;
         if parts > COMPOUND_PARTS_MAX {
@@ -246,11 +243,10 @@ impl Builder {
         PACKET_OUT_MAX.saturating_sub(headers + self.bytes.len())
     }
 
-    /// Writes the datagram into `out` (cleared first): a single message bare, several as a compound.
-    /// Without messages there is no datagram, and `out` stays empty.
+    /// Replaces the contents of `out` with the datagram. One message is sent bare, several as a compound, and none
+    /// leaves `out` empty.
     ///
-    /// `nonce` must never be used again with these keys; without keys it means nothing. `crc`: put the
-    /// CRC header in, which the receiver must understand (PMax 5 and more).
+    /// Never reuse `nonce` with the same key. `crc` adds the CRC header, which needs a receiver with PMax 5.
     pub fn finish(&self, envelope: &Envelope, nonce: [u8; 12], crc: bool, out: &mut Vec<u8>) {
         out.clear();
         if self.is_empty() {
@@ -350,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_filled_to_its_room_is_exactly_as_long_as_allowed() {
+    fn a_full_packet_has_exactly_the_maximum_length() {
         for envelope in [plain(), sealed()] {
             for parts in 1..4 {
                 let (mut builder, mut out) = (Builder::default(), Vec::new());
@@ -379,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn compression_is_used_only_from_its_size_on_and_only_if_it_helps() {
+    fn compression_is_used_only_above_the_threshold_and_if_it_helps() {
         let text = [b"\x08".as_slice(), &[b'a'; 400]].concat();
         let mut rng = crate::rng::Rng::new(1);
         let noise: Vec<u8> = (0..400).map(|_| rng.next_u64() as u8).collect();

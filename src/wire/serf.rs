@@ -1,4 +1,4 @@
-//! The Serf layer's bytes: tags, intents, push/pull user state (protocol page, section 8). Events and queries are
+//! The Serf layer's bytes: tags, intents, push/pull user state. Events and queries are
 //! in [`query`].
 
 pub mod query;
@@ -8,7 +8,7 @@ use super::{Error, field_str, field_uint};
 use crate::limits::STREAM_NODES_MAX;
 use query::{Query, Relay, UserEvent};
 
-// Serf's own type bytes (protocol page, 8.2).
+// Serf's own type bytes.
 const LEAVE: u8 = 0;
 const JOIN: u8 = 1;
 const PUSH_PULL: u8 = 2;
@@ -21,17 +21,21 @@ const TAGS: u8 = 0xFF;
 /// A Serf message in a memberlist user message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SerfMessage<'a> {
-    /// 0: `node` is about to leave (`prune`: and to be erased).
-    Leave { ltime: u64, node: &'a str, prune: bool },
-    /// 1: `node` is there.
-    Join { ltime: u64, node: &'a str },
-    /// 3: an event of the operator's; the same everywhere.
+    /// A leave intent. `prune` asks receivers to erase the member.
+    Leave {
+        ltime: u64,
+        node: &'a str,
+        prune: bool,
+    },
+    /// A join intent.
+    Join {
+        ltime: u64,
+        node: &'a str,
+    },
     UserEvent(UserEvent<'a>),
-    /// 4: a question to all, or to some.
     Query(Query<'a>),
-    /// 9: to be sent on.
     Relay(Relay<'a>),
-    /// What else there is; not ours to interpret.
+    /// A type that picored ignores.
     Other(u8),
 }
 
@@ -59,7 +63,8 @@ impl<'a> SerfMessage<'a> {
         Ok(if kind == LEAVE { Self::Leave { ltime, node, prune } } else { Self::Join { ltime, node } })
     }
 
-    /// Appends the payload of a user message. What is not an intent appends nothing: it is passed on as it came.
+    /// Appends an intent as the payload of a user message. Other variants append nothing; they are forwarded
+    /// verbatim.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let (kind, ltime, node, prune) = match *self {
             Self::Leave { ltime, node, prune } => (LEAVE, ltime, node, Some(prune)),
@@ -77,7 +82,7 @@ impl<'a> SerfMessage<'a> {
     }
 }
 
-/// Serf's user state in a push/pull (8.3), as far as it concerns membership.
+/// The parts of Serf's push/pull user state that picored uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserState<'a> {
     pub ltime: u64,
@@ -152,15 +157,14 @@ fn bounded(count: u32) -> Result<u32, Error> {
     if count as usize <= STREAM_NODES_MAX { Ok(count) } else { Err(Error::TooLong) }
 }
 
-/// The tags in a member's metadata, in the order they stand there; those that are no text (UTF-8) are passed over.
-/// See [`raw_tags`].
+/// Like [`raw_tags`], but skips tags that are not UTF-8.
 pub fn tags(meta: &[u8]) -> impl Iterator<Item = (&str, &str)> {
     let text = |bytes| core::str::from_utf8(bytes).ok();
     raw_tags(meta).filter_map(move |(name, value)| Some((text(name)?, text(value)?)))
 }
 
-/// The tags in a member's metadata as Serf takes them, any bytes, in the order they stand there; broken ones end the
-/// walk. Metadata without the leading 0xFF is the value of the single tag `role`.
+/// Iterates over the tags in a member's metadata, and stops at the first malformed one. As in Serf, metadata
+/// without the leading 0xFF is the value of the single tag `role`.
 pub fn raw_tags(meta: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let (role, mut reader, mut left) = match meta.split_first() {
         Some((&TAGS, map)) => {
@@ -173,13 +177,13 @@ pub fn raw_tags(meta: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let map = core::iter::from_fn(move || {
         left = left.checked_sub(1)?;
         let tag = reader.raw().and_then(|key| Ok((key, reader.raw()?)));
-        // After a broken one the rest would be read out of step.
+        // The position of the next tag is unknown after an error.
         tag.inspect_err(|_| left = 0).ok()
     });
     role.map(|role| (&b"role"[..], role)).into_iter().chain(map)
 }
 
-/// The value of one tag; of several with that name the last, as in Go's map.
+/// Returns the value of a tag. The last duplicate wins, as in Go's map.
 pub fn tag<'a>(meta: &'a [u8], name: &str) -> Option<&'a str> {
     let named = raw_tags(meta).filter(|(key, _)| *key == name.as_bytes());
     named.filter_map(|(_, value)| core::str::from_utf8(value).ok()).last()
@@ -198,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn broken_tags_end_the_walk_and_keep_what_came_before() {
+    fn tags_before_a_malformed_one_are_kept() {
         let good = encode_tags([("a", "1"), ("b", "2"), ("c", "3")].into_iter());
         for cut in 0..good.len() {
             let kept: Vec<_> = tags(&good[..cut]).collect();
@@ -211,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_that_is_no_text_hides_none_of_the_others() {
+    fn a_non_utf8_tag_does_not_hide_the_others() {
         let meta = b"\xFF\x83\xA1a\xA1\xFE\xA1\xFD\xA11\xA1c\xA13";
         assert_eq!(tags(meta).collect::<Vec<_>>(), [("c", "3")]);
         let raw: [(&[u8], &[u8]); 3] = [(b"a", b"\xFE"), (b"\xFD", b"1"), (b"c", b"3")];
@@ -227,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn user_state_comes_back_and_too_many_names_do_not() {
+    fn user_state_round_trips_and_too_many_names_are_refused() {
         let names = vec!["n"; STREAM_NODES_MAX];
         let state = UserState {
             ltime: 7,
@@ -248,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_passed_over_by_type() {
+    fn unknown_message_types_are_skipped() {
         assert_eq!(SerfMessage::decode(&[10, 0xC1]), Ok(SerfMessage::Other(10)));
         assert_eq!(SerfMessage::decode(&[4, 0xC1]), Err(Error::Malformed));
         assert_eq!(SerfMessage::decode(&[]), Err(Error::Truncated));

@@ -1,4 +1,4 @@
-//! One TCP exchange: framing (protocol page, 1.6), and when a message is complete. The messages
+//! One TCP exchange: framing, and when a message is complete. The messages
 //! themselves are in `stream/message.rs`.
 
 mod message;
@@ -17,18 +17,18 @@ use message::{read_error, read_user_head};
 /// Type byte and length of an encrypted frame; both are authenticated.
 const FRAME_HEAD: usize = 1 + 4;
 
-/// A stream that makes no sense, and what an acceptor answers before it closes (protocol page, 1.6).
+/// Why a stream could not be read, and what the accepting side replies before it closes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamError {
     pub error: Error,
-    /// The text of the error message to send; `None`: close without a word.
+    /// The error text to send. With `None`, the stream is closed silently.
     pub reply: Option<&'static str>,
 }
 
-/// Collects what the other side says until it is complete.
+/// Buffers the peer's bytes until they form a complete message.
 ///
-/// However the bytes are cut into pieces, the result is the same. What was read stays read: a piece costs
-/// no more than itself and one structure ([`STREAM_VALUES_MAX`]).
+/// The result does not depend on how the bytes are split. Each call re-reads at most one structure
+/// ([`STREAM_VALUES_MAX`]).
 pub struct Reader {
     accepted: bool,
     /// Received and not yet consumed by a layer.
@@ -39,7 +39,7 @@ pub struct Reader {
 /// What comes next.
 enum Stage {
     Label,
-    /// The first byte after the label says what.
+    /// The byte after the label, which selects the next stage.
     Frame,
     /// `length` bytes of version, nonce, ciphertext and tag.
     Sealed {
@@ -76,9 +76,8 @@ impl Reader {
         Self { accepted, held: Vec::new(), stage }
     }
 
-    /// More bytes came. `Ok(None)`: not complete yet. Never holds more than [`crate::limits::STREAM_MAX`]
-    /// and never allocates by a declared size. What comes after a complete message, or after an error, is
-    /// ignored.
+    /// Adds received bytes, and returns `Ok(None)` while the message is incomplete. Never buffers more than
+    /// [`crate::limits::STREAM_MAX`] or allocates by a declared size. Ignores input after a message or an error.
     pub fn feed(&mut self, envelope: &Envelope, data: &[u8]) -> Result<Option<Received>, StreamError> {
         if let Stage::Done = self.stage {
             return Ok(None);
@@ -108,7 +107,7 @@ impl Reader {
         self.held.capacity()
     }
 
-    /// The same after so many more have come. Doubles as a `Vec` does, but never beyond the limit.
+    /// What [`Reader::held`] would be after `more` bytes. The buffer doubles, up to the limit.
     pub fn held_with(&self, more: usize) -> usize {
         let (needed, held) = ((self.held.len() + more).min(STREAM_MAX), self.held.capacity());
         if needed > held { needed.max((2 * held).min(STREAM_MAX)) } else { held }
@@ -119,7 +118,7 @@ impl Reader {
         self.held.extend_from_slice(data);
     }
 
-    /// Goes one stage on. [`Error::Truncated`] while a stage is incomplete; it then is as it was.
+    /// Advances one stage. Returns [`Error::Truncated`] and changes nothing while the stage is incomplete.
     fn step(&mut self, envelope: &Envelope) -> Result<Option<Received>, Failure> {
         match self.stage {
             Stage::Label => {
@@ -201,10 +200,10 @@ impl Reader {
     }
 }
 
-/// An error, and the reply of a real acceptor.
+/// An error, and the text that memberlist replies with.
 type Failure = (Error, Option<&'static str>);
 
-/// An error that a real acceptor answers by closing.
+/// An error on which memberlist closes without a reply.
 fn silent(error: Error) -> Failure {
     (error, None)
 }
@@ -216,7 +215,7 @@ const TOO_LONG_REPLY: &str = "remote node state is larger than limit";
 const WRONG_KEY_REPLY: &str = "no installed keys could decrypt the message";
 const COMPRESSION_REPLY: &str = "failed to decompress the message";
 
-/// A message out of a frame or a compress message: all of it is there, or it never will be.
+/// Checks a decrypted or decompressed message, which must be complete.
 fn complete(bytes: Vec<u8>) -> Result<Received, Failure> {
     let mut progress = Progress::Head;
     loop {
@@ -265,11 +264,10 @@ fn advance_head(bytes: &[u8]) -> Result<Progress, Error> {
     Ok(Progress::Rest { end: consumed(&reader) })
 }
 
-/// Puts the layers round a complete message (pings and acks come from [`super::Message::encode`]).
-/// `opener`: we opened the connection, so the label header comes first.
+/// Compresses, encrypts and labels an encoded message. Only the `opener` of a connection sends the label header.
 ///
-/// `nonce` must never be used again with these keys. Compression, if it is on, is unconditional, as in
-/// memberlist. There is no empty message: for an empty `body` nothing is returned.
+/// Never reuse `nonce` with the same key. As in memberlist, compression applies even if it saves nothing. An empty
+/// `body` yields no bytes.
 pub fn seal(envelope: &Envelope, opener: bool, nonce: [u8; 12], body: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     if body.is_empty() {
@@ -297,7 +295,7 @@ pub fn seal(envelope: &Envelope, opener: bool, nonce: [u8; 12], body: &[u8]) -> 
     out
 }
 
-/// What is authenticated besides the text: the frame's head and the label, in both directions.
+/// Builds the additional authenticated data. In both directions it is the frame header and the label.
 fn frame_aad<'a>(aad: &'a mut [u8; FRAME_HEAD + 255], length: usize, label: &[u8]) -> &'a [u8] {
     let end = FRAME_HEAD + label.len();
     aad[0] = ENCRYPTED;
@@ -355,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn declared_sizes_are_refused_before_anything_of_them_comes() {
+    fn oversized_declared_lengths_are_refused_at_once() {
         assert_eq!(
             failed(&Envelope { label: Box::default(), ..full() }, &[ENCRYPTED, 0, 0x10, 0, 0]),
             (Error::TooLong, Some(TOO_LONG_REPLY))
@@ -385,6 +383,15 @@ mod tests {
     }
 
     #[test]
+    fn records_have_type_200_and_the_layout_of_a_user_message() {
+        let mut out = Vec::new();
+        encode_records(b"{}", &mut out);
+        assert_eq!(out, b"\xC8\x81\xAAUserMsgLen\x02{}");
+        assert_eq!(fed(&plain(), true, &out[..out.len() - 1]), Ok(None));
+        assert_eq!(fed(&plain(), true, &out).unwrap().unwrap().message(), Ok(StreamMessage::Records(b"{}")));
+    }
+
+    #[test]
     fn a_bomb_is_too_long() {
         let envelope = Envelope { compress_streams: true, ..plain() };
         let bomb = seal(&envelope, true, [0; 12], &user(STREAM_MAX));
@@ -393,14 +400,14 @@ mod tests {
     }
 
     #[test]
-    fn a_structure_of_endless_fields_is_given_up_early() {
+    fn a_structure_with_too_many_fields_is_refused_early() {
         let mut endless = vec![PUSH_PULL, 0xDF, 0xFF, 0xFF, 0xFF, 0xFF];
         endless.extend_from_slice(&[0xA0, 0x01].repeat(STREAM_VALUES_MAX));
         assert_eq!(failed(&plain(), &endless), (Error::TooLong, None));
     }
 
     #[test]
-    fn what_is_wrapped_must_be_whole() {
+    fn a_wrapped_message_must_be_complete() {
         let envelope = Envelope { compress_streams: true, ..plain() };
         let cut = seal(&envelope, true, [0; 12], &user(9)[..5]);
         assert_eq!(failed(&envelope, &cut), (Error::Truncated, None));

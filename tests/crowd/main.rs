@@ -1,10 +1,11 @@
-//! Plays any number of members for one real picored, over real sockets and encrypted: for `scripts/rss`.
+//! Simulates many members for one real picored, over real sockets and with encryption. `scripts/rss` runs it.
 //!
-//! `crowd TARGET PORT COUNT RATE`: joins the picored at TARGET (address and port) with COUNT members that advertise
-//! addresses from 127.1.0.1 on, all with PORT. They answer pings and push/pulls, and do towards TARGET what real ones
-//! would: each second one ping, every 30 s a push/pull. RATE times as often; and above 1 also news, RATE of them in ten
-//! seconds: suspicions that are refuted, new tags, deaths, returns. Prints how many microseconds each push/pull took, from
-//! the connection to the last byte of the answer. Ends when its standard input does.
+//! `crowd TARGET PORT COUNT RATE` joins the picored at TARGET with COUNT members. They advertise addresses from
+//! 127.1.0.1 on, all with PORT, and answer pings and push/pulls. TARGET gets one ping a second and one push/pull
+//! every 30 s, both multiplied by RATE. A RATE above 1 also causes RATE changes every ten seconds: refuted
+//! suspicions, new tags, deaths and returns.
+//!
+//! The program prints the duration of each push/pull in microseconds, and exits when its standard input ends.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -148,7 +149,7 @@ impl Crowd {
         }
     }
 
-    /// All that is known of the players, as one side of a push/pull.
+    /// Encodes the simulated members as a push/pull.
     fn table(&self, join: bool) -> Vec<u8> {
         let mut out = Vec::new();
         let players = self.players.lock().expect("no panic");

@@ -10,14 +10,14 @@ use crate::peer::Kind::{Memberlist, Picored, Serf};
 use crate::peer::{Options, Peer};
 use crate::watch::seconds;
 
-/// Three of five die at once: none of the two that are left can ask a third one.
+/// Three of five die at once, so the two survivors have no relay.
 const FAILED: Duration = Duration::from_secs(90);
-/// From the start of the new process; memberlist keeps the name for half a minute and more.
+/// Measured from the start of the new process. memberlist holds the name for 30 s or more.
 const AT_ONCE: Duration = Duration::from_secs(5);
-/// As long as it is watched what Serf needs.
+/// How long the test waits to measure Serf.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// One that came back.
+/// A member that came back at a new address.
 struct Moved {
     name: String,
     addr: String,
@@ -45,7 +45,7 @@ fn change_(setting: &Setting) -> String {
         let began = Instant::now();
         peer.start();
         let mut one = Moved { name, addr, began, picored: None, serf: None };
-        // Looked at least once, however long the start took.
+        // Check at least once, however long the start took.
         loop {
             one.picored = one.seen_by(cluster.peers[0].as_ref());
             if one.picored.is_some() {
@@ -62,7 +62,7 @@ fn change_(setting: &Setting) -> String {
         }
         thread::sleep(Duration::from_millis(50));
     }
-    // The other picored came back itself, and knows all of them; and nobody was taken for failed again.
+    // The other picored has moved too and knows all members. No member was declared failed again.
     for peer in [&cluster.peers[0], &cluster.peers[2]] {
         let all = || moved.iter().all(|one| one.seen_by(peer.as_ref()).is_some());
         wait_for(&format!("{} to see who moved", peer.name()), EVENTUALLY, all);
@@ -77,14 +77,14 @@ fn change_(setting: &Setting) -> String {
 }
 
 impl Moved {
-    /// The time since its start, if this one takes it for alive where it is now.
+    /// Returns the time since the restart, if `peer` sees the member alive at its new address.
     fn seen_by(&self, peer: &dyn Peer) -> Option<Duration> {
         let member = peer.members().remove(&self.name)?;
         (member.state == "alive" && member.addr == self.addr).then(|| self.began.elapsed())
     }
 }
 
-// A Serf agent that is not told otherwise binds to all addresses and writes its own in 16 bytes, which its peers compare.
+// By default a Serf agent binds to all addresses and encodes its own in 16 bytes. Its peers compare those bytes.
 cell!(replace, "picored replaces a Serf agent (same name and address)", super::replace_);
 fn replace_(setting: &Setting) -> String {
     let mut cluster = Cluster::start(&[Serf], &setting.options());

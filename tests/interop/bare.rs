@@ -101,7 +101,7 @@ impl Peer for Bare {
 
     fn leave(&mut self) {
         self.run("leave");
-        // As any program does that is polite: the news is out, but not yet everywhere.
+        // Linger like a well-behaved program, while the leave message spreads.
         std::thread::sleep(std::time::Duration::from_secs(1));
         self.stdin = None;
         self.process.wait_until_ended();

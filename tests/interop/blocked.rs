@@ -1,4 +1,4 @@
-//! No UDP between picored and one other, one way or both: nobody fails as long as TCP or a third member reaches it.
+//! UDP between picored and a peer is blocked in one or both directions. No member fails while TCP or a relay works.
 
 use std::rc::Rc;
 use std::thread;
@@ -35,8 +35,8 @@ fn picored_(setting: &Setting) -> String {
     blocked(Picored, setting)
 }
 
-/// Side by side: three of the kind in a cluster with picored and two relays, and three that are alone with a
-/// picored; each of the three is cut off in one of the three ways.
+/// Runs three peers in a cluster with picored and two relays, and three more that each pair with one picored. Each
+/// of the three is blocked in a different way.
 fn blocked(kind: Kind, setting: &Setting) -> String {
     let net = Rc::new(Net::new(12));
     let options = setting.options();
@@ -57,7 +57,7 @@ fn blocked(kind: Kind, setting: &Setting) -> String {
     net.drop_udp_one_way(9, 10);
     net.drop_udp_one_way(12, 11);
 
-    // Where only TCP answers, picored says so soon, and once; where relays do as well, later.
+    // picored reports blocked UDP once. That takes longer in the cluster with relays.
     let told =
         |watch: &Watch<'_>, of: &str| watch.log(0).matches(&format!("event=udp-blocked node={of} ")).count();
     let mut named = [("n8", None), ("n10", None), ("n12", None)];
@@ -76,7 +76,7 @@ fn blocked(kind: Kind, setting: &Setting) -> String {
         assert_eq!(told(watch, of), 1, "picored's lines about {of}");
         assert!(!watch.log(0).contains("last line repeated"), "{}", watch.log(0));
     }
-    // Relays answer for them, and it is named all the same: a ping of each got lost, or its answer.
+    // Blocked UDP is reported even though relays reach these members.
     for of in ["n2", "n3", "n4"] {
         assert_eq!(told(&watched, of), 1, "picored's lines about {of}:\n{}", watched.log(0));
     }
@@ -84,7 +84,7 @@ fn blocked(kind: Kind, setting: &Setting) -> String {
     for (pair, (of, _)) in pairs.iter().zip(named) {
         assert_eq!(shown(pair), [of]);
     }
-    // Still all of them alive; who is suspected just now refutes it.
+    // All members are still alive. A current suspect refutes.
     for cluster in pairs.iter().chain([&relayed]) {
         cluster.wait_for_agreement(SOON);
     }
@@ -109,7 +109,7 @@ fn blocked(kind: Kind, setting: &Setting) -> String {
     )
 }
 
-/// Whom the first one, a picored, shows as blocked.
+/// Returns the members that the first peer, a picored, shows as blocked.
 fn shown(cluster: &Cluster) -> Vec<String> {
     let answer = Program::ask(cluster.peers[0].process(), &["members"]);
     let all = answer["members"].as_array().into_iter().flatten();

@@ -33,7 +33,7 @@ macro_rules! cell {
     };
 }
 
-/// In which of its two ways a cell runs.
+/// Whether a cell runs in plain text or encrypted.
 #[derive(Default)]
 pub struct Setting {
     pub encrypted: bool,
@@ -45,19 +45,19 @@ impl Setting {
         Self { encrypted, ..Self::default() }
     }
 
-    /// Options with this setting's key, else as they come.
+    /// Returns the default options with this setting's key.
     pub fn options(&self) -> Options {
         let keys = if self.encrypted { vec![KEY.to_owned()] } else { Vec::new() };
         Options { keys, ..Options::default() }
     }
 
-    /// Figures for the table that are wanted there if the cell fails, too.
+    /// Records figures that appear in the table even if the cell fails.
     pub fn note(&self, figures: &str) {
         figures.clone_into(&mut self.noted.borrow_mut());
     }
 }
 
-/// Runs a cell's body and puts what it returns, figures of any kind, in the table; a panic is FAILED there.
+/// Runs a cell's body and records the figures that it returns. A panic is recorded as FAILED.
 pub fn run(what: &'static str, encrypted: bool, body: fn(&Setting) -> String) {
     if !available() {
         return;
@@ -68,7 +68,7 @@ pub fn run(what: &'static str, encrypted: bool, body: fn(&Setting) -> String) {
     line.result = "ok";
 }
 
-/// Of the table; written when dropped.
+/// A line of the table, written on drop.
 struct Line {
     what: &'static str,
     setting: Setting,
@@ -79,7 +79,7 @@ impl Drop for Line {
     fn drop(&mut self) {
         let setting = if self.setting.encrypted { "encrypted" } else { "plain" };
         let figures = self.setting.noted.borrow();
-        // Of this run alone; scripts/interop makes the table of it.
+        // scripts/interop builds the table from this file.
         results::append("INTEROP_RESULTS", &[self.what, setting, self.result, &figures]);
     }
 }
@@ -97,19 +97,18 @@ fn missing() -> Option<String> {
         .or_else(|| bare::program().err().map(|why| format!("the memberlist program cannot be built: {why}")))
 }
 
-/// For something everybody is to know. Gossip sends each piece of news four times among five, to members picked at
-/// random, so once in some hundred times somebody misses it; its next push/pull tells. In memberlist's profile lan
-/// that is 30 s later at the most, but the first one after a start comes only after 30 to 60 s, by chance. Half as
-/// much again, for a machine that is busy.
+/// The limit for a change to reach every member. Among five members, gossip misses one in a few hundred cases, and
+/// the next push/pull repairs that. With the profile lan, the first push/pull comes within 60 s. The limit adds
+/// half of that for a busy machine.
 pub const EVENTUALLY: Duration = Duration::from_secs(90);
-/// For something everybody is to know unless gossip missed somebody.
+/// The limit for a change to reach every member if gossip misses nobody.
 pub const SOON: Duration = Duration::from_secs(10);
-/// So often a cluster is tried, where gossip may miss somebody. Among six that happens in a few of a hundred starts,
-/// with Serf agents alone as well; three times in a row, it was not by chance.
+/// The number of attempts where gossip may miss a member. Among six members that happens in a few percent of
+/// starts, also with Serf agents alone. Three misses in a row are not chance.
 pub const TRIES: usize = 3;
 
-/// For what chance may spoil, but seldom: the first try must be good, or both others. Each says what came of it, and
-/// whether that is good. Gives the last one's figures, and after them those that were not.
+/// Tolerates a rare random failure: the first attempt must pass, or else both further ones. `attempt` returns its
+/// figures and whether it passed. Returns the last figures, followed by those of failed attempts.
 pub fn mostly(mut attempt: impl FnMut() -> (String, bool)) -> String {
     let (mut good, mut bad) = (0, Vec::new());
     loop {
@@ -126,7 +125,7 @@ pub fn mostly(mut attempt: impl FnMut() -> (String, bool)) -> String {
     }
 }
 
-/// Starts a cluster that agrees within [`SOON`], and says after what time, and how often it took longer before.
+/// Starts a cluster that agrees within [`SOON`]. Also returns the time taken and any slower attempts, as text.
 pub fn agreeing(start: impl Fn() -> Cluster) -> (Cluster, String) {
     let mut late = Vec::new();
     while late.len() < TRIES {
@@ -152,7 +151,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// One after the other; all but the first join the first.
+    /// Starts the members in order. All others join the first.
     pub fn start(kinds: &[Kind], options: &Options) -> Self {
         let net = Rc::new(Net::new(u8::try_from(kinds.len()).expect("few nodes")));
         let mut cluster = Self { peers: Vec::new(), net };
@@ -160,7 +159,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts one more at the next place, which is made if there is none; it joins the first.
+    /// Starts another member at the next place, creating that if necessary. It joins the first member.
     pub fn add(&mut self, kind: Kind, options: &Options) {
         let n = u8::try_from(self.peers.len() + 1).expect("few nodes");
         if self.net.len() < usize::from(n) {
@@ -171,12 +170,12 @@ impl Cluster {
         self.peers.push(peer);
     }
 
-    /// Whether everybody who can be asked takes exactly those who can be asked for alive.
+    /// Whether every running member sees exactly the running members as alive.
     pub fn agrees(&self) -> bool {
         self.disagreement().is_none()
     }
 
-    /// Waits for it; how long it took.
+    /// Waits for [`Self::agrees`] and returns how long that took.
     pub fn wait_for_agreement(&self, limit: Duration) -> Duration {
         let started = Instant::now();
         while let Some(why) = self.disagreement() {
@@ -199,7 +198,7 @@ impl Cluster {
         })
     }
 
-    /// Waits until all but `about` itself who can be asked say so of it; how long it took.
+    /// Waits until `says` holds for the running members, and returns how long that took.
     pub fn wait_for_all(&self, what: &str, limit: Duration, says: impl Fn(&dyn Peer) -> bool) -> Duration {
         let started = Instant::now();
         let mut waiting: Vec<_> = self.peers.iter().filter(|peer| peer.process().answers()).collect();

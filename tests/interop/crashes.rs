@@ -1,4 +1,4 @@
-//! Goodbyes that are cut short, or said by others.
+//! Interrupted leaves and forced leaves.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use crate::cell::{Cluster, EVENTUALLY, Setting, seconds};
 use crate::peer::Kind::{Memberlist, Picored, Serf};
 use crate::serf;
 
-/// One of four that is dead is failed after this, at the latest.
+/// The limit for detecting a dead member among four.
 const FAILED: Duration = Duration::from_secs(45);
 
 cell!(intent_then_crash, "leave intent, then a crash: left for all after", super::intent_then_crash_);
@@ -44,7 +44,7 @@ fn force_leave_(setting: &Setting) -> String {
     }
     cluster.wait_for_all("both left", EVENTUALLY, |peer| peer.is_left("n4") && peer.is_left("n5"));
     let took = began.elapsed();
-    // Whoever was sent away may come back.
+    // A member may return after a forced leave.
     cluster.peers[3].start();
     cluster.peers[4].start();
     format!("{}, back {}", seconds(took), seconds(cluster.wait_for_agreement(EVENTUALLY)))

@@ -12,9 +12,9 @@ use crate::peer::Options;
 use crate::watch::{cluster_from, seconds, times};
 
 const CUT: Duration = Duration::from_secs(60);
-/// Within which a cluster with picored is whole again.
+/// The limit for a cluster with picored to heal.
 const WHOLE: Duration = Duration::from_secs(10);
-/// As long as it is watched how long Serf agents need for it.
+/// How long the test waits to measure Serf.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 cell!(joiner, "Recovery after picored was cut off for 60 s", super::joiner_);
@@ -38,13 +38,13 @@ fn default_profile_(setting: &Setting) -> String {
     cut(1, &options)
 }
 
-/// Pulls and plugs in the cable of one of the two picored of a mixed cluster, and beside it that of a Serf agent
-/// among three.
+/// Disconnects and reconnects one of two picored nodes in a mixed cluster. For comparison, does the same to one of
+/// three Serf agents.
 fn cut(place: u8, options: &Options) -> String {
     let net = Rc::new(Net::new(8));
     let mixed = cluster_from(&net, 1, &[Picored, Serf, Memberlist, Serf, Picored], options);
     let agents = cluster_from(&net, 6, &[Serf, Serf, Serf], options);
-    // Gossip may miss somebody, whom the next push/pull tells.
+    // Gossip may miss a member until its next push/pull.
     mostly(|| {
         mixed.wait_for_agreement(EVENTUALLY);
         agents.wait_for_agreement(EVENTUALLY);
@@ -61,8 +61,8 @@ fn cut(place: u8, options: &Options) -> String {
     })
 }
 
-/// There is something to heal: all others took it for failed, and it no longer believes in all of them. Alone it
-/// probes ever more slowly, as everybody that doubts itself.
+/// Checks that the cut had an effect: all others see the node as failed, and it no longer sees all of them alive.
+/// It may not have failed them all, because its bad health score slows its probes.
 fn assert_apart(cluster: &Cluster, cut: &str) {
     for peer in &cluster.peers {
         if peer.name() == cut {

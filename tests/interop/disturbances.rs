@@ -1,4 +1,4 @@
-//! The network's disturbances disturb, and healing heals: else many a cell would show nothing.
+//! Checks the test network's own faults and healing. Many cells would prove nothing if those did not work.
 
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use crate::cell::{Setting, run};
 use crate::net::{Net, addr};
 
 #[test]
-fn what_is_cut_or_lost_does_not_arrive() {
+fn cut_or_lost_packets_do_not_arrive() {
     run("the network drops what it is told to", false, cut_or_lost);
 }
 

@@ -1,4 +1,4 @@
-//! kill -9: how long until the last of the others says failed, compared with a cluster without picored.
+//! Measures how long all members take to detect a kill -9, compared with a cluster without picored.
 
 use std::sync::Mutex;
 use std::thread;
@@ -12,19 +12,18 @@ use crate::peer::Options;
 
 /// The longest suspicion of memberlist's profile lan among five, and some rounds of probes.
 const LIMIT: Duration = Duration::from_secs(40);
-/// Times more than what the real peers need that are tolerated, of the medians.
+/// The highest tolerated ratio of a median to the median without picored.
 const RATIO_MAX: f64 = 1.2;
-/// So many of each kind's 20 kills may take longer than [`TAIL_MAX`] times what nine in ten of the real peers' take, no
-/// more. Without picored about one in 500 does (each second, two of three of those who are still unnoticed are found),
-/// so three of 20 do once in 100 000 times; and where every third did, it would hardly ever be only two.
+/// How many of a kind's 20 kills may take longer than [`TAIL_MAX`] times the 90th percentile without picored. About
+/// one kill in 500 is that slow by chance, so three of 20 occur once in 100,000 runs. A fault that slowed every
+/// third kill would almost always exceed the limit.
 const SLOW_MAX: usize = 2;
 const TAIL_MAX: f64 = 1.5;
 
 const MIXED: [Kind; 5] = [Picored, Serf, Memberlist, Serf, Picored];
 const REAL: [Kind; 5] = [Serf, Serf, Memberlist, Serf, Serf];
-/// Clusters of each that run at the same time, and the rounds of each cluster: 20 samples of each kind and 45 of the
-/// real peers. Were there no difference at all, the medians of samples as they come (5 to 9 s, most of them below 6)
-/// would be further apart than that in one run of some ten thousand.
+/// The numbers of parallel clusters and of rounds. They yield 20 samples of each kind and 45 without picored. With
+/// samples of 5 to 9 s, chance alone exceeds `RATIO_MAX` about once in 10,000 runs.
 const MIXED_CLUSTERS: u32 = 4;
 const REAL_CLUSTERS: u32 = 3;
 const ROUNDS: usize = 15;
@@ -80,7 +79,7 @@ fn alone(setting: &Setting) -> String {
         pair.peers[1].start();
         pair.wait_for_agreement(SOON);
         pair.peers[1].leave();
-        // No bare program is here with an agent, which would take its goodbye for a failure.
+        // No pair has both a bare program and an agent, which would take the program's goodbye for a failure.
         pair.wait_for_all("n2 left", SOON, |peer| peer.is_left("n2"));
         pair.peers[1].start();
         pair.wait_for_agreement(SOON);
@@ -89,7 +88,7 @@ fn alone(setting: &Setting) -> String {
     took.join(", ")
 }
 
-/// One cluster: one after the other is killed, found failed by all the others, and started again.
+/// Kills the members of one cluster in turn, waits until all others notice, and restarts each.
 fn rounds(options: &Options, kinds: [Kind; 5], seed: u32, samples: &Samples) {
     let mut cluster = Cluster::start(&kinds, options);
     for round in 0..ROUNDS {
@@ -114,7 +113,7 @@ fn rounds(options: &Options, kinds: [Kind; 5], seed: u32, samples: &Samples) {
     }
 }
 
-/// The longest but so many.
+/// Returns the largest value after dropping the `but` largest.
 fn longest_but(mut values: Vec<f64>, but: usize) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() - 1 - but]

@@ -1,4 +1,4 @@
-//! Compression, metadata as long as it can be, odd names, IPv6.
+//! Compression, metadata of the maximum size, unusual names and IPv6.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,7 +18,7 @@ use crate::peer::Kind::{self, Memberlist, Picored, Serf};
 use crate::peer::{self, Options, Peer};
 use crate::serf;
 
-/// A dead one of five or six is failed after this, at the latest.
+/// The limit for detecting a dead member among five or six.
 const FAILED: Duration = Duration::from_secs(45);
 
 cell!(compression, "compression on, off, and both in one cluster", super::compression_);
@@ -40,7 +40,7 @@ fn compression_(setting: &Setting) -> String {
         }
         cluster
     };
-    // News in packets that are shorter if compressed, from one Serf agent of each cluster.
+    // One Serf agent in each cluster gossips packets that compress well.
     let long = "picored ".repeat(30);
     let ways = [("on", [false; 4]), ("off", [true; 4]), ("both", [true, false, false, true])];
     let took = ways.map(|(way, off)| {
@@ -61,7 +61,7 @@ fn compression_(setting: &Setting) -> String {
     took.join(", ")
 }
 
-/// What one knows of another's tag.
+/// Returns a tag of the member `of`, as `peer` sees it.
 fn tag(peer: &dyn Peer, of: &str, name: &str) -> String {
     peer.members().remove(of).and_then(|mut member| member.tags.remove(name)).unwrap_or_default()
 }
@@ -88,7 +88,7 @@ fn metadata_(setting: &Setting) -> String {
             assert_eq!(size(tags), 512, "{} of {name}", peer.name());
         }
     }
-    // One byte more, and picored says before it starts that it does not fit.
+    // With one more byte, picored refuses to start.
     let process = cluster.peers[0].process();
     let mut config: Value = serde_json::from_str(&process.folder.read("picored.json")).expect("JSON");
     config["tags"]["fill"] = json!(format!("{}x", fills[0].1));
@@ -102,7 +102,7 @@ fn metadata_(setting: &Setting) -> String {
     took
 }
 
-/// A tag's value with which a member's tags take 512 bytes; hardly to be compressed.
+/// Returns a barely compressible tag value that brings a member's tags to 512 bytes.
 fn filling(kind: Kind, seed: u8) -> String {
     let mut tags = BTreeMap::from([("fill".to_owned(), "x".repeat(100))]);
     if kind == Picored {
@@ -137,7 +137,7 @@ fn names_(setting: &Setting) -> String {
         }
         cluster
     });
-    // Those whose names have 128 characters fail, or leave, under their whole names.
+    // Members with 128-character names fail and leave under their full names.
     let name = |at: usize, cluster: &Cluster| cluster.peers[at].name().to_owned();
     let (serf, picored) = (name(3, &cluster), name(5, &cluster));
     assert_eq!([serf.len(), picored.len()], [128; 2]);

@@ -1,4 +1,4 @@
-//! Who finds whom, and what they know of each other.
+//! Joining, and what members learn about each other.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -14,8 +14,8 @@ use crate::{picored, serf};
 
 /// A second key for tests only.
 const OTHER_KEY: &str = "YW5vdGhlciBvbmUsIGZvciB0ZXN0cyBhcyB3ZWxsLi4=";
-/// A push/pull of profile local comes every 15 s, the first after 15 to 30 s, to one of two others: two agents have
-/// begun 18 of them by then, and it happens once in 260 000 times that none of those was with picored.
+/// With the profile local, a push/pull runs every 15 s, the first after 15 to 30 s. In this time two agents start
+/// 18, each with one of two peers. The chance that none goes to picored is 1 in 260,000.
 const SEVERAL_SYNCS: Duration = Duration::from_secs(150);
 
 cell!(picored_joins_serf, "picored joins Serf", super::serf_and_picored);
@@ -58,21 +58,21 @@ fn picored_and_bare(setting: &Setting) -> String {
     one_joins_the_other([Picored, Memberlist], &options)
 }
 
-/// Both know the other's address and tags, and by which name; from the newcomer's first instruction on.
+/// Checks that both learn the other's name, address and tags. The time counts from the newcomer's start.
 fn one_joins_the_other(kinds: [Kind; 2], options: &Options) -> String {
     let options = options.clone().tag("site", "north").tag("role", "web");
     let mut cluster = Cluster::start(&kinds[..1], &options);
     cluster.net.add_node();
     let began = Instant::now();
     cluster.add(kinds[1], &options);
-    // By the join's exchange of states, and not by chance.
+    // The join's push/pull must achieve this, not later gossip.
     cluster.wait_for_agreement(SOON);
     let took = began.elapsed();
     for (peer, other) in [(0, 1), (1, 0)] {
         let other = &cluster.peers[other];
         let member = cluster.peers[peer].members().remove(other.name()).expect("they agree");
         assert_eq!(member.addr, other.addr().to_string());
-        // A bare program as it comes has no metadata.
+        // A bare program has no metadata by default.
         if !(options.bare && other.kind() == Memberlist) {
             let tags = (member.tags["site"].as_str(), member.tags["role"].as_str());
             assert_eq!(tags, ("north", "web"), "as {} sees {}", cluster.peers[peer].name(), other.name());
@@ -92,8 +92,8 @@ fn five_bare(setting: &Setting) -> String {
     five_agree([Memberlist, Picored, Memberlist, Picored, Memberlist], &options)
 }
 
-/// From the start of the first one on, and beside it the same with real peers alone. Most tries must be soon enough;
-/// not all, for among five gossip misses somebody in about one start of a hundred, whoever they are.
+/// Measures the time from the first start to agreement, with and without picored. Most attempts must be fast
+/// enough. Among any five members, gossip misses one in about 1 % of starts.
 fn five_agree(kinds: [Kind; 5], options: &Options) -> String {
     let real = kinds.map(|kind| match kind {
         Picored if options.bare => Memberlist,
@@ -120,7 +120,7 @@ fn five_agree(kinds: [Kind; 5], options: &Options) -> String {
     figures
 }
 
-/// Else that they agree elsewhere would show nothing.
+/// Without this test, the encrypted cells would not prove that the key is used.
 #[test]
 fn another_key_keeps_them_apart() {
     cell::run("another key keeps them apart, either way", true, apart);
@@ -179,8 +179,8 @@ fn tags_and_syncs(setting: &Setting) -> String {
     let changed = cluster.wait_for_all("n1's tag is changed", EVENTUALLY, |peer| {
         peer.members().remove("n1").is_some_and(|member| member.tags["role"] == "cache")
     });
-    // Begun by either side; a stream comes from its opener's own address here. The first of picored's is its join; no
-    // agent joined it.
+    // Count the push/pulls that each side started; here a stream comes from its opener's address. picored's first
+    // one is its join.
     let addr = cluster.peers[1].addr();
     let (by_serf, by_picored) = (format!("push/pull sync with: n2 {addr}"), format!("from={}:", addr.ip()));
     wait_for("push/pulls either way", SEVERAL_SYNCS, || {
@@ -194,7 +194,7 @@ fn tags_and_syncs(setting: &Setting) -> String {
     format!("changed tag {}", seconds(changed))
 }
 
-/// No member complained about anything, and picored took nothing for garbage.
+/// Checks that no member logged a complaint and that picored counted no bad input.
 fn assert_quiet(cluster: &Cluster) {
     for peer in &cluster.peers {
         let log = peer.log();
@@ -209,7 +209,7 @@ fn assert_quiet(cluster: &Cluster) {
     }
 }
 
-/// Settings without effect yet are no news of the cluster.
+/// Ignores warnings about settings that have no effect yet.
 fn is_complaint(line: &str) -> bool {
     (line.contains(" ERROR ") || line.contains(" WARN ")) && !line.contains("event=config")
 }

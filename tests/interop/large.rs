@@ -1,4 +1,4 @@
-//! Forty members: what is told of many at once.
+//! Forty members, with gossip about many of them at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -13,12 +13,12 @@ use crate::peer::Kind::{Memberlist, Picored, Serf};
 use crate::peer::{self, Options, Peer};
 use crate::watch::{seconds, times};
 
-/// Somebody may miss a piece of news; among forty push/pulls are a minute apart, and the first comes after 90 s at most,
-/// by chance. A third as much again, for a machine that is busy.
+/// Gossip may miss a member, and among forty the first push/pull comes within 90 s. The limit adds a third for a
+/// busy machine.
 const JOINED: Duration = Duration::from_secs(120);
-/// The suspicion of forty is 38 s at the longest; before it, many that do not answer are probed one by one.
+/// Among forty members a suspicion lasts up to 38 s. Before that, the dead members are probed one by one.
 const FAILED: Duration = Duration::from_secs(120);
-/// No single message with the headers around it is as long here; from 29 bytes on they are encrypted.
+/// A packet of this length holds several messages, even with 29 bytes of encryption overhead.
 const SEVERAL: u32 = 300;
 
 cell!(forty, "40 members: 35 join at once, 20 die at once", super::forty_);
@@ -71,7 +71,7 @@ fn forty_(setting: &Setting) -> String {
     format!("{joined:.1} s, {packets} compound packets; {ours} (Serf {serf}, memberlist {memberlist})")
 }
 
-/// A process with so many members.
+/// Starts one process that runs `count` members.
 fn many(cluster: &Cluster, place: u8, count: u8, options: &Options) -> Box<dyn Peer> {
     assert_eq!(cluster.net.add_node(), place);
     let options = Options { args: vec![format!("-count={count}")], ..options.clone() };
@@ -87,7 +87,7 @@ fn members_that_are(peer: &dyn Peer, state: &str) -> BTreeSet<String> {
     members.filter(|(_, member)| member.state == state).map(|(name, _)| name).collect()
 }
 
-/// Whom each of the members of a process knows alive, by what it told as it happened.
+/// Reconstructs from its events which members each member of a process sees alive.
 fn views(process: &dyn Peer) -> BTreeMap<String, BTreeSet<String>> {
     let mut views = BTreeMap::<_, BTreeSet<_>>::new();
     for event in bare::events(&process.log()) {
@@ -102,7 +102,7 @@ fn views(process: &dyn Peer) -> BTreeMap<String, BTreeSet<String>> {
     views
 }
 
-/// Tells the router something; what it answers.
+/// Runs `nft` on the router and returns its output.
 fn nft(args: &str) -> Vec<u8> {
     let output = Command::new("nft").args(args.split(' ')).output().expect("nft is there");
     assert!(output.status.success(), "nft {args}: {}", String::from_utf8_lossy(&output.stderr));

@@ -1,4 +1,4 @@
-//! Who says goodbye is `left`, never failed, and may come back.
+//! A member that leaves gracefully is shown as `left`, never as failed, and may come back.
 
 use std::time::Instant;
 
@@ -17,14 +17,14 @@ fn n4_serf(setting: &Setting) -> String {
     leaves_and_comes_back(&[Picored, Serf, Memberlist, Serf], setting)
 }
 
-/// The last one does.
+/// The last member leaves and comes back.
 fn leaves_and_comes_back(kinds: &[Kind], setting: &Setting) -> String {
     let mut cluster = Cluster::start(kinds, &setting.options());
     let who = kinds.len() - 1;
     cluster.wait_for_agreement(EVENTUALLY);
     let name = cluster.peers[who].name().to_owned();
     let mut figures = Vec::new();
-    // Twice: the second goodbye must be news to those who remember the first.
+    // Do it twice, because peers that remember the first leave must accept the second.
     for _ in 0..2 {
         let marks: Vec<u64> = cluster.peers.iter().map(|peer| peer.mark()).collect();
         let began = Instant::now();
@@ -32,7 +32,7 @@ fn leaves_and_comes_back(kinds: &[Kind], setting: &Setting) -> String {
         cluster.wait_for_all("it left", EVENTUALLY, |peer| peer.is_left(&name));
         let took = began.elapsed();
         for (peer, mark) in cluster.peers.iter().zip(marks) {
-            // A bare program knows no difference.
+            // A bare program does not distinguish failed from left.
             let failed = peer.kind() != Memberlist && peer.said_failed(&name, mark);
             assert!(!failed, "{} said that {name} failed:\n{}", peer.name(), peer.process().log_from(mark));
         }
@@ -63,7 +63,7 @@ fn n3_memberlist(setting: &Setting) -> String {
         _ => peer.state("n3") == among_themselves,
     };
     mixed.wait_for_all("it left, or what Serf makes of it", EVENTUALLY, says);
-    // An exchange of states with picored changes nothing in that.
+    // A push/pull with picored does not change that.
     let picored = mixed.peers[0].addr();
     mixed.peers[1].join(picored);
     assert!(mixed.peers.iter().all(|peer| !peer.process().answers() || says(peer.as_ref())));

@@ -1,4 +1,4 @@
-//! What the applications of a cluster send each other passes picored by without harm.
+//! Other applications' messages pass through picored unharmed.
 
 use crate::bare;
 use crate::cell;
@@ -18,7 +18,7 @@ fn events_queries_intents(setting: &Setting) -> String {
         assert!(output.status.success(), "{args:?}: {output:?}");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    // Events that gossip alone spreads, without a push/pull: once in a while somebody misses one for good.
+    // These events spread by gossip alone, so a member occasionally misses one.
     let mut missing: Vec<String> = (0..20).map(|i| format!("deploy{i}")).collect();
     let mut again = Vec::new();
     for _ in 0..=TRIES {
@@ -42,7 +42,7 @@ fn events_queries_intents(setting: &Setting) -> String {
     let answers = serf(&["query", "-timeout=2s", "load"]);
     assert!(["n2", "n4"].iter().all(|name| answers.contains(&format!("Ack from '{name}'"))), "{answers}");
 
-    // A lie: the member is there. It says so, as Serf's agents do, and everybody takes it back.
+    // The forced leave is false. The member refutes it, as a Serf agent does, and all peers accept that.
     for name in ["n1", "n4"] {
         serf(&["force-leave", name]);
         cluster.wait_for_agreement(EVENTUALLY);
@@ -59,7 +59,7 @@ fn packets_and_streams(setting: &Setting) -> String {
         let cluster = Cluster::start(&[Picored, Memberlist, Memberlist], &options);
         cluster.wait_for_agreement(EVENTUALLY);
         let sender = |line: &str| cluster.peers[1].tell(line);
-        // Nothing, a join intent cut short, no Serf message, long text.
+        // An empty intent, a truncated one, messages that are not Serf's, and a long text.
         let messages = ["01", "0182", "ff00ff", "00", &"61".repeat(1_200)];
         for message in messages {
             for how in ["packet", "stream"] {
@@ -70,10 +70,10 @@ fn packets_and_streams(setting: &Setting) -> String {
         wait_for("the messages", SOON, || {
             let events = bare::events(&cluster.peers[2].log());
             let count = events.iter().filter(|event| event["event"] == "message").count();
-            // On the bare library picored passes on what came by packet, as its programs do.
+            // In a bare memberlist cluster, picored forwards user messages that came by UDP.
             if bare { count > 2 * messages.len() } else { count == 2 * messages.len() + 1 }
         });
-        // What is not Serf's it counts, if it is told that the others are.
+        // In a Serf cluster, picored counts undecodable messages as bad.
         wait_for("picored to have them, too", SOON, || bare || !nothing_is_bad(cluster.peers[0].as_ref()));
         cluster.wait_for_agreement(EVENTUALLY);
         nobody_failed(&cluster);
@@ -89,7 +89,7 @@ fn nobody_failed(cluster: &Cluster) {
     }
 }
 
-/// Whether picored took nothing for garbage.
+/// Whether picored counted no bad input.
 pub fn nothing_is_bad(peer: &dyn Peer) -> bool {
     let status = picored::Picored::ask(peer.process(), &["status", "-v"]);
     let bad = status["counters"]["bad"].as_object().expect("a daemon that answers");

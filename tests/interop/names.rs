@@ -1,4 +1,4 @@
-//! Two of one name, and what reaches a Serf agent through picored alone.
+//! Name conflicts, and messages that reach a Serf agent only through picored.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ cell!(
 );
 fn two_(setting: &Setting) -> String {
     let options = setting.options();
-    // The name is the first one's for as long as there is a cluster.
+    // The first owner keeps the name.
     let cluster = Cluster::start(&[Serf, Picored, Picored, Picored], &options);
     cluster.wait_for_agreement(EVENTUALLY);
     let first = &cluster.peers[0];

@@ -1,8 +1,7 @@
-//! A network of a cell's own: a namespace per node, joined by one that routes, and ways to disturb it.
+//! A private network for one cell: one namespace per node, a router between them, and ways to inject faults.
 //!
-//! The nodes' packets are forwarded, so what is dropped on the way is dropped silently, and it is known who sent it;
-//! the router itself, where the test is, reaches everybody at any time. Nothing outlives the test process: a namespace
-//! is there while a process is in it or a descriptor of it is open.
+//! The router drops packets silently and knows their sender. The test runs on the router and can always reach every
+//! node. The namespaces disappear with the test process.
 
 use std::cell::RefCell;
 use std::fs::{self, File};
@@ -31,7 +30,7 @@ pub struct Net {
 }
 
 impl Net {
-    /// A network of nodes 1 to `count`. The calling thread and what it starts are at the router from now on.
+    /// Creates nodes 1 to `count`, and moves the calling thread to the router.
     pub fn new(count: u8) -> Self {
         let home = File::open("/proc/thread-self/ns/net").expect("Linux has namespaces");
         let holder = Holder::new();
@@ -47,7 +46,7 @@ impl Net {
         net
     }
 
-    /// One node more, or another address for one that is to move; returns its number.
+    /// Adds a node and returns its number. A member can also move there.
     pub fn add_node(&self) -> u8 {
         let n = self.make_node();
         self.wait_for_link(n);
@@ -101,7 +100,7 @@ impl Net {
         self.nodes.borrow().len()
     }
 
-    /// Does it at node `n`, 0 is the router: what is started there lives there.
+    /// Runs `work` in the namespace of node `n`, where 0 is the router. Processes started there stay there.
     pub fn within<T>(&self, n: u8, work: impl FnOnce() -> T) -> T {
         if n > 0 {
             enter(&self.nodes.borrow()[usize::from(n) - 1]);
@@ -143,7 +142,7 @@ impl Net {
         pipe("nft", &["-f", "-"], "flush chain inet interop cuts\nflush chain inet interop gone\n");
     }
 
-    /// From now on so many of a hundred packets between nodes are lost, TCP's too; 0 ends it.
+    /// Drops this percentage of all packets between nodes, including TCP. 0 ends the loss.
     pub fn lose(&self, percent: u32) {
         pipe("nft", &["-f", "-"], "flush chain inet interop loss\n");
         if percent > 0 {
@@ -192,7 +191,8 @@ pub fn rule(text: &str) {
     pipe("nft", &["-f", "-"], &format!("add rule inet interop {text}\n"));
 }
 
-/// What is missing of these programs (with arguments that do no harm) and of what [`Net`] needs.
+/// Returns what is missing among these programs and the requirements of [`Net`]. Each program is run with its
+/// arguments.
 pub fn missing(programs: &[(&str, &[&str])]) -> Option<String> {
     let quiet = |program: &str, args: &[&str]| {
         let mut command = Command::new(program);
@@ -206,8 +206,7 @@ pub fn missing(programs: &[(&str, &[&str])]) -> Option<String> {
         .or_else(|| works().err().map(|why| format!("no networks can be made here (are you root?): {why}")))
 }
 
-/// Whether all that the tests need can be had in a namespace of its own: links, forwarding, rules that drop by chance.
-/// An error says what cannot.
+/// Checks that a new namespace supports links, forwarding and random drops.
 fn works() -> Result<(), String> {
     let script =
         format!("set -e; ip link add n1 type veth peer name eth0; echo 1 >{FORWARDING}; exec nft -f -");
@@ -223,7 +222,7 @@ pub fn pipe(program: &str, args: &[&str], input: &str) {
 fn try_pipe(program: &str, args: &[&str], input: &str) -> Result<(), String> {
     let started = Command::new(program).args(args).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let mut child = started.map_err(|e| format!("{program}: {e}"))?;
-    // Who does not read it says why.
+    // If the program does not read its input, its error output says why.
     drop(child.stdin.take().expect("a pipe").write_all(input.as_bytes()));
     let output = child.wait_with_output().expect("our child");
     let said = String::from_utf8_lossy(&output.stderr);

@@ -1,4 +1,4 @@
-//! What the three kinds of members have in common: how to start, disturb, end and ask one.
+//! The common interface of the three kinds of members.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,7 +21,7 @@ use crate::serf::Serf;
 
 /// Everybody's gossip port, each on its own address.
 pub const PORT: u16 = 7946;
-/// Long for a process to start or to end.
+/// A generous limit for a process to start or end.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,19 +42,19 @@ impl fmt::Display for Kind {
     }
 }
 
-/// How one is started.
+/// How to start a member.
 #[derive(Clone)]
 pub struct Options {
     /// Base64, the first one encrypts; none: plain text.
     pub keys: Vec<String>,
     pub profile: &'static str,
     pub tags: BTreeMap<String, String>,
-    /// Told at the start; see [`Peer::join`] for later.
+    /// The addresses to join at the start. See also [`Peer::join`].
     pub join: Vec<SocketAddr>,
-    /// picored is told `"peers": "memberlist"` and a bare program runs as it comes, instead of with Serf's versions.
+    /// Run without Serf's versions: picored gets `"peers": "memberlist"`, and a bare program keeps its defaults.
     pub bare: bool,
     pub v6: bool,
-    /// Laid over picored's configuration, key by key.
+    /// Overrides keys of picored's configuration.
     pub config: Value,
     /// More arguments of a Serf agent or a bare program.
     pub args: Vec<String>,
@@ -86,7 +86,7 @@ impl Options {
     }
 }
 
-/// What one says of another.
+/// One peer's view of a member.
 #[derive(Clone, Debug, Default)]
 pub struct Member {
     /// `alive`, `suspect` (only picored tells), `leaving` (only Serf), `failed`, `left`; a bare program knows only
@@ -96,7 +96,7 @@ pub struct Member {
     pub tags: BTreeMap<String, String>,
 }
 
-/// What one says of all, out of its JSON: under which names it has state and address, and how to find the tags.
+/// Parses a peer's JSON member list, given the keys of state and address and a function that reads the tags.
 pub fn said_members(
     answer: &Value,
     state: &str,
@@ -116,7 +116,7 @@ pub fn json_tags(member: &Value) -> BTreeMap<String, String> {
     serde_json::from_value(member["tags"].clone()).unwrap_or_default()
 }
 
-/// A member of the cluster, whatever it is. Asked and told from the router, killed when dropped.
+/// A cluster member of any kind. It is controlled from the router and killed on drop.
 pub trait Peer {
     fn kind(&self) -> Kind;
     fn process(&self) -> &Process;
@@ -127,12 +127,13 @@ pub trait Peer {
     fn join(&mut self, addr: SocketAddr);
     /// Leaves gracefully; returns when the program has ended.
     fn leave(&mut self);
-    /// Everybody it knows; nobody while it cannot answer.
+    /// Returns its member list, which is empty while it cannot answer.
     fn members(&self) -> BTreeMap<String, Member>;
-    /// Whether its log calls a member failed after a [`Peer::mark`] (a bare program: gone). Cheaper than to ask it.
+    /// Whether its log reports the member as failed (or gone) after a [`Peer::mark`]. This is cheaper than asking
+    /// it.
     fn said_failed(&self, name: &str, mark: u64) -> bool;
 
-    /// A command of the bare program, over its stdin; what it said, or why it could not.
+    /// Sends a command to the bare program's stdin and returns its events.
     fn tell(&self, line: &str) -> Result<Vec<Value>, String> {
         panic!("{} is no bare program and takes no {line:?}", self.name());
     }
@@ -146,7 +147,7 @@ pub trait Peer {
         self.process().addr()
     }
 
-    /// What it says of a member: [`Member::state`], or `absent`.
+    /// Returns its view of a member: [`Member::state`], or `absent`.
     fn state(&self, name: &str) -> String {
         self.members().remove(name).map_or_else(|| "absent".into(), |member| member.state)
     }
@@ -155,7 +156,7 @@ pub trait Peer {
         self.state(name) == "alive"
     }
 
-    /// It takes the member for gone, as far as its kind can tell failed from left.
+    /// Whether it sees the member as failed. For a bare program, gone is enough.
     fn is_failed(&self, name: &str) -> bool {
         matches!(&*self.state(name), "failed" | "gone")
     }
@@ -184,18 +185,18 @@ pub trait Peer {
         self.process_mut().place = n;
     }
 
-    /// All it ever wrote, through all its starts.
+    /// Its whole log, across restarts.
     fn log(&self) -> String {
         self.process().log_from(0)
     }
 
-    /// A place in the log: what comes later is news to [`Self::said_failed`] and [`Process::log_from`].
+    /// Returns the current log position, for [`Self::said_failed`] and [`Process::log_from`].
     fn mark(&self) -> u64 {
         self.process().log_len()
     }
 }
 
-/// Starts one of a kind at place `n` of the network.
+/// Starts a member at place `n` of the network.
 pub fn start(kind: Kind, net: &Rc<Net>, n: u8, name: &str, options: Options) -> Box<dyn Peer> {
     let process = Process::new(net, n, name, options);
     let mut peer: Box<dyn Peer> = match kind {
@@ -254,7 +255,7 @@ impl Process {
         self.child.as_ref().map(Child::id)
     }
 
-    /// Can be asked something: it was started, not ended by us, and not stopped.
+    /// Whether it was started and has been neither ended nor stopped.
     pub fn answers(&self) -> bool {
         self.child.is_some() && !self.stopped
     }

@@ -21,7 +21,7 @@ impl Picored {
         Self { process }
     }
 
-    /// Writes the configuration; said again before each start.
+    /// Writes the configuration. This runs before each start.
     pub fn configure(process: &Process) {
         let options = &process.options;
         let mut config = json!({

@@ -4,8 +4,8 @@ use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::{env, thread};
 
-/// Appends a line to the file that this variable names, if it is set: of this run alone, the script that set it makes
-/// the table. Before the columns, all separated by tabs, comes the test's name, for the order of the table.
+/// Appends a tab-separated line to the file that `variable` names, if it is set. The first column is the test's
+/// name, by which the script sorts its table.
 pub fn append(variable: &str, columns: &[&str]) {
     let Some(path) = env::var_os(variable) else { return };
     let test = thread::current().name().unwrap_or_default().to_owned();

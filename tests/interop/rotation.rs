@@ -1,4 +1,4 @@
-//! The gossip key is changed while everybody runs: a second key everywhere, then it comes first, then the old one goes.
+//! Key rotation in a running cluster: install a second key, make it primary, remove the old one.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ const STEPS: [(&str, &str, &[&str]); 3] =
     [("install", NEW, &[KEY, NEW]), ("use", NEW, &[NEW, KEY]), ("remove", KEY, &[NEW])];
 /// The longest suspicion among four (24 s), after two rounds of probes.
 const FAILED: Duration = Duration::from_secs(40);
-/// Each is probed by somebody in this time (a probe a second by each), and who cannot be read is suspected.
+/// Every member is probed within this time, so one with the wrong key would be suspected.
 const LOOK: Duration = Duration::from_secs(3);
 
 #[test]
@@ -78,8 +78,8 @@ fn reload(peer: &dyn Peer, keys: &[&str]) {
     assert!(output.status.success(), "{output:?}");
 }
 
-/// Nobody fails, and nobody is suspected for a while. Who cannot be read is suspected again and again; who was not
-/// given a processor for a second, once.
+/// Checks that no member fails and that a period passes without suspicions. A wrong key causes repeated suspicions,
+/// whereas a busy machine causes a single one.
 fn stays_whole(cluster: &Cluster, watch: &Watch<'_>, what: &str) {
     mostly(|| {
         let look = Watch::new(cluster);
@@ -91,7 +91,7 @@ fn stays_whole(cluster: &Cluster, watch: &Watch<'_>, what: &str) {
     });
 }
 
-/// Else the old key was never gone, and nothing was shown: the last one comes back with it alone, and is not taken in.
+/// Proves that the old key is gone: the last member restarts with only that key and cannot join.
 fn heeds_only_the_new_key(mut cluster: Cluster) {
     let last = cluster.peers.len() - 1;
     let name = cluster.peers[last].name().to_owned();

@@ -1,5 +1,5 @@
-//! A process that is stopped is suspected; if it goes on in time nobody calls it failed, and if not it is failed and
-//! alive again everywhere when it goes on.
+//! A stopped process is suspected. If it resumes in time, it never fails. Otherwise it fails, and is alive again
+//! everywhere once it resumes.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use crate::peer::Kind::{self, Memberlist, Picored, Serf};
 /// Suspicion in memberlist's profile lan is 4 s among five at the least, 24 s at the most.
 const SUSPICION_MIN: Duration = Duration::from_secs(4);
 const SUSPICION_MAX: Duration = Duration::from_secs(24);
-/// The longest suspicion, after two rounds of probes: who missed that it is suspected finds out by itself.
+/// Two passes of probes plus the longest suspicion, so that even a member that missed the gossip notices.
 const FAILED: Duration = Duration::from_secs(40);
 
 const MIXED: [Kind; 5] = [Picored, Serf, Memberlist, Serf, Picored];
@@ -28,14 +28,14 @@ fn shortly(setting: &Setting) -> String {
         let name = cluster.peers[who].name().to_owned();
         let marks: Vec<u64> = cluster.peers.iter().map(|peer| peer.mark()).collect();
         cluster.peers[who].stop();
-        // n1 is the one that tells of suspects.
+        // Only n1 reports suspects.
         let suspected = Instant::now();
         wait_for("the stopped one to be suspected", SOON, || cluster.peers[0].state(&name) == "suspect");
         let suspected = suspected.elapsed();
-        // Whoever was first, its shortest time is not over yet.
+        // This stays within the shortest suspicion, whichever member raised it first.
         thread::sleep(SUSPICION_MIN / 4);
         cluster.peers[who].cont();
-        // Whoever missed it tells of its suspicion again with its next probe.
+        // A member that missed the refutation repeats its suspicion in its next probe.
         let refuted = cluster.wait_for_agreement(SUSPICION_MAX);
         // A suspicion that somebody still has would end by now.
         let until = Instant::now() + SUSPICION_MIN + Duration::from_secs(2);

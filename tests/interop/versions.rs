@@ -1,4 +1,4 @@
-//! Version ranges: which of them mix, and what is said of those that do not.
+//! Which version ranges can share a cluster, and the errors for those that cannot.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -22,14 +22,14 @@ fn foreign_(setting: &Setting) -> String {
     let as_it_comes = Options { bare: true, ..options.clone() };
     let start = |place: u8, kind, options| peer::start(kind, &net, place, &format!("n{place}"), options);
     let bare = start(4, Memberlist, as_it_comes.clone());
-    // picored for Serf, which is told to join that program, and Serf agents.
+    // Serf agents and a picored in Serf mode try to join the bare program.
     let ours = start(1, Picored, options.join(&[bare.addr()]));
     let mut cluster = Cluster { peers: vec![ours], net: net.clone() };
     cluster.add(Serf, &options);
     cluster.add(Serf, &options);
     cluster.wait_for_agreement(EVENTUALLY);
     let (ours, agent) = (&cluster.peers[0], &cluster.peers[1]);
-    // picored for such programs, which is told to join an agent.
+    // A picored in memberlist mode tries to join an agent.
     let other = start(5, Picored, as_it_comes.join(&[agent.addr()]));
 
     let [n4, n5] = ["n4", "n5"].map(|name| format!("{name} understands delegate protocol versions 0 to 0"));
@@ -61,7 +61,7 @@ fn foreign_(setting: &Setting) -> String {
     "refused, said why, no harm".into()
 }
 
-/// One line of its log has all of this.
+/// Checks that one line of its log has all these words.
 fn says(peer: &dyn Peer, words: &[&str]) {
     let found = || peer.log().lines().any(|line| words.iter().all(|word| line.contains(word)));
     wait_for(&format!("{} to say {words:?}", peer.name()), SOON, found);

@@ -1,4 +1,4 @@
-//! What the logs of a cell say from some moment on: who took whom for failed, suspected or blocked.
+//! Reads failures, suspicions and refutations from the members' logs, starting at a given moment.
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -20,7 +20,7 @@ pub fn cluster_from(net: &Rc<Net>, first: u8, kinds: &[Kind], options: &Options)
     cluster
 }
 
-/// The places in the logs of a cluster's members from which on they are read.
+/// The positions from which the members' logs are read.
 pub struct Watch<'a> {
     peers: &'a [Box<dyn Peer>],
     marks: Vec<u64>,
@@ -37,12 +37,12 @@ impl<'a> Watch<'a> {
         self.peers[of].process().log_from(self.marks[of])
     }
 
-    /// All logs since then, with the kind and the name of who wrote them.
+    /// Returns each member's kind, name and log since then.
     pub fn logs(&self) -> impl Iterator<Item = (Kind, &str, String)> {
         self.peers.iter().enumerate().map(|(i, peer)| (peer.kind(), peer.name(), self.log(i)))
     }
 
-    /// Who said of whom that it failed, as often as it was said.
+    /// Returns (observer, member) for each logged failure.
     pub fn failures(&self) -> Vec<(&str, &str)> {
         let mut found = Vec::new();
         for (kind, by, log) in self.logs() {
@@ -63,7 +63,7 @@ impl<'a> Watch<'a> {
         found
     }
 
-    /// Who declared whom failed, and did not only hear of it.
+    /// Like [`Self::failures`], but only those that the observer declared itself.
     pub fn verdicts(&self) -> Vec<(&str, &str)> {
         self.said(|kind, by, about| match kind {
             Kind::Picored => format!("event=node-failed node={about} from={by}:"),
@@ -71,7 +71,7 @@ impl<'a> Watch<'a> {
         })
     }
 
-    /// Who suspected whom because of its own probe.
+    /// Returns (observer, member) for each suspicion from the observer's own probe.
     pub fn suspicions(&self) -> Vec<(&str, &str)> {
         self.said(|kind, by, about| match kind {
             Kind::Picored => format!("event=node-suspect node={about} from={by}:"),
@@ -79,7 +79,7 @@ impl<'a> Watch<'a> {
         })
     }
 
-    /// Who said of whom the words that are given for both, as often as they were said.
+    /// Returns (observer, member) for each occurrence of the text that `words` builds for the pair.
     fn said(&self, words: impl Fn(Kind, &str, &str) -> String) -> Vec<(&str, &str)> {
         let mut found = Vec::new();
         for (kind, by, log) in self.logs() {
@@ -90,7 +90,7 @@ impl<'a> Watch<'a> {
         found
     }
 
-    /// How often members told the others that they are there.
+    /// Counts the refutations by members of this kind.
     pub fn refutations(&self, of: Kind) -> usize {
         let said = |kind| if kind == Kind::Picored { "event=refuted" } else { "Refuting a" };
         self.logs()
@@ -100,7 +100,7 @@ impl<'a> Watch<'a> {
     }
 }
 
-/// Watches for so long that nobody is said to have failed; the first time it is, is the end of the cell.
+/// Watches the logs for `time`, and fails the cell as soon as a member is reported failed.
 pub fn nobody_fails(watches: &[&Watch<'_>], time: Duration) {
     let started = Instant::now();
     while started.elapsed() < time {
@@ -112,7 +112,7 @@ pub fn nobody_fails(watches: &[&Watch<'_>], time: Duration) {
     }
 }
 
-/// Waits for each of some things; how long each took, or nothing if it did not happen in time.
+/// Waits for each condition. Returns how long each took, or `None` if it timed out.
 pub fn times<const N: usize>(limit: Duration, happened: [&dyn Fn() -> bool; N]) -> [Option<Duration>; N] {
     let started = Instant::now();
     let mut times = [None; N];

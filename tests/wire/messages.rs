@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 
 use crate::support::*;
 
-/// Encodings that differ from Go's on purpose: bytes that are empty but not nil there. We do not tell the
-/// two apart and write nil; to every reader they mean the same.
+/// In these cases Go encodes empty, non-nil bytes. We write nil, which every reader treats the same.
 const EMPTY_NOT_NIL: &[&str] = &["ack_empty_payload", "alive_memberlist_empty_meta"];
 
 #[test]
@@ -20,7 +19,7 @@ fn every_message_is_written_as_the_library_writes_it_and_read_back() {
             "pushPullHeader" | "userMsgHeader" => header(&case, &bytes, true),
             "pushNodeState" => push_node_state(&case, &bytes),
             "errResp" => err_resp(&case, &bytes),
-            // Its three bytes are no LZW: only that the map is read is seen here (`compress.json` has the rest).
+            // Its three bytes are not valid LZW, so this only checks the map. `compress.json` covers the rest.
             "compress" => assert_eq!(open(&plain(), &bytes).result, Err(Error::Malformed)),
             kind => packet_message(kind, &case, &bytes),
         }
@@ -128,11 +127,11 @@ fn the_decoder_is_as_tolerant_as_the_libraries() {
             assert_eq!(actual.map(drop), *expected, "{name}");
             continue;
         }
-        // Where the two differ (bin for strings and keys) the newest is the more tolerant one: as it does.
+        // The libraries differ on bin for strings and keys. We follow the newer, more tolerant one.
         let theirs = &case["go_msgpack_v2.1.5"];
         if theirs["ok"].as_bool().unwrap() {
             let mut expected = theirs["fields"].clone();
-            // A state that means nothing to anybody is one state here.
+            // We map all unknown states to one value.
             if !matches!(expected["State"].as_i64(), None | Some(0..=3)) {
                 expected["State"] = json!("unknown");
             }

@@ -37,7 +37,7 @@ fn compounds_are_built_and_taken_apart_as_the_library_does() {
         assert_eq!((opened.result, opened.parts), (Ok(()), expected(&parts)), "{}", case["name"]);
         let ours = built(&plain(), [0; 12], false, parts.iter().map(Vec::as_slice));
         match parts.len() {
-            // Alone it goes bare, as in memberlist's own sending (protocol page, 1.5).
+            // A single message is sent bare, as memberlist does.
             1 => assert_eq!(ours, parts[0]),
             2..=COMPOUND_PARTS_MAX => assert_eq!(ours, bytes),
             // Old peers misparse 128 and more: never sent.
@@ -57,7 +57,7 @@ fn odd_compounds_are_read_as_the_newest_library_reads_them() {
             continue;
         }
         let mut expected = expected(&parts_of(theirs));
-        // However many parts are cut off, it is one accident.
+        // Any number of truncated parts counts as one error.
         if theirs["truncated"].as_u64().unwrap() > 0 {
             expected.push(Err(Error::Truncated));
         }
@@ -130,7 +130,7 @@ fn plain_of(name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn inputs_that_fill_the_table_are_inflated_and_ours_come_back() {
+fn inputs_that_fill_the_lzw_table_round_trip() {
     let compressing = Envelope { compress_streams: true, ..Envelope::default() };
     for case in cases("compress_big") {
         let (lzw, body) = (bytes_of(&case["lzw"]), plain_of(text(&case["name"])));
@@ -138,7 +138,7 @@ fn inputs_that_fill_the_table_are_inflated_and_ours_come_back() {
         let head =
             [b"\x09\x82\xA4Algo\x00\xA3Buf\xDA".as_slice(), &(lzw.len() as u16).to_be_bytes()].concat();
         assert!(open(&plain(), &[head, lzw].concat()).inflated == body, "{}", case["name"]);
-        // The encoder differs by a byte once the table is full; the libraries read its output (protocol page, 4).
+        // The encoder differs by a byte once the table is full; the libraries read its output.
         let ours = stream::seal(&compressing, true, [0; 12], &body);
         assert!(open(&plain(), &ours).inflated == body, "{}", case["name"]);
     }
@@ -191,7 +191,7 @@ fn labelled(case: &Value, keys: KeyRing, body: &[u8]) {
 }
 
 #[test]
-fn the_second_key_opens_too_and_what_should_be_refused_is() {
+fn the_second_key_decrypts_and_bad_input_is_refused() {
     let file = load("encrypt_packet");
     let keyring = &file["keyring"];
     let keys: Vec<Vec<u8>> = list(keyring, "keys_primary_first").iter().map(bytes_of).collect();

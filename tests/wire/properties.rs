@@ -129,7 +129,7 @@ impl std::fmt::Debug for Shown {
     }
 }
 
-/// Opens whatever it is, with everything that must always hold.
+/// Opens arbitrary bytes as a packet and checks the invariants.
 fn open_anything(envelope: &Envelope, bytes: &[u8], scratch: &mut Vec<u8>) -> Result<(), TestCaseError> {
     let mut calls = 0;
     let _ = packet::open(envelope, &mut bytes.to_vec(), scratch, &mut |_| calls += 1);
@@ -138,7 +138,7 @@ fn open_anything(envelope: &Envelope, bytes: &[u8], scratch: &mut Vec<u8>) -> Re
     Ok(())
 }
 
-/// Feeds whatever it is in pieces cut at `cuts`; the same must come out as in one piece.
+/// Feeds arbitrary bytes split at `cuts`. The result must equal that of feeding them at once.
 fn split_anything(
     envelope: &Envelope,
     accepted: bool,
@@ -168,7 +168,7 @@ fn split_anything(
     Ok(())
 }
 
-/// Good bytes made bad: some bytes changed, some dropped, some put in.
+/// Changes, drops and inserts bytes.
 fn mutated(mut bytes: Vec<u8>, mutations: &[(usize, u8, u8)]) -> Vec<u8> {
     for &(at, value, kind) in mutations {
         let at = at % bytes.len().max(1);
@@ -186,7 +186,7 @@ fn mutations() -> impl Strategy<Value = Vec<(usize, u8, u8)>> {
     vec((any::<usize>(), prop_oneof![any::<u8>(), telling], any::<u8>()), 1..6)
 }
 
-/// Tags, intents and user state out of anything.
+/// Decodes arbitrary bytes as tags, intents and user state.
 fn read_as_serf(bytes: &[u8]) {
     serf::tags(bytes).for_each(|tag| drop(format!("{tag:?}")));
     let _ = SerfMessage::decode(bytes).map(|message| format!("{message:?}"));
@@ -197,11 +197,11 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_message_comes_back_as_it_was(parts in parts()) {
+    fn every_message_round_trips(parts in parts()) {
         for message in parts.messages() {
             let bytes = encoded(&message);
             prop_assert_eq!(Message::decode(&bytes), Ok(message));
-            // Cut short it is an error, except that any bytes are a user message.
+            // A truncated message is an error, except for a user message, which may be any bytes.
             if !matches!(message, Message::User(_)) {
                 prop_assert!((0..bytes.len()).all(|end| Message::decode(&bytes[..end]).is_err()));
             }
@@ -209,7 +209,7 @@ proptest! {
     }
 
     #[test]
-    fn every_packet_comes_back_through_all_layers(parts in parts(), many in 1..12usize, crc: bool,
+    fn every_packet_round_trips_through_all_layers(parts in parts(), many in 1..12usize, crc: bool,
         envelope in envelopes())
     {
         let envelope = &envelope.0;
@@ -231,7 +231,7 @@ proptest! {
     }
 
     #[test]
-    fn every_stream_comes_back_through_all_layers_however_it_is_cut(parts in parts(), opener: bool,
+    fn every_stream_round_trips_however_it_is_split(parts in parts(), opener: bool,
         cuts in vec(any::<usize>(), 0..6),
         envelope in envelopes())
     {
@@ -253,7 +253,7 @@ proptest! {
     }
 
     #[test]
-    fn serf_data_come_back_as_they_were(parts in parts()) {
+    fn serf_data_round_trips(parts in parts()) {
         let (node, ltime) = (parts.node.as_str(), parts.ltime);
         for message in [SerfMessage::Join { ltime, node }, SerfMessage::Leave { ltime, node, prune: parts.flag }] {
             let mut out = Vec::new();
@@ -327,7 +327,7 @@ proptest! {
         for body in parts.streams() {
             let bytes = stream::seal(&envelope, true, [0; 12], &body);
             split_anything(&plain(), true, &mutated(bytes, &mutations), &cuts)?;
-            // What is inside may be mutated too: wrapped again, it is read by the other path.
+            // Mutate the inner message too. Once wrapped, it takes the reader's other path.
             let bytes = stream::seal(&envelope, true, [0; 12], &mutated(body, &mutations));
             split_anything(&plain(), true, &bytes, &cuts)?;
         }

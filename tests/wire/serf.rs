@@ -45,7 +45,7 @@ fn odd_metadata_is_read_as_the_newest_serf_reads_it() {
 }
 
 #[test]
-fn a_relayed_message_and_the_record_of_a_member_are_serfs() {
+fn relayed_messages_and_member_records_match_serf() {
     let cases = cases("serf_messages");
     let named = |name: &str| cases.iter().find(|case| case["name"] == name).expect("it is there");
     let case = named("relay");
@@ -53,7 +53,7 @@ fn a_relayed_message_and_the_record_of_a_member_are_serfs() {
         let payload = bytes_of(&source["hex"]);
         let Ok(SerfMessage::Relay(relay)) = SerfMessage::decode(&payload) else { panic!("{source}") };
         assert_eq!((relay.addr, relay.port), (&[127, 0, 0, 1][..], 7946));
-        // 5, and from there to the end.
+        // The relayed message starts with type 5 and runs to the end.
         assert!(payload.ends_with(relay.message) && relay.message.first() == Some(&5));
         let inner = SerfMessage::decode(relay.message);
         assert_eq!(inner, Ok(SerfMessage::Other(5)));
@@ -76,7 +76,7 @@ fn a_relayed_message_and_the_record_of_a_member_are_serfs() {
 }
 
 #[test]
-fn serf_messages_are_told_apart_and_intents_are_the_same_both_ways() {
+fn serf_messages_are_recognized_and_intents_round_trip() {
     for case in cases("serf_messages") {
         let payload = bytes_of(&case["hex"]);
         let (fields, kind) = (&case["fields"], case["type_byte"].as_u64().unwrap() as u8);
@@ -85,7 +85,7 @@ fn serf_messages_are_told_apart_and_intents_are_the_same_both_ways() {
         let expected = match text(&case["message"]) {
             "leave" => SerfMessage::Leave { ltime, node, prune: fields["Prune"].as_bool().unwrap() },
             "join" => SerfMessage::Join { ltime, node },
-            // What is in these is looked at below.
+            // Other tests check the contents of these.
             "userEvent" | "query" | "relay" => continue,
             _ => SerfMessage::Other(kind),
         };
@@ -110,7 +110,7 @@ fn dollar_hex(value: &Value) -> Vec<u8> {
 }
 
 #[test]
-fn events_and_queries_are_read_with_all_that_concerns_us() {
+fn the_used_fields_of_events_and_queries_are_decoded() {
     let mut seen = 0;
     for case in cases("serf_messages") {
         let fields = &case["fields"];
@@ -160,7 +160,7 @@ fn filtered(filters: &[&[u8]]) -> Vec<u8> {
 }
 
 #[test]
-fn a_query_asks_those_whom_all_its_filters_name() {
+fn a_query_matches_nodes_that_all_its_filters_name() {
     let names = |names: &[&str]| {
         let mut filter = vec![0];
         msgpack::write_array(&mut filter, names.len());

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::support::*;
 
-/// Feeds `data` in pieces of `size`; what came out first.
+/// Feeds `data` in pieces of `size` and returns the first result.
 pub fn feed(
     envelope: &Envelope,
     accepted: bool,
@@ -63,7 +63,7 @@ fn rewritten(received: &Received, case: &Value) -> Vec<u8> {
             }
             match case["user_state"].as_str() {
                 Some(state) => assert_eq!(hex(push_pull.user_state), state),
-                // Serf's; the sender is in it itself.
+                // Serf's user state, which lists the sender itself.
                 None => {
                     let state = UserState::decode(push_pull.user_state).unwrap();
                     assert!(state.ltime > 0 && state.status_ltimes.len() < 8);
@@ -90,7 +90,7 @@ fn rewritten(received: &Received, case: &Value) -> Vec<u8> {
     out
 }
 
-/// What a node named `n` says to `sent`: the message, and how it is wrapped is up to the envelope.
+/// Returns the reply of a node named `n` to `sent`.
 fn reply(envelope: &Envelope, sent: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     match feed(envelope, true, sent, sent.len()) {

@@ -72,7 +72,7 @@ pub fn envelope(file: &Value) -> Envelope {
     Envelope { label: text(&file["label"]).as_bytes().into(), keys, ..plain() }
 }
 
-/// Everything that comes out of a datagram, as fields; and what was inflated on the way.
+/// The decoded messages of a datagram, and its decompressed bytes.
 pub struct Opened {
     pub result: Result<(), Error>,
     pub parts: Vec<Result<(&'static str, Value), Error>>,

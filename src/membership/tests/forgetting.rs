@@ -1,4 +1,4 @@
-//! Who is forgotten, when, and what brings a forgotten member back.
+//! When members are forgotten, and what brings them back.
 
 use super::*;
 
@@ -28,7 +28,7 @@ fn exchange(net: &mut Net, from: usize, to: u8) {
     net.settle();
 }
 
-/// Somebody's claim that c is alive at this address reaches a.
+/// Delivers an alive message about c to a.
 fn claim_alive(net: &mut Net, ip: u8, incarnation: u32) {
     let (now, addr, vsn) = (net.now, [127, 0, 0, ip], net.nodes[0].own_vsn());
     net.nodes[0].begin_input(now);
@@ -41,7 +41,7 @@ fn claim_alive(net: &mut Net, ip: u8, incarnation: u32) {
 }
 
 #[test]
-fn a_forgotten_member_is_brought_back_by_nothing_but_being_alive() {
+fn a_forgotten_member_returns_only_if_it_is_alive() {
     let mut net = with_c_failed();
     let incarnation = net.nodes[0].member("c").expect("known").incarnation;
     assert_eq!(forget(&mut net, 0, "c"), Ok(false));
@@ -72,7 +72,7 @@ fn a_forgotten_member_is_brought_back_by_nothing_but_being_alive() {
 }
 
 #[test]
-fn only_who_does_not_run_and_is_not_oneself_can_be_forgotten() {
+fn running_members_and_this_node_cannot_be_forgotten() {
     let mut net = with_c_failed();
     assert_eq!(forget(&mut net, 0, "a"), Err(NotForgotten::Oneself));
     assert_eq!(forget(&mut net, 0, "b"), Err(NotForgotten::Running(State::Alive)));
@@ -87,7 +87,7 @@ fn only_who_does_not_run_and_is_not_oneself_can_be_forgotten() {
 }
 
 #[test]
-fn who_left_can_be_forgotten_too() {
+fn a_member_that_left_can_be_forgotten() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(5 * SECOND);
     net.nodes[2].leave(net.now);
@@ -101,10 +101,10 @@ fn who_left_can_be_forgotten_too() {
     assert_eq!((net.state(0, "c"), net.state(1, "c")), (None, Some(State::Left)));
 }
 
-/// Goal: one node that missed a death does not undo a person's word, and who does run is not kept out by it.
-/// Method: c is told of nothing, and tells nothing but answers.
+/// Goal: a node that missed a death cannot undo `forget`, but a member that really runs gets back in.
+/// Method: c hears no gossip and only answers.
 #[test]
-fn a_forgotten_member_that_is_said_to_be_alive_is_asked() {
+fn a_forgotten_member_that_is_reported_alive_is_pinged() {
     let mut net = with_c_failed();
     let incarnation = net.nodes[0].member("c").expect("known").incarnation;
     assert_eq!(forget(&mut net, 0, "c"), Ok(false));
@@ -128,7 +128,7 @@ fn a_forgotten_member_that_is_said_to_be_alive_is_asked() {
 }
 
 #[test]
-fn what_is_new_about_a_forgotten_member_is_believed_at_once() {
+fn newer_data_about_a_forgotten_member_is_accepted_at_once() {
     for (ip, newer) in [(3, 1), (9, 0)] {
         let mut net = with_c_failed();
         let incarnation = net.nodes[0].member("c").expect("known").incarnation;
@@ -148,9 +148,9 @@ fn after_a_day_a_claim_about_a_forgotten_member_is_believed() {
     assert_eq!(net.state(0, "c"), Some(State::Alive));
 }
 
-/// Goal: the join target whose member was forgotten costs nothing any more, until the member comes by itself.
+/// Goal: a join target causes no traffic after its member was forgotten, until that member returns by itself.
 #[test]
-fn a_join_target_rests_while_its_member_is_forgotten() {
+fn a_join_target_is_not_tried_while_its_member_is_forgotten() {
     let mut net = Net::new(&["a"]);
     net.add(Config { join: vec![Target::Addr(addr(1))], members: vec!["a".into()], ..config("b", addr(2)) });
     net.run(5 * SECOND);
@@ -168,7 +168,7 @@ fn a_join_target_rests_while_its_member_is_forgotten() {
     net.stopped[0] = false;
     net.run(5 * SECOND);
     assert_eq!(net.state(1, "a"), Some(State::Alive));
-    // It is a target as any other again.
+    // It is an ordinary target again.
     net.stopped[0] = true;
     net.run(60 * SECOND);
     let before = out(&net).1;
@@ -188,7 +188,7 @@ fn a_name_that_leads_to_others_too_is_still_tried() {
     net.run(60 * SECOND);
     assert_eq!((net.state(2, "a"), forget(&mut net, 2, "a")), (Some(State::Dead), Ok(true)));
     net.run(300 * SECOND);
-    // Started anew: its old table would have a alive in it.
+    // Restart it, because its old table lists a as alive.
     let meta = encode_tags([("cluster", "default")].into_iter());
     net.nodes[1] = Membership::new(config("b", addr(2)), &meta, Seed::from_u64(5), net.now);
     net.stopped[1] = false;
@@ -214,9 +214,9 @@ fn tombstones_are_bounded_and_end_after_a_day() {
     assert!(!net.nodes[0].is_forgotten(net.now + 24 * 3_600 * SECOND, &last));
 }
 
-/// Goal: failed members that `members` or `join` names are asked for ever, learned ones are forgotten in time.
+/// Goal: failed members listed in `members` or `join` are retried forever, and others are forgotten.
 #[test]
-fn named_members_are_tried_for_ever_and_learned_ones_forgotten_after_their_time() {
+fn configured_members_are_retried_forever_and_others_are_forgotten() {
     let mut net = Net::new(&["learned", "named", "joined"]);
     let forget_after = 600 * SECOND;
     let join = vec![Target::Addr(addr(3))];

@@ -1,4 +1,4 @@
-//! What comes in and is not fit to be passed on, or to be kept.
+//! Input that must not be stored or forwarded.
 
 use super::*;
 use crate::wire::stream::encode_user;
@@ -17,7 +17,7 @@ fn encoded(message: &Message<'_>) -> Vec<u8> {
 }
 
 #[test]
-fn an_accusation_whose_sender_has_no_possible_name_is_refused() {
+fn an_accusation_with_an_overlong_sender_name_is_refused() {
     let mut net = two();
     let incarnation = net.nodes[0].member("b").expect("known").incarnation;
     let from = "x".repeat(limits::NAME_MAX + 1);
@@ -32,7 +32,7 @@ fn an_accusation_whose_sender_has_no_possible_name_is_refused() {
 }
 
 #[test]
-fn a_ping_for_somebody_else_repeats_no_name_that_nobody_can_have() {
+fn an_indirect_ping_with_an_overlong_name_is_not_relayed() {
     let mut net = two();
     let node = "x".repeat(30_000);
     let source = Source { addr: &[127, 0, 0, 2], port: 7946, node: "b" };
@@ -44,7 +44,7 @@ fn a_ping_for_somebody_else_repeats_no_name_that_nobody_can_have() {
 }
 
 #[test]
-fn the_room_for_inflated_packets_is_kept_from_one_to_the_next() {
+fn the_decompression_buffer_is_reused() {
     let mut net = two();
     let envelope = Envelope { compress_from: 0, ..Envelope::default() };
     let (mut builder, mut packet) = (Builder::default(), Vec::new());
@@ -61,7 +61,7 @@ fn the_room_for_inflated_packets_is_kept_from_one_to_the_next() {
 }
 
 #[test]
-fn late_news_of_who_had_the_name_before_fail_nobody_at_the_new_address() {
+fn late_gossip_about_the_previous_owner_of_a_name_does_not_fail_the_new_one() {
     let mut net = Net::new(&["a"]);
     let vsn = net.nodes[0].own_vsn();
     let alive = |net: &mut Net, n: u8, incarnation| {
@@ -81,18 +81,18 @@ fn late_news_of_who_had_the_name_before_fail_nobody_at_the_new_address() {
     alive(&mut net, 9, 6);
     assert_eq!(net.state(0, "c"), Some(State::Alive));
     assert_eq!(accused(&mut net, 6), Some(State::Dead), "that is news of itself");
-    // Who does not refute fails after all.
+    // The new owner still fails if it does not refute.
     alive(&mut net, 10, 1);
     assert_eq!(accused(&mut net, 6), Some(State::Suspect));
     net.run(40 * SECOND);
     assert_eq!(net.state(0, "c"), Some(State::Dead));
 }
 
-/// Goal: whoever has missed a refutation gets it before its suspicion ends, by its own next word to the accused.
-/// Method: b refutes while it reaches a third one only, until nobody passes that on any more; then a pings b as
-/// memberlist pings a suspect, with its suspicion in the same packet.
+/// Goal: a node that missed a refutation gets it again before its suspicion ends.
+/// Method: b refutes while it reaches only a third node, until the gossip dies down. Then a pings b with the
+/// suspicion in the same packet, as memberlist does.
 #[test]
-fn a_refutation_that_was_missed_is_sent_again_to_who_still_suspects() {
+fn a_missed_refutation_is_repeated_to_the_accuser() {
     for dead in [false, true] {
         let mut net = Net::new(&["a", "b"]);
         net.run(5 * SECOND);
@@ -102,7 +102,7 @@ fn a_refutation_that_was_missed_is_sent_again_to_who_still_suspects() {
         net.nodes[1].handle_suspect(now, &claim);
         let refuted = net.nodes[1].me().incarnation;
         assert!(refuted > outdated && net.nodes[1].outbox.broadcasts.has("b"));
-        net.nodes[1].outbox.broadcasts.take(0, |_| true); // sent to others, as often as it is
+        net.nodes[1].outbox.broadcasts.take(0, |_| true); // as if sent to others up to the retransmit limit
         net.nodes[0].handle_suspect(now, &claim);
         net.nodes[0].outbox.broadcasts.take(0, |_| true);
         let accuse = |b: &mut Membership| match dead {
@@ -114,7 +114,7 @@ fn a_refutation_that_was_missed_is_sent_again_to_who_still_suspects() {
         net.run(SECOND);
         assert_eq!(net.state(0, "b"), Some(State::Alive));
         assert_eq!(net.nodes[0].member("b").expect("known").incarnation, refuted, "the same one again");
-        // Nobody answers for another, and who says goodbye does not take it back.
+        // A node does not refute for another one, nor while it is leaving.
         for node in &mut net.nodes {
             node.outbox.broadcasts.take(0, |_| true);
         }
@@ -127,7 +127,7 @@ fn a_refutation_that_was_missed_is_sent_again_to_who_still_suspects() {
     }
 }
 
-/// Goal: who comes back and says so beside its ping is not told in the answer that it is dead.
+/// Goal: the ack does not call a member dead whose ping carried its refutation.
 #[test]
 fn a_ping_that_comes_with_its_refutation_is_answered_without_an_accusation() {
     let mut net = two();
@@ -160,9 +160,9 @@ fn a_ping_that_comes_with_its_refutation_is_answered_without_an_accusation() {
     assert_eq!(net.state(0, "b"), Some(State::Alive));
 }
 
-/// Method: as many streams as are accepted begin a long message each, and never end it.
+/// Method: fill all incoming stream slots with long messages that never end.
 #[test]
-fn what_others_send_leaves_room_for_the_answers_to_this_node() {
+fn incoming_streams_leave_buffer_space_for_our_own() {
     let mut net = Net::new(&["a", "b"]);
     let mut long = Vec::new();
     encode_user(&vec![7; limits::STREAM_MAX - 100], &mut long);

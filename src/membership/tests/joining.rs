@@ -1,10 +1,10 @@
-//! Join targets: names that stand for several nodes, and who is taken for oneself.
+//! Join targets: names that stand for several nodes, and names that mean this node.
 
 use super::*;
 use crate::wire::Alive;
 use crate::wire::serf::UserState;
 
-/// A node that joins whatever the look-ups of `all.example.net` give.
+/// Configures a node that joins `all.example.net`.
 fn by_name(node: &str, own: SocketAddr) -> Config {
     let target = Target::Name { host: "all.example.net".into(), port: 7946 };
     Config { join: vec![target], ..config(node, own) }
@@ -16,14 +16,14 @@ fn add_by_name(net: &mut Net, names: &[&str]) {
     }
 }
 
-/// Whether each of the nodes runs in the eyes of all.
+/// Whether every node sees all nodes running.
 fn all_see_all(net: &Net) -> bool {
     let names: Vec<_> = net.nodes.iter().map(|node| node.config.node.clone()).collect();
     (0..names.len()).all(|i| names.iter().all(|name| net.state(i, name) == Some(State::Alive)))
 }
 
 #[test]
-fn a_name_that_stands_for_all_nodes_is_that_of_the_others() {
+fn a_name_for_all_nodes_joins_the_other_nodes() {
     let mut net = Net::new(&[]);
     net.answers = vec![vec![addr(1).ip(), addr(2).ip()]; 2];
     add_by_name(&mut net, &["a", "b"]);
@@ -33,7 +33,7 @@ fn a_name_that_stands_for_all_nodes_is_that_of_the_others() {
 }
 
 #[test]
-fn a_name_that_stands_for_this_node_alone_is_done_with() {
+fn a_name_for_this_node_alone_counts_as_joined() {
     let mut net = Net::new(&[]);
     net.answers = vec![vec![addr(1).ip()]];
     add_by_name(&mut net, &["a"]);
@@ -42,9 +42,9 @@ fn a_name_that_stands_for_this_node_alone_is_done_with() {
     assert_eq!(net.nodes[0].counters().streams_out, 0);
 }
 
-/// Some nameservers give one address of several at a time: two nodes that each get their own would never meet.
+/// Some nameservers return one address at a time. Two nodes that each got their own would never meet.
 #[test]
-fn a_name_that_stands_for_this_node_now_may_stand_for_another_one_later() {
+fn a_name_that_resolved_to_this_node_is_looked_up_again() {
     let mut net = Net::new(&[]);
     net.answers = vec![vec![addr(1).ip()], vec![addr(2).ip()]];
     add_by_name(&mut net, &["a", "b"]);
@@ -53,15 +53,15 @@ fn a_name_that_stands_for_this_node_now_may_stand_for_another_one_later() {
     net.answers[1] = vec![addr(1).ip()];
     net.run(80 * SECOND);
     assert!(all_see_all(&net), "{:?}", net.log);
-    // From then on each knows whom to ask.
+    // Once they know each other, the lookups stop.
     net.run(60 * SECOND);
     assert!(net.nodes.iter().all(|node| node.joins.targets.iter().all(|join| join.next_try().is_none())));
 }
 
-/// Debian's /etc/hosts gives a machine's own name 127.0.1.1, systemd's `myhostname` all addresses that the machine has. Taken
-/// for another server, it would have a vote.
+/// Debian's /etc/hosts maps a machine's name to 127.0.1.1, and systemd's `myhostname` to all its addresses. If such
+/// an entry counted as another server, it would add a voter.
 #[test]
-fn the_own_name_leads_nowhere_else_whatever_addresses_it_gives() {
+fn the_own_name_means_this_node_whatever_it_resolves_to() {
     let own = SocketAddr::from(([192, 0, 2, 1], 7946));
     for other in [[127, 0, 1, 1], [172, 17, 0, 1]] {
         let mut net = Net::new(&[]);
@@ -73,7 +73,7 @@ fn the_own_name_leads_nowhere_else_whatever_addresses_it_gives() {
     }
 }
 
-/// The file of a server that this one is a copy of has that one's name at 127.0.1.1, too.
+/// A cloned server's /etc/hosts still maps the original's name to 127.0.1.1.
 #[test]
 fn another_servers_name_at_a_loopback_address_is_an_error_and_not_this_node() {
     let mut net = Net::new(&[]);
@@ -86,10 +86,10 @@ fn another_servers_name_at_a_loopback_address_is_an_error_and_not_this_node() {
     assert!(entries[0].error.is_some_and(|error| error.contains("/etc/hosts")), "{entries:?}");
 }
 
-/// Goal: a server that was renamed, and whose /etc/hosts has its old name alone, waits for nobody. Method: nobody else has that
-/// name, and `join` names the others, too.
+/// Goal: a renamed server whose /etc/hosts has only its old name does not wait for that name.
+/// Method: no other server has that name, and `join` also lists the other servers.
 #[test]
-fn an_old_name_of_this_server_is_no_missing_one_once_others_are_known() {
+fn an_old_name_of_this_server_is_not_missing_once_others_are_known() {
     let mut net = Net::new(&["par1"]);
     net.answers = vec![vec![[127, 0, 1, 1].into()]; 9];
     let old = Target::Name { host: "fra1".into(), port: 7946 };
@@ -100,10 +100,10 @@ fn an_old_name_of_this_server_is_no_missing_one_once_others_are_known() {
     assert!(net.nodes[1].is_joined() && entries.len() == 1, "{entries:?}");
 }
 
-/// Goal: a server that is known and runs is not waited for under its host name, too. Method: DNS has an address of it at
-/// which nobody answers, as IPv6 where only IPv4 gets through.
+/// Goal: a running member is not also counted as missing under its host name.
+/// Method: DNS returns an unreachable address for it, such as IPv6 on an IPv4-only network.
 #[test]
-fn a_member_whose_host_name_gives_another_address_is_no_second_server() {
+fn a_member_whose_host_name_resolves_elsewhere_is_counted_once() {
     let mut net = Net::new(&["a"]);
     net.answers = vec![vec![], vec![addr(9).ip()]];
     let by_name = Target::Name { host: "a.example.com".into(), port: 7946 };
@@ -123,9 +123,9 @@ fn a_member_whose_host_name_gives_another_address_is_no_second_server() {
     assert_eq!(net.state(1, "c"), Some(State::Alive), "{:?}", net.log);
 }
 
-/// Method: the first exchange is by an address.
+/// Method: the first push/pull uses a literal address.
 #[test]
-fn names_that_no_nameserver_knows_any_more_are_those_of_the_members() {
+fn unresolvable_names_are_matched_with_member_names() {
     let mut net = Net::new(&["a"]);
     let by_name =
         ["a.example.com", "b.example.com"].map(|host| Target::Name { host: host.into(), port: 7946 });
@@ -138,7 +138,7 @@ fn names_that_no_nameserver_knows_any_more_are_those_of_the_members() {
     assert!(net.nodes[1].join_entries().all(|entry| entry.member == Some("a")), "it has one vote");
 }
 
-/// Goal: of a name that stands for all servers of a cluster, none is left out.
+/// Goal: no server behind a shared name is skipped.
 #[test]
 fn all_addresses_of_a_name_are_tried() {
     let mut net = Net::new(&[]);
@@ -149,7 +149,7 @@ fn all_addresses_of_a_name_are_tried() {
     assert!(all_see_all(&net), "{:?}", net.log);
 }
 
-/// Method: two and two get each other's address first, and so could be content with that.
+/// Method: the lookups are ordered so that the nodes first meet in pairs.
 #[test]
 fn nodes_behind_one_name_do_not_pair_off() {
     let mut net = Net::new(&[]);
@@ -160,9 +160,9 @@ fn nodes_behind_one_name_do_not_pair_off() {
     assert!(all_see_all(&net), "{:?}", net.log);
 }
 
-/// Method: a NAT leads from 127.0.0.99 to the node itself, and its name gives that address and the other's.
+/// Method: a NAT maps 127.0.0.99 to the node itself. The name resolves to that address and to the other node's.
 #[test]
-fn oneself_behind_a_nat_is_not_the_only_one_behind_a_name() {
+fn reaching_itself_through_a_nat_does_not_end_the_attempt() {
     let mut net = Net::new(&[]);
     net.answers = vec![vec![addr(99).ip(), addr(2).ip()]];
     net.aliases.push((addr(99), addr(1)));
@@ -174,7 +174,7 @@ fn oneself_behind_a_nat_is_not_the_only_one_behind_a_name() {
 }
 
 #[test]
-fn oneself_under_another_address_is_not_joined_again() {
+fn a_node_does_not_retry_an_alias_of_its_own_address() {
     let mut net = Net::new(&[]);
     net.aliases.push((addr(99), addr(1)));
     net.add(Config { join: vec![Target::Addr(addr(99))], ..config("a", addr(1)) });
@@ -185,7 +185,7 @@ fn oneself_under_another_address_is_not_joined_again() {
 
 /// Goal: a machine and its copy, both alone, find each other once one of them has its own name.
 #[test]
-fn a_lone_node_of_the_same_name_elsewhere_is_not_oneself() {
+fn a_lone_node_with_the_same_name_is_not_mistaken_for_this_node() {
     let mut net = Net::new(&["n"]);
     net.add(Config { join: vec![Target::Addr(addr(1))], ..config("n", addr(2)) });
     net.run(30 * SECOND);
@@ -195,9 +195,9 @@ fn a_lone_node_of_the_same_name_elsewhere_is_not_oneself() {
     assert!(all_see_all(&net), "{:?}", net.log);
 }
 
-/// Goal: a node that left comes back with an intent that is newer than all that is said of its leaving.
+/// Goal: a node that left can return with a join intent that is newer than all records of its leaving.
 #[test]
-fn the_time_of_one_that_left_stays_behind_the_clocks() {
+fn the_lamport_time_of_a_left_member_stays_behind_the_clocks() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(5 * SECOND);
     net.nodes[2].leave(net.now);
@@ -215,10 +215,10 @@ fn the_time_of_one_that_left_stays_behind_the_clocks() {
     assert_eq!(net.nodes[0].member("c").expect("back").intent_ltime, net.nodes[2].me().intent_ltime);
 }
 
-/// Goal: only who left by Serf's intent is called left in Serf's part of a push/pull; a bare memberlist program that
-/// said goodbye has none, and Serf's agents take it for failed.
+/// Goal: Serf's part of a push/pull lists only members that left with an intent. Serf agents consider a bare
+/// memberlist program failed even after its goodbye.
 #[test]
-fn serf_is_told_of_those_who_left_by_its_intent_only() {
+fn the_user_state_lists_only_members_that_left_with_an_intent() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(5 * SECOND);
     net.nodes[2].leave(net.now);
@@ -232,9 +232,9 @@ fn serf_is_told_of_those_who_left_by_its_intent_only() {
     assert_eq!(UserState::decode(&told).expect("our own").left_members, ["c"]);
 }
 
-// A person's joins.
+// An operator's joins.
 
-/// What came of each, in its order: `None` for success.
+/// Returns the error of each join in order, or `None` for success.
 fn tried(net: &Net) -> Vec<Option<&str>> {
     let told = net.log.iter().filter_map(|(_, event)| match event {
         Event::Tried { result: Tried::Join { error }, .. } => Some(error.as_deref()),
@@ -255,7 +255,7 @@ fn by_any_name() -> Target {
 }
 
 #[test]
-fn a_person_joins_an_address_once_and_it_is_not_remembered() {
+fn an_operator_join_is_tried_once_and_not_stored() {
     let mut net = Net::new(&["a"]);
     net.add(config("b", addr(2)));
     net.run(5 * SECOND);
@@ -271,7 +271,7 @@ fn a_person_joins_an_address_once_and_it_is_not_remembered() {
 }
 
 #[test]
-fn of_a_name_each_address_is_tried_and_one_is_enough() {
+fn an_operator_join_tries_every_address_and_needs_one_success() {
     let mut net = Net::new(&["a"]);
     net.answers = vec![vec![addr(1).ip(), addr(9).ip(), addr(2).ip(), addr(8).ip()]];
     net.add(config("b", addr(2)));
@@ -283,7 +283,7 @@ fn of_a_name_each_address_is_tried_and_one_is_enough() {
 }
 
 #[test]
-fn why_a_join_did_not_work_is_said_to_the_person_and_to_nobody_else() {
+fn a_failed_operator_join_is_reported_only_to_the_operator() {
     let mut net = Net::new(&["a"]);
     net.add(Config { cluster: "other".into(), ..config("x", addr(2)) });
     let meta = encode_tags([("cluster", "other")].into_iter());
@@ -304,7 +304,7 @@ fn why_a_join_did_not_work_is_said_to_the_person_and_to_nobody_else() {
     assert_eq!(net.nodes[0].members().len(), 1);
 }
 
-/// Else a node with a mistyped "cluster" takes itself for the only one, and publishes itself alone.
+/// Otherwise a node with a mistyped "cluster" would take itself for the whole cluster and publish only itself.
 #[test]
 fn a_target_whose_members_are_of_another_cluster_is_not_reached() {
     let mut net = Net::new(&["a"]);
@@ -317,9 +317,9 @@ fn a_target_whose_members_are_of_another_cluster_is_not_reached() {
     assert!(net.saw(|i, event| i == 1 && matches!(event, Event::Synced { error: Some(_), .. })));
 }
 
-/// Three servers of one image, whose host name was corrected on one: it must not take the two for one, and publish only that.
+/// Three servers share an image, and only one was renamed. It must not count the other two as one server.
 #[test]
-fn a_target_whose_name_another_member_has_is_not_reached_until_it_has_its_own() {
+fn a_target_with_a_duplicate_name_is_not_reached_until_it_is_renamed() {
     let mut net = Net::new(&[]);
     let targets = || [1, 2, 3].map(|n| Target::Addr(addr(n))).to_vec();
     for (n, name) in [(1, "a"), (2, "debian"), (3, "debian")] {
@@ -341,7 +341,7 @@ fn a_target_whose_name_another_member_has_is_not_reached_until_it_has_its_own() 
 const IS_SELF: &str = "that is this node itself";
 
 #[test]
-fn a_lone_node_of_our_name_elsewhere_is_called_another_one() {
+fn joining_a_lone_node_with_our_name_reports_the_duplicate() {
     let mut net = Net::new(&["a"]);
     net.add(config("a", addr(2)));
     net.run(5 * SECOND);
@@ -350,9 +350,9 @@ fn a_lone_node_of_our_name_elsewhere_is_called_another_one() {
     assert!(told[0].is_some_and(|why| why.contains("the node there has this node's name")), "{told:?}");
 }
 
-/// Method: two addresses that nobody answers; the first one's time is over while the node leaves.
+/// Method: two addresses do not answer, and the first times out while the node is leaving.
 #[test]
-fn who_leaves_joins_nobody_any_more() {
+fn a_leaving_node_starts_no_joins() {
     let mut net = Net::new(&["a", "b"]);
     net.run(5 * SECOND);
     let now = net.now;
@@ -366,9 +366,9 @@ fn who_leaves_joins_nobody_any_more() {
     assert_eq!(net.nodes[0].join_once(now, &Target::Addr(addr(8))), None);
 }
 
-/// Method: the look-up is answered by nobody.
+/// Method: the lookup never completes.
 #[test]
-fn a_join_ends_in_time_and_a_cancelled_one_without_a_word() {
+fn a_join_times_out_and_a_cancelled_one_reports_nothing() {
     let mut net = Net::new(&["a"]);
     net.run(5 * SECOND);
     let now = net.now;
@@ -386,9 +386,9 @@ fn a_join_ends_in_time_and_a_cancelled_one_without_a_word() {
     );
 }
 
-/// Goal: who is killed while it says goodbye has left, as for Serf's agents; once it is back, a crash is a crash.
+/// Goal: as in Serf, a member that is killed while leaving has left. After it returns, a crash is a failure again.
 #[test]
-fn who_said_that_it_leaves_and_falls_silent_has_left() {
+fn a_member_that_dies_after_its_leave_intent_has_left() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(5 * SECOND);
     net.nodes[2].leave(net.now);
@@ -399,7 +399,7 @@ fn who_said_that_it_leaves_and_falls_silent_has_left() {
     net.run(60 * SECOND);
     assert_eq!((net.state(0, "c"), net.state(1, "c")), (Some(State::Left), Some(State::Left)));
     assert!(!net.saw(|_, event| matches!(event, Event::Failed { .. })), "{:?}", net.log);
-    // A bare memberlist program comes back without a word of Serf's, and crashes.
+    // A bare memberlist program returns without a join intent, then crashes.
     let vsn = net.nodes[0].own_vsn();
     let alive =
         Alive { node: "c", addr: &[127, 0, 0, 3], port: 7946, incarnation: 9, meta: b"\xFF\x80", vsn: &vsn };

@@ -1,10 +1,10 @@
-//! Who leaves by Serf's intent, by memberlist's goodbye or both, and for how long an intent counts.
+//! Leaving with Serf's intent, memberlist's goodbye or both, and how long an intent counts.
 
 use super::*;
 use crate::wire::packet;
 use crate::wire::serf::SerfMessage;
 
-/// Somebody's intent about a member reaches node `i`.
+/// Delivers a leave intent about `node` to node `i`.
 fn hear_leave(net: &mut Net, i: usize, node: &str) {
     let ltime = net.nodes[i].member(node).map_or(100, |m| m.intent_ltime + 1);
     let mut payload = Vec::new();
@@ -14,7 +14,7 @@ fn hear_leave(net: &mut Net, i: usize, node: &str) {
     net.settle();
 }
 
-/// The claims that a member is dead in what node `i` sends now: about whom, by whom.
+/// Returns the (subject, sender) of each dead message that node `i` sends now.
 fn dead_claims(net: &mut Net, i: usize) -> Vec<(String, String)> {
     let (mut claims, mut buf, mut scratch) = (Vec::new(), Vec::new(), Vec::new());
     let now = net.now;
@@ -40,15 +40,15 @@ fn alive_claim(net: &mut Net, i: usize, node: &str, ip: u8, incarnation: u32) {
     );
 }
 
-/// Goal: `serf force-leave` of a member that lives makes nobody else call it left: they suspect it, and it refutes.
-/// Method: c fails in the eyes of a only.
+/// Goal: after `serf force-leave` of a live member, other nodes only suspect it, and it refutes.
+/// Method: only a sees c fail.
 #[test]
-fn who_was_made_left_by_an_intent_is_dead_to_memberlist() {
+fn a_member_that_left_only_by_an_intent_is_dead_to_memberlist() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(5 * SECOND);
     let (now, incarnation) = (net.now, net.nodes[0].member("c").expect("known").incarnation);
     net.nodes[0].handle_dead(now, &Claim { node: "c", from: "b", incarnation });
-    net.nodes[0].outbox.broadcasts.take(0, |_| true); // only the tables are to tell
+    net.nodes[0].outbox.broadcasts.take(0, |_| true); // only push/pulls may spread it
     hear_leave(&mut net, 0, "c");
     assert_eq!((net.state(0, "c"), net.state(1, "c")), (Some(State::Left), Some(State::Alive)));
     net.nodes[1].begin_input(now);
@@ -62,7 +62,7 @@ fn who_was_made_left_by_an_intent_is_dead_to_memberlist() {
 }
 
 #[test]
-fn who_pings_and_is_left_here_is_told_so_in_its_own_name_only_if_it_said_so() {
+fn the_ack_to_a_left_member_carries_a_goodbye_only_if_it_sent_one() {
     for says_goodbye in [false, true] {
         let mut net = Net::new(&["a", "b", "c"]);
         net.run(5 * SECOND);
@@ -71,7 +71,7 @@ fn who_pings_and_is_left_here_is_told_so_in_its_own_name_only_if_it_said_so() {
         hear_leave(&mut net, 0, "c");
         net.nodes[0].handle_dead(now, &Claim { node: "c", from, incarnation });
         assert_eq!(net.state(0, "c"), Some(State::Left));
-        net.nodes[0].outbox.broadcasts.take(0, |_| true); // the news of it
+        net.nodes[0].outbox.broadcasts.take(0, |_| true); // drop the gossip about it
         let source = crate::wire::Source { addr: &[127, 0, 0, 3], port: 7946, node: "c" };
         net.nodes[0].handle_ping(now, addr(3), &crate::wire::Ping { seq: 1, node: "a", source });
         let by = if says_goodbye { "c" } else { "a" };
@@ -79,14 +79,14 @@ fn who_pings_and_is_left_here_is_told_so_in_its_own_name_only_if_it_said_so() {
     }
 }
 
-/// Goal: an intent to leave makes a crash soon after it a departure, and no later one.
+/// Goal: a crash counts as leaving only shortly after a leave intent.
 #[test]
-fn an_intent_to_leave_counts_for_a_time_only() {
+fn a_leave_intent_expires() {
     for (later, left) in [(50 * SECOND, true), (70 * SECOND, false)] {
         let mut net = Net::new(&["a", "b", "c"]);
         net.run(5 * SECOND);
         hear_leave(&mut net, 0, "b");
-        // b knows better, and would say so.
+        // Keep b from refuting the intent.
         net.no_packets.push((1, 0));
         net.no_streams.extend([(0, 1), (1, 0)]);
         let (now, incarnation) = (net.now + later, net.nodes[0].member("b").expect("known").incarnation);
@@ -98,7 +98,7 @@ fn an_intent_to_leave_counts_for_a_time_only() {
 }
 
 #[test]
-fn who_says_something_new_after_an_intent_to_leave_does_not_leave() {
+fn a_newer_alive_message_cancels_a_leave_intent() {
     let mut net = Net::new(&["a"]);
     net.run(SECOND);
     alive_claim(&mut net, 0, "b", 2, 1);
@@ -109,10 +109,10 @@ fn who_says_something_new_after_an_intent_to_leave_does_not_leave() {
     assert_eq!(net.state(0, "b"), Some(State::Dead));
 }
 
-/// Goal: a newcomer is told that x left, x appears, and crashes later: that is a failure. Only if it crashes at once
-/// the intent may be about this crash.
+/// Goal: a newcomer hears that x left, then sees x alive. A later crash of x is a failure; only an immediate one
+/// counts as leaving.
 #[test]
-fn an_intent_about_a_stranger_counts_for_a_time_only() {
+fn an_intent_about_an_unknown_member_expires() {
     const WEEKS: Duration = Duration::from_secs(30 * 24 * 3600);
     let short = 10 * SECOND;
     let cases = [
@@ -137,10 +137,10 @@ fn an_intent_about_a_stranger_counts_for_a_time_only() {
     }
 }
 
-/// Goal: `leave` on the old server, a start on the new one, and a late goodbye of the old one: the new one stays.
-/// Method: the goodbye comes twice, as gossip does; the new one's own goodbye is believed.
+/// Goal: a node moves to a new server and survives a late goodbye from the old one.
+/// Method: the goodbye arrives twice, as gossip does. The new server's own goodbye is accepted.
 #[test]
-fn a_late_goodbye_of_the_one_that_had_the_name_before_is_only_a_suspicion() {
+fn a_late_goodbye_of_the_previous_owner_is_only_a_suspicion() {
     let mut net = Net::new(&["a"]);
     net.run(SECOND);
     alive_claim(&mut net, 0, "b", 2, 10);
@@ -163,7 +163,7 @@ fn a_late_goodbye_of_the_one_that_had_the_name_before_is_only_a_suspicion() {
 }
 
 #[test]
-fn the_present_owners_own_goodbye_is_believed_even_below_the_former_ones_incarnation() {
+fn the_current_owners_goodbye_is_accepted_at_a_lower_incarnation() {
     let mut net = Net::new(&["a"]);
     net.run(SECOND);
     let now = net.now;
@@ -175,14 +175,14 @@ fn the_present_owners_own_goodbye_is_believed_even_below_the_former_ones_incarna
     assert_eq!(net.state(0, "b"), Some(State::Left));
 }
 
-/// Found by the simulator: a process stood still while it left, and showed itself as failed when it went on.
+/// A process that is suspended while leaving must not show itself as failed when it resumes.
 #[test]
-fn who_is_called_dead_while_it_leaves_says_goodbye() {
+fn a_node_declared_dead_while_leaving_sends_its_goodbye() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(5 * SECOND);
     let now = net.now;
     net.nodes[2].leave(now);
-    let later = now + 70 * SECOND; // its own intent counts no more
+    let later = now + 70 * SECOND; // its own intent has expired
     let incarnation = net.nodes[2].member("c").expect("itself").incarnation;
     net.nodes[2].handle_dead(later, &Claim { node: "c", from: "a", incarnation });
     assert_eq!(net.state(2, "c"), Some(State::Left));

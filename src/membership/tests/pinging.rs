@@ -1,10 +1,10 @@
-//! Pings that a person asks for, and blocked UDP.
+//! An operator's pings, and blocked UDP.
 
 use super::*;
 
 const MS: Duration = Duration::from_millis(1);
 
-/// What was told of pings, in its order.
+/// Returns the ping results in order.
 fn pinged(net: &Net) -> Vec<&Pinged> {
     let told = net.log.iter().filter_map(|(_, event)| match event {
         Event::Tried { result: Tried::Ping(pinged), .. } => Some(&**pinged),
@@ -35,9 +35,9 @@ fn a_ping_is_answered_by_udp_a_named_relay_and_tcp() {
     assert_eq!((&*told.node, told.via.as_deref(), told.addr), ("b", Some("c"), addr(2)));
 }
 
-/// Method: two nodes, each datagram carried by hand, 3 and 4 ms late, and the stream 5 ms after them.
+/// Method: the test delivers the datagrams after 3 and 4 ms, and the stream 5 ms later.
 #[test]
-fn times_are_from_the_ping_to_its_own_answer() {
+fn each_path_reports_its_own_round_trip_time() {
     let mut net = Net::new(&["a", "b"]);
     net.run(5 * SECOND);
     let start = net.now;
@@ -58,7 +58,7 @@ fn times_are_from_the_ping_to_its_own_answer() {
 }
 
 #[test]
-fn a_ping_says_what_does_not_get_through() {
+fn a_ping_reports_which_paths_fail() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(5 * SECOND);
     net.cut_packets(0, 1);
@@ -91,10 +91,10 @@ fn a_ping_that_cannot_be_sent_blames_this_machine() {
     assert_eq!(pinged(&net)[0].udp, missing("a firewall on this machine blocks it"));
 }
 
-/// Goal: neither the failure detector nor the health score learns of a person's pings.
-/// Method: no probe comes for an hour; the member is gone, and later it answers.
+/// Goal: an operator's pings affect neither failure detection nor the health score.
+/// Method: probes are an hour apart. The member is first down, then answers.
 #[test]
-fn pings_of_a_person_suspect_and_doubt_nobody() {
+fn operator_pings_do_not_affect_failure_detection() {
     let mut net = Net::new(&[]);
     for (name, own) in [("a", addr(1)), ("b", addr(2)), ("c", addr(3))] {
         let mut config = config(name, own);
@@ -117,7 +117,7 @@ fn pings_of_a_person_suspect_and_doubt_nobody() {
 }
 
 #[test]
-fn few_tries_run_at_once_and_a_cancelled_one_leaves_nothing() {
+fn operator_requests_are_limited_and_cancelling_frees_them() {
     let mut net = Net::new(&["a", "b"]);
     net.run(5 * SECOND);
     let now = net.now;
@@ -150,7 +150,7 @@ fn restored(net: &Net) -> usize {
 }
 
 #[test]
-fn blocked_udp_is_named_once_though_relays_reach_the_member_and_so_is_its_end() {
+fn blocked_and_restored_udp_are_each_reported_once_despite_relays() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(5 * SECOND);
     net.cut_packets(0, 1);
@@ -179,7 +179,7 @@ fn a_relay_behind_a_nat_does_not_hide_blocked_udp() {
 }
 
 #[test]
-fn a_lost_packet_now_and_then_is_no_firewall() {
+fn occasional_loss_is_not_reported_as_blocked_udp() {
     let mut net = Net::new(&["a", "b"]);
     net.run(5 * SECOND);
     for _ in 0..10 {
@@ -191,7 +191,7 @@ fn a_lost_packet_now_and_then_is_no_firewall() {
     assert_eq!((blocked(&net), restored(&net), net.failures()), (0, 0, 0));
 }
 
-/// Method: no ack of b's comes in time; each comes after that of the relay.
+/// Method: each direct ack from b arrives after the relayed one.
 #[test]
 fn a_member_that_answers_late_is_not_blocked() {
     for late in [true, false] {
@@ -211,7 +211,7 @@ fn a_member_that_answers_late_is_not_blocked() {
 }
 
 #[test]
-fn who_comes_back_starts_with_a_clean_record() {
+fn a_returning_member_is_no_longer_marked_as_blocked() {
     let mut net = Net::new(&["a", "b"]);
     net.run(5 * SECOND);
     net.cut_packets(0, 1);

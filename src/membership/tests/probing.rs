@@ -16,7 +16,7 @@ fn with_time_for_nacks() -> Net {
     net
 }
 
-/// The worst health score that any of these had.
+/// Returns the worst health score of `nodes` during `time`.
 fn worst_score(net: &mut Net, nodes: &[usize], time: Duration) -> u32 {
     let (end, mut worst) = (net.now + time, 0);
     while net.now < end {
@@ -27,7 +27,7 @@ fn worst_score(net: &mut Net, nodes: &[usize], time: Duration) -> u32 {
 }
 
 #[test]
-fn relays_that_send_nacks_say_that_it_is_not_the_prober_that_is_ill() {
+fn nacks_keep_the_probers_health_score_low() {
     let mut net = with_time_for_nacks();
     net.stopped[3] = true;
     assert_eq!(worst_score(&mut net, &[0, 1, 2], 10 * SECOND), 0);
@@ -35,7 +35,7 @@ fn relays_that_send_nacks_say_that_it_is_not_the_prober_that_is_ill() {
 }
 
 #[test]
-fn a_prober_that_hears_from_no_relay_doubts_itself() {
+fn missing_nacks_raise_the_probers_health_score() {
     let mut net = with_time_for_nacks();
     for other in 1..4 {
         net.cut_packets(0, other);
@@ -62,7 +62,7 @@ fn ask(net: &mut Net, seq: u32, target: [u8; 4], nack: bool) {
     net.nodes[0].handle_indirect_ping(now, addr(2), &request);
 }
 
-/// What node 0 sends now: to whom, and the number if it is a nack.
+/// Returns the destination of each packet that node 0 sends now, with the sequence number if it is a nack.
 fn sends(net: &mut Net) -> Vec<(SocketAddr, Option<u32>)> {
     let (mut all, mut buf) = (Vec::new(), Vec::new());
     while let Some(to) = net.nodes[0].poll_transmit(net.now, &mut buf) {
@@ -78,8 +78,8 @@ fn sends(net: &mut Net) -> Vec<(SocketAddr, Option<u32>)> {
     all
 }
 
-/// Goal: whoever asks learns that this node is well, and does not doubt itself (Lifeguard's nacks); memberlist answers so
-/// after its probe timeout, whatever has become of the ping (net.go, handleIndirectPing).
+/// Goal: the requester gets a nack, so its health score stays good. memberlist sends one after the probe timeout
+/// even if it could not send the ping (net.go, handleIndirectPing).
 #[test]
 fn a_ping_that_cannot_be_relayed_gets_its_nack_when_the_timeout_is_over() {
     let nobody = [192, 0, 2, 9];
@@ -111,7 +111,7 @@ fn a_ping_that_cannot_be_relayed_gets_its_nack_when_the_timeout_is_over() {
 }
 
 #[test]
-fn a_ping_beyond_those_that_are_relayed_at_once_gets_its_nack_now() {
+fn a_request_beyond_the_relay_limit_is_nacked_at_once() {
     let mut net = Net::new(&NAMES[..2]);
     net.run(5 * SECOND);
     (0..limits::RELAYS_MAX as u32).for_each(|seq| ask(&mut net, seq, [127, 0, 0, 2], true));
@@ -121,7 +121,7 @@ fn a_ping_beyond_those_that_are_relayed_at_once_gets_its_nack_now() {
 }
 
 #[test]
-fn a_round_that_is_nearly_due_comes_with_the_packet_that_wakes_us() {
+fn an_incoming_packet_starts_a_round_that_is_almost_due() {
     let mut net = Net::new(&NAMES[..2]);
     net.run(5 * SECOND);
     let probes = |net: &Net| net.nodes[0].prober.rounds;
@@ -146,7 +146,7 @@ fn an_ack_of_another_ping_answers_no_probe() {
     while net.nodes[0].prober.probe.is_none() {
         net.run(SECOND / 10);
     }
-    // Its number has not been given yet, and a late one is as strange.
+    // No ping has this sequence number. A late ack is equally unknown.
     let (now, strange) = (net.now, net.nodes[0].prober.next_seq().wrapping_add(1_000));
     net.nodes[0].handle_ack(now, strange);
     assert!(net.nodes[0].prober.probe.is_some());
@@ -157,7 +157,7 @@ fn add_a_second_b(net: &mut Net) {
     net.add(Config { join: vec![Target::Addr(addr(1))], ..config("b", addr(9)) });
 }
 
-/// The address that "a" takes for that of "b".
+/// The address that "a" has for "b".
 fn held_by(net: &Net) -> Option<SocketAddr> {
     net.nodes[0].member("b").map(|m| m.addr)
 }
@@ -168,7 +168,7 @@ impl Membership {
     }
 }
 
-/// Runs until `done`, and says how long that took.
+/// Runs until `done`, and returns how long that took.
 fn until(net: &mut Net, limit: Duration, done: impl Fn(&Net) -> bool) -> Duration {
     let start = net.now;
     while !done(net) {
@@ -179,24 +179,24 @@ fn until(net: &mut Net, limit: Duration, done: impl Fn(&Net) -> bool) -> Duratio
 }
 
 #[test]
-fn a_name_is_given_away_after_three_silent_pings_and_a_failed_probe() {
+fn a_name_is_reassigned_after_three_missed_pings_and_a_failed_probe() {
     let mut net = Net::new(&NAMES[..2]);
     net.run(5 * SECOND);
     net.stopped[1] = true;
     let timing = net.nodes[0].config.timing.clone();
     add_a_second_b(&mut net);
     let took = until(&mut net, 10 * SECOND, |net| held_by(net) == Some(addr(9)));
-    // One ping's time until the doubt, one interval until the next probe, one (with an ill score, two) for it, and
-    // one ping's time until the next look.
+    // The upper bound adds one ping timeout, one interval until the next probe, one or two intervals for the probe,
+    // and one more ping timeout.
     assert!(took >= 3 * timing.probe_timeout, "{took:?}");
     assert!(took <= 2 * timing.probe_timeout + 3 * timing.probe_interval, "{took:?}");
     assert!(net.saw(|i, event| i == 0 && matches!(event, Event::Suspected { node, .. } if **node == *"b")));
 }
 
-/// Goal: a node that really moved waits for no other member's turn.
-/// Method: forty members, of which only the one that hears of the claim does not reach the old address.
+/// Goal: a node that really moved does not wait for its turn in the probe order.
+/// Method: among forty members, only the one that hears the claim cannot reach the old address.
 #[test]
-fn who_does_not_answer_for_its_name_at_once_is_probed_next() {
+fn a_challenged_member_that_misses_a_ping_is_probed_next() {
     let names: Vec<String> = (0..40).map(|i| format!("n{i:02}")).collect();
     let mut net = Net::new(&names.iter().map(String::as_str).collect::<Vec<_>>());
     net.run(60 * SECOND);
@@ -214,7 +214,7 @@ fn who_does_not_answer_for_its_name_at_once_is_probed_next() {
     assert_eq!(net.nodes[0].member("n01").map(|m| (m.addr, m.state)), Some((addr(2), State::Alive)));
 }
 
-/// Goal: who is reached through a relay only, or by TCP only, keeps its name, and the asking ends.
+/// Goal: a member that is reachable only through a relay or by TCP keeps its name, and the challenge ends.
 #[test]
 fn a_name_is_not_given_away_because_one_link_is_bad() {
     for tcp in [false, true] {
@@ -239,7 +239,7 @@ fn a_name_is_not_given_away_because_one_link_is_bad() {
 }
 
 #[test]
-fn while_names_are_to_be_kept_for_a_time_no_claim_fails_anybody() {
+fn with_reclaim_after_a_conflicting_claim_fails_nobody() {
     let mut net = Net::new(&NAMES[..2]);
     net.nodes[0].config.timing.reclaim_after = 30 * SECOND;
     net.run(5 * SECOND);
@@ -248,13 +248,13 @@ fn while_names_are_to_be_kept_for_a_time_no_claim_fails_anybody() {
     net.run(2 * SECOND);
     assert!(net.nodes[0].enquiries.is_empty());
     assert_eq!((held_by(&net), net.failures()), (Some(addr(2)), 0));
-    // Suspected and failed in its own time, and free 30 s later.
+    // It fails at the usual pace, and its name is free 30 s later.
     let took = until(&mut net, 200 * SECOND, |net| held_by(net) == Some(addr(9)));
     assert!(took >= 30 * SECOND, "{took:?}");
 }
 
 #[test]
-fn who_gets_a_name_after_a_doubt_has_it_with_the_newest_that_it_said() {
+fn the_winner_of_a_challenge_has_its_newest_metadata() {
     let mut net = Net::new(&NAMES[..3]);
     net.run(10 * SECOND);
     net.stopped[1] = true;
@@ -268,9 +268,9 @@ fn who_gets_a_name_after_a_doubt_has_it_with_the_newest_that_it_said() {
     assert_eq!(crate::wire::serf::tag(&net.nodes[0].member("b").expect("known").meta, "a.web"), Some("up"));
 }
 
-/// Cloned or copied servers: nobody who is not known by its name may act.
+/// Among cloned servers, only the one that the cluster knows by the name may run handlers.
 #[test]
-fn who_is_not_known_by_its_name_knows_that_another_one_is() {
+fn a_node_detects_that_another_server_holds_its_name() {
     let mut net = Net::new(&NAMES[..3]);
     net.run(60 * SECOND);
     add_a_second_b(&mut net);
@@ -289,7 +289,7 @@ fn who_is_not_known_by_its_name_knows_that_another_one_is() {
     assert!((0..3).all(has_namesake));
 }
 
-/// Restarts "b" with this advertised, while it is still heard at its old address.
+/// Restarts "b" with a new advertised address, while the old one still reaches it.
 fn restart_b_at(net: &mut Net, n: u8, incarnation: u32) {
     let meta = encode_tags([("cluster", "default"), ("a.web", "down")].into_iter());
     let join = vec![Target::Addr(addr(1))];
@@ -299,9 +299,9 @@ fn restart_b_at(net: &mut Net, n: u8, incarnation: u32) {
     net.aliases.push((addr(2), addr(n)));
 }
 
-/// Goal: it is not what was said of the old address for ever, and nobody calls it failed.
+/// Goal: the cluster follows the move without declaring the member failed.
 #[test]
-fn who_advertises_another_address_and_is_still_heard_at_the_old_one_has_moved() {
+fn a_member_can_move_while_its_old_address_still_answers() {
     for incarnation in [1, 9] {
         let mut net = Net::new(&NAMES[..3]);
         net.run(10 * SECOND);
@@ -316,9 +316,9 @@ fn who_advertises_another_address_and_is_still_heard_at_the_old_one_has_moved() 
     }
 }
 
-/// Goal: a wrong `advertise` costs a server nothing that it had; what it says of its applications counts.
+/// Goal: a server with a wrong `advertise` stays a member, and its tags still count.
 #[test]
-fn who_advertises_an_address_that_nobody_reaches_stays_at_the_old_one() {
+fn a_member_that_advertises_an_unreachable_address_keeps_the_old_one() {
     let mut net = Net::new(&NAMES[..3]);
     net.run(10 * SECOND);
     restart_b_at(&mut net, 9, 9);
@@ -347,16 +347,16 @@ fn an_address_is_the_same_however_it_is_written() {
     assert_eq!(*net.nodes[0].member("b").expect("known").meta, *meta);
 }
 
-/// Goal: picored is believed in the place of a Serf agent, whose peers compare the bytes of addresses.
+/// Goal: picored can replace a Serf agent, although its peers compare addresses as bytes.
 #[test]
-fn who_was_known_by_the_long_form_of_its_address_takes_it_over() {
+fn a_node_adopts_the_mapped_address_that_peers_know_it_by() {
     let mut net = Net::new(&NAMES[..2]);
     net.run(5 * SECOND);
     let mapped = std::net::Ipv4Addr::new(127, 0, 0, 2).to_ipv6_mapped().octets();
     let old = encode_tags([("role", "agent")].into_iter());
     let alive =
         Alive { node: "b", addr: &mapped, port: 7946, incarnation: 1, meta: &old, vsn: &[1, 5, 2, 2, 5, 4] };
-    // What goes round may be of any time, and is not believed.
+    // Gossip may be of any age, so it does not trigger the switch.
     net.nodes[1].handle_alive(net.now, &alive);
     assert_eq!(net.nodes[1].me().addr_bytes().as_slice(), [127, 0, 0, 2]);
     for refutes in [true, false] {
@@ -372,7 +372,7 @@ fn who_was_known_by_the_long_form_of_its_address_takes_it_over() {
 
 /// `allow` may name the others only, and the cluster may have had another name.
 #[test]
-fn what_is_said_of_a_former_life_is_outbid_whatever_it_was() {
+fn any_alive_message_about_a_previous_process_is_refuted() {
     let mut net = Net::new(&NAMES[..2]);
     net.run(5 * SECOND);
     net.nodes[1].config.allow = vec![Cidr { addr: addr(1).ip(), prefix: 32 }];
@@ -385,9 +385,9 @@ fn what_is_said_of_a_former_life_is_outbid_whatever_it_was() {
     }
 }
 
-/// Goal: a server whose crash takes its route along fails, but who has lost its own way out accuses nobody.
+/// Goal: a server whose route vanishes in its crash fails, but a node that has lost all routes accuses nobody.
 #[test]
-fn whom_nobody_can_send_to_fails_if_others_can_be_asked() {
+fn an_unroutable_member_fails_if_relays_can_be_asked() {
     let mut net = Net::new(&NAMES[..3]);
     net.run(5 * SECOND);
     net.stopped[2] = true;
@@ -404,7 +404,7 @@ fn whom_nobody_can_send_to_fails_if_others_can_be_asked() {
 
 /// Goal: the join target of all others, restarted before they noticed, does not stay alone.
 #[test]
-fn who_knows_nobody_asks_the_one_that_pings_it() {
+fn a_lone_node_syncs_with_the_sender_of_a_ping() {
     let mut net = Net::new(&NAMES);
     net.run(5 * SECOND);
     let meta = encode_tags([("cluster", "default")].into_iter());
@@ -416,7 +416,7 @@ fn who_knows_nobody_asks_the_one_that_pings_it() {
 }
 
 #[test]
-fn an_ack_goes_to_where_the_ping_came_from_and_to_nobody_whom_it_names() {
+fn an_ack_goes_to_the_packet_source_and_not_to_a_named_third_party() {
     let mut net = Net::new(&NAMES[..2]);
     net.run(5 * SECOND);
     let now = net.now;
@@ -425,9 +425,9 @@ fn an_ack_goes_to_where_the_ping_came_from_and_to_nobody_whom_it_names() {
     assert_eq!(net.nodes[0].poll_transmit(now, &mut Vec::new()), Some(addr(7)));
 }
 
-/// Method: after a gap several inputs come at one time, as from a loop that has more than one thing to tell.
+/// Method: several inputs arrive at the same instant after a pause, as they do in the event loop.
 #[test]
-fn a_gap_counts_once_however_many_inputs_end_it() {
+fn a_pause_counts_once_for_several_inputs() {
     let mut net = Net::new(&["a", "b"]);
     net.run(5 * SECOND);
     assert_eq!(net.nodes[0].health_score(), 0);
@@ -438,9 +438,9 @@ fn a_gap_counts_once_however_many_inputs_end_it() {
     assert_eq!(net.nodes[0].health_score(), 1);
 }
 
-/// Found among real peers: memberlist says a few times that it is alive after all, and then no more.
+/// memberlist gossips a refutation only a few times, so it can be missed.
 #[test]
-fn a_suspect_that_answers_and_whose_word_was_missed_is_asked_for_its_table() {
+fn a_missed_refutation_is_fetched_from_a_suspect_that_answers() {
     let mut net = Net::new(&["a", "b", "c"]);
     net.run(10 * SECOND);
     let (now, incarnation) = (net.now, net.nodes[0].member("c").expect("known").incarnation);
@@ -456,7 +456,7 @@ fn a_suspect_that_answers_and_whose_word_was_missed_is_asked_for_its_table() {
 
 /// Goal: where UDP is blocked, a suspect that answers by TCP refutes by TCP.
 #[test]
-fn who_was_silent_by_tcp_for_a_moment_is_not_failed_though_udp_is_blocked() {
+fn a_suspect_refutes_over_tcp_when_udp_is_blocked() {
     for names in [&["a", "b"][..], &["a", "b", "c"]] {
         let mut net = Net::new(names);
         net.run(5 * SECOND);

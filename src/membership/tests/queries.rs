@@ -90,7 +90,7 @@ pub fn event(ltime: u64, name: &str, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// The user messages that it has to send at once, and to whom.
+/// Returns the directly sent user messages with their destinations.
 fn sent(m: &mut Membership) -> Vec<(SocketAddr, Vec<u8>)> {
     let (mut all, mut buf, mut scratch) = (Vec::new(), Vec::new(), Vec::new());
     while let Some(to) = m.poll_transmit(T, &mut buf) {
@@ -105,7 +105,7 @@ fn sent(m: &mut Membership) -> Vec<(SocketAddr, Vec<u8>)> {
     all
 }
 
-/// What waits to be passed on.
+/// Returns the messages that are queued for forwarding.
 fn passed_on(m: &mut Membership) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     m.queries.take(u32::MAX, &mut |bytes: &[u8]| {
@@ -142,7 +142,7 @@ fn answer(payload: &[u8]) -> (bool, String) {
     (result, message)
 }
 
-/// Asks for a change of keys; stores them with `stored`; gives the answer.
+/// Requests a key change, reports `stored` as the result of storing it, and returns the answer.
 fn change(
     m: &mut Membership,
     ltime: u64,
@@ -169,7 +169,7 @@ fn change(
 }
 
 #[test]
-fn queries_and_events_are_passed_on_once_as_they_came() {
+fn queries_and_events_are_forwarded_once_and_unchanged() {
     let mut m = node(KeyRing::default());
     let query = AskedRelay { ltime: 5, ..AskedRelay::default() }.payload();
     let silent = AskedRelay { ltime: 5, id: 2, flags: 2, ..AskedRelay::default() }.payload();
@@ -181,7 +181,7 @@ fn queries_and_events_are_passed_on_once_as_they_came() {
     let state = m.serf.encode_user_state(m.table.members(), &m.queries);
     let state = UserState::decode(&state).expect("our own");
     assert_eq!((state.event_ltime, state.query_ltime), (4, 6));
-    // By gossip, and not longer than a Serf agent would.
+    // They are gossiped no more often than by a Serf agent.
     m.gossip(T);
     let gossiped = sent(&mut m);
     assert!(gossiped.contains(&(addr(9), query)) && gossiped.contains(&(addr(9), deploy)));
@@ -192,9 +192,9 @@ fn queries_and_events_are_passed_on_once_as_they_came() {
     assert!(passed_on(&mut m).is_empty());
 }
 
-/// Goal: what agents with other limits than Serf's own send goes round as long as it fits into a packet.
+/// Goal: messages from agents with raised size limits are forwarded if they fit a packet.
 #[test]
-fn what_fits_into_a_packet_is_passed_on_and_what_is_too_long_or_too_old_is_not() {
+fn messages_are_forwarded_unless_too_long_or_too_old() {
     let room = packet::Builder::default().room(&node(keys(&[&OLD])).envelope) - 1;
     let of_length = |length: usize, payload: &dyn Fn(&[u8]) -> Vec<u8>| {
         let head = payload(&[7; 1_000]).len() - 1_000;
@@ -208,7 +208,7 @@ fn what_fits_into_a_packet_is_passed_on_and_what_is_too_long_or_too_old_is_not()
         assert_eq!((passed_on(&mut m).len(), m.counters().refused), (0, 1));
         let fits = of_length(room, payload);
         m.handle_user(T, &fits);
-        // What is known of members goes first.
+        // Membership broadcasts go first.
         let gossiped = (0..100).any(|_| {
             m.gossip(T);
             sent(&mut m).contains(&(addr(9), fits.clone()))
@@ -225,7 +225,7 @@ fn what_fits_into_a_packet_is_passed_on_and_what_is_too_long_or_too_old_is_not()
 }
 
 #[test]
-fn a_flood_is_bounded_and_what_is_forgotten_is_no_news_again() {
+fn a_flood_is_bounded_and_evicted_messages_are_not_forwarded_again() {
     let mut m = node(KeyRing::default());
     let flood = || (0..3 * limits::SERF_SEEN_MAX as u32).map(|n| (7 + u64::from(n / 100), n));
     let all = |m: &mut Membership| {
@@ -241,7 +241,7 @@ fn a_flood_is_bounded_and_what_is_forgotten_is_no_news_again() {
 }
 
 #[test]
-fn an_acknowledgement_goes_to_members_only_and_only_from_those_asked() {
+fn a_query_is_acknowledged_only_if_a_member_asks_this_node() {
     let mut m = node(KeyRing::default());
     let asked = |ltime| AskedRelay { ltime, flags: 1, name: "_serf_ping", ..AskedRelay::default() };
     m.handle_user(T, &asked(1).payload());
@@ -320,7 +320,7 @@ fn all_keys_fit_into_the_answer_that_lists_them() {
 }
 
 #[test]
-fn a_newcomer_does_not_do_what_was_asked_before_it_came() {
+fn a_newcomer_ignores_queries_from_before_it_joined() {
     let mut m = node(keys(&[&OLD]));
     let state = UserState { query_ltime: 9, event_ltime: 5, ..UserState::default() };
     let mut bytes = Vec::new();
@@ -333,9 +333,9 @@ fn a_newcomer_does_not_do_what_was_asked_before_it_came() {
     assert_eq!(sent(&mut m).len(), 1);
 }
 
-/// Goal: the first query of a cluster's life is not lost on who heard of it in a push/pull before it came.
+/// Goal: a node still handles a cluster's first query if a push/pull advanced its clock before the query arrived.
 #[test]
-fn only_the_first_exchange_says_what_is_old() {
+fn only_the_first_push_pull_sets_the_replay_floor() {
     let told = |m: &mut Membership, query_ltime| {
         let mut bytes = Vec::new();
         UserState { query_ltime, ..UserState::default() }.encode(&mut bytes);
@@ -347,7 +347,7 @@ fn only_the_first_exchange_says_what_is_old() {
     told(&mut m, 2);
     m.handle_user(T, &ping(1));
     assert_eq!(sent(&mut m).len(), 1);
-    // A recorded packet that comes before the first exchange opens the door to no others.
+    // A replayed packet before the first push/pull does not let further replays in.
     let mut m = node(KeyRing::default());
     m.handle_user(T, &ping(3));
     sent(&mut m);
@@ -373,9 +373,9 @@ fn a_request_that_cannot_be_read_fails() {
     assert_eq!(*m.keys(), keys(&[&OLD]));
 }
 
-/// Goal: an agent whose only company is picored is not outvoted by silence when another one takes its name.
+/// Goal: an agent whose only peers are picored nodes still wins the vote when another agent claims its name.
 #[test]
-fn who_has_a_name_is_said_of_others_that_are_known() {
+fn conflict_queries_are_answered_for_other_known_members() {
     let mut m = node(KeyRing::default());
     let mut ltime = 0;
     let mut answers = |m: &mut Membership, name: &[u8]| {
@@ -428,7 +428,7 @@ fn the_largest_record_of_a_member_fits_into_an_answer() {
 }
 
 #[test]
-fn answers_are_sent_on_to_members_only() {
+fn responses_are_relayed_to_members_only() {
     let mut m = node(KeyRing::default());
     let relayed = |ip: [u8; 4], message: &[u8]| {
         let mut out = vec![9];
@@ -456,7 +456,7 @@ fn answers_are_sent_on_to_members_only() {
     }
 }
 
-/// Method: a's exchange with b has begun when both get a new key and drop the old one; b's answer is under the old.
+/// Method: both nodes replace their key during a push/pull. b's reply is encrypted with the old key.
 #[test]
 fn an_exchange_that_was_begun_with_a_removed_key_is_read_to_its_end() {
     let mut m = node(keys(&[&OLD]));
@@ -482,7 +482,7 @@ fn an_exchange_that_was_begun_with_a_removed_key_is_read_to_its_end() {
     let late = m.accept_stream(T, addr(2)).expect("there is room");
     m.handle_stream(T, id, StreamEvent::Data(&answer.expect("b answers")));
     assert_eq!(m.member("b").map(|m| m.state), Some(State::Alive));
-    // What comes on a stream that was opened afterwards is not for keys that are gone.
+    // A stream opened afterwards does not accept the removed key.
     b.sync_with(T, addr(1));
     let Some(&Action::StreamOpen { id, .. }) = actions(&mut b).last() else { panic!("it opens a stream") };
     b.handle_stream(T, id, StreamEvent::Connected);
@@ -512,14 +512,14 @@ fn a_cluster_that_rotates_its_key_node_after_node_loses_nobody() {
     }
     assert!(!net.saw(|_, event| matches!(event, Event::Suspected { .. })), "{:?}", net.log);
     assert!(!net.saw(|_, event| matches!(event, Event::Synced { error: Some(_), .. })), "{:?}", net.log);
-    // The same in one step cannot work: nobody hears the first that does it.
+    // Replacing the key in one step cuts off the first node that does it.
     net.nodes[0].set_keys(net.now, keys(&[&OLD]));
     net.run(60 * SECOND);
     assert!(net.failures() > 0);
 }
 
 #[test]
-fn a_reload_changes_whom_to_join_and_whom_to_hear() {
+fn a_reload_changes_join_and_allow() {
     let mut net = Net::new(&["a", "b"]);
     net.add(config("c", addr(3)));
     net.run(5 * SECOND);
@@ -550,9 +550,9 @@ fn a_reload_changes_whom_to_join_and_whom_to_hear() {
     assert_eq!(net.state(1, "c"), None);
 }
 
-/// Method: of two targets under way, the first is dropped; the end of the other's exchange must not be taken for its.
+/// Method: two targets are being joined when the first is removed. The results must not be mixed up.
 #[test]
-fn exchanges_under_way_stay_those_of_their_targets() {
+fn running_push_pulls_keep_their_target_across_a_reload() {
     let join = vec![Target::Addr(addr(7)), Target::Addr(addr(8))];
     let mut m =
         Membership::new(Config { join, ..config("self", addr(1)) }, b"\xFF\x80", Seed::from_u64(1), T);

@@ -1,4 +1,4 @@
-//! Numbers that no cluster reaches by counting, and what is refused for its size.
+//! Implausible numbers and oversized input.
 
 use super::super::Refusal;
 use super::*;
@@ -40,9 +40,9 @@ fn exchange(net: &mut Net, nodes: &[NodeState<'_>], state: &UserState<'_>) {
     net.settle();
 }
 
-/// Goal: one wrong packet does not silence a node for good, which could refute nothing beyond the last number.
+/// Goal: one bad packet cannot silence a node forever by using up its incarnations.
 #[test]
-fn an_incarnation_that_no_node_reaches_is_believed_of_nobody() {
+fn an_implausible_incarnation_is_refused() {
     for incarnation in [INCARNATION_MAX + 1, u32::MAX - 1, u32::MAX] {
         let mut net = two();
         let before = ["a", "b"].map(|name| net.nodes[0].member(name).expect("known").incarnation);
@@ -60,11 +60,11 @@ fn an_incarnation_that_no_node_reaches_is_believed_of_nobody() {
         let after = ["a", "b"].map(|name| net.nodes[0].member(name).expect("known").incarnation);
         assert_eq!((after, net.nodes[0].last_refusal()), (before, Refusal::Incarnation));
         assert_eq!(net.nodes[0].counters().refused, 14);
-        // A new one is not taken up with it either: it could never correct that.
+        // A new member with that incarnation is refused too, because it could never update its entry.
         exchange(&mut net, &[node("new", incarnation, WireState::Alive)], &UserState::default());
         assert!(net.nodes[0].member("new").is_none());
     }
-    // The greatest that counts leaves room for what the node answers.
+    // The highest accepted incarnation leaves room for a refutation.
     let mut net = two();
     hears(&mut net, &Message::Suspect(Claim { node: "a", from: "x", incarnation: INCARNATION_MAX - 1 }));
     net.run(5 * SECOND);
@@ -75,7 +75,7 @@ fn an_incarnation_that_no_node_reaches_is_believed_of_nobody() {
 }
 
 #[test]
-fn an_incarnation_of_the_state_file_that_no_node_reaches_is_begun_anew() {
+fn an_implausible_incarnation_in_the_state_file_is_reset() {
     for (saved, expected) in [(u32::MAX, 1), (INCARNATION_MAX + 1, 1), (7, 8)] {
         let mut net = Net::new(&["a"]);
         let value = serde_json::json!({ "incarnation": saved });
@@ -85,9 +85,9 @@ fn an_incarnation_of_the_state_file_that_no_node_reaches_is_begun_anew() {
     }
 }
 
-/// Method: every way in which another node's Lamport time moves a clock of this one, then what an agent says next.
+/// Method: try every message that can advance a clock, then check that a normal message still counts.
 #[test]
-fn a_lamport_time_that_no_cluster_reaches_moves_no_clock() {
+fn an_implausible_lamport_time_advances_no_clock() {
     for ltime in [LAMPORT_MAX + 1, u64::MAX - 1, u64::MAX] {
         let mut net = two();
         let before = clocks(&net);
@@ -120,7 +120,7 @@ fn a_lamport_time_that_no_cluster_reaches_moves_no_clock() {
     }
 }
 
-/// Of events, queries and intents.
+/// Returns the event, query and intent clocks.
 fn clocks(net: &Net) -> [u64; 3] {
     let node = &net.nodes[0];
     let state = node.serf.encode_user_state(&[], &node.queries);
@@ -139,7 +139,7 @@ fn a_newcomer_takes_over_the_clocks_of_an_old_cluster() {
 }
 
 #[test]
-fn what_is_refused_for_its_size_names_the_limit() {
+fn a_size_refusal_names_the_limit() {
     let mut net = two();
     let (name, meta) = ("n".repeat(NAME_MAX + 1), [7; META_MAX + 1]);
     let alive =
@@ -152,9 +152,9 @@ fn what_is_refused_for_its_size_names_the_limit() {
     assert!(net.nodes[0].member("c").is_none());
 }
 
-/// Method: such a table comes by itself, and as the answer to our own.
+/// Method: the table arrives once as a request and once as a reply.
 #[test]
-fn a_table_larger_than_picored_reads_is_named_as_that() {
+fn an_oversized_table_is_reported_as_too_large() {
     let mut net = two();
     let names: Vec<String> = (0..=STREAM_NODES_MAX).map(|i| format!("n{i}")).collect();
     let nodes: Vec<_> = names.iter().map(|name| node(name, 1, WireState::Alive)).collect();
@@ -200,7 +200,7 @@ fn a_state_file_with_too_many_members_says_how_many_are_left_out() {
     assert_eq!(full.as_deref(), Some("n00999 (and 19000 more of the state file)"));
 }
 
-/// Goal: where the cluster is another application's, its news reach all although picored is among those who get them.
+/// Goal: picored does not swallow the gossip of another memberlist application.
 #[test]
 fn messages_of_another_application_are_passed_on_once() {
     let mut net = Net::new(&[]);

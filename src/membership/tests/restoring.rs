@@ -1,4 +1,4 @@
-//! What is known after a restart, and what is known at second hand only.
+//! Restarts, and members that are known only at second hand.
 
 use super::*;
 use crate::membership::Saving;
@@ -16,7 +16,7 @@ fn saved(net: &Net, i: usize) -> Saved {
     read(&net.nodes[i].saved(net.now, date(net.now, UNIX)))
 }
 
-/// Node `i` ends, and starts again with this state, when the date is `unix`.
+/// Restarts node `i` with this state at Unix time `unix`.
 fn restart_at(net: &mut Net, i: usize, saved: Option<Saved>, unix: u64) {
     let mut node =
         Membership::new(net.nodes[i].config.clone(), &meta("new"), Seed::from_u64(5_000 + i as u64), net.now);
@@ -77,7 +77,7 @@ fn a_restart_with_a_state_file_is_noticed_by_nobody() {
 }
 
 #[test]
-fn who_is_only_remembered_does_not_count_until_it_is_heard() {
+fn a_restored_member_does_not_count_until_it_is_heard() {
     let mut net = joined();
     let state = saved(&net, 0);
     (net.stopped[1], net.stopped[2]) = (true, true);
@@ -110,7 +110,7 @@ fn a_stale_state_brings_nobody_back() {
 }
 
 #[test]
-fn a_clock_that_was_set_makes_nothing_last_longer_and_puts_nothing_into_the_future() {
+fn a_clock_change_extends_no_timeout_and_dates_nothing_in_the_future() {
     let mut net = with_c_failed();
     net.run(3600 * SECOND);
     let state = saved(&net, 0);
@@ -152,7 +152,7 @@ fn a_newcomer_learns_who_has_failed_from_those_who_saw_it() {
 }
 
 #[test]
-fn what_a_failed_member_said_last_reaches_who_did_not_hear_it() {
+fn the_last_tags_of_a_failed_member_reach_nodes_that_missed_them() {
     let mut net = joined();
     let cut = [(0, 1), (1, 0), (0, 2), (2, 0)];
     net.no_packets.extend(cut);
@@ -176,17 +176,17 @@ fn what_a_failed_member_said_last_reaches_who_did_not_hear_it() {
     assert_eq!((tags(&net, 0), tags(&net, 1)), ((State::Dead, last.clone()), (State::Dead, last)));
     assert!(net.saw(|i, event| i == 0 && *event == Event::LastTags { node: "c".into() }), "{:?}", net.log);
     assert!(!net.saw(|i, event| i == 1 && matches!(event, Event::LastTags { .. })), "{:?}", net.log);
-    // It is no news of its own that it runs: it is back as ever.
+    // The adopted tags do not keep it from returning.
     net.stopped[2] = false;
     net.run(90 * SECOND);
     assert_eq!((net.state(0, "c"), net.state(1, "c")), (Some(State::Alive), Some(State::Alive)));
 }
 
-/// All end, and c does not come back; a's file is as old as it says.
+/// Stops all nodes and leaves c down. a restarts with a state file of this age.
 fn back_without_c(age: u64) -> Net {
     let mut net = joined();
     let (of_a, of_b) = (saved(&net, 0), saved(&net, 1));
-    // Nobody is there who says that c runs.
+    // No peer can report c as running.
     (net.stopped[1], net.stopped[2]) = (true, true);
     restart_at(&mut net, 0, Some(of_a), UNIX.wrapping_add(age));
     restart_at(&mut net, 1, Some(of_b), UNIX.wrapping_add(age));
@@ -195,7 +195,7 @@ fn back_without_c(age: u64) -> Net {
     net
 }
 
-/// What a newcomer that joins a is told of c.
+/// Returns the state of c on a newcomer that joins a.
 fn told_of_c(net: &mut Net) -> Option<State> {
     let ip = u8::try_from(net.nodes.len() + 1).expect("few nodes");
     let name: &'static str = ["d", "e", "f"][net.nodes.len() - 3];
@@ -208,7 +208,7 @@ fn told_of_c(net: &mut Net) -> Option<State> {
 fn a_newcomer_learns_who_failed_while_all_were_away() {
     let mut net = back_without_c(3_600);
     assert_eq!(told_of_c(&mut net), Some(State::Dead));
-    // As long as who forgot c may still know it; then nobody else is told.
+    // c is passed on only while a tombstone for it could still exist.
     net.run(DAY);
     assert_eq!((told_of_c(&mut net), net.state(0, "c")), (None, Some(State::Dead)));
     for age in [2 * 86_400, 86_400, 0_u64.wrapping_sub(7_200)] {
@@ -217,9 +217,9 @@ fn a_newcomer_learns_who_failed_while_all_were_away() {
     }
 }
 
-/// Found by the simulator: after two restarts in a row nobody was told any more whose server it was that still served.
+/// Newcomers must learn of the failed server even after two restarts in a row, because it may still be published.
 #[test]
-fn a_newcomer_learns_so_too_when_the_one_who_knows_was_restarted_once_more() {
+fn a_newcomer_learns_of_the_failure_after_a_second_restart() {
     let mut net = back_without_c(3_600);
     for _ in 0..2 {
         let again = saved(&net, 0);
@@ -231,9 +231,9 @@ fn a_newcomer_learns_so_too_when_the_one_who_knows_was_restarted_once_more() {
     assert_eq!((told_of_c(&mut net), net.state(0, "c")), (None, Some(State::Dead)), "no longer than before");
 }
 
-/// Found by the simulator: c was not told of while it was remembered only, and its death was no news to a newcomer.
+/// A restored member is omitted from push/pulls, so a newcomer first hears of it when it is declared dead.
 #[test]
-fn who_hears_of_the_death_of_a_stranger_asks_for_its_address() {
+fn the_death_of_an_unknown_member_triggers_a_push_pull() {
     let mut net = joined();
     let new = net.add(Config { join: vec![Target::Addr(addr(1))], ..config("d", addr(4)) });
     net.run(10 * SECOND);
@@ -251,9 +251,9 @@ fn who_hears_of_the_death_of_a_stranger_asks_for_its_address() {
     assert_eq!(known(&net, new, "c").addr, addr(3));
 }
 
-/// Method: all others forget c, which has failed, and a comes back with a file of the time before.
+/// Method: c fails and the others forget it. Then a restarts with an older state file.
 #[test]
-fn what_the_state_file_holds_brings_nobody_back_whom_others_forgot() {
+fn a_state_file_does_not_bring_back_a_member_that_others_forgot() {
     for away in [60, 3_600, 20 * 3_600] {
         let mut net = joined();
         let old = saved(&net, 0);
@@ -271,7 +271,7 @@ fn what_the_state_file_holds_brings_nobody_back_whom_others_forgot() {
 }
 
 #[test]
-fn who_was_forgotten_is_not_taken_over_for_a_day() {
+fn a_forgotten_member_is_not_adopted_from_peers_for_a_day() {
     let mut net = with_c_failed();
     let now = net.now;
     net.nodes[0].forget_member(now, "c").expect("it has failed");
@@ -284,7 +284,7 @@ fn who_was_forgotten_is_not_taken_over_for_a_day() {
 
 /// Method: of two nodes one forgets much earlier than the other one.
 #[test]
-fn who_was_forgotten_by_time_does_not_come_back_from_a_slower_node() {
+fn an_expired_member_does_not_come_back_from_a_slower_node() {
     let mut net = with_c_failed();
     net.nodes[0].config.forget_after = 600 * SECOND;
     net.run(3600 * SECOND);
@@ -292,7 +292,7 @@ fn who_was_forgotten_by_time_does_not_come_back_from_a_slower_node() {
 }
 
 #[test]
-fn a_failed_member_that_is_to_be_kept_is_not_forgotten_by_time() {
+fn a_kept_failed_member_does_not_expire() {
     let mut net = with_c_failed();
     net.nodes[0].set_kept(vec!["b".into(), "c".into()]);
     net.run(84 * 3600 * SECOND);
@@ -308,7 +308,7 @@ fn a_failed_member_that_is_to_be_kept_is_not_forgotten_by_time() {
 }
 
 #[test]
-fn a_member_that_left_and_is_still_published_is_not_forgotten_by_time() {
+fn a_left_member_that_is_still_published_does_not_expire() {
     let mut net = joined();
     let now = net.now;
     net.nodes[2].leave(now);
@@ -324,7 +324,7 @@ fn a_member_that_left_and_is_still_published_is_not_forgotten_by_time() {
 }
 
 #[test]
-fn without_a_state_the_own_former_tags_are_shown_by_peers() {
+fn without_a_state_file_peers_supply_the_previous_tags() {
     let mut net = joined();
     let former = known(&net, 1, "a").meta.clone();
     restart_at(&mut net, 0, None, UNIX);
@@ -334,7 +334,7 @@ fn without_a_state_the_own_former_tags_are_shown_by_peers() {
 }
 
 #[test]
-fn what_the_system_refuses_to_send_is_evidence_until_it_sends_again() {
+fn a_send_error_is_evidence_until_a_send_succeeds() {
     let mut net = joined();
     let now = net.now;
     for _ in 0..3 {
@@ -376,7 +376,7 @@ fn join_entries_are_named_after_the_members_there() {
 }
 
 #[test]
-fn who_moved_while_this_node_was_away_has_its_name_at_once() {
+fn a_member_that_moved_during_our_downtime_is_accepted_at_once() {
     let mut net = joined();
     let state = saved(&net, 0);
     net.stopped[1] = true;
@@ -392,7 +392,7 @@ fn who_moved_while_this_node_was_away_has_its_name_at_once() {
 }
 
 #[test]
-fn what_makes_no_sense_is_left_out() {
+fn invalid_saved_entries_are_skipped() {
     let entry = |name: &str, addr: &str, incarnation: u32, tags: &str| {
         serde_json::json!({ "name": name, "addr": addr, "incarnation": incarnation, "state": "failed",
             "since": UNIX, "tags": tags, "vsn": [1, 5, 2, 2, 5, 5] })
@@ -422,10 +422,10 @@ fn what_makes_no_sense_is_left_out() {
 }
 
 #[test]
-fn a_reboot_makes_nobody_younger() {
+fn ages_survive_a_reboot() {
     let mut net = with_c_failed();
     let saved = saved(&net, 0);
-    // The machine's clock begins anew; on it, nothing of this has a place after its start.
+    // The monotonic clock restarts, so all saved times lie before the boot.
     let (now, hours) = (Instant::BOOT + 5 * SECOND, Duration::from_secs(70 * 3_600));
     let mut node = Membership::new(config("a", addr(1)), &meta("new"), Seed::from_u64(5_000), now);
     node.restore(now, date(now, UNIX + hours.as_secs()), saved);
@@ -435,7 +435,7 @@ fn a_reboot_makes_nobody_younger() {
 }
 
 #[test]
-fn what_does_not_change_has_the_same_dates_at_all_times() {
+fn saved_dates_do_not_drift() {
     let mut net = with_c_failed();
     net.stopped[1] = true;
     net.run(60 * SECOND);
@@ -449,15 +449,15 @@ fn what_does_not_change_has_the_same_dates_at_all_times() {
     assert_eq!(differs, None);
 }
 
-/// As it comes back from the file.
+/// Writes the state and reads it back.
 fn read(saving: &Saving<'_>) -> Saved {
     let value = serde_json::to_value(saving).expect("it can be written");
     serde_json::from_value(value).expect("what is written can be read")
 }
 
-/// Method: b is there first, and a speaks to it before b tries to join a once more.
+/// Method: b starts first, and a contacts it before b's next attempt to join a.
 #[test]
-fn a_remembered_member_that_comes_by_itself_is_joined() {
+fn a_restored_member_that_contacts_us_counts_as_joined() {
     let mut net = Net::new(&["a", "b"]);
     net.run(10 * SECOND);
     let states = [0, 1].map(|i| saved(&net, i));

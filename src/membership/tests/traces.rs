@@ -1,4 +1,4 @@
-//! The real library's traces, step by step.
+//! Replays of traces recorded from memberlist.
 
 use super::*;
 
@@ -70,7 +70,7 @@ fn table(m: &Membership) -> Vec<Value> {
         }
         row
     };
-    // What only picored takes over (deviations.rs) is none of the library's.
+    // Omit failed members adopted from a peer, which memberlist ignores.
     m.members().filter(|m| m.source == member::Source::Own).map(row).collect()
 }
 
@@ -102,9 +102,8 @@ fn events(m: &mut Membership) -> Vec<String> {
     all
 }
 
-/// Goal: the table, the news, the events and the health score are the library's after every step.
-/// Method: replay its trace. The only difference is the dead entry that it keeps for a member that was
-/// announced with incarnation 0, and we do not.
+/// Goal: the table, broadcasts, events and health score match memberlist after every step.
+/// Method: replay its trace. Unlike memberlist, picored keeps no dead entry for incarnation 0.
 fn replay(name: &str, reclaim_after: Duration) {
     let path = format!("{}/tests/vectors/state_machine_{name}.json", env!("CARGO_MANIFEST_DIR"));
     let file = crate_file(&path);
@@ -136,7 +135,7 @@ fn replay(name: &str, reclaim_after: Duration) {
         assert_eq!(table(&m), expected, "{name}, step {i}: {note}");
         let mut expected: Vec<String> = serde_json::from_value(step["new_broadcasts"].clone()).expect("hex");
         if note.contains("self, lower incarnation: ignored") {
-            expected.push(refutation.clone()); // deviations.rs: sent again
+            expected.push(refutation.clone()); // picored repeats its refutation
         }
         refutation = expected.last().cloned().unwrap_or(refutation);
         assert_eq!(broadcasts(&mut m), expected, "{name}, step {i}: {note}");
@@ -195,7 +194,7 @@ fn a_dead_members_name_is_free_after_the_reclaim_time() {
     replay("3_dead_node_reclaim", Duration::from_millis(20));
 }
 #[test]
-fn accusations_of_oneself() {
+fn accusations_against_this_node() {
     replay("4_self_refutation", NEVER);
 }
 #[test]

@@ -1,4 +1,4 @@
-//! Events of the operator's, queries, and the answers to those that are about keys or a name (protocol page, 8.2).
+//! Serf's user events and queries, and the responses about keys and name conflicts.
 
 use super::{Error, field_str, field_uint, tags};
 use crate::wire::base64;
@@ -13,11 +13,11 @@ const KEY_REQUEST: u8 = 7;
 const KEY_RESPONSE: u8 = 8;
 // Kinds of filters.
 const FILTER_NODES: u8 = 0;
-// Flags of a query, and (the first) of an answer.
+// Flags of a query. Responses use only the first.
 const FLAG_ACK: u32 = 1;
 const FLAG_DO_NOT_PASS_ON: u32 = 2;
 
-/// 3: `serf event`.
+/// A user event, as sent by `serf event`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UserEvent<'a> {
     pub ltime: u64,
@@ -44,7 +44,7 @@ impl<'a> UserEvent<'a> {
     }
 }
 
-/// 4: a question. How long the asker waits and how many should relay answers is not read: ours go at once, directly.
+/// A query. `Timeout` and `RelayFactor` are not read, because picored answers directly and at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Query<'a> {
     pub ltime: u64,
@@ -57,7 +57,7 @@ pub struct Query<'a> {
     pub flags: u32,
     pub name: &'a str,
     pub payload: &'a [u8],
-    /// An array of filters as it came.
+    /// The encoded array of filters.
     filters: &'a [u8],
 }
 
@@ -90,8 +90,8 @@ impl<'a> Query<'a> {
         self.flags & FLAG_DO_NOT_PASS_ON == 0
     }
 
-    /// Whether `node` is asked. A filter that is not a list of names is never met: Serf's other kind is a regular
-    /// expression over a tag, and to be silent is better than to answer what was asked of others.
+    /// Whether all filters match `node`. Tag filters need regular expressions and never match here. Staying silent
+    /// is safer than answering a query meant for others.
     pub fn asks(&self, node: &str) -> bool {
         self.meets_filters(node).unwrap_or(false)
     }
@@ -116,19 +116,19 @@ impl<'a> Query<'a> {
     }
 }
 
-/// The bytes of the next value, which is read past.
+/// Skips the next value and returns its bytes.
 fn skipped<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Error> {
     let before = reader.rest();
     reader.skip()?;
     Ok(before.get(..before.len() - reader.rest().len()).unwrap_or_default())
 }
 
-/// 5: an answer to a query, or (`ack`) the word that it was received.
+/// A response to a query, or with `ack` only its acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueryResponse<'a> {
     pub ltime: u64,
     pub id: u32,
-    /// Who answers.
+    /// The responding node.
     pub from: &'a str,
     pub ack: bool,
     pub payload: &'a [u8],
@@ -147,13 +147,13 @@ impl QueryResponse<'_> {
     }
 }
 
-/// 9: a message that is to be sent on: an answer that goes a second way, against loss.
+/// A response that the receiver should forward. Serf sends such copies to survive packet loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Relay<'a> {
-    /// Where to: 4 or 16 bytes, and a port.
+    /// The destination, in 4 or 16 bytes.
     pub addr: &'a [u8],
     pub port: u16,
-    /// The payload of a user message, as it is to arrive.
+    /// The payload of the user message to forward.
     pub message: &'a [u8],
 }
 
@@ -180,7 +180,7 @@ impl<'a> Relay<'a> {
     }
 }
 
-/// How Serf calls the state of a member.
+/// Serf's member status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     Alive = 1,
@@ -188,7 +188,7 @@ pub enum Status {
     Failed = 4,
 }
 
-/// A member as it is held here.
+/// A member in the form of Serf's `Member` struct.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
     pub name: &'a str,
@@ -201,7 +201,7 @@ pub struct Record<'a> {
 }
 
 impl Record<'_> {
-    /// The payload of the answer to the question who has its name.
+    /// Encodes the payload of a response to `_serf_conflict`.
     pub fn conflict_response(&self) -> Vec<u8> {
         let [protocol_min, protocol_max, protocol, delegate_min, delegate_max, delegate] = self.vsn;
         let mut out = vec![CONFLICT_RESPONSE];
@@ -237,8 +237,8 @@ pub fn requested_key(payload: &[u8]) -> Result<&[u8], Error> {
     Ok(requested)
 }
 
-/// The payload of an answer to a query about keys. `keys`: the whole ring, the primary one first; none where they
-/// were not asked for.
+/// Encodes the payload of a response to a key query. `keys` is the ring with the primary key first, or empty if the
+/// query did not ask for it.
 pub fn key_response(result: bool, message: &str, keys: &[Key]) -> Vec<u8> {
     let text = |key: &Key| base64::encode(key.bytes());
     let mut out = vec![KEY_RESPONSE];
@@ -262,9 +262,9 @@ mod tests {
         (0..hex.len()).step_by(2).map(|i| u8::from_str_radix(&hex[i..i + 2], 16).expect("hex")).collect()
     }
 
-    /// Method: what Serf 0.9.4's own structure comes to with go-msgpack 0.5.5.
+    /// Method: compare with the encoding of Serf 0.9.4's struct by go-msgpack 0.5.5.
     #[test]
-    fn a_record_is_what_serf_makes_of_it() {
+    fn a_member_record_is_encoded_as_serf_does() {
         let meta = encode_tags([("role", "web")].into_iter());
         let vsn = [1, 5, 2, 2, 5, 4];
         let alpha = Record {
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_relayed_message_comes_out_as_it_went_in() {
+    fn a_relayed_message_is_unchanged() {
         let head = "0982a8446573744164647283a24950a47f000009a4506f7274cd1f0aa45a6f6e65a0a8446573744e616d65a56167656e74";
         let mut payload = bytes(head);
         payload.extend_from_slice(&[5, 0x80]);

@@ -1,10 +1,10 @@
-//! The messages of a TCP exchange (protocol page, 3.8 and section 6).
+//! The messages of a TCP exchange.
 
 use crate::limits::{STREAM_MAX, STREAM_NODES_MAX};
 use crate::wire::msgpack::{self, Reader as Msgpack};
 use crate::wire::{
     ACK, Ack, Alive, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER, field_bytes, field_str, field_uint,
-    read_vsn, sound_vsn,
+    read_vsn, sendable_vsn,
 };
 
 /// Member states on the wire (`pushNodeState.State`).
@@ -48,7 +48,7 @@ impl WireState {
             Self::Suspect => 1,
             Self::Dead => 2,
             Self::Left => 3,
-            // The first number that means nothing to anybody.
+            // The first unassigned number.
             Self::Unknown => 4,
         }
     }
@@ -95,7 +95,7 @@ impl<'a> NodeState<'a> {
         field_str(out, "Name", self.name);
         field_uint(out, "Port", self.port);
         field_uint(out, "State", self.state.as_int());
-        field_bytes(out, "Vsn", sound_vsn(self.vsn));
+        field_bytes(out, "Vsn", sendable_vsn(self.vsn));
     }
 }
 
@@ -107,7 +107,7 @@ pub struct PushPull<'a> {
     pub user_state: &'a [u8],
 }
 
-/// What one side said on a stream.
+/// A request or reply on a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StreamMessage<'a> {
     PushPull(PushPull<'a>),
@@ -116,7 +116,7 @@ pub enum StreamMessage<'a> {
     User(&'a [u8]),
     /// A request for records, or the answer to one. Only picored knows this type.
     Records(&'a [u8]),
-    /// The other side could not make sense of us.
+    /// The peer could not read our request.
     Error(&'a str),
 }
 
@@ -156,7 +156,7 @@ impl PushPullHead {
     }
 }
 
-/// A count as Go's `int` (protocol page, 2.3) that must lie in `0..=max`.
+/// A count as Go's `int` that must lie in `0..=max`.
 fn checked(n: i128, max: usize) -> Result<usize, Error> {
     if n > i128::from(i64::MAX) {
         return Err(Error::Malformed);
@@ -196,7 +196,7 @@ pub struct Received {
 }
 
 impl Received {
-    /// Reads it. Bytes after the message are ignored.
+    /// Decodes the message and ignores any bytes after it.
     pub fn message(&self) -> Result<StreamMessage<'_>, Error> {
         let (&kind, body) = self.bytes.split_first().ok_or(Error::Truncated)?;
         let mut reader = Msgpack::new(body);

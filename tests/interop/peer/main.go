@@ -27,7 +27,7 @@ const patience = 10 * time.Second
 
 var stdout sync.Mutex
 
-// event prints one line: when (ns), at which of our members, what, and the pairs.
+// event prints one JSON line with the time in ns, the local member, the event's name and the pairs.
 func event(node, what string, pairs map[string]interface{}) {
 	if pairs == nil {
 		pairs = map[string]interface{}{}
@@ -42,7 +42,7 @@ func event(node, what string, pairs map[string]interface{}) {
 	os.Stdout.Write(append(line, '\n'))
 }
 
-// about tells of a member. The library has no word for suspects, and none for whether the gone failed or left.
+// about describes a member. The library exposes neither suspects nor the difference between failed and left.
 func about(n *memberlist.Node, state string) map[string]interface{} {
 	return map[string]interface{}{
 		"name":     n.Name,
@@ -53,7 +53,7 @@ func about(n *memberlist.Node, state string) map[string]interface{} {
 	}
 }
 
-// member is one member of ours: the library's instance and what it told us.
+// member is one memberlist instance and what it has reported.
 type member struct {
 	name string
 	list *memberlist.Memberlist
@@ -61,7 +61,7 @@ type member struct {
 
 	lock sync.Mutex
 	meta []byte
-	// Members() keeps silent about the dead.
+	// Members() omits the dead.
 	gone map[string]map[string]interface{}
 }
 
@@ -122,7 +122,7 @@ func (m *member) members() []map[string]interface{} {
 	return all
 }
 
-// to finds whom a message is for: a name, or "all" for everybody but us.
+// to finds the recipients of a message: a name, or "all" for every other member.
 func (m *member) to(whom string) (found []*memberlist.Node) {
 	for _, n := range m.list.Members() {
 		if n.Name == whom || whom == "all" && n.Name != m.name {
@@ -179,7 +179,7 @@ func (m *member) setMeta(text string) error {
 	return m.list.UpdateNode(patience)
 }
 
-// run does one command; its arguments are as many as wanted.
+// run executes one command.
 func (m *member) run(words []string) error {
 	wanted := map[string]int{"join": 1, "leave": 0, "members": 0, "meta": 1, "packet": 2, "stream": 2, "key": 2}
 	count, known := wanted[words[0]]
@@ -284,7 +284,7 @@ func main() {
 		all = append(all, start(own, *bind, *port+i, *profile, *keys, *versions, data, *compress))
 	}
 
-	// A command is for every member here. Its end, good or bad, is an event.
+	// Each command applies to every local member. Its result is an event.
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
 		words := strings.Fields(lines.Text())
