@@ -509,7 +509,7 @@ fn a_target_that_advertises_another_address_is_retried_slowly() {
     // One a minute, besides the periodic exchange each 30 s and the first few.
     assert!((30..45).contains(&opened), "{opened} streams in ten minutes");
     let is_told = |(_, event): &&(_, Event)| matches!(event, Event::Synced { join: true, .. });
-    assert_eq!(net.log.iter().filter(is_told).count(), 1, "it would be all that people see");
+    assert_eq!(net.log.iter().filter(is_told).count(), 1, "repeats would flood the event log");
 }
 
 #[test]

@@ -103,13 +103,13 @@ fn err_resp(case: &Value, bytes: &[u8]) {
 /// Where we differ from both libraries, or have to choose between them, on purpose.
 const DIFFERENCES: &[(&str, Result<(), Error>, &str)] = &[
     ("bytes_field_as_array_of_ints", Err(Error::Malformed), "cannot be borrowed; no peer sends it"),
-    ("struct_as_array", Err(Error::Malformed), "the protocol page allows refusing it; no peer sends it"),
+    ("struct_as_array", Err(Error::Malformed), "no peer sends it"),
     ("struct_as_array_with_extra", Err(Error::Malformed), "as struct_as_array"),
-    ("struct_as_nil", Err(Error::Malformed), "the protocol page allows refusing it; it would say nothing"),
+    ("struct_as_nil", Err(Error::Malformed), "no peer sends it"),
     ("string_invalid_utf8", Err(Error::Malformed), "names go to terminals, JSON and environments"),
     ("int_field_as_neg1", Err(Error::Malformed), "negative counts crash old peers; they mean nothing"),
     ("int_field_as_int64_min", Err(Error::Malformed), "as int_field_as_neg1"),
-    ("int_field_as_uint64_max", Err(Error::Malformed), "wraps to -1 in Go: an error by the protocol page"),
+    ("int_field_as_uint64_max", Err(Error::Malformed), "wraps to -1 in Go"),
     ("algo_1", Err(Error::Unsupported(1)), "the map is read; the algorithm is unknown to the libraries too"),
     ("buf_bin8", Err(Error::Truncated), "the map is read; its three bytes are LZW without an end"),
 ];

@@ -298,7 +298,7 @@ fn a_kept_failed_member_does_not_expire() {
     net.run(84 * 3600 * SECOND);
     assert_eq!((net.state(0, "c"), net.state(1, "c")), (Some(State::Dead), None));
     let now = net.now;
-    assert!(net.nodes[0].forget_member(now, "c").is_ok(), "a person's word counts all the same");
+    assert!(net.nodes[0].forget_member(now, "c").is_ok(), "an operator can still forget it");
     let mut net = with_c_failed();
     net.nodes[0].set_kept(vec!["c".into()]);
     net.run(4 * DAY);
