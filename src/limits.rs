@@ -102,8 +102,16 @@ pub const OUTPUT_MAX: usize = 4 * 1024;
 pub const HANDLER_QUEUE_MAX: usize = 256;
 /// See [`HANDLER_QUEUE_MAX`]. Longer than a mail server is away for an upgrade, and than all nodes stand back.
 pub const HANDLER_QUEUE_AGE_MAX: Duration = Duration::from_secs(3_600);
-/// Runs of other nodes that a handler remembers although their tags are gone: more are a broken peer's.
-pub const OTHER_RUNS_MAX: usize = MEMBERS_MAX;
+/// Other nodes' runs that one handler waits for. Only a broken peer causes more.
+pub const PEER_RUNS_MAX: usize = MEMBERS_MAX;
+/// Nodes whose last run a record lists. Older runs count as known.
+pub const RECORD_RUNS_MAX: usize = 64;
+/// A tag whose run number is further ahead of the record is ignored, so that a broken peer cannot use up the numbers.
+pub const RUN_NUMBER_JUMP_MAX: u32 = 1_000_000;
+/// Peers that a node asks for their records when it starts. Asking all would take a million requests among 1,000 nodes.
+pub const FETCH_PEERS_MAX: usize = 8;
+/// Earlier published sets that the max_remove rule keeps apart for one job.
+pub const REMOVAL_HISTORY_MAX: usize = 16;
 
 /// Members in all the calls that a `serf` handler has waiting: one window about all members, and some more.
 pub const SERF_LINES_MAX: usize = MEMBERS_MAX + HANDLER_QUEUE_MAX;

@@ -37,6 +37,16 @@ impl Instance {
         self.app == AppState::Maint || self.withdrawn_by.is_some()
     }
 
+    /// It has not left and is not in maintenance, though it may be down.
+    pub fn is_in_service(&self) -> bool {
+        self.member != State::Left && !self.in_maintenance()
+    }
+
+    /// Its node is running, but has no check result yet.
+    pub fn awaits_check(&self) -> bool {
+        self.member.is_running() && self.app == AppState::Unknown
+    }
+
     /// What it is taken for: maintenance goes before what its own node says.
     pub fn effective(&self) -> AppState {
         if self.in_maintenance() { AppState::Maint } else { self.app }

@@ -1,12 +1,13 @@
 //! How the agent ends: by stopping (nobody notices a short absence) or by leaving the cluster.
 
+use core::net::IpAddr;
 use core::time::Duration;
 
 use serde::Serialize;
 
 use crate::agent::{Action, Agent, ClientId, news};
 use crate::control::{Done, reply_line};
-use crate::delivery::AppSituation;
+use crate::delivery::{AppDecision, Mode};
 use crate::time::Instant;
 
 /// For so long own apps are shown withdrawn before the goodbye: a few gossip rounds.
@@ -228,7 +229,7 @@ impl Agent {
                     *done = true;
                     self.delivery.stop();
                 }
-                *done && !self.delivery.is_waiting()
+                *done && !self.delivery.has_last_events()
             }
             _ => false,
         };
@@ -240,15 +241,29 @@ impl Agent {
     /// Whether an own address is still in P though not in G any more, and somebody is there to take it away.
     fn is_still_published(&self) -> bool {
         self.membership.knows_somebody()
-            && self.situations.iter().any(|app| {
-                !self.keeps_own(app)
-                    && !self.delivery.shown_by(&app.name, &self.identity.node, false).is_empty()
-            })
+            && self
+                .situations
+                .iter()
+                .any(|app| !self.keeps_own(app) && !self.own_published(app, false).is_empty())
+    }
+
+    /// This node's published addresses that another node must remove, each with its handler. If this node `is_alone`,
+    /// nobody makes the `picored1` calls of `where: all` either.
+    fn own_published(&self, app: &AppDecision, is_alone: bool) -> Vec<(&str, IpAddr)> {
+        let mut found = Vec::new();
+        for (config, job) in self.delivery.jobs_of(&app.name) {
+            if config.place.is_one() || (is_alone && config.mode == Mode::Picored1) {
+                let own =
+                    job.record().addresses().iter().filter(|address| address.node == self.identity.node);
+                found.extend(own.map(|address| (&*config.name, address.addr)));
+            }
+        }
+        found
     }
 
     /// Whether the gates keep an address of this node published.
-    fn keeps_own(&self, app: &AppSituation) -> bool {
-        let mut publish = app.verdict.publish.iter().flat_map(|set| set.iter());
+    fn keeps_own(&self, app: &AppDecision) -> bool {
+        let mut publish = app.overall.desired.iter().flat_map(|set| set.iter());
         publish.any(|address| address.node == self.identity.node)
     }
 
@@ -257,9 +272,9 @@ impl Agent {
         let is_alone = !self.membership.knows_somebody();
         let mut left = LeftBehind::default();
         for app in &self.situations {
-            for (handler, addr) in self.delivery.shown_by(&app.name, &self.identity.node, is_alone) {
+            for (handler, addr) in self.own_published(app, is_alone) {
                 let by = format!("by {handler} for {}", app.name);
-                left.why = match &app.verdict.guard {
+                left.why = match &app.overall.guard {
                     _ if is_alone => format!("{by}, and no other node is left to run the handler"),
                     Some(guard) if self.keeps_own(app) => format!("{by}: {guard}"),
                     _ => format!("{by}: no other node could run the handler; see `picored status` there"),
@@ -268,7 +283,10 @@ impl Agent {
                 left.is_known = true;
             }
             // Some run told what this node never heard, or failed half-way.
-            if is_alone && left.addrs.is_empty() && self.delivery.learns(&app.name) {
+            let mut shared = self.delivery.jobs_of(&app.name).filter(|(config, _)| config.place.is_one());
+            let is_uncertain =
+                shared.any(|(_, job)| !job.record().certain && job.record().newest_run().is_some());
+            if is_alone && left.addrs.is_empty() && is_uncertain {
                 let its = app.instances.iter().filter(|instance| instance.node == self.identity.node);
                 left.addrs.extend(its.flat_map(|instance| &instance.addrs).map(ToString::to_string));
                 left.why = format!("for {}, and no other node is left to run the handler", app.name);

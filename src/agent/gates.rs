@@ -1,33 +1,25 @@
 //! The gates joined: what they look at is put together here, and what they want tried is handed out.
 
-mod endpoints;
+pub mod endpoints;
 mod names;
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
 use crate::agent::attempts::Owner;
 use crate::agent::witness::Witnesses;
-use crate::agent::{Action, Agent, OwnApp, news};
+use crate::agent::{Action, Agent, news};
 use crate::check::AppState;
 use crate::check::attempt::Outcome;
 use crate::control::{self, target_text};
-use crate::delivery::record::Record;
-use crate::delivery::{AppSituation, EventKind, Place, World};
+use crate::delivery::{EventKind, World};
 use crate::membership::{self, JoinEntry, Member, State};
 use crate::safety::doubt::Doubt;
 use crate::safety::electorate::{Electorate, Target, View, Voter, Votes};
-use crate::safety::max_remove::{WINDOW, Window};
 use crate::safety::quorum::{Proof, Quorum, may_withdraw};
 use crate::safety::settle::Settle;
-use crate::safety::table::{Case, Tried, decide};
 use crate::safety::verify::{Key, Last, Step, Tries};
-use crate::safety::{self, Address, Addresses, OnNoQuorum, Reason, Verdict};
+use crate::safety::{self, OnNoQuorum, Reason};
 use crate::time::{Instant, earliest};
-use crate::view::{self, Instance};
-use crate::wire::serf;
-use endpoints::last_try;
 
 /// A witness is asked so often while there is no majority, and while there is one.
 const WITNESS_EVERY: Duration = Duration::from_secs(10);
@@ -38,30 +30,18 @@ const WITNESS_COUNTS: Duration = Duration::from_secs(30);
 /// So long after `settle` gate 1 waits for a verdict of each own app at most.
 const VERDICTS_MAX: Duration = Duration::from_secs(120);
 
-/// What is known of the outside of one app, by a handler's runs.
-struct Known<'a> {
-    /// P.
-    published: Option<&'a Addresses>,
-    /// See [`Case::learns`].
-    learns: bool,
-    /// See [`Case::has_record`].
-    has_record: bool,
-    /// See [`Case::released`].
-    released: bool,
-}
-
 /// All gates of this node, and what they remember.
 pub struct Gates {
-    config: safety::Config,
+    pub config: safety::Config,
     /// `members` of the configuration.
     expected: Vec<Box<str>>,
     started: Instant,
     settle: Settle,
     doubt: Doubt,
-    electorate: Electorate,
+    pub electorate: Electorate,
     votes: Votes,
     quorum: Quorum,
-    tries: Tries,
+    pub tries: Tries,
     witnesses: Witnesses,
     /// The loop came round too late since the last look.
     is_late: bool,
@@ -69,15 +49,9 @@ pub struct Gates {
     has_settled: bool,
     /// Until then, or for [`VERDICTS_MAX`], each own app must have a verdict.
     wants_verdicts: bool,
-    may_withdraw: bool,
+    pub may_withdraw: bool,
     /// The quorum that people were told of last; `None`: nothing yet.
     told_quorum: Option<bool>,
-    /// Gate 8 of each app, and of each of its handlers where there are several.
-    windows: BTreeMap<(Box<str>, Box<str>), Window>,
-    /// Handlers whose next success gate 8 does not hinder, until then at the latest.
-    forced: Vec<(Box<str>, Instant)>,
-    /// (app, node) that failed but serve on, as people were told.
-    serving: BTreeSet<(Box<str>, Rc<str>)>,
     /// So many members there were when their names were compared.
     named: usize,
 }
@@ -105,9 +79,6 @@ impl Gates {
             wants_verdicts: true,
             may_withdraw: false,
             told_quorum: None,
-            windows: BTreeMap::new(),
-            forced: Vec::new(),
-            serving: BTreeSet::new(),
             named: 1,
         }
     }
@@ -182,105 +153,9 @@ impl Gates {
     /// What delivery must know of them besides `may_act`.
     pub fn complete<'a>(&'a self, world: World<'a>) -> World<'a> {
         World {
-            may_withdraw: self.may_withdraw,
             unseen: self.votes.unseen.as_deref(),
             witness: self.witnesses.counted().unwrap_or_default(),
             ..world
-        }
-    }
-
-    /// Gates 5 to 7 for one P, and 8 if this node `may_act`. `handler`: whose P; empty: all handlers' together.
-    #[expect(clippy::too_many_arguments, reason = "all of it decides")]
-    fn decide(
-        &mut self,
-        now: Instant,
-        me: &str,
-        own: &OwnApp,
-        (instances, unset): (&[Instance], &[view::Unset]),
-        handler: &str,
-        known: Known<'_>,
-        is_told: impl FnOnce(&[Address]) -> bool,
-        may_act: bool,
-    ) -> Verdict {
-        let Known { published, learns, has_record, released } = known;
-        let app = &own.app.config().name;
-        let tries = &self.tries;
-        let tried = |i: &Instance| match (&own.policy.verify, last_try(tries, app, i)) {
-            (None, _) => Tried::Failed,
-            (Some(_), None) => Tried::Not,
-            (Some(_), Some(last)) if last.answered => Tried::Answered,
-            (Some(_), Some(_)) => Tried::Failed,
-        };
-        let node_down_after = self.config.node_down_after;
-        let policy = &own.policy;
-        // Those whose private address is not to be published have no say, and nobody waits for them.
-        let is_shown = |i: &Instance| match published {
-            Some(set) => set.iter().any(|address| i.addrs.contains(&address.addr)),
-            None => learns && has_record,
-        };
-        let is_out = |i: &Instance| {
-            let found = unset.iter().find(|unset| unset.node == i.node);
-            found.is_some_and(|unset| unset.is_sure || !is_shown(i))
-        };
-        let others: Vec<Instance>;
-        let considered = match unset {
-            [] => instances,
-            _ => {
-                others = instances.iter().filter(|i| !is_out(i)).cloned().collect();
-                &others
-            }
-        };
-        let case = Case {
-            now,
-            me,
-            instances: considered,
-            published: published.map(|set| &**set),
-            learns,
-            has_record,
-            released,
-            policy,
-            node_down_after,
-            tried: &tried,
-        };
-        let mut verdict = decide(&case);
-        for i in instances.iter().filter(|i| is_out(i) && i.is_good()) {
-            let reason = Reason::PrivateAddress { node: i.node.clone() };
-            verdict.guard.get_or_insert_with(|| reason.clone());
-            let of = |addr: &_| (Address { addr: *addr, node: i.node.clone() }, reason.clone());
-            verdict.held.extend(i.addrs.iter().map(of));
-        }
-        if self.config.on_no_quorum != OnNoQuorum::WithdrawSelf {
-            verdict.withdraw = None;
-        }
-        // One set in memory, not one more like it.
-        if let Some(same) = published.filter(|set| verdict.publish.as_ref() == Some(set)) {
-            verdict.publish = Some(same.clone());
-        }
-        let percent = self.config.max_remove.filter(|_| !self.is_forced(now, own, handler));
-        let window = self.windows.entry((app.clone(), handler.into())).or_default();
-        // What is seen before this node may act is no measure of what it takes away.
-        match may_act {
-            true => window.apply(now, percent, case.published, is_told, &mut verdict),
-            false => window.pause(now),
-        }
-        verdict
-    }
-
-    fn is_forced(&self, now: Instant, own: &OwnApp, handler: &str) -> bool {
-        self.forced.iter().filter(|(_, until)| *until > now).any(|(forced, _)| {
-            let is_of_app = || own.told_by.iter().any(|name| name == forced);
-            // With one handler there is only the verdict of all.
-            **forced == *handler || (handler.is_empty() && is_of_app())
-        })
-    }
-
-    /// `handler` told `app` with success: what a person forced is done.
-    pub fn succeeded(&mut self, handler: &str, app: &str) {
-        let before = self.forced.len();
-        self.forced.retain(|(forced, _)| **forced != *handler);
-        if self.forced.len() < before {
-            let of_app = self.windows.iter_mut().filter(|((of, _), _)| **of == *app);
-            of_app.for_each(|(_, window)| window.forgive());
         }
     }
 }
@@ -377,7 +252,7 @@ impl Agent {
             members: &members,
             expected: &expected,
             targets: &targets,
-            has_record: self.has_record(now),
+            has_record: !self.delivery.awaits_first_run(now),
         };
         self.gates.votes = self.gates.electorate.update(now, &view);
     }
@@ -390,23 +265,6 @@ impl Agent {
         match named {
             Some(name) => Target::Reached(name.into()),
             None => Target::Never(target_text(entry.target).into()),
-        }
-    }
-
-    /// Some run of a `one` handler is known, with what it told, or there are none such here. Where all are `all` handlers,
-    /// none waits for somebody who was never seen.
-    fn has_record(&self, now: Instant) -> bool {
-        let is_record = |(name, value): (&str, &str)| {
-            // `h.HANDLER` alone is an event handler's: that says nothing of what is published.
-            name.strip_prefix("h.").is_some_and(|name| name.contains('.'))
-                && Record::parse(value).is_some_and(|record| record.lc > 0)
-        };
-        let shows = |member: &Member| serf::tags(&member.meta).any(is_record);
-        // Who does not know yet what was published must not take those for gone whom it would take away.
-        let learns = || self.apps.iter().any(|own| self.delivery.learns(&own.app.config().name));
-        match self.has_one_handlers {
-            true => self.membership.members().any(shows) && !learns(),
-            false => !self.delivery.is_new(now),
         }
     }
 
@@ -473,73 +331,6 @@ impl Agent {
         }
     }
 
-    /// Instances, gates and P of every app.
-    pub(super) fn weigh(&mut self, now: Instant) {
-        let may_act = self.may_act.is_ok();
-        let mut told = Vec::new();
-        let mut situations = core::mem::take(&mut self.situations);
-        situations.clear(); // before new ones are made: a large cluster's are large
-        for own in &mut self.apps {
-            let name = own.app.config().name.clone();
-            let instances = view::instances(&name, self.membership.members());
-            let unset = view::unset(&name, &instances, self.membership.members());
-            let me = &self.identity.node;
-            // What was forgotten by a person's word, or after it left, no gate keeps, unless it is another's by now: a node
-            // that was renamed.
-            let is_held = |address: &Address| instances.iter().any(|i| i.addrs.contains(&address.addr));
-            let known = |published: &Option<Addresses>| -> Option<Addresses> {
-                let is_known =
-                    |address: &Address| !self.membership.is_forgotten(now, &address.node) || is_held(address);
-                let published = published.as_ref()?;
-                Some(match published.iter().all(is_known) {
-                    true => published.clone(),
-                    false => published.iter().filter(|address| is_known(address)).cloned().collect(),
-                })
-            };
-            let mut decide = |handler: &str, published: Option<&Addresses>| {
-                let released = self.delivery.is_released(now, handler, &name);
-                let learns = published.is_none() && self.delivery.is_blank(handler, &name);
-                let has_record = self.delivery.has_record(handler, &name);
-                let known = Known { published, learns, has_record, released };
-                let is_told = |set: &[Address]| self.delivery.has_told(handler, &name, set);
-                self.gates.decide(now, me, own, (&instances, &unset), handler, known, is_told, may_act)
-            };
-            let verdict = decide("", known(&own.published).as_ref());
-            let of_handlers = own.published_by.iter();
-            let of_handlers = of_handlers
-                .map(|(handler, published)| (handler.clone(), decide(handler, known(published).as_ref())))
-                .collect();
-            // Before this node may act, a guard holds nothing that would not be held anyway.
-            if may_act && own.guard != verdict.guard {
-                told.push(news::of_guard(now, &name, verdict.guard.as_ref()));
-                own.guard = verdict.guard.clone();
-            }
-            if let Some(publish) = verdict.publish.as_ref().filter(|_| may_act) {
-                if own.goal.as_ref() != Some(publish) {
-                    told.push(news::published(now, &name, publish));
-                }
-                own.goal = Some(publish.clone());
-            }
-            let why = match own.app.has_instance() {
-                true => vec![(me.clone(), own.app.summary(now))],
-                false => Vec::new(),
-            };
-            situations.push(AppSituation {
-                held: own.is_silent().then(|| Reason::NoVerdictHere { app: name.clone() }),
-                name,
-                instances,
-                verdict,
-                of_handlers,
-                why,
-                verified: Vec::new(),
-            });
-        }
-        self.situations = situations;
-        told.into_iter().for_each(|event| self.tell(event));
-        self.want_tries(now);
-        self.tell_serving(now);
-    }
-
     /// Hands out what is to be tried.
     pub(super) fn drain_tries(&mut self) {
         while let Some(step) = self.gates.tries.poll_step() {
@@ -569,40 +360,4 @@ impl Agent {
             Owner::Try(id) => self.dirty |= self.gates.tries.handle_result(now, id, &outcome),
         }
     }
-
-    /// Warns of each node that failed but serves on, once.
-    fn tell_serving(&mut self, now: Instant) {
-        let mut serving = BTreeSet::new();
-        for situation in &self.situations {
-            for (_, reason) in &situation.verdict.held {
-                if let Reason::StillServes { node } = reason {
-                    serving.insert((situation.name.clone(), node.clone()));
-                }
-            }
-        }
-        let before = core::mem::replace(&mut self.gates.serving, serving.clone());
-        for (app, node) in serving.difference(&before) {
-            self.tell(news::still_serves(now, app, node));
-        }
-    }
-
-    /// `sync --force`: gate 8 does not hinder the next success of `handler`.
-    pub(super) fn skip_max_remove(&mut self, now: Instant, handler: &str) {
-        self.gates.forced.retain(|(forced, until)| **forced != *handler && *until > now);
-        self.gates.forced.push((handler.into(), now + WINDOW));
-        self.dirty = true;
-    }
-
-    /// When a hold of single addresses, or of gate 8, ends.
-    pub(super) fn hold_deadline(&self) -> Option<Instant> {
-        let of = |situation: &AppSituation| {
-            earliest(situation.of_handlers.iter().map(|(_, v)| v.until).chain([situation.verdict.until]))
-        };
-        earliest(self.situations.iter().map(of))
-    }
-}
-
-/// Whether a handler is told by one node only, so that there will be records.
-pub fn has_one(handlers: &[crate::delivery::Config]) -> bool {
-    handlers.iter().any(|handler| handler.place == Place::One && handler.tells_all())
 }

@@ -54,6 +54,10 @@ impl Lateness {
         self.turn(now);
         self.minutes[0].max(self.minutes[1])
     }
+    pub fn last_input(&self) -> Instant {
+        self.last
+    }
+
     /// The most since the start.
     pub fn max(&self) -> Duration {
         self.max

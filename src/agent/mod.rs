@@ -1,6 +1,7 @@
 //! All of it joined: what happened goes in, what to do comes out. No I/O, no clock, no entropy.
 
 mod attempts;
+mod decide;
 mod end;
 pub mod events;
 mod gates;
@@ -33,7 +34,7 @@ use std::rc::Rc;
 use crate::check::attempt::{Exit, Outcome, Target};
 use crate::check::{App, AppState};
 use crate::control::text::escape_controls;
-use crate::delivery::{AppSituation, Delivery, MemberEvent, Run, RunId, Signal, World};
+use crate::delivery::{AppDecision, Delivery, MemberEvent, Run, RunId, Signal, World};
 use crate::membership::{Member, Membership, QueryId, ResolveId, SendError, StreamEvent, StreamId, stamp};
 use crate::rng::{Rng, Seed};
 use crate::time::{Date, Instant, earliest};
@@ -160,12 +161,10 @@ pub struct Agent {
     key_source: reload::KeySource,
 
     /// What the gates make of each app, in the order of `apps`; of the last look.
-    situations: Vec<AppSituation>,
+    situations: Vec<AppDecision>,
     /// Gates 1 to 4, of the last look.
     may_act: Result<(), safety::Reason>,
     gates: Gates,
-    /// There is a handler here that one node runs for all.
-    has_one_handlers: bool,
     /// Something changed that apps or handlers may depend on.
     dirty: bool,
     /// Own metadata as the members know it.
@@ -209,7 +208,7 @@ impl Identity {
         &'a self,
         unix_now: u64,
         members: &'a [&'a Member],
-        apps: &'a [AppSituation],
+        apps: &'a [AppDecision],
         may_act: &Result<(), safety::Reason>,
     ) -> World<'a> {
         World {
@@ -219,7 +218,6 @@ impl Identity {
             members,
             apps,
             may_act: may_act.clone(),
-            may_withdraw: false,
             unseen: None,
             witness: "",
         }
@@ -227,7 +225,7 @@ impl Identity {
 }
 
 /// One app of the file.
-struct OwnApp {
+pub(crate) struct OwnApp {
     app: App,
     /// Never another one's, over reloads: by this, attempts find their app.
     number: usize,
@@ -235,20 +233,22 @@ struct OwnApp {
     publish: Vec<IpAddr>,
     /// At the last look, to see a change.
     shown: Shown,
-    /// P: what this node takes the outside to show. It follows what a handler told with success, here or, by its
-    /// record, on another node; where no handler tells this app, it follows G.
-    published: Option<safety::Addresses>,
-    /// P of each handler, where more than one tells this app.
-    published_by: Vec<(Box<str>, Option<safety::Addresses>)>,
-    /// The handlers that tell it.
-    told_by: Vec<Box<str>>,
-    /// G as people were told of it last.
-    goal: Option<safety::Addresses>,
-    /// The gate that people were told of last.
-    guard: Option<safety::Reason>,
+    removals: decide::Histories,
+    /// The decision as the log last reported it.
+    logged: safety::Decision,
 }
 
 impl OwnApp {
+    /// The addresses that any handler may have published. An app without handlers pretends that its decisions take effect.
+    fn published(&self, delivery: &Delivery) -> Option<safety::Addresses> {
+        let mut jobs = delivery.jobs_of(&self.app.config().name).peekable();
+        if jobs.peek().is_none() {
+            return self.logged.desired.clone();
+        }
+        let sets = jobs.filter_map(|(_, job)| job.record().possibly_published());
+        sets.reduce(|all, set| safety::addresses::union(&all, &set).into())
+    }
+
     /// Its own checks have no verdict yet.
     fn is_silent(&self) -> bool {
         self.app.has_instance() && self.app.state() == AppState::Unknown
@@ -299,10 +299,9 @@ impl Agent {
             publish: config.publish,
             tags: config.tags,
         };
-        let has_one_handlers = gates::has_one(&config.handlers);
         let key_source = reload::KeySource::new(config.keys_file, &config.membership.keys);
         let (handlers, keys) = (config.handlers.len(), config.membership.keys.keys.len());
-        let mut delivery = Delivery::new(config.handlers, rng.next_u64(), now);
+        let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);
         let (mut overrides, mut electorate) = (Overrides::default(), safety::Saved::default());
         if let Some(saved) = &mut saved {
             // Before the own tags are shown for the first time: they say what was told, and what persons said.
@@ -328,7 +327,6 @@ impl Agent {
             situations: Vec::new(),
             may_act: Err(safety::Reason::Settling),
             gates,
-            has_one_handlers,
             dirty: true,
             meta,
             transitions: Transitions::default(),
@@ -429,7 +427,7 @@ impl Agent {
     /// A handler's run ended; `output` is the end of what it printed.
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: Exit, output: &[u8]) {
         self.begin(now);
-        match self.delivery.rehearsal_ended(id, &exit, output) {
+        match self.delivery.rehearsal_ended(now, id, &exit, output) {
             Some(rehearsed) => self.tell_rehearsed(now, &rehearsed, &exit),
             None => self.delivery.handle_exit(now, id, exit, output),
         }
@@ -527,6 +525,10 @@ impl Agent {
     pub fn membership(&self) -> &Membership {
         &self.membership
     }
+    pub fn delivery(&self) -> &Delivery {
+        &self.delivery
+    }
+
     /// Why no handler may run now (`waiting` of `status`).
     pub fn waits(&self) -> bool {
         self.may_act.is_err()
@@ -538,6 +540,7 @@ impl Agent {
         let deadline = earliest([
             self.membership.next_deadline(),
             checks,
+            self.dirty.then(|| self.lateness.last_input()),
             self.delivery.next_deadline(),
             self.gates.next_deadline(),
             self.hold_deadline(),
@@ -579,11 +582,8 @@ impl OwnApp {
             policy: config.policy,
             publish: config.publish,
             shown,
-            published: None,
-            published_by: Vec::new(),
-            told_by: Vec::new(),
-            goal: None,
-            guard: None,
+            removals: Default::default(),
+            logged: Default::default(),
         }
     }
 }

@@ -217,7 +217,7 @@ pub fn of_report(now: Instant, report: &Report) -> Event {
                 .with("attempt", &attempt.to_string())
                 .with("addrs", &list(publish.iter()))
         }
-        ReportKind::Succeeded { took, said } => {
+        ReportKind::Succeeded { took, last_line: said } => {
             let text = quoting(format!("{name} succeeded after {}", duration(*took)), said);
             new(Level::Info, "handler-done", text).with("took_ms", &took.as_millis().to_string())
         }
@@ -234,7 +234,7 @@ pub fn of_report(now: Instant, report: &Report) -> Event {
             let text = format!("{name} timed out after {}; terminating its process group", duration(*after));
             new(Level::Warn, "handler-timeout", text)
         }
-        ReportKind::StandsBack { until } => {
+        ReportKind::Paused { until } => {
             let text = match until {
                 Some(until) => format!("{name} is paused on this node for {}", duration(until.since(now))),
                 None => format!("{name} is disabled on this node until `picored reload`"),
@@ -292,7 +292,9 @@ pub fn output_of<'r>(report: &'r Report, event: &Event) -> Option<(Level, &'r st
         ReportKind::Failed { output, .. } if !event.text.ends_with(output.trim()) => {
             Some((Level::Warn, cut(output, OUTPUT_MAX)))
         }
-        ReportKind::Succeeded { said, .. } if !event.text.ends_with(&**said) => Some((Level::Info, said)),
+        ReportKind::Succeeded { last_line: said, .. } if !event.text.ends_with(&**said) => {
+            Some((Level::Info, said))
+        }
         _ => None,
     }
 }
@@ -601,8 +603,10 @@ mod tests {
     #[test]
     fn a_run_that_succeeded_shows_what_it_changed_and_the_log_gets_all_of_a_long_line() {
         let report = |said: String| {
-            let what =
-                ReportKind::Succeeded { took: core::time::Duration::from_millis(645), said: said.into() };
+            let what = ReportKind::Succeeded {
+                took: core::time::Duration::from_millis(645),
+                last_line: said.into(),
+            };
             Report { handler: "dns".into(), app: Some("web".into()), what }
         };
         let told = |said: &str| {

@@ -2,7 +2,7 @@
 
 use core::net::IpAddr;
 
-use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp, gates, news};
+use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp, news};
 use crate::control::text::{cut, duration};
 use crate::control::{Reloaded, error_line, reply_line};
 use crate::delivery::secrets::file::Variables;
@@ -85,9 +85,8 @@ impl Agent {
         self.membership.reconfigure(now, membership);
         (self.identity.tags, self.identity.publish) = (tags, publish);
         self.gates.reconfigure(reload.safety, &members);
-        self.has_one_handlers = gates::has_one(&handlers);
         self.take_over_apps(now, apps);
-        self.delivery.reconfigure(handlers, now);
+        self.delivery.reconfigure(&handlers, now);
         let waits = |config: &delivery::Config| {
             format!(
                 "handlers.{name}: the new settings apply at the next change, or in {} at the latest; \
@@ -96,7 +95,9 @@ impl Agent {
                 name = config.name
             )
         };
-        reloaded.notes.extend(self.delivery.changed().map(waits));
+        let changed = self.delivery.jobs().filter(|(config, job)| job.has_new_settings(config));
+        reloaded.notes.extend(changed.map(|(config, _)| waits(config)));
+        reloaded.notes.dedup();
         self.drop_lost_words(now);
         self.apply_overrides(now);
         if core::mem::take(&mut self.persons.level_changed) {
@@ -125,7 +126,7 @@ impl Agent {
         if let Some(config) = configs.iter_mut().find(|config| *config.name == *handler)
             && replace_secrets(config, variables)
         {
-            self.delivery.reconfigure(configs, now);
+            self.delivery.reconfigure(&configs, now);
             self.dirty = true;
             let changed = vec![format!("handlers.{handler}.env_file")];
             self.tell(news::reloaded(now, &Reloaded { changed, ..Reloaded::default() }));

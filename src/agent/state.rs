@@ -5,38 +5,44 @@ use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hasher};
 use std::rc::Rc;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
+use crate::agent::tags::VERSION;
 use crate::agent::{Action, Agent, ClientId, news, overrides};
 use crate::check::AppState;
-use crate::control::{Done, fields, reply_line};
+use crate::control::{Done, reply_line};
 use crate::limits::APPS_MAX;
-use crate::saved::{Part, Read, text_of, tuple};
 use crate::time::Instant;
 use crate::{delivery, membership, safety};
 
-/// The version of the format that is written, and the only one that is read.
-const VERSION: u32 = 1;
+/// The format that is written. Every earlier one is still read.
+pub const FORMAT: u32 = 2;
 /// Between two writes, unless something must not wait.
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 /// After a write that failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The content of the state file.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Saved {
     /// The version of the format.
     pub v: u32,
     pub node: Box<str>,
+    #[serde(default)]
     pub membership: membership::Saved,
+    #[serde(default)]
     pub delivery: delivery::Saved,
+    #[serde(default)]
     pub safety: safety::Saved,
+    #[serde(default)]
     pub overrides: overrides::Saved,
     /// What was last known of the own apps, by name: a change while picored did not run is news, too.
+    #[serde(default)]
     pub verdicts: Vec<(Box<str>, Box<str>)>,
 }
 
-/// What becomes a [`Saved`]: the same fields, without a copy of all members.
+/// What becomes a [`Saved`]: the same without a copy of all members.
 #[derive(Serialize)]
 struct Saving<'a> {
     v: u32,
@@ -54,31 +60,26 @@ impl Saved {
         if text.trim_matches(['\0', ' ', '\n']).is_empty() {
             return Err("it is empty".into());
         }
-        let damaged = |error: String| format!("it is damaged: {error}");
-        let value = fields::read(text).map_err(damaged)?;
-        match Part(&value).count("v").map_err(damaged)? {
-            VERSION => Self::read(Part(&value)).map_err(damaged),
-            other => {
-                Err(format!("it has format {other}, but this picored ({}) reads format {VERSION}", version()))
-            }
+        let damaged = |error: serde_json::Error| format!("it is damaged: {error}");
+        let mut file: Value = serde_json::from_str(text).map_err(damaged)?;
+        match file["v"].as_u64() {
+            Some(1) => Self::read_format1(&mut file).map_err(damaged),
+            Some(other) if other != u64::from(FORMAT) => Err(format!(
+                "it has format {other}, but this picored ({VERSION}) reads formats 1 to {FORMAT}"
+            )),
+            _ => Self::deserialize(&file).map_err(damaged),
         }
     }
 
-    fn read(part: Part<'_>) -> Read<Self> {
-        Ok(Self {
-            v: VERSION,
-            node: part.text("node")?.into(),
-            membership: membership::Saved::read(part.part("membership")?)?,
-            delivery: delivery::Saved::read(part.part("delivery")?)?,
-            safety: safety::Saved::read(part.part("safety")?)?,
-            overrides: overrides::Saved::read(part.part("overrides")?)?,
-            verdicts: read_verdicts(part)?,
-        })
+    fn read_format1(file: &mut Value) -> serde_json::Result<Self> {
+        let old = file.as_object_mut().and_then(|parts| parts.remove("delivery")).unwrap_or_default();
+        let saved = Self::deserialize(&*file)?;
+        Ok(Self { delivery: delivery::format1::read(&old, &saved.node)?, ..saved })
     }
 
-    /// As the file holds it.
+    /// The text of a file in the current format.
     pub fn text(&self) -> String {
-        serde_json::to_string(self).unwrap_or_default()
+        serde_json::to_string(&Self { v: FORMAT, ..self.clone() }).unwrap_or_default()
     }
 
     /// Of another node's file (copied, or this one was renamed) `node` may not take up what was that node's own.
@@ -89,16 +90,6 @@ impl Saved {
             (self.safety, self.overrides, self.verdicts) = Default::default();
         }
     }
-}
-
-fn read_verdicts(part: Part<'_>) -> Read<Vec<(Box<str>, Box<str>)>> {
-    let text = |value| text_of("verdicts", value).map(Into::into);
-    let verdict = |value| tuple("verdicts", value).and_then(|[app, state]| Ok((text(app)?, text(state)?)));
-    part.maybe_values("verdicts")?.unwrap_or_default().iter().map(verdict).collect()
-}
-
-fn version() -> &'static str {
-    crate::agent::tags::VERSION
 }
 
 /// What is known of the state file, and who waits for it.
@@ -166,10 +157,10 @@ impl Agent {
     fn state_text(&self, now: Instant) -> String {
         let date = self.wall.date(now);
         let saving = Saving {
-            v: VERSION,
+            v: FORMAT,
             node: &self.identity.node,
             membership: self.membership.saved(now, date),
-            delivery: self.delivery.saved(now, date.unix(now).as_secs()),
+            delivery: self.delivery.saved(),
             safety: self.gates.saved(),
             overrides: self.persons.overrides.saved(date),
             verdicts: self.transitions.verdicts(&self.identity.node).collect(),
@@ -257,18 +248,6 @@ impl Agent {
     /// Why a person finds nothing in the log.
     pub fn log_problem(&self) -> Option<String> {
         self.store.log_problem.as_ref().map(|why| format!("cannot write the log: {why}"))
-    }
-
-    /// Who is published must not be forgotten for having failed long ago.
-    pub(super) fn keep_published(&mut self) {
-        let sets = self.apps.iter().flat_map(|own| {
-            own.published.iter().chain(own.published_by.iter().filter_map(|(_, set)| set.as_ref()))
-        });
-        let mut names: Vec<Rc<str>> =
-            sets.flat_map(|set| set.iter()).map(|address| address.node.clone()).collect();
-        names.sort_unstable();
-        names.dedup();
-        self.membership.set_kept(names);
     }
 }
 

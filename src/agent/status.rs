@@ -10,7 +10,7 @@ use crate::agent::{Agent, OwnApp, news};
 use crate::check::attempt::Outcome;
 use crate::check::{AppState, CheckStatus};
 use crate::control::{self, target_text};
-use crate::delivery::{AppSituation, HandlerStatus, LastRun, Waiting};
+use crate::delivery::{AppDecision, HandlerStatus, LastRun, Waiting};
 use crate::membership::{IS_THERE, JoinEntry, Member, State};
 use crate::time::Instant;
 use crate::view::{self, Instance};
@@ -110,10 +110,10 @@ impl Agent {
         status
     }
 
-    fn app(&self, now: Instant, own: &OwnApp, situation: &AppSituation, verbose: bool) -> control::App {
+    fn app(&self, now: Instant, own: &OwnApp, situation: &AppDecision, verbose: bool) -> control::App {
         let has_instance = own.app.has_instance();
-        let verdict = &situation.verdict;
-        let publish = verdict.publish.as_ref();
+        let verdict = &situation.overall;
+        let publish = verdict.desired.as_ref();
         let instances = situation.instances.iter().map(|instance| control::Instance {
             node: instance.node.to_string(),
             member: instance.member.as_str().into(),

@@ -1,12 +1,10 @@
 //! `sync`: what each handler would be told, and who tells it.
 
-use core::net::IpAddr;
-
 use crate::agent::{Agent, ClientId};
 use crate::control::{SyncJob, Synced, error_line, reply_line};
 use crate::delivery::{Config, HandlerStatus, Place, Waiting, rehearsal};
 use crate::membership::Member;
-use crate::safety::{Address, Addresses};
+use crate::safety::Address;
 use crate::time::Instant;
 
 impl Agent {
@@ -25,10 +23,7 @@ impl Agent {
         }
         let before = self.jobs_before(now);
         if !dry_run {
-            let meant = self.delivery.configs().filter(|config| is_meant(config, handler));
-            let meant: Vec<Box<str>> = meant.map(|config| config.name.clone()).collect();
-            meant.iter().filter(|_| force).for_each(|name| self.skip_max_remove(now, name));
-            self.delivery.sync(now, handler);
+            self.delivery.sync(now, handler, force);
             // What begins by it, and what it still waits for, is known when all was looked at.
             self.dirty = true;
             self.look_again(now);
@@ -87,44 +82,32 @@ impl Agent {
     fn plan_job(&self, job: &HandlerStatus<'_>, dry_run: bool, was: &Before) -> Option<SyncJob> {
         let name = job.app?;
         let situation = self.situations.iter().find(|situation| *situation.name == *name)?;
-        let verdict = situation.verdict_for(&job.config.name);
-        let told = self.told_by(&job.config.name, name);
-        let shown = told.as_deref().unwrap_or_default();
-        let is_told =
-            |entry: &&Address| job.config.place != Place::SelfOnly || *entry.node == *self.identity.node;
-        let publish: Option<Vec<Address>> =
-            verdict.publish.as_deref().map(|set| set.iter().filter(is_told).cloned().collect());
-        let publish = publish.as_deref();
-        let lacking = |set: &[Address], other: &[Address]| -> Vec<String> {
-            let lacks = |addr: &IpAddr| other.iter().all(|entry| entry.addr != *addr);
-            set.iter().map(|entry| entry.addr).filter(lacks).map(|addr| addr.to_string()).collect()
-        };
+        let verdict = situation.decision_for(&job.config.name);
+        let record =
+            self.delivery.jobs_of(name).find(|(config, _)| config.name == job.config.name)?.1.record();
+        let publish = verdict.desired.as_ref().map(|set| job.config.own_part(&self.identity.node, set));
+        let change = publish.as_ref().map(|set| record.change_to(set)).unwrap_or_default();
+        let texts = |set: &[Address]| set.iter().map(|address| address.addr.to_string()).collect();
         let happens = self.what_happens(job, publish.is_some(), was, dry_run);
         let (here, mut text) = match happens {
             Ok(text) => (true, text),
             Err(text) => (false, text),
         };
         let is_said = matches!(job.waiting, Some(Waiting::Unseen(_)));
-        if told.is_none() && publish.is_some() && !is_said {
+        if record.published.is_none() && publish.is_some() && !is_said {
             text.push_str(" (the published addresses are unknown, so all count as added)");
         }
         Some(SyncJob {
             handler: job.config.name.to_string(),
             app: name.into(),
-            publish: publish.map(|set| set.iter().map(|entry| entry.addr.to_string()).collect()),
-            add: publish.map(|set| lacking(set, shown)).unwrap_or_default(),
-            remove: publish.map(|set| lacking(shown, set)).unwrap_or_default(),
+            publish: publish.as_deref().map(texts),
+            add: texts(&change.add),
+            remove: texts(&change.remove),
             guard: verdict.guard.as_ref().map(ToString::to_string),
             runner: was.runner.as_deref().map(str::to_owned),
             here,
             text,
         })
-    }
-
-    /// What the outside is taken to show by this handler.
-    pub(super) fn told_by(&self, handler: &str, app: &str) -> Option<Addresses> {
-        let by = self.delivery.published_by(app);
-        by.into_iter().find(|(name, _)| **name == *handler).and_then(|(_, set)| set)
     }
 
     /// What comes of it here; `Err`: nothing. In words for a person.
@@ -159,7 +142,7 @@ impl Agent {
                 Err(format!("{runner} is the runner; `picored sync {name}` here would run it here"))
             }
             (true, Some(Waiting::Unseen(unseen))) => Ok(format!("would run here despite this: {unseen}")),
-            (true, Some(waiting)) if !waiting.is_skipped_by_a_person() => {
+            (true, Some(waiting)) if !waiting.is_skipped_by_sync() => {
                 Ok(format!("would run here after a wait: {waiting}"))
             }
             (true, _) => Ok("would run here".into()),

@@ -38,7 +38,10 @@ pub fn own_meta(
     // The others hold back what is not published yet (`view::unset`), and by this they take out what is. Where there is no room
     // for it, it stays.
     let sees_public = |own: &OwnApp| {
-        own.published.iter().flat_map(|set| set.iter()).any(|address| !view::is_private(address.addr))
+        own.published(delivery)
+            .iter()
+            .flat_map(|set| set.iter())
+            .any(|address| !view::is_private(address.addr))
     };
     let gossip = identity.advertise.ip();
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {

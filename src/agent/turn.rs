@@ -17,10 +17,6 @@ use crate::time::Instant;
 use crate::view::{self, Instance};
 use crate::wire::{self, serf};
 
-/// Own tags change what handlers see, and handlers' tags are own tags: after so many rounds what is left to look at
-/// stays so until the next input (it sets no deadline, so that nothing spins), whatever the tags do.
-const ROUNDS_MAX: usize = 3;
-
 impl Agent {
     /// Before anything is changed: how late is it?
     pub(super) fn begin(&mut self, now: Instant) {
@@ -93,7 +89,7 @@ impl Agent {
                 self.learn_tags(now, &node)
             }
             Happened::OwnSeen { meta } => {
-                self.delivery.handle_own_meta(now, &meta);
+                self.delivery.handle_own_tags(now, self.wall.unix_secs(now), &meta);
                 self.dirty = true;
             }
             Happened::Failed { node, .. } => self.node_occurrence(now, EventKind::NodeFailed, &node),
@@ -111,6 +107,13 @@ impl Agent {
                 self.noise.target_reached(&addr.to_string());
             }
             Happened::KeysAsked { id, .. } => self.store_keys(now, id),
+            Happened::RecordsRequested { id, .. } => {
+                self.membership.answer_records(now, id, &self.delivery.shared_records())
+            }
+            Happened::RecordsReceived { node, answer } => {
+                self.delivery.handle_records(now, &node, answer.as_deref());
+                self.dirty = true;
+            }
             Happened::LeaveDone => self.ending.leave_done(),
             Happened::Tried { id, result } => self.tried(id, result),
             _ => {}
@@ -211,22 +214,19 @@ impl Agent {
 
     // Apps and handlers.
 
+    /// One pass from the members' tags to the handlers' runs. If it causes an event itself, the next pass is due at once.
     pub(super) fn look_again(&mut self, now: Instant) {
-        // Own first verdicts are shown before they open gate 1, so that they are no news (see `transitions`).
+        self.with_world(now, |delivery, world| delivery.read_tags(now, world));
+        // Before the settle rule can pass, so that this node's first check results are no events (see `transitions`).
         self.show_tags(now);
         self.look_at_gates(now);
-        for _ in 0..ROUNDS_MAX {
-            self.dirty = false;
-            self.weigh(now);
-            self.shorten_needless_holds(now);
-            self.update_delivery(now);
-            self.drain_delivery(now);
-            let has_changed = self.take_up_published() | self.show_tags(now);
-            self.dirty |= has_changed;
-            if !self.dirty {
-                return;
-            }
-        }
+        self.dirty = false;
+        self.decide_sets(now);
+        self.update_probes(now);
+        self.shorten_needless_holds(now);
+        self.with_world(now, |delivery, world| delivery.update(now, world));
+        self.drain_delivery(now);
+        self.show_tags(now);
     }
 
     /// An own instance that is well again, and waits for long because it flapped, is needed where no other one is good, or may
@@ -236,7 +236,7 @@ impl Agent {
         for (own, situation) in self.apps.iter_mut().zip(&self.situations) {
             // Who is held back for a private address serves nobody, and will not.
             let is_private = |reason: &Reason| matches!(reason, Reason::PrivateAddress { .. });
-            let held = &situation.verdict.held;
+            let held = &situation.overall.held;
             let may_return = held.iter().any(|(_, reason)| !is_private(reason));
             if !own.app.is_held() || self.may_act.is_err() || may_return {
                 continue;
@@ -244,7 +244,7 @@ impl Agent {
             let (mine, others): (Vec<&Instance>, Vec<_>) =
                 situation.instances.iter().partition(|i| i.node == *me);
             let is_mine = |entry: &Address| mine.iter().any(|i| i.addrs.contains(&entry.addr));
-            let is_published = own.published.as_ref().is_none_or(|set| set.iter().any(is_mine));
+            let is_published = own.published(&self.delivery).is_none_or(|set| set.iter().any(is_mine));
             let is_out = |i: &Instance| {
                 held.iter().any(|(address, reason)| address.node == i.node && is_private(reason))
             };
@@ -254,8 +254,7 @@ impl Agent {
         }
     }
 
-    /// True if they are others now.
-    fn show_tags(&mut self, now: Instant) -> bool {
+    fn show_tags(&mut self, now: Instant) {
         let (withdrawn, overrides) = (self.ending.is_leaving(), &self.persons.overrides);
         let own = tags::own_meta(&self.identity, &self.apps, &self.delivery, overrides, withdrawn);
         let (meta, untold) = (own.bytes, tags::untold(&own.left_out));
@@ -267,49 +266,20 @@ impl Agent {
             self.persons.untold = untold;
         }
         if meta == self.meta {
-            return false;
+            return;
         }
         self.membership.set_meta(now, &meta);
         self.meta = meta;
         let node = self.identity.node.clone();
         self.delivery.handle_member(now, MemberEvent::Update, &node, self.membership.member(&node));
         self.learn_tags(now, &node);
-        true
     }
 
-    /// P follows what was told with success, so that `keep` keeps what the outside shows and not what it was about to
-    /// show: when all instances go down within one debounce, all of them stay. True if P changed.
-    fn take_up_published(&mut self) -> bool {
-        let mut changed = false;
-        for (own, situation) in self.apps.iter_mut().zip(&self.situations) {
-            let published = match self.delivery.published(&own.app.config().name) {
-                Some(told) => told,
-                None => situation
-                    .verdict
-                    .publish
-                    .clone()
-                    .filter(|_| self.may_act.is_ok())
-                    .or(own.published.clone()),
-            };
-            let mut published_by = self.delivery.published_by(&own.app.config().name);
-            own.told_by = published_by.iter().map(|(handler, _)| handler.clone()).collect();
-            if published_by.len() < 2 {
-                published_by = Vec::new();
-            }
-            changed |= published != own.published || published_by != own.published_by;
-            (own.published, own.published_by) = (published, published_by);
-        }
-        if changed {
-            self.keep_published();
-        }
-        changed
-    }
-
-    fn update_delivery(&mut self, now: Instant) {
+    fn with_world(&mut self, now: Instant, step: impl FnOnce(&mut delivery::Delivery, &delivery::World<'_>)) {
         let members: Vec<&Member> = self.membership.members().collect();
         let unix_now = self.wall.unix_secs(now);
         let world = self.identity.world(unix_now, &members, &self.situations, &self.may_act);
-        self.delivery.update(now, &self.gates.complete(world));
+        step(&mut self.delivery, &self.gates.complete(world));
     }
 
     fn drain_delivery(&mut self, now: Instant) {
@@ -319,20 +289,17 @@ impl Agent {
                     self.persist_changes(now);
                     self.actions.push_back(Action::Run { id, run });
                 }
+                delivery::Action::FetchRecords { node } => {
+                    self.membership.request_records(now, &node, &[]);
+                    self.take_up_membership(now); // it may have failed at once
+                }
                 delivery::Action::Verify { app, since } => self.gates.refresh(now, &app, since),
                 delivery::Action::Signal { id, signal } => {
                     self.actions.push_back(Action::Signal { id, signal });
                 }
                 delivery::Action::Report(report) => {
-                    match (&report.what, &report.app) {
-                        (ReportKind::Succeeded { .. }, Some(app)) => {
-                            self.gates.succeeded(&report.handler, app)
-                        }
-                        // Its failures are in the log, where nobody looks while all is well.
-                        (ReportKind::Failing, _) => {
-                            self.own_occurrence(now, EventKind::HandlerFailing, AppState::Down);
-                        }
-                        _ => {}
+                    if report.what == ReportKind::Failing {
+                        self.own_occurrence(now, EventKind::HandlerFailing, AppState::Down);
                     }
                     let event = news::of_report(now, &report);
                     let output = news::output_of(&report, &event);

@@ -9,9 +9,9 @@ use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};
 use crate::control::{Why, WhyAddress, WhyApp, WhyJob, error_line, reply_line};
-use crate::delivery::{AppSituation, HandlerStatus, Place, Verified};
+use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Place, Verified};
 use crate::membership::{Member, State};
-use crate::safety::{Address, Addresses};
+use crate::safety::addresses::{Address, contains};
 use crate::time::Instant;
 use crate::view::Instance;
 use crate::wire::serf;
@@ -52,13 +52,13 @@ impl Agent {
         &self,
         now: Instant,
         own: &OwnApp,
-        situation: &AppSituation,
+        situation: &AppDecision,
         jobs: &[HandlerStatus<'_>],
     ) -> WhyApp {
         let jobs = jobs.iter().filter(|job| job.app == Some(&situation.name));
         WhyApp {
             name: situation.name.to_string(),
-            guard: situation.verdict.guard.as_ref().map(ToString::to_string),
+            guard: situation.overall.guard.as_ref().map(ToString::to_string),
             addresses: self.why_addresses(now, own, situation),
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }
@@ -67,18 +67,18 @@ impl Agent {
     /// What each handler that tells it told with success; not those that tell only of this node where `entry` is another's.
     fn told_of<'a>(&'a self, app: &'a str, entry: &Address) -> Vec<(&'a str, Option<bool>)> {
         let is_own = entry.node == self.identity.node;
-        let is_about = |name: &str| {
-            let mut configs = self.delivery.configs();
-            is_own || !configs.any(|config| *config.name == *name && config.place == Place::SelfOnly)
+        let jobs = self.delivery.jobs_of(app).filter(|(config, _)| is_own || config.place != Place::SelfOnly);
+        let state = |(config, job): (&'a Config, &Job)| {
+            let published = job.record().published.as_ref().filter(|_| !job.has_new_settings(config));
+            (&*config.name, published.map(|set| contains(set, entry.addr)))
         };
-        let has = |set: &Addresses| has(set, entry.addr);
-        let told = self.delivery.told_by(app).filter(|(name, _)| is_about(name));
-        told.map(|(name, set)| (name, set.map(has))).collect()
+        jobs.map(state).collect()
     }
 
     /// Those of all instances, those published and those to be.
-    fn why_addresses(&self, now: Instant, own: &OwnApp, situation: &AppSituation) -> Vec<WhyAddress> {
-        let (shown, publish) = (own.published.as_deref(), situation.verdict.publish.as_deref());
+    fn why_addresses(&self, now: Instant, own: &OwnApp, situation: &AppDecision) -> Vec<WhyAddress> {
+        let published = own.published(&self.delivery);
+        let (shown, publish) = (published.as_deref(), situation.overall.desired.as_deref());
         let entry = |addr: IpAddr, node: &str| Address { addr, node: node.into() };
         let of = |instance: &Instance| -> Vec<Address> {
             instance.addrs.iter().map(|&addr| entry(addr, &instance.node)).collect()
@@ -92,7 +92,7 @@ impl Agent {
         }
         let why = |entry: &Address| {
             let (publish, told) =
-                (publish.map(|set| has(set, entry.addr)), self.told_of(&situation.name, entry));
+                (publish.map(|set| contains(set, entry.addr)), self.told_of(&situation.name, entry));
             let shown = same(told.iter().map(|(_, shown)| *shown));
             let mut why = self.why_address(now, own, situation, entry, publish);
             let late = told.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
@@ -110,7 +110,7 @@ impl Agent {
         &self,
         now: Instant,
         own: &OwnApp,
-        situation: &AppSituation,
+        situation: &AppDecision,
         entry: &Address,
         publish: Option<bool>,
     ) -> String {
@@ -133,14 +133,14 @@ impl Agent {
             let running = |there: &&Instance| there.node != entry.node && there.member.is_running();
             situation.instances.iter().filter(running).any(|there| there.addrs.contains(&entry.addr))
         };
-        if let Some((_, reason)) = situation.verdict.held.iter().find(|(held, _)| held.addr == entry.addr) {
+        if let Some((_, reason)) = situation.overall.held.iter().find(|(held, _)| held.addr == entry.addr) {
             return format!("{state}: {reason}");
         }
         match (wanted, publish) {
             _ if !instance.member.is_running() && is_others() => {
                 format!("{state}; a running node now has this address, so its checks decide")
             }
-            (Some(wanted), Some(publish)) if wanted != publish => match &situation.verdict.guard {
+            (Some(wanted), Some(publish)) if wanted != publish => match &situation.overall.guard {
                 Some(guard) => format!("{state}, but {guard}"),
                 None => state,
             },
@@ -152,7 +152,7 @@ impl Agent {
     }
 
     /// How the instance is, and by whose word.
-    fn why_state(&self, now: Instant, own: &OwnApp, situation: &AppSituation, instance: &Instance) -> String {
+    fn why_state(&self, now: Instant, own: &OwnApp, situation: &AppDecision, instance: &Instance) -> String {
         let is_own = instance.node == self.identity.node;
         let age = duration(now.since(instance.since));
         if instance.member == State::Left {
@@ -205,11 +205,6 @@ impl Agent {
             _ => job.waiting.map(ToString::to_string),
         }
     }
-}
-
-/// Whether the set, which is sorted, has the address.
-fn has(set: &[Address], addr: IpAddr) -> bool {
-    set.binary_search_by(|entry| entry.addr.cmp(&addr)).is_ok()
 }
 
 /// What all of them say; `None`: there are none, or they do not agree.

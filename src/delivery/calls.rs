@@ -1,67 +1,98 @@
-//! `picored1` calls: one for each address that differs between P and G (`interfaces`, 4.1).
+//! Mode `picored1` makes a change one address at a time. Each call is a run.
 
 use core::net::IpAddr;
 
-use super::{AppSituation, EventKind, Occurrence};
+use super::config::{EventKind, Place};
+use super::record::Change;
+use super::world::{AppDecision, Occurrence};
 use crate::check::AppState;
-use crate::safety::{Address, Addresses};
-use crate::view::Instance;
+use crate::safety::Decision;
+use crate::safety::addresses::{Address, contains, union};
 
-/// An address, and whether it is called `up`.
-pub type Call = (Address, bool);
-
-/// The first call that leads from `outside` to `goal`: gone addresses last, since one too many for a moment is better
-/// than one too few. Not of `skipped` addresses.
-pub fn next(outside: &[Address], goal: &[Address], skipped: &[IpAddr]) -> Option<Call> {
-    let lacks = |set: &[Address], entry: &Address| set.iter().all(|other| other.addr != entry.addr);
-    let up = goal.iter().filter(|entry| lacks(outside, entry)).map(|entry| (entry, true));
-    let down = outside.iter().filter(|entry| lacks(goal, entry)).map(|entry| (entry, false));
-    let mut calls = up.chain(down).filter(|(entry, _)| !skipped.contains(&entry.addr));
-    calls.next().map(|(entry, up)| (entry.clone(), up))
+#[derive(Clone)]
+pub struct Call {
+    pub address: Address,
+    up: bool,
 }
 
-/// Whether a call leads from `outside` to `goal` for this address.
-pub fn is_wanted(outside: &[Address], goal: &[Address], addr: IpAddr) -> bool {
-    let is_in = |set: &[Address]| set.iter().any(|entry| entry.addr == addr);
-    is_in(outside) != is_in(goal)
+#[derive(Default)]
+pub struct Calls {
+    /// Addresses that `picored sync` wants called again, whatever the record says.
+    pub repeat: Vec<Address>,
+    /// Calls that failed in this round. They wait for the backoff while the others go ahead.
+    failed: Vec<IpAddr>,
 }
 
-/// What `outside` is after the call.
-pub fn after(outside: &[Address], (entry, up): Call) -> Addresses {
-    let others = outside.iter().filter(|other| other.addr != entry.addr).cloned();
-    let mut after: Vec<Address> = others.chain(up.then(|| entry.clone())).collect();
-    after.sort_unstable();
-    after.into()
+impl Calls {
+    pub fn repeat_all(&mut self, me: &str, place: Place, app: &AppDecision, desired: &[Address]) {
+        let known = app.addresses(|instance| match place {
+            Place::One | Place::OnePerSide => true,
+            // This node never tested such a server unless it had called it up.
+            Place::All => !instance.may_still_serve(),
+            Place::SelfOnly => *instance.node == *me,
+        });
+        *self = Self { repeat: union(desired, &known), failed: Vec::new() };
+    }
+
+    /// Adds the repeated calls to `change`. An address that the safety rules hold back is called once they have decided.
+    pub fn plan(&mut self, change: &mut Change, desired: &[Address], decision: &Decision) {
+        let (up, mut down): (Vec<_>, Vec<_>) =
+            self.repeat.iter().cloned().partition(|it| contains(desired, it.addr));
+        down.retain(|address| decision.held.iter().all(|(held, _)| held.addr != address.addr));
+        *change = Change { add: union(&change.add, &up), remove: union(&change.remove, &down) };
+        self.failed.retain(|&addr| contains(&change.add, addr) || contains(&change.remove, addr));
+    }
+
+    /// The next call. When all have failed, a new round begins.
+    pub fn next(&mut self, change: &Change) -> Option<Call> {
+        if !self.has_untried(change) {
+            self.failed.clear();
+        }
+        self.untried(change)
+    }
+
+    pub fn has_untried(&self, change: &Change) -> bool {
+        self.untried(change).is_some()
+    }
+
+    /// Additions come first, because one address too many is better than one too few.
+    fn untried(&self, change: &Change) -> Option<Call> {
+        let mut calls =
+            change.add.iter().map(|it| (it, true)).chain(change.remove.iter().map(|it| (it, false)));
+        let (address, up) = calls.find(|(address, _)| !self.failed.contains(&address.addr))?;
+        Some(Call { address: address.clone(), up })
+    }
+
+    pub fn handle_exit(&mut self, call: &Call, succeeded: bool) {
+        self.repeat.retain(|address| address.addr != call.address.addr);
+        if !succeeded {
+            self.failed.push(call.address.addr);
+        }
+    }
+
+    pub fn has_failed(&self) -> bool {
+        !self.failed.is_empty()
+    }
 }
 
-/// `outside`, but of the addresses in `doubtful` the opposite of what `goal` wants, so that each of them is called.
-pub fn in_doubt(outside: &[Address], goal: &[Address], doubtful: &[Address]) -> Vec<Address> {
-    let is_in = |set: &[Address], addr: IpAddr| set.iter().any(|entry| entry.addr == addr);
-    let sure = outside.iter().filter(|entry| !is_in(doubtful, entry.addr));
-    sure.chain(doubtful.iter().filter(|entry| !is_in(goal, entry.addr))).cloned().collect()
-}
+impl Call {
+    pub fn change(&self) -> Change {
+        let one = vec![self.address.clone()];
+        if self.up {
+            Change { add: one, remove: Vec::new() }
+        } else {
+            Change { add: Vec::new(), remove: one }
+        }
+    }
 
-/// `goal` and every other known address of instances that are meant: where it is not known what the outside shows, each is
-/// called again.
-pub fn all(situation: &AppSituation, goal: &[Address], is_meant: impl Fn(&Instance) -> bool) -> Vec<Address> {
-    let of = |addr: IpAddr, node: &str| Address { addr, node: node.into() };
-    let instances = situation.instances.iter().filter(|i| is_meant(i));
-    let known = instances.flat_map(|i| i.addrs.iter().map(|&addr| of(addr, &i.node)));
-    let mut all = goal.to_vec();
-    all.extend(known.filter(|entry| goal.iter().all(|other| other.addr != entry.addr)));
-    all.sort_unstable();
-    all.dedup_by_key(|entry| entry.addr);
-    all
-}
-
-/// A call as the event that it is.
-pub fn event(app: &str, (entry, up): &Call) -> Occurrence {
-    Occurrence {
-        kind: if *up { EventKind::AppUp } else { EventKind::AppDown },
-        app: Some(app.into()),
-        node: entry.node.clone(),
-        addrs: vec![entry.addr],
-        state: if *up { AppState::Up } else { AppState::Down },
-        incarnation: 0,
+    pub fn event(self, app: &str) -> Occurrence {
+        Occurrence {
+            kind: if self.up { EventKind::AppUp } else { EventKind::AppDown },
+            app: Some(app.into()),
+            node: self.address.node,
+            addrs: vec![self.address.addr],
+            state: if self.up { AppState::Up } else { AppState::Down },
+            incarnation: 0,
+        }
     }
 }

@@ -18,7 +18,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::MemberEvent;
+use super::config::MemberEvent;
 use crate::limits::SERF_KNOWN_MAX;
 use crate::time::{Instant, earliest};
 
@@ -46,7 +46,7 @@ pub struct Line {
 pub struct Flushed {
     pub calls: Vec<Call>,
     /// Changes of members for whom there was no room.
-    pub dropped: u32,
+    pub dropped: usize,
 }
 
 #[derive(Default)]
@@ -57,7 +57,7 @@ pub struct Coalescer {
     next: u64,
     /// When the window's first and last changes came; `None`: no window is open.
     window: Option<(Instant, Instant)>,
-    dropped: u32,
+    dropped: usize,
 }
 
 struct Known {

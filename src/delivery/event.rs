@@ -1,105 +1,80 @@
-//! The queue of an `event` handler: one run for each event, in order (`interfaces`, 4.5, last paragraph).
+//! Mode `event`: one run for each event, in order.
+//!
+//! With `where: one`, every node queues every event. The runner's tag shows the hash of the last event that it delivered.
+//! The other nodes then drop that event and all before it, so a new runner continues where the old one stopped.
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use super::handler::{Around, Out, Turn, report_failure, runner};
-use super::job::Step;
-use super::ledger::{Kind, Ledger};
-use super::record::{Fnv, Record, Told};
-use super::retry::{FAILURES_MAX, Meaning, Standing};
-use super::run::{Run, Telling};
+use super::config::{Config, EventKind, Mode, Place};
+use super::context::{HandlerContext, Outbox, Turn};
+use super::output::{HandlerStatus, ReportKind};
+use super::retry::RunResult;
+use super::run::{Run, RunInput};
+use super::run_state::RunState;
 use super::saved::{SavedEvent, SavedQueue};
+use super::tag::{Availability, Fnv, Hash, NUMBER_MAX, Tag};
 use super::waiting::Waiting;
-use super::{
-    AppSituation, Config, EventKind, HandlerStatus, LastRun, Mode, Occurrence, Place, ReportKind, World,
-};
+use super::world::{AppDecision, Occurrence, World};
 use crate::limits::{HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
-use crate::safety::{Address, Addresses};
-use crate::time::{Instant, earliest};
-use crate::wire::serf;
+use crate::safety::addresses::Addresses;
+use crate::time::Instant;
+use crate::view::Instance;
 
-pub struct Queue {
-    /// `h.HANDLER`, with the hash of the last event that this node told.
-    pub ledger: Ledger,
+pub struct EventQueue {
+    pub state: RunState,
     queue: VecDeque<Queued>,
-    /// Being told; not in `queue`.
+    /// The event that is being delivered.
     current: Option<Queued>,
-    /// Number of the run under way, and seconds since 1970 when it began.
-    current_lc: u32,
-    began: u64,
-    /// Seconds since 1970, as far as is known.
-    unix_now: u64,
-    /// Lost since the last report.
-    dropped: u32,
+    /// The number of this node's last run.
+    number: u32,
+    /// The greatest run number of any node.
+    greatest: u32,
+    /// The hash of the last event that this node delivered.
+    delivered: Option<u32>,
+    /// Events lost since the last report.
+    dropped: usize,
     runner_since: Option<Instant>,
-    standing: Standing,
-    /// What this node could not tell another one has told.
-    is_relieved: bool,
-    last_end: Option<Instant>,
-    last: Option<LastRun>,
-    waiting: Option<Waiting>,
-    phase: &'static str,
-    /// Apps with just one `one` `sync` handler, and that handler: its set is told, else U.
-    gated_apps: Vec<(Box<str>, Box<str>)>,
+    /// Another node has delivered an event since this node's last run.
+    taken_over: bool,
+    /// Apps with exactly one shared `sync` handler, and that handler's name. Events come with its desired set.
+    sync_handlers: Vec<(Box<str>, Box<str>)>,
 }
 
 struct Queued {
     event: Occurrence,
-    hash: u32,
-    /// When this node heard of it.
     since: Instant,
-    /// Then it is not worth telling any more.
     expires: Instant,
-    /// Seconds since 1970 when it happened; 0: unknown.
-    at: u64,
+    /// When it happened, in seconds since 1970; 0 if unknown.
+    at_unix: u64,
     attempts: u32,
 }
 
-impl Queue {
-    pub fn new(config: &Config, others: &[Config]) -> Self {
+impl EventQueue {
+    pub fn new(config: &Config, all: &[Config]) -> Self {
         Self {
-            ledger: Ledger::new(format!("h.{}", config.name), Kind::Event),
+            state: RunState::new(config, None),
             queue: VecDeque::new(),
             current: None,
-            current_lc: 0,
-            began: 0,
-            unix_now: 0,
+            number: 0,
+            greatest: 0,
+            delivered: None,
             dropped: 0,
             runner_since: None,
-            standing: Standing::default(),
-            is_relieved: false,
-            last_end: None,
-            last: None,
-            waiting: None,
-            phase: "idle",
-            gated_apps: gated_apps(config, others),
+            taken_over: false,
+            sync_handlers: sync_handlers(config, all),
         }
     }
 
-    /// The configuration was read anew.
-    pub fn reconfigure(&mut self, config: &Config, others: &[Config]) {
-        self.gated_apps = gated_apps(config, others);
+    pub fn reconfigure(&mut self, config: &Config, all: &[Config]) {
+        self.sync_handlers = sync_handlers(config, all);
         self.queue.retain(|queued| is_wanted(config, &queued.event));
-        self.standing.forgive();
+        self.state.retry.resume();
     }
 
-    /// A peer holds `record` as this node's own (rule 6). What it says was told needs not be told again.
-    pub fn take_own(&mut self, now: Instant, record: Record, window: Duration) {
-        self.ledger.take_own(now, record, window);
-        let told = self.ledger.told;
-        self.drop_until(told);
-    }
-
-    /// Whether this node tells what happens.
-    pub fn acts(&self) -> bool {
-        self.runner_since.is_some()
-    }
-
-    /// Takes the event if the handler wants it; the oldest goes when there are too many.
+    /// Queues the event if the handler wants it. A full queue drops its oldest event.
     pub fn push(&mut self, now: Instant, config: &Config, event: &Occurrence) {
-        let given_up = self.standing.gave_up && !config.place.is_one();
-        if given_up || !is_wanted(config, event) {
+        if !is_wanted(config, event) || (self.state.retry.gave_up && !config.place.is_one()) {
             return;
         }
         if self.queue.len() >= HANDLER_QUEUE_MAX {
@@ -107,326 +82,277 @@ impl Queue {
             self.dropped += 1;
         }
         let expires = now + HANDLER_QUEUE_AGE_MAX;
-        let at = self.unix_now;
-        let queued = Queued { hash: hash(event), event: event.clone(), since: now, expires, at, attempts: 0 };
-        self.queue.push_back(queued);
+        self.queue.push_back(Queued { event: event.clone(), since: now, expires, at_unix: 0, attempts: 0 });
     }
 
-    /// Looks at the world; gives also when to look again, if nothing else happens.
-    pub fn step(&mut self, turn: &mut Turn<'_>, around: Around<'_>) -> (Step, Option<Instant>) {
-        let (now, config, world) = (turn.now, around.config, turn.world);
-        self.unix_now = world.unix_now;
-        match config.place {
-            Place::One | Place::OnePerSide => {
-                self.ledger.watch(now, world, around.others, self.current.is_some());
-                if self.current.is_none() && world.may_act.is_ok() {
-                    self.ledger.adopt(world.node);
-                }
-                self.drop_done(world);
+    pub fn read_tags(&mut self, world: &World<'_>) {
+        for member in world.others() {
+            if let Some(tag) = Tag::of(member, &self.state.key) {
+                self.handle_tag(tag);
             }
-            Place::SelfOnly => {
-                self.queue.retain(|queued| *queued.event.node == *world.node || is_local(&queued.event));
-            }
-            Place::All => {}
         }
-        self.show(now, around);
-        let runner = self.runner(world, config);
-        let acts = match world.lets(config.place) {
+    }
+
+    /// A peer still has this tag of this node. It may be newer than the state file.
+    pub fn handle_own_tag(&mut self, now: Instant, unix_now: u64, config: &Config, tag: Tag) {
+        match tag.state {
+            Availability::Running if tag.number > self.number => {
+                self.state.adopt_orphan(now, unix_now, config, unix_now)
+            }
+            Availability::Running => return,
+            _ if tag.number >= self.number => self.state.orphan_until = None,
+            _ => return,
+        }
+        (self.number, self.delivered) = (tag.number, tag.hash.value());
+        self.handle_tag(tag);
+    }
+
+    /// Drops the event that the tag shows as delivered, and the cluster's events before it.
+    fn handle_tag(&mut self, tag: Tag) {
+        self.greatest = self.greatest.max(tag.number);
+        let Some(delivered) = tag.hash.value() else { return };
+        if let Some(index) = self.queue.iter().rposition(|queued| has_hash(&queued.event, delivered)) {
+            let later = self.queue.split_off(index + 1);
+            self.queue.retain(|queued| is_local(&queued.event));
+            self.queue.extend(later);
+            self.taken_over = true;
+        }
+    }
+
+    /// Returns the run to start, if an event is ready.
+    pub fn update(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
+        let (now, config, world) = (turn.now, handler.config, turn.world);
+        self.update_availability(turn, handler);
+        let runner = self.state.runner(config, world, self.tag());
+        let is_runner = match world.allows(config.place) {
             Ok(()) => runner == Some(world.node),
-            Err(_) => around.is_overdue && runner.is_none_or(|runner| runner == world.node),
+            Err(_) => handler.alert_overdue && runner.is_none_or(|runner| runner == world.node),
         };
-        match acts {
-            true => _ = self.runner_since.get_or_insert(now),
-            false => self.runner_since = None,
-        }
-        self.drop_old(now);
-        if self.dropped > 0 {
-            // Where another node acts it told them, or says that it did not.
-            if acts || runner.is_none() || !config.place.is_one() {
-                turn.out.report(config, None, ReportKind::Dropped { count: self.dropped });
-            }
-            self.dropped = 0;
-        }
-        let orphan = self.ledger.orphan_until(now);
-        let later = earliest([self.standing.next_deadline(now), self.expiry(), orphan]);
+        self.runner_since = is_runner.then(|| self.runner_since.unwrap_or(now));
+        self.prune(turn, config, is_runner || runner.is_none() || !config.place.is_one());
         if self.current.is_some() {
-            (self.phase, self.waiting) = (if around.stuck { "stuck" } else { "running" }, None);
-            return (Step::Idle, later);
+            return None;
         }
-        let is_queued = !self.queue.is_empty();
-        if !is_queued && self.is_relieved && !self.standing.gave_up && self.standing.is_over(now) {
-            self.standing.succeeded();
-        }
-        let waiting = is_queued.then(|| self.wait(now, world, around)).flatten();
-        if let Some(waiting) = &waiting
-            && waiting.is_news()
-            && self.waiting.as_ref() != Some(waiting)
-        {
-            turn.out.report(config, None, ReportKind::Waits(waiting.clone()));
-        }
-        let until = waiting.as_ref().and_then(Waiting::until);
-        let idle =
-            if self.standing.gave_up || self.stands_back(now, config) { "stands back" } else { "idle" };
-        self.phase = match &waiting {
-            Some(waiting) => waiting.phase(),
-            None if is_queued => "waiting",
-            None => idle,
-        };
-        self.waiting = waiting;
-        let step = if is_queued && self.waiting.is_none() { Step::Ready } else { Step::Idle };
-        (step, earliest([later, until]))
-    }
-
-    fn stands_back(&self, now: Instant, config: &Config) -> bool {
-        config.place.is_one() && self.standing.stands_back(now)
-    }
-
-    /// What the first event that is this node's to tell waits for. `debounce` is not among it: an event is told or not,
-    /// it does not change while it waits.
-    fn wait(&self, now: Instant, world: &World<'_>, around: Around<'_>) -> Option<Waiting> {
-        let config = around.config;
-        if self.standing.gave_up {
-            return Some(Waiting::GaveUp);
-        }
-        let Some(next) = self.next(config).and_then(|index| self.queue.get(index)) else {
-            return Some(match world.lets(config.place) {
-                Err(reason) => Waiting::Gates(reason.clone()),
-                _ if self.stands_back(now, config) => Waiting::StandsBack { until: self.standing.back_until },
-                _ => Waiting::Runner(self.runner(world, config).map(Into::into)),
-            });
-        };
-        let is_shared = !is_local(&next.event);
-        let spaced = self.last_end.map(|end| end + config.min_interval);
-        let busy = around.busy.filter(|_| is_shared);
-        let waits = [
-            self.standing.retry_at.map(|until| Waiting::Backoff { until }),
-            spaced.map(|until| Waiting::MinInterval { until }),
-            busy.map(|(node, until)| Waiting::OthersRun { node: node.into(), until }),
-            around.orphan_until.map(|until| Waiting::OwnOrphan { until }),
-        ];
-        let longest = waits.into_iter().flatten().max_by_key(Waiting::until);
-        let longest = longest.filter(|waiting| waiting.until() > Some(now));
-        longest.or_else(|| (!around.may_start).then(|| around.why_not()))
-    }
-
-    /// The first event that is this node's to tell.
-    fn next(&self, config: &Config) -> Option<usize> {
-        let all = !config.place.is_one() || self.runner_since.is_some();
-        self.queue.iter().position(|queued| all || is_local(&queued.event))
-    }
-
-    /// Drops what another node's tag says was told, and all before it.
-    fn drop_done(&mut self, world: &World<'_>) {
         if self.queue.is_empty() {
-            return;
+            if self.taken_over {
+                self.state.retry.nothing_due(now, config.place);
+            }
+            self.state.waiting = None;
+            return None;
         }
-        for member in world.members.iter().filter(|member| &*member.name != world.node) {
-            if let Some(record) = serf::tag(&member.meta, &self.ledger.key).and_then(Record::parse) {
-                self.drop_until(record.told);
+        match self.next(turn, handler, runner) {
+            Ok(index) => self.start(turn, handler, index),
+            Err(waiting) => {
+                self.state.wait(turn, handler, None, waiting);
+                None
             }
         }
     }
 
-    fn drop_until(&mut self, told: Told) {
-        let Told::Set(done) = told else { return };
-        // Its own app's state and the run that tells it are one turn's news, so whom it concerns takes the event for one
-        // incarnation earlier than all others do. Two of one kind are two apart at least.
-        let is_about = |event: &Occurrence| {
-            let near = [event.incarnation.wrapping_sub(1), event.incarnation.wrapping_add(1)];
-            event.app.is_some() && near.iter().any(|&incarnation| hash_at(event, incarnation) == done)
-        };
-        let same =
-            |queued: &Queued| !is_local(&queued.event) && (queued.hash == done || is_about(&queued.event));
-        if let Some(index) = self.queue.iter().rposition(same) {
-            self.is_relieved = true;
-            let mut place = 0;
-            self.queue.retain(|queued| {
-                place += 1;
-                place > index + 1 || is_local(&queued.event)
-            });
+    /// Other nodes need not wait for the run of a local event.
+    fn update_availability(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) {
+        let is_shared = self.current.as_ref().is_some_and(|queued| !is_local(&queued.event));
+        self.state.update_availability(turn, is_shared && !handler.stuck, handler.unable);
+    }
+
+    /// Dates new events and drops expired ones. Only a node that `is_responsible` for them reports the loss.
+    fn prune(&mut self, turn: &mut Turn<'_>, config: &Config, is_responsible: bool) {
+        if config.place == Place::SelfOnly {
+            self.queue.retain(|queued| *queued.event.node == *turn.world.node);
+        }
+        for queued in self.queue.iter_mut().filter(|queued| queued.at_unix == 0) {
+            queued.at_unix = turn.world.unix_now;
+        }
+        let before = self.queue.len();
+        self.queue.retain(|queued| !turn.has_reached(queued.expires));
+        let count = core::mem::take(&mut self.dropped) + before - self.queue.len();
+        if count > 0 && is_responsible {
+            turn.out.report(config, None, ReportKind::Dropped { count });
         }
     }
 
-    fn drop_old(&mut self, now: Instant) {
-        let before = self.queue.len();
-        self.queue.retain(|queued| queued.expires > now);
-        // Bounded by HANDLER_QUEUE_MAX.
-        let dropped = u32::try_from(before - self.queue.len()).unwrap_or(u32::MAX);
-        self.dropped = self.dropped.saturating_add(dropped);
+    /// The position of the event to deliver now. There is no debounce, because an event does not change while it waits.
+    fn next(
+        &self,
+        turn: &Turn<'_>,
+        handler: &HandlerContext<'_>,
+        runner: Option<&str>,
+    ) -> Result<usize, Waiting> {
+        let config = handler.config;
+        if self.state.retry.gave_up {
+            return Err(Waiting::GaveUp);
+        }
+        let delivers_all = !config.place.is_one() || self.is_runner();
+        let Some(index) = self.queue.iter().position(|queued| delivers_all || is_local(&queued.event)) else {
+            turn.world.allows(config.place).map_err(|reason| Waiting::Safety(reason.clone()))?;
+            return Err(self.state.left_to(turn.now, runner));
+        };
+        let other_run = match is_local(&self.queue[index].event) {
+            true => self.state.orphan_until.map(|until| Waiting::Orphan { until }),
+            false => handler.other_run.clone(),
+        };
+        let timers = [self.state.backoff(), self.state.min_interval(config), other_run];
+        Waiting::longest(turn.now, timers).or(handler.busy.clone()).map_or(Ok(index), Err)
     }
 
-    fn expiry(&self) -> Option<Instant> {
-        self.queue.iter().map(|queued| queued.expires).min()
-    }
-
-    /// A run about this node itself concerns no other one, and none waits for it.
-    fn show(&mut self, now: Instant, around: Around<'_>) {
-        let is_shared = self.current.as_ref().is_some_and(|queued| !is_local(&queued.event));
-        self.ledger.show(now, self.standing.shown(now, is_shared && !around.stuck, around.not_able));
-    }
-
-    fn runner<'a>(&self, world: &World<'a>, config: &Config) -> Option<&'a str> {
-        runner(config, &self.ledger, world)
-    }
-
-    /// Starts the run that [`Queue::step`] said is ready.
-    pub fn start(&mut self, turn: &mut Turn<'_>, around: Around<'_>) -> Option<Run> {
-        let (now, config, world) = (turn.now, around.config, turn.world);
-        let mut queued = self.queue.remove(self.next(config)?)?;
-        self.is_relieved = false;
+    fn start(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>, index: usize) -> Option<Run> {
+        let (config, world) = (handler.config, turn.world);
+        let mut queued = self.queue.remove(index)?;
         queued.attempts = queued.attempts.saturating_add(1);
-        // One about this node itself is told by whoever it concerns, and must not make it the runner.
-        let is_counted = !config.place.is_one() || !is_local(&queued.event);
-        self.current_lc = if is_counted { self.ledger.begin(now, world.node) } else { self.ledger.lc };
-        let inherited = config.place.is_one()
-            && !is_local(&queued.event)
-            && self.runner_since.is_some_and(|since| queued.since < since);
-        let reason = match queued.attempts {
-            1 if inherited => "takeover",
+        let (event, attempt) = (queued.event.clone(), queued.attempts);
+        let is_shared = config.place.is_one() && !is_local(&event);
+        // A local event gets no new number, which would make this node the runner.
+        if is_shared || !config.place.is_one() {
+            self.greatest = self.greatest.saturating_add(1).min(NUMBER_MAX);
+            self.number = self.greatest;
+        }
+        let reason = match attempt {
+            1 if is_shared && self.runner_since > Some(queued.since) => "takeover",
             1 => "change",
             _ => "retry",
         };
-        let situation = world.apps.iter().find(|app| Some(&app.name) == queued.event.app.as_ref());
-        let (publish, guard) = situation.map(|situation| self.set(situation)).unwrap_or_default();
-        let telling = Telling {
-            config,
-            now,
-            world,
-            situation,
-            reason,
-            generation: self.current_lc,
-            attempt: queued.attempts,
-            publish: &publish,
-            guard,
-            previous: None,
-            about: Some(&queued.event),
-        };
-        let run = telling.run();
-        let publish = publish.iter().map(|entry| entry.addr).collect();
-        let attempt = queued.attempts;
-        let app = queued.event.app.as_deref();
-        turn.out.report(config, app, ReportKind::Started { reason, attempt, publish });
-        (self.current, self.began) = (Some(queued), world.unix_now);
-        (self.phase, self.waiting) = ("running", None);
-        self.last = Some(LastRun::begun(now));
-        self.show(now, around);
-        Some(run)
+        let app = event.app.as_deref().and_then(|name| world.app(name));
+        let (set, guard) = app.map(|app| self.addresses(app)).unwrap_or_default();
+        let report =
+            self.state.start(turn, reason, attempt, set.iter().map(|address| address.addr).collect());
+        turn.out.report(config, event.app.as_deref(), report);
+        (self.current, self.taken_over) = (Some(queued), false);
+        self.update_availability(turn, handler);
+        let (now, generation, publish, about) = (turn.now, self.number, &*set, Some(event));
+        Some(
+            RunInput {
+                config,
+                now,
+                world,
+                app,
+                reason,
+                generation,
+                attempt,
+                publish,
+                guard,
+                change: None,
+                about,
+            }
+            .run(),
+        )
     }
 
-    /// What an event handler is told of the app's set (4.1), and the gate that made it.
-    fn set(&self, situation: &AppSituation) -> (Addresses, &'static str) {
-        let gated = self.gated_apps.iter().find(|(app, _)| *app == situation.name);
-        if let Some(verdict) = gated.map(|(_, handler)| situation.verdict_for(handler))
-            && let Some(gated) = &verdict.publish
-        {
-            return (gated.clone(), verdict.guard());
-        }
-        let good = situation.instances.iter().filter(|instance| instance.is_good());
-        let mut set: Vec<Address> =
-            good.flat_map(|i| i.addrs.iter().map(|&addr| Address { addr, node: i.node.clone() })).collect();
-        set.sort_unstable();
-        set.dedup_by_key(|entry| entry.addr);
-        (set.into(), "")
+    /// The addresses that come with an event of `app`, and the value of `PICORED_GUARD`.
+    fn addresses(&self, app: &AppDecision) -> (Addresses, &'static str) {
+        let handler = self.sync_handlers.iter().find(|(name, _)| *name == app.name);
+        let decision = handler.map(|(_, handler)| app.decision_for(handler));
+        let desired = decision.and_then(|decision| Some((decision.desired.clone()?, decision.guard())));
+        desired.unwrap_or_else(|| (app.addresses(Instance::is_good).into(), ""))
     }
 
-    pub fn ended(&mut self, now: Instant, config: &Config, meaning: Meaning, last: LastRun, out: &mut Out) {
+    pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         let Some(queued) = self.current.take() else { return };
-        self.last_end = Some(now);
         let app = queued.event.app.as_deref();
-        if meaning == Meaning::Done {
-            out.report(config, app, ReportKind::succeeded(now, &last));
-            self.standing.succeeded();
+        if result == RunResult::Success {
+            self.state.report_end(now, config, app, out);
+            self.state.retry.succeeded();
             if !is_local(&queued.event) {
-                self.ledger.end(self.current_lc, Some(Told::Set(queued.hash)));
+                self.delivered = Some(hash(&queued.event, queued.event.incarnation));
             }
-        } else {
-            report_failure(now, config, app, &mut self.standing, meaning, None, &last, out);
-            // Its age decides how long it is retried; another node may tell it meanwhile.
-            self.queue.push_front(queued);
-            if self.standing.gave_up && !config.place.is_one() {
-                self.dropped += u32::try_from(self.queue.len()).unwrap_or(u32::MAX);
-                self.queue.clear();
-            }
+            return;
         }
-        self.last = Some(last);
+        self.state.fail(now, config, app, result, out);
+        self.queue.push_front(queued);
+        if self.state.retry.gave_up && !config.place.is_one() {
+            self.dropped += self.queue.drain(..).count();
+        }
     }
 
-    pub fn current_app(&self) -> Option<&str> {
-        self.current.as_ref().and_then(|queued| queued.event.app.as_deref())
+    pub fn is_runner(&self) -> bool {
+        self.runner_since.is_some()
     }
 
-    /// The event under way counts as not told.
-    pub fn saved(&self) -> SavedQueue {
-        let under_way = self.current.iter().chain(&self.queue);
-        let events = under_way.map(|queued| SavedEvent::new(&queued.event, queued.at, queued.attempts));
-        let shared = self.current.as_ref().filter(|queued| !is_local(&queued.event));
-        let running_since = shared.map(|_| self.began);
-        SavedQueue { record: self.ledger.saved(running_since), events: events.collect() }
+    pub fn current_app(&self) -> Option<Box<str>> {
+        self.current.as_ref()?.event.app.clone()
     }
 
-    pub fn restore(&mut self, now: Instant, unix_now: u64, window: Duration, saved: SavedQueue) {
-        self.ledger.restore(now, unix_now, window, &saved.record);
-        let too_many = saved.events.len().saturating_sub(HANDLER_QUEUE_MAX);
-        for saved in saved.events.into_iter().skip(too_many) {
-            let (at, attempts) = (saved.at, saved.attempts);
-            // A clock that was set must not make it live longer than it would have.
-            let age = if at == 0 || unix_now == 0 { 0 } else { unix_now.saturating_sub(at) };
-            let left = HANDLER_QUEUE_AGE_MAX.saturating_sub(Duration::from_secs(age));
-            if let Some(event) = saved.occurrence()
-                && !left.is_zero()
-            {
-                let hash = hash(&event);
-                self.queue.push_back(Queued { hash, event, since: now, expires: now + left, at, attempts });
-            }
+    pub fn tag(&self) -> Tag {
+        Tag {
+            state: self.state.availability,
+            number: self.number,
+            hash: self.delivered.map_or(Hash::Nothing, Hash::Of),
         }
     }
 
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
-        let one = config.place.is_one();
-        HandlerStatus {
-            config,
-            app: None,
-            runner: self.runner(world, config).filter(|_| one).map(Into::into),
-            phase: self.phase,
-            waiting: self.waiting.as_ref(),
-            last: self.last.clone(),
-            failures_in_a_row: self.standing.failures,
-            differs_since: None,
-            gave_up: self.standing.gave_up || self.standing.failures >= FAILURES_MAX,
+        let status = self.state.status(config, world, self.tag());
+        let is_paused = config.place.is_one() && self.state.availability == Availability::Paused;
+        match status.phase {
+            "idle" if is_paused || self.state.retry.gave_up => {
+                HandlerStatus { phase: Waiting::Paused.phase(), ..status }
+            }
+            _ => status,
+        }
+    }
+
+    /// The current event counts as not delivered.
+    pub fn saved(&self) -> SavedQueue {
+        let events = self.current.iter().chain(&self.queue);
+        SavedQueue {
+            number: self.number,
+            greatest: self.greatest,
+            delivered: self.delivered,
+            running_since: self.state.running_since(),
+            events: events
+                .map(|queued| SavedEvent::new(&queued.event, queued.at_unix, queued.attempts))
+                .collect(),
+        }
+    }
+
+    pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedQueue) {
+        (self.number, self.greatest) = (saved.number.min(NUMBER_MAX), saved.greatest.max(saved.number));
+        self.delivered = saved.delivered;
+        if let Some(started) = saved.running_since {
+            self.state.adopt_orphan(now, unix_now, config, started);
+        }
+        let excess = saved.events.len().saturating_sub(HANDLER_QUEUE_MAX);
+        for saved in saved.events.into_iter().skip(excess) {
+            let (at_unix, attempts) = (saved.at, saved.attempts);
+            let age = if at_unix == 0 { 0 } else { unix_now.saturating_sub(at_unix) };
+            let expires = now + HANDLER_QUEUE_AGE_MAX.saturating_sub(Duration::from_secs(age));
+            if let Some(event) = saved.occurrence().filter(|_| expires > now) {
+                self.queue.push_back(Queued { event, since: now, expires, at_unix, attempts });
+            }
         }
     }
 }
 
 fn is_wanted(config: &Config, event: &Occurrence) -> bool {
-    let kind = config.events.is_empty() || config.events.contains(&event.kind);
-    kind && event.app.as_ref().is_none_or(|app| config.apps.contains(app))
+    let wants_kind = config.events.is_empty() || config.events.contains(&event.kind);
+    wants_kind && event.app.as_ref().is_none_or(|app| config.has_app(app))
 }
 
-/// The handler's apps that just one `one` `sync` handler of `others` tells, and that one.
-fn gated_apps(config: &Config, others: &[Config]) -> Vec<(Box<str>, Box<str>)> {
-    let telling = |app: &str| {
-        let tells = |c: &&Config| {
-            c.mode == Mode::Sync && c.place == Place::One && c.apps.iter().any(|other| **other == *app)
-        };
-        let mut telling = others.iter().filter(tells);
-        let only = telling.next().filter(|_| telling.next().is_none())?;
+fn sync_handlers(config: &Config, all: &[Config]) -> Vec<(Box<str>, Box<str>)> {
+    let only_handler = |app: &str| {
+        let mut found =
+            all.iter().filter(|it| it.mode == Mode::Sync && it.place == Place::One && it.has_app(app));
+        let only = found.next().filter(|_| found.next().is_none())?;
         Some((app.into(), only.name.clone()))
     };
-    config.apps.iter().filter_map(|app| telling(app)).collect()
+    config.apps.iter().filter_map(|app| only_handler(app)).collect()
 }
 
-/// About this node itself: told here, whatever `where` says, and by nobody else.
+/// Only this node knows of a local event, so it delivers the event itself, whatever `where` says.
 fn is_local(event: &Occurrence) -> bool {
     use EventKind::{HandlerFailing, NoQuorum, Quorum, WitnessFailing};
     matches!(event.kind, Quorum | NoQuorum | HandlerFailing | WitnessFailing)
 }
 
-/// The same on every node: (event, app, node, incarnation of the node which told it).
-fn hash(event: &Occurrence) -> u32 {
-    hash_at(event, event.incarnation)
+/// An app event's incarnation may be off by one. When the runner's own app changes, it raises its incarnation for the app's
+/// tag and at once again for the run, and others see only the second. Two events of one kind are at least two apart.
+fn has_hash(event: &Occurrence, wanted: u32) -> bool {
+    let offsets: &[i32] = if event.app.is_some() { &[-1, 0, 1] } else { &[0] };
+    let matches = |&offset: &i32| hash(event, event.incarnation.wrapping_add_signed(offset)) == wanted;
+    !is_local(event) && offsets.iter().any(matches)
 }
 
-fn hash_at(event: &Occurrence, incarnation: u32) -> u32 {
+/// Identifies an event across nodes.
+fn hash(event: &Occurrence, incarnation: u32) -> u32 {
     let mut hash = Fnv::start();
     hash.field(event.kind.as_str().as_bytes());
     hash.field(event.app.as_deref().unwrap_or_default().as_bytes());

@@ -1,690 +1,464 @@
-//! One app of one `sync` or `picored1` handler: whether a run is due, and when it may start (4.5).
+//! A job is one app of one `sync` or `picored1` handler. It decides whether a run is due and when it may start.
 
-mod behind;
-mod unseen;
-
-use core::net::IpAddr;
 use core::time::Duration;
+use std::rc::Rc;
 
-use self::unseen::NEW_FOR;
-use super::calls::{self, Call};
-use super::differs::Differs;
-use super::handler::{Around, Out, Turn, report_failure, runner};
-use super::ledger::{Kind, Ledger};
-use super::record::{LC_MAX, Told, set_hash};
-use super::retry::{FAILURES_MAX, Meaning, Standing};
-use super::run::{Run, Telling, settings};
+use super::calls::{Call, Calls};
+use super::config::{Config, Mode, Place};
+use super::config_mismatch::ConfigMismatch;
+use super::context::{HandlerContext, Outbox, Turn};
+use super::output::{HandlerStatus, ReportKind};
+use super::peer_runs::PeerRuns;
+use super::record::{Change, Record, hash};
+use super::replica::Replica;
+use super::retry::{FAILURES_MAX, RunResult};
+use super::run::{Run, RunInput};
+use super::run_state::RunState;
 use super::saved::SavedJob;
+use super::tag::{Availability, Hash, Tag};
 use super::verify::Verify;
 use super::waiting::{Unseen, Waiting};
-use super::{AppSituation, Config, HandlerStatus, LastRun, Mode, Place, ReportKind, World};
-use crate::safety::{Address, Addresses};
-use crate::time::{Instant, earliest};
-use crate::view::Instance;
+use super::world::{AppDecision, World};
+use super::{fetch, first_run};
+use crate::safety::addresses::Addresses;
+use crate::time::Instant;
 
-/// A person's `sync` lapses if nothing lets it run for so long: nobody expects it any more.
+/// `picored sync` lapses if the run cannot start within this time.
 const MANUAL_MAX: Duration = Duration::from_secs(600);
 
 pub struct Job {
     pub app: Box<str>,
-    pub ledger: Ledger,
-    /// P: what the outside shows as far as this node knows; `None`: it does not know. It follows success (the greatest
-    /// record's, too), not what is about to be told: otherwise `keep` would keep what the outside never showed.
-    pub outside: Option<Addresses>,
-    /// Number of the run that told it.
-    pub outside_lc: u32,
-    /// That number, and [`settings`] as they were then: P says nothing of what others would show.
-    told_with: Option<(u32, u32)>,
-    /// Since when a run is due (and it is this node's turn): the debounce counts from here.
+    pub(super) replica: Replica,
+    pub(super) state: RunState,
+    /// When the job was configured, for the First run rule.
+    created: Instant,
+    /// The record's generation, and the hash of the handler's settings when this node first saw it.
+    settings: (u32, u32),
+    /// The debounce counts from here.
     due_since: Option<Instant>,
-    /// The run that is due goes on with what the last one began: the debounce is over.
-    in_round: bool,
     current: Option<Current>,
-    standing: Standing,
-    /// Addresses whose `picored1` call failed since the last backoff: the others go first.
-    failed_calls: Vec<IpAddr>,
-    /// `picored1`: addresses that are still to be called whatever P says of them, for it is not known what the outside
-    /// shows. Not in P: what the gates keep must not depend on how far the round has come.
-    round: Vec<Address>,
-    /// Of these, whom the gates hold outside of G for now: not called down before that is decided.
-    held: Vec<IpAddr>,
-    /// Until then it counts as new here.
-    new_until: Option<Instant>,
+    manual: Option<Manual>,
+    calls: Calls,
     verify: Verify,
-    /// A person wants a run, until then.
-    manual: Option<Instant>,
-    /// A person said to go on without having seen everybody (rule 7): until the next success, and then at the latest.
-    released: Option<Instant>,
-    last_end: Option<Instant>,
-    last: Option<LastRun>,
-    waiting: Option<Waiting>,
-    differs: Differs,
-    /// For which P was looked last: the hashes of the record, of P and of what may differ from it.
-    learnt: Option<(u32, u32, u32)>,
-    /// Since when P is not what the outside was told last.
-    behind_since: Option<Instant>,
-    phase: &'static str,
+    mismatch: ConfigMismatch,
 }
 
-/// What the run under way tells.
-struct Current {
-    lc: u32,
-    set: Addresses,
-    /// `picored1`: the one address.
-    call: Option<Call>,
-    /// Seconds since 1970 when it began.
-    began: u64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
-    Idle,
-    Ready,
-}
-
-/// Whether a run is due.
-enum Due {
-    No { until: Option<Instant> },
-    Yes(&'static str),
-}
-
-/// What is to be told.
+/// What the next run would do.
 struct Plan {
-    goal: Addresses,
-    /// Without quorum: P less the own addresses. Each node does that for itself.
+    desired: Addresses,
+    change: Change,
+    /// `withdraw_self`: this node has no quorum and only removes its own addresses.
     withdraws: bool,
 }
 
+/// The run that is under way.
+struct Current {
+    desired: Addresses,
+    call: Option<Call>,
+    /// Merged into the record if the run succeeds. The merge detects runs that overlapped it.
+    on_success: Record,
+}
+
+/// The operator ran `picored sync`. It holds until the desired set is published.
+struct Manual {
+    until: Instant,
+    force: bool,
+    started: bool,
+}
+
 impl Job {
-    pub fn new(config: &Config, app: &str) -> Self {
-        let fresh = config.mode == Mode::Picored1 && config.place != Place::One;
+    pub(super) fn new(me: &Rc<str>, config: &Config, app: &str, now: Instant) -> Self {
+        // A node's own `picored1` table starts empty. Anything else may have been published before picored came.
+        let starts_empty = config.mode == Mode::Picored1 && !config.place.is_one();
+        let record = Record { published: starts_empty.then(Addresses::default), ..Record::default() };
         Self {
             app: app.into(),
-            ledger: Ledger::new(format!("h.{}.{app}", config.name), Kind::Set),
-            outside: fresh.then(Addresses::default),
-            outside_lc: 0,
-            told_with: None,
+            replica: Replica::new(me.clone(), record, now),
+            state: RunState::new(config, Some(app)),
+            created: now,
+            settings: (0, config.settings_hash()),
             due_since: None,
-            in_round: false,
             current: None,
-            standing: Standing::default(),
-            failed_calls: Vec::new(),
-            round: Vec::new(),
-            held: Vec::new(),
-            new_until: None,
-            verify: Verify::default(),
             manual: None,
-            released: None,
-            last_end: None,
-            last: None,
-            waiting: None,
-            differs: Differs::default(),
-            learnt: None,
-            behind_since: None,
-            phase: "idle",
+            calls: Calls::default(),
+            verify: Verify::default(),
+            mismatch: ConfigMismatch::default(),
         }
     }
 
-    /// Without quorum this node may take itself away, but not while one that it sees running shows that it can act:
-    /// that one sees it, too, and would put it back again and again. `picored1` runs nothing without quorum (4.1): its
-    /// calls are about differences, and two nodes that each take themselves away would leave nothing.
-    fn plan(&self, situation: &AppSituation, world: &World<'_>, config: &Config) -> Option<Plan> {
-        let is_alone = config.place != Place::One || self.runner(world, config).is_none();
-        let may_withdraw = world.may_withdraw && config.mode == Mode::Sync && is_alone;
-        plan(situation, world, config, may_withdraw)
+    // Keeping the record up to date.
+
+    /// Notes the runs that the members' tags announce, and gives up on those whose record does not arrive.
+    pub(super) fn read_tags(&mut self, turn: &mut Turn<'_>, config: &Config, peer_runs: &PeerRuns) {
+        for member in turn.world.others() {
+            if let Some(tag) = Tag::of(member, &self.state.key) {
+                self.replica.handle_tag(turn.now, &member.name, tag);
+            }
+        }
+        let Some((node, missing)) = self.replica.newest_missing() else { return };
+        let is_lost =
+            turn.has_reached(missing.lost_at) && !peer_runs.is_running(turn.now, node, &self.state.key);
+        let Some(app) = turn.world.app(&self.app) else { return };
+        let recognized = self.replica.recognize(app.decision_for(&config.name).desired.as_ref());
+        let is_old_version = turn.world.member(node).is_some_and(|member| !fetch::serves_records(member));
+        if is_lost || (is_old_version && recognized.is_some()) {
+            let record = self.replica.reconstruct(recognized, &app.addresses(|it| it.is_in_service()));
+            self.merge(turn.now, config, &record, turn.out);
+        }
     }
 
-    fn situation<'a>(&self, world: &World<'a>) -> Option<&'a AppSituation> {
-        world.apps.iter().find(|app| app.name == self.app)
+    pub(super) fn merge(&mut self, now: Instant, config: &Config, record: &Record, out: &mut Outbox) {
+        // The other record may know more about a run of the previous process: that it began, or that it succeeded.
+        let own = record.run_of(&self.replica.me);
+        if own > self.replica.own_run() {
+            self.state.orphan_until = own.hash.is_none().then(|| now + config.patience());
+        }
+        if let Some(with) = self.replica.merge(now, record) {
+            out.report(config, Some(&self.app), ReportKind::Overlapped { with });
+        }
+        if self.settings.0 != self.record().generation {
+            self.settings = (self.record().generation, config.settings_hash());
+        }
     }
 
-    /// Looks at the world; gives also when to look again, if nothing else happens.
-    pub fn step(&mut self, turn: &mut Turn<'_>, around: Around<'_>) -> (Step, Option<Instant>) {
-        let (now, world) = (turn.now, turn.world);
-        self.watch_records(turn, around);
-        let situation = self.situation(world);
-        let plan = situation.and_then(|situation| self.plan(situation, world, around.config));
-        if around.config.place == Place::One
-            && let (Some(plan), Some(greatest)) = (&plan, &self.ledger.greatest)
-            && self.last_seen(world, around.config) == Told::Set(hash(&plan.goal))
-        {
-            (self.outside, self.outside_lc) = (Some(plan.goal.clone()), greatest.lc);
-            self.round.clear();
-        }
-        if self.told_with.is_none_or(|(lc, _)| lc != self.outside_lc) {
-            self.told_with = Some((self.outside_lc, settings(around.config)));
-        }
-        let new_until = *self.new_until.get_or_insert(now + NEW_FOR);
-        let unseen = situation.and_then(|situation| self.unseen(now, world, situation, around.config));
-        let is_held = situation.is_some_and(|situation| situation.held.is_some());
-        let learnt = situation.is_some_and(|situation| {
-            self.adopt_withdrawn(world, situation, around.config)
-                || self.learn(world, situation, around.config)
-        });
-        let lags = self.lags(now, world, situation, around.config, plan.is_some());
-        self.show(now, around, unseen.is_some() || is_held || lags);
-        let disagrees = self.disagrees(turn, around, plan.as_ref());
-        let differs = self.differs.watch(turn, around.config, &self.app, disagrees);
-        // When another node's run counts as over nothing else may happen, but that it overlapped one is known then.
-        let others_end = around.busy.map(|(_, until)| until);
-        let lapses = self.released.filter(|&until| until > now);
-        let later = earliest([
-            self.standing.next_deadline(now),
-            self.ledger.orphan_until(now),
-            differs,
-            self.behind_until().filter(|&until| until > now),
-            Some(new_until).filter(|&until| until > now && self.ledger.greatest.is_none()),
-            others_end,
-            lapses,
-        ]);
+    // Starting a run.
+
+    /// Returns the run to start, if one is due here and has nothing left to wait for.
+    pub(super) fn update(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
+        let (config, app) = (handler.config, turn.world.app(&self.app)?);
+        self.manual.take_if(|manual| turn.has_reached(manual.until));
+        let unseen = self.unseen(turn, config, app);
+        let unable = handler.unable || unseen.is_some() || app.held.is_some();
+        self.state.update_availability(turn, self.current.is_some() && !handler.stuck, unable);
+        let runner = self.state.runner(config, turn.world, self.tag());
+        let plan = self.plan(turn.world, config, app, runner);
+        self.watch_mismatch(turn, config, plan.as_ref(), runner);
+
         if let Some(current) = &self.current {
-            if plan.is_some_and(|plan| hash(&current.set) != hash(&plan.goal)) {
-                self.due_since.get_or_insert(now);
+            if plan.is_some_and(|plan| plan.desired != current.desired) {
+                self.due_since.get_or_insert(turn.now);
             }
-            (self.phase, self.waiting) = (if around.stuck { "stuck" } else { "running" }, None);
-            return (Step::Idle, later);
-        }
-        // What the gates gave was of the P before.
-        let (Some(situation), Some(plan)) = (situation, plan.filter(|_| !learnt)) else {
-            let reason = situation.and_then(|app| app.verdict_for(&around.config.name).guard.clone());
-            return self.rest(Some(Waiting::NoSet(reason)), later);
-        };
-        let held = situation.verdict_for(&around.config.name).held.iter().map(|(entry, _)| entry.addr);
-        self.held = held.filter(|&addr| plan.goal.iter().all(|entry| entry.addr != addr)).collect();
-        let is_rid = self.drop_unwanted_calls(&plan.goal);
-        let due = self.due(now, world, around.config, &plan);
-        if let Due::No { until } = due {
-            // What failed is not wanted any more, so nothing is left that could succeed. (The record of a `one`
-            // handler says `?` after a failure, which makes a run due, but not if another call or node succeeded since.)
-            if (around.config.place != Place::One || is_rid || self.standing.is_over(now))
-                && !self.standing.gave_up
-            {
-                self.failed_calls.clear();
-                self.standing.succeeded();
-            }
-            return self.rest(None, earliest([later, until]));
-        }
-        let waiting = self.barred(turn, around, situation, &plan, unseen);
-        match waiting {
-            Some(waiting) => {
-                self.report_waiting(turn, around, &waiting);
-                self.rest(Some(waiting), later)
-            }
-            None => self.when(turn, around, situation, &plan, later),
-        }
-    }
-
-    /// Another node is the runner, which told another set than this node would.
-    fn disagrees(&self, turn: &Turn<'_>, around: Around<'_>, plan: Option<&Plan>) -> Option<Box<str>> {
-        let (world, config) = (turn.world, around.config);
-        let Told::Set(told) = self.told(world, config) else { return None };
-        let differs = plan.is_some_and(|plan| !plan.withdraws && hash(&plan.goal) != told);
-        let can_know =
-            differs && config.place == Place::One && world.may_act.is_ok() && self.current.is_none();
-        let other = self.runner(world, config).filter(|runner| *runner != world.node);
-        other.filter(|_| can_know).map(Into::into)
-    }
-
-    /// Why a run that is due is not this node's to start, however long it waits.
-    fn barred(
-        &self,
-        turn: &Turn<'_>,
-        around: Around<'_>,
-        situation: &AppSituation,
-        plan: &Plan,
-        unseen: Option<Unseen>,
-    ) -> Option<Waiting> {
-        let (now, world) = (turn.now, turn.world);
-        let acts_alone = plan.withdraws || self.is_manual(now) || around.config.place != Place::One;
-        match &world.may_act {
-            _ if self.standing.gave_up => Some(Waiting::GaveUp),
-            Err(reason) if !plan.withdraws => Some(Waiting::Gates(reason.clone())),
-            _ if let Some(reason) = &situation.held => Some(Waiting::Gates(reason.clone())),
-            _ if acts_alone && unseen.is_none() => None,
-            _ if let Some(unseen) = unseen => Some(Waiting::Unseen(unseen)),
-            _ => match self.runner(world, around.config) {
-                Some(runner) if runner == world.node => None,
-                _ if self.standing.stands_back(now) => {
-                    Some(Waiting::StandsBack { until: self.standing.back_until })
-                }
-                None if let Some(writer) = self.unknown_writer() => Some(Waiting::Behind { writer }),
-                runner => Some(Waiting::Runner(runner.map(Into::into))),
-            },
-        }
-    }
-
-    fn rest(&mut self, waiting: Option<Waiting>, wake: Option<Instant>) -> (Step, Option<Instant>) {
-        self.phase = waiting.as_ref().map_or("idle", Waiting::phase);
-        (self.waiting, self.due_since, self.in_round) = (waiting, None, false);
-        self.verify.forget();
-        (Step::Idle, wake)
-    }
-
-    /// A run is due here: whether all that it waits for is over.
-    fn when(
-        &mut self,
-        turn: &mut Turn<'_>,
-        around: Around<'_>,
-        situation: &AppSituation,
-        plan: &Plan,
-        later: Option<Instant>,
-    ) -> (Step, Option<Instant>) {
-        let now = turn.now;
-        let due_since = *self.due_since.get_or_insert(now);
-        let waiting = self.longest_wait(now, around, &plan.goal, due_since);
-        let waiting = match waiting {
-            None if !around.may_start => Some(around.why_not()),
-            waiting => waiting,
-        };
-        if let Some(waiting) = waiting {
-            self.verify.forget();
-            self.report_waiting(turn, around, &waiting);
-            let until = waiting.until();
-            (self.phase, self.waiting) = (waiting.phase(), Some(waiting));
-            return (Step::Idle, earliest([later, until]));
-        }
-        let before = self.outside.as_deref();
-        // Who takes its own addresses away alone asks nobody.
-        let tried = match plan.withdraws {
-            true => None,
-            false => self.verify.wait(turn, situation, before, &plan.goal),
-        };
-        self.phase = "waiting";
-        match tried {
-            Some((nodes, until)) => {
-                self.waiting = Some(Waiting::Verify { nodes });
-                (Step::Idle, earliest([later, Some(until)]))
-            }
-            None => {
-                self.waiting = None;
-                (Step::Ready, later)
-            }
-        }
-    }
-
-    /// Of all that a due run waits for in time, what takes longest.
-    fn longest_wait(
-        &self,
-        now: Instant,
-        around: Around<'_>,
-        goal: &[Address],
-        due_since: Instant,
-    ) -> Option<Waiting> {
-        let (config, manual) = (around.config, self.is_manual(now));
-        // A call for another address does not wait for the one that failed.
-        let is_calls = config.mode == Mode::Picored1;
-        let first_try = is_calls && !self.failed_calls.is_empty() && self.next_call(goal, false).is_some();
-        let backoff = self.standing.retry_at.filter(|_| !first_try && !manual);
-        let spaced =
-            self.last_end.filter(|_| !(self.in_round && is_calls)).map(|end| end + config.min_interval);
-        let debounced = Some(due_since + config.debounce).filter(|_| !self.in_round && !manual);
-        let waits = [
-            debounced.map(|until| Waiting::Debounce { until }),
-            backoff.map(|until| Waiting::Backoff { until }),
-            spaced.map(|until| Waiting::MinInterval { until }),
-            around.busy.map(|(node, until)| Waiting::OthersRun { node: node.into(), until }),
-            around.orphan_until.map(|until| Waiting::OwnOrphan { until }),
-        ];
-        let longest = waits.into_iter().flatten().max_by_key(Waiting::until);
-        longest.filter(|waiting| waiting.until() > Some(now))
-    }
-
-    /// Says once what a run waits for, where that may take long.
-    fn report_waiting(&self, turn: &mut Turn<'_>, around: Around<'_>, waiting: &Waiting) {
-        if waiting.is_news() && self.waiting.as_ref() != Some(waiting) {
-            turn.out.report(around.config, Some(&self.app), ReportKind::Waits(waiting.clone()));
-        }
-    }
-
-    fn watch_records(&mut self, turn: &mut Turn<'_>, around: Around<'_>) {
-        let (now, world) = (turn.now, turn.world);
-        let running = self.current.is_some();
-        if around.config.place != Place::One {
-            return self.ledger.watch_own(now, world.node);
-        }
-        for with in self.ledger.watch(now, world, around.others, running) {
-            turn.out.report(around.config, Some(&self.app), ReportKind::Overlapped { with });
-        }
-        if !running && world.may_act.is_ok() {
-            self.ledger.adopt(world.node);
-        }
-    }
-
-    fn due(&self, now: Instant, world: &World<'_>, config: &Config, plan: &Plan) -> Due {
-        let goal = &plan.goal;
-        let again = if self.standing.failures > 0 { "retry" } else { "change" };
-        if plan.withdraws {
-            // A person's word does not make it tell the others' addresses again: by now others may have told better.
-            let differs = self.outside.as_ref().is_some_and(|outside| hash(outside) != hash(goal));
-            return if differs { Due::Yes(again) } else { Due::No { until: None } };
-        }
-        if self.is_manual(now) {
-            return Due::Yes("manual");
-        }
-        if config.mode == Mode::Picored1 && config.place != Place::One {
-            return match self.next_call(goal, true) {
-                Some(_) => Due::Yes(again),
-                None => Due::No { until: None },
-            };
-        }
-        if !self.round.is_empty() {
-            let reason = if self.standing.failures > 0 { "retry" } else { "resync" };
-            return match self.next_call(goal, true) {
-                Some(_) => Due::Yes(reason),
-                None => Due::No { until: None },
-            };
-        }
-        let Some(greatest) = &self.ledger.greatest else { return Due::Yes(again) };
-        let is_own = &*greatest.node == world.node;
-        match self.told(world, config) {
-            Told::Set(told) if told == hash(goal) => {
-                // At the end of the numbers an own run does not become the greatest record.
-                let until = greatest.seen.max(self.last_end.unwrap_or_default()) + config.resync;
-                match () {
-                    // Two runs overlapped: told again, though nothing changed.
-                    () if self.ledger.repeats() => Due::Yes("resync"),
-                    // `picored1` calls are about differences only (4.1).
-                    () if config.resync.is_zero() || config.mode == Mode::Picored1 => Due::No { until: None },
-                    () if until > now => Due::No { until: Some(until) },
-                    () => Due::Yes("resync"),
-                }
-            }
-            Told::Unknown if !is_own => Due::Yes("takeover"),
-            // Its own run was interrupted, or failed.
-            Told::Unknown => Due::Yes("retry"),
-            Told::Set(_) | Told::Nothing => Due::Yes(again),
-        }
-    }
-
-    /// What the tag shows besides the record.
-    fn show(&mut self, now: Instant, around: Around<'_>, unseen: bool) {
-        let running = self.current.is_some() && !around.stuck;
-        self.ledger.show(now, self.standing.shown(now, running, around.not_able || unseen));
-    }
-
-    fn runner<'a>(&self, world: &World<'a>, config: &Config) -> Option<&'a str> {
-        runner(config, &self.ledger, world)
-    }
-
-    /// What the outside was told last. At the end of the numbers no record is the greatest: what the runner shows counts.
-    fn told(&self, world: &World<'_>, config: &Config) -> Told {
-        let is_at_end = self.ledger.greatest.as_ref().is_some_and(|greatest| greatest.lc == LC_MAX);
-        let other = self.runner(world, config).filter(|runner| is_at_end && *runner != world.node);
-        let shown = other.and_then(|runner| self.ledger.shown_by(runner));
-        shown.filter(|record| record.lc == LC_MAX).map_or(self.ledger.greatest_told(), |record| record.told)
-    }
-
-    /// The same, and what this node told in a life that it does not remember, as a peer saw it: perhaps not the last.
-    fn last_seen(&self, world: &World<'_>, config: &Config) -> Told {
-        match self.told(world, config) {
-            Told::Unknown => self.ledger.forgotten(world.node),
-            told => told,
-        }
-    }
-
-    /// The first address that a `picored1` call must be made for.
-    fn next_call(&self, goal: &[Address], failed_too: bool) -> Option<Call> {
-        let skipped = if failed_too { &[][..] } else { &self.failed_calls };
-        calls::next(&self.shown_to_calls(goal), goal, skipped)
-    }
-
-    /// P, and of what is still to be called in this round the opposite of `goal`.
-    fn shown_to_calls(&self, goal: &[Address]) -> Vec<Address> {
-        let decided = self.round.iter().filter(|entry| !self.held.contains(&entry.addr));
-        let doubtful: Vec<Address> = decided.cloned().collect();
-        calls::in_doubt(self.outside.as_deref().unwrap_or_default(), goal, &doubtful)
-    }
-
-    /// Calls that failed and that nobody wants any more count no longer; true if those were all that had failed. What
-    /// else there is to call has not failed, so it waits for no backoff.
-    fn drop_unwanted_calls(&mut self, goal: &[Address]) -> bool {
-        let shown = self.shown_to_calls(goal);
-        let before = self.failed_calls.len();
-        self.failed_calls.retain(|&addr| calls::is_wanted(&shown, goal, addr));
-        let is_rid = self.failed_calls.is_empty() && before > 0;
-        if is_rid && self.next_call(goal, true).is_some() {
-            self.standing.retry_at = None;
-        }
-        is_rid
-    }
-
-    /// Starts the run that [`Job::step`] said is ready.
-    pub fn start(&mut self, turn: &mut Turn<'_>, around: Around<'_>) -> Option<Run> {
-        let (now, world, config) = (turn.now, turn.world, around.config);
-        let situation = self.situation(world)?;
-        let plan = self.plan(situation, world, config)?;
-        let goal = &plan.goal;
-        let Due::Yes(reason) = self.due(now, world, config, &plan) else { return None };
-        let call = match config.mode {
-            Mode::Picored1 => self.choose_call(world.node, config.place, situation, goal),
-            _ => None,
-        };
-        self.manual = None; // also where there is nobody to call anything
-        if config.mode == Mode::Picored1 && call.is_none() {
             return None;
         }
-        let lc = self.ledger.begin(now, world.node);
-        let about = call.as_ref().map(|call| calls::event(&self.app, call));
-        let attempt = self.standing.failures.saturating_add(1);
-        let guard = if plan.withdraws { "" } else { situation.verdict_for(&config.name).guard() };
-        let telling = Telling {
-            config,
-            now,
-            world,
-            situation: Some(situation),
-            reason,
-            generation: lc,
-            attempt,
-            publish: goal,
-            guard,
-            previous: self.outside.as_deref().map(|set| (self.outside_lc, set)),
-            about: about.as_ref(),
+        let Some(plan) = plan else {
+            let guard = app.decision_for(&config.name).guard.clone();
+            return self.stand_by(turn, handler, Some(Waiting::Undecided(guard)));
         };
-        let run = telling.run();
-        let publish = match &call {
-            Some((entry, _)) => vec![entry.addr],
-            None => goal.iter().map(|entry| entry.addr).collect(),
+        let Some(reason) = self.due(turn, config, &plan) else {
+            self.state.retry.nothing_due(turn.now, config.place);
+            return self.stand_by(turn, handler, None);
         };
-        turn.out.report(config, Some(&self.app), ReportKind::Started { reason, attempt, publish });
-        self.current = Some(Current { lc, set: goal.clone(), call, began: world.unix_now });
-        (self.due_since, self.phase, self.waiting) = (None, "running", None);
-        self.verify.forget();
-        self.last = Some(LastRun::begun(now));
-        self.show(now, around, false);
-        Some(run)
+        if let Some(waiting) = self.blocked(turn, config, app, &plan, unseen, runner) {
+            return self.stand_by(turn, handler, Some(waiting));
+        }
+        if let Some(waiting) = self.delay(turn, handler, app, &plan) {
+            self.state.wait(turn, handler, Some(&self.app), waiting);
+            return None;
+        }
+        Some(self.start(turn, config, app, plan, reason))
     }
 
-    /// The next `picored1` call. Where it is not known what the outside shows (another node's calls
-    /// were interrupted, or a person said so), every known address is called again.
-    fn choose_call(
+    /// No run is coming up on this node.
+    fn stand_by(
         &mut self,
-        me: &str,
-        place: Place,
-        situation: &AppSituation,
-        goal: &[Address],
-    ) -> Option<Call> {
-        let is_meant = |i: &Instance| match place {
-            Place::One | Place::OnePerSide => true,
-            // Who failed may still serve. If it was told to be up here, P has it.
-            Place::All => !i.may_still_serve(),
-            Place::SelfOnly => *i.node == *me,
-        };
-        let greatest = self.ledger.greatest.as_ref();
-        if self.outside.is_none() {
-            // Whatever there is may be shown, so that nothing of it is lost before it was called.
-            self.round = greatest.map(|_| calls::all(situation, goal, is_meant)).unwrap_or_default();
-            self.outside_lc = greatest.map_or(0, |greatest| greatest.lc);
-            self.outside = Some(self.round.as_slice().into());
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        why: Option<Waiting>,
+    ) -> Option<Run> {
+        self.due_since = None;
+        self.verify.reset();
+        match why {
+            Some(waiting) => self.state.wait(turn, handler, Some(&self.app), waiting),
+            None => self.state.waiting = None,
         }
-        let is_others =
-            greatest.is_some_and(|greatest| *greatest.node != *me && greatest.told == Told::Unknown);
-        let begins = is_others && self.round.is_empty();
-        if begins || self.next_call(goal, true).is_none() {
-            self.round = calls::all(situation, goal, is_meant);
-        }
-        if self.next_call(goal, false).is_none() {
-            self.failed_calls.clear();
-        }
-        self.next_call(goal, false)
+        None
     }
 
-    pub fn ended(&mut self, now: Instant, config: &Config, meaning: Meaning, last: LastRun, out: &mut Out) {
-        let Some(current) = self.current.take() else { return };
-        self.last_end = Some(now);
-        // A call for another address, or a retry, needs no further debounce.
-        self.in_round = current.call.is_some() || meaning != Meaning::Done;
-        if meaning == Meaning::Done {
-            out.report(config, Some(&self.app), ReportKind::succeeded(now, &last));
-            self.succeeded(current);
-        } else {
-            self.failed(now, config, meaning, &current, &last, out);
+    /// The First run and Stranger rules. `picored sync` overrides both.
+    fn unseen(&self, turn: &mut Turn<'_>, config: &Config, app: &AppDecision) -> Option<Unseen> {
+        if self.manual.is_some() {
+            return None;
         }
-        self.last = Some(last);
+        if self.record().published.is_none() {
+            return first_run::wait(turn, config, app, self.created);
+        }
+        let node = app.decision_for(&config.name).stranger.clone().filter(|_| config.place.is_one())?;
+        Some(Unseen::Stranger { node })
     }
 
-    fn succeeded(&mut self, current: Current) {
-        self.outside_lc = current.lc;
-        self.released = None;
-        let told = match current.call {
-            None => self.outside.insert(current.set),
-            Some(call) => {
-                self.round.retain(|entry| entry.addr != call.0.addr);
-                let before = self.outside.as_deref().unwrap_or_default();
-                self.outside.insert(calls::after(before, call))
-            }
-        };
-        // Who takes over in the middle of a round begins it anew.
-        let told = self.round.is_empty().then(|| Told::Set(hash(told)));
-        self.ledger.end(current.lc, told);
-        if self.failed_calls.is_empty() {
-            self.standing.succeeded();
-        }
-    }
-
-    fn failed(
+    fn plan(
         &mut self,
-        now: Instant,
+        world: &World<'_>,
         config: &Config,
-        meaning: Meaning,
-        current: &Current,
-        last: &LastRun,
-        out: &mut Out,
-    ) {
-        self.ledger.end(current.lc, None);
-        // One backoff for all the calls of a round that fail.
-        let backoff = self.standing.retry_at.filter(|&at| at > now && !self.failed_calls.is_empty());
-        let before = self.standing.failures;
-        report_failure(now, config, Some(&self.app), &mut self.standing, meaning, backoff, last, out);
-        let failures = self.standing.failures;
-        // Who stood back and has to try again is the last one: nobody else could do it either.
-        if failures > before && (failures == FAILURES_MAX + 1 || self.standing.gave_up) {
+        app: &AppDecision,
+        runner: Option<&str>,
+    ) -> Option<Plan> {
+        let decision = app.decision_for(&config.name);
+        // A runner that can see this node would add its addresses again.
+        let is_alone = runner.is_none() || !config.place.is_one();
+        if let Some(rest) = decision.withdrawal.clone().filter(|_| config.mode == Mode::Sync && is_alone) {
+            let change = Change::between(self.record().addresses(), &rest);
+            return Some(Plan { desired: rest, change, withdraws: true });
+        }
+        let desired = config.own_part(world.node, decision.desired.as_ref()?);
+        let mut change = self.record().change_to(&desired);
+        if config.mode == Mode::Picored1 {
+            if self.is_requested() {
+                self.calls.repeat_all(world.node, config.place, app, &desired);
+            }
+            self.calls.plan(&mut change, &desired, decision);
+        }
+        Some(Plan { desired, change, withdraws: false })
+    }
+
+    /// The Due rule. Returns the value of `PICORED_REASON`.
+    fn due(&self, turn: &mut Turn<'_>, config: &Config, plan: &Plan) -> Option<&'static str> {
+        let record = self.record();
+        let is_stale = !config.resync.is_zero() && turn.has_reached(self.replica.changed_at + config.resync);
+        // Only a run that publishes the whole set is useful without a change.
+        let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
+        let repeats = publishes_all && (!record.certain || is_stale || self.is_requested());
+        if plan.change.is_empty() && !repeats {
+            return None;
+        }
+        let unfinished = record.newest_run().filter(|(_, run)| run.hash.is_none());
+        Some(match unfinished {
+            _ if self.is_requested() => "manual",
+            Some((node, _)) if *node != self.replica.me => "takeover",
+            Some(_) => "retry",
+            None if record.published.as_deref().map(hash) == Some(hash(&plan.desired)) => "resync",
+            None if self.state.retry.failures > 0 => "retry",
+            None => "change",
+        })
+    }
+
+    /// Why this node must not make the run that is due.
+    fn blocked(
+        &self,
+        turn: &Turn<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: &Plan,
+        unseen: Option<Unseen>,
+        runner: Option<&str>,
+    ) -> Option<Waiting> {
+        if self.state.retry.gave_up {
+            return Some(Waiting::GaveUp);
+        }
+        let node_rule = turn.world.may_act.as_ref().err().filter(|_| !plan.withdraws);
+        if let Some(reason) = node_rule.or(app.held.as_ref()) {
+            return Some(Waiting::Safety(reason.clone()));
+        }
+        let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_requested();
+        let is_elsewhere = needs_runner && runner != Some(turn.world.node);
+        unseen.map(Waiting::Unseen).or_else(|| is_elsewhere.then(|| self.state.left_to(turn.now, runner)))
+    }
+
+    /// What the run still has to wait for.
+    fn delay(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        app: &AppDecision,
+        plan: &Plan,
+    ) -> Option<Waiting> {
+        let (config, due_since) = (handler.config, *self.due_since.get_or_insert(turn.now));
+        // A retry or the next `picored1` call continues the work of the last run.
+        let continues = self.state.last.as_ref().is_some_and(|last| due_since <= last.started);
+        let is_call = config.mode == Mode::Picored1;
+        let is_untried_call = is_call && self.calls.has_untried(&plan.change);
+        let debounce = Waiting::Debounce { until: due_since + config.debounce };
+        let timers = [
+            Some(debounce).filter(|_| !continues && !self.is_requested()),
+            self.state.backoff().filter(|_| !is_untried_call && !self.is_requested()),
+            self.state.min_interval(config).filter(|_| !(is_call && continues)),
+            handler.other_run.clone(),
+        ];
+        let peer = self.replica.missing.keys().next().or(handler.new_peer);
+        let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
+        let waiting = Waiting::longest(turn.now, timers).or(fetch).or(handler.busy.clone());
+        if waiting.is_some() || plan.withdraws {
+            self.verify.reset();
+            return waiting;
+        }
+        // Last, so that the results are fresh when the run starts.
+        self.verify.wait(turn, app, self.replica.record.possibly_published().as_deref(), &plan.desired)
+    }
+
+    fn start(
+        &mut self,
+        turn: &mut Turn<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: Plan,
+        reason: &'static str,
+    ) -> Run {
+        let call = (config.mode == Mode::Picored1).then(|| self.calls.next(&plan.change)).flatten();
+        let generation = self.begin(&plan, call.clone());
+        let attempt = self.state.retry.failures.saturating_add(1);
+        let addrs = match &call {
+            Some(call) => vec![call.address.addr],
+            None => plan.desired.iter().map(|address| address.addr).collect(),
+        };
+        let report = self.state.start(turn, reason, attempt, addrs);
+        turn.out.report(config, Some(&self.app), report);
+        let input = RunInput {
+            config,
+            now: turn.now,
+            world: turn.world,
+            app: Some(app),
+            reason,
+            generation,
+            attempt,
+            publish: &plan.desired,
+            guard: if plan.withdraws { "" } else { app.decision_for(&config.name).guard() },
+            change: Some((self.record(), &plan.change)),
+            about: call.map(|call| call.event(&self.app)),
+        };
+        input.run()
+    }
+
+    /// Enters the run into the record and the tag. Returns its number.
+    fn begin(&mut self, plan: &Plan, call: Option<Call>) -> u32 {
+        let Replica { me, record, .. } = &mut self.replica;
+        let (change, set) = match &call {
+            Some(call) => (call.change(), call.change().applied_to(record.addresses())),
+            None => (plan.change.clone(), plan.desired.clone()),
+        };
+        let number = record.begin(me, &change);
+        let mut on_success = record.clone();
+        on_success.succeed(me, &change, set);
+        self.current = Some(Current { desired: plan.desired.clone(), call, on_success });
+        (self.state.availability, self.due_since) = (Availability::Running, None);
+        self.verify.reset();
+        if let Some(manual) = &mut self.manual {
+            manual.started = true;
+        }
+        number
+    }
+
+    // The end of a run.
+
+    pub(super) fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        let Some(current) = self.current.take() else { return };
+        let succeeded = result == RunResult::Success;
+        if current.call.is_some() || !succeeded {
+            self.due_since = self.state.last.as_ref().map(|last| last.started);
+        }
+        // All failed calls of one round share a backoff and count as one failure.
+        let is_counted = self.calls.has_failed() && self.state.retry.retry_at > Some(now);
+        if let Some(call) = &current.call {
+            self.calls.handle_exit(call, succeeded);
+        }
+        match result {
+            RunResult::Success => self.succeed(now, config, &current, out),
+            RunResult::Failure if is_counted => self.state.report_end(now, config, Some(&self.app), out),
+            RunResult::Failure | RunResult::Fatal => self.fail(now, config, result, out),
+        }
+    }
+
+    fn succeed(&mut self, now: Instant, config: &Config, current: &Current, out: &mut Outbox) {
+        self.state.report_end(now, config, Some(&self.app), out);
+        self.merge(now, config, &current.on_success, out);
+        self.manual
+            .take_if(|manual| manual.started && current.on_success.change_to(&current.desired).is_empty());
+        if !self.calls.has_failed() {
+            self.state.retry.succeeded();
+        }
+    }
+
+    fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        self.state.fail(now, config, Some(&self.app), result, out);
+        // A paused node only runs again if no other node could do it either.
+        if self.state.retry.failures == FAILURES_MAX + 1 || self.state.retry.gave_up {
             out.report(config, Some(&self.app), ReportKind::Failing);
         }
-        if let Some((entry, _)) = &current.call {
-            self.failed_calls.push(entry.addr);
+    }
+
+    // Commands and queries.
+
+    /// `picored sync`: runs here and now, whichever node is the runner. `force` also lifts `max_remove`.
+    pub(super) fn sync(&mut self, now: Instant, force: bool) {
+        if !self.state.retry.gave_up {
+            self.manual = Some(Manual { until: now + MANUAL_MAX, force, started: false });
+            (self.state.retry.retry_at, self.state.retry.paused_until) = (None, None);
         }
     }
 
-    /// A person's word: due now, without backoff, whoever the runner is (its number makes this node the next one), and
-    /// even if it is not known what is published (rule 7). What an exit said is never to be tried here is not.
-    pub fn sync(&mut self, now: Instant) {
-        if self.standing.gave_up {
-            return;
-        }
-        (self.manual, self.released) = (Some(now + MANUAL_MAX), Some(now + MANUAL_MAX));
-        (self.standing.retry_at, self.standing.back_until) = (None, None);
-        self.failed_calls.clear();
+    fn is_requested(&self) -> bool {
+        self.manual.as_ref().is_some_and(|manual| !manual.started)
     }
 
-    /// P, if the handler told it with the settings that it has now.
-    pub fn outside_now(&self, config: &Config) -> Option<&Addresses> {
-        self.outside.as_ref().filter(|_| !self.is_changed(config))
+    /// Whether a `picored sync` is in effect.
+    pub fn is_manual(&self, now: Instant) -> bool {
+        self.manual.as_ref().is_some_and(|manual| now < manual.until)
     }
 
-    pub fn is_changed(&self, config: &Config) -> bool {
+    /// Whether a `picored sync --force` is in effect.
+    pub fn is_forced(&self, now: Instant) -> bool {
+        self.manual.as_ref().is_some_and(|manual| now < manual.until && manual.force)
+    }
+
+    pub fn record(&self) -> &Record {
+        &self.replica.record
+    }
+
+    /// Whether this node knows the published set and the servers in it.
+    pub(super) fn knows_published(&self) -> bool {
+        self.record().published.is_some() && !matches!(self.state.waiting, Some(Waiting::Unseen(_)))
+    }
+
+    pub(super) fn is_new(&self, now: Instant) -> bool {
+        self.record().published.is_none() && now < self.created + first_run::NEW_FOR
+    }
+
+    /// Whether the set was published with other settings, for example under another DNS name.
+    pub fn has_new_settings(&self, config: &Config) -> bool {
         config.mode == Mode::Sync
-            && self.outside.is_some()
-            && self.told_with.is_some_and(|(_, then)| then != settings(config))
+            && self.record().published.is_some()
+            && self.settings.1 != config.settings_hash()
     }
 
-    /// Whether this is what the outside was told last.
-    pub fn has_told(&self, set: &[Address]) -> bool {
-        self.ledger.greatest_told() == Told::Set(hash(set))
+    fn watch_mismatch(
+        &mut self,
+        turn: &mut Turn<'_>,
+        config: &Config,
+        plan: Option<&Plan>,
+        runner: Option<&str>,
+    ) {
+        let published = self.record().newest_run().and_then(|(_, run)| run.hash);
+        let differs = published.zip(plan).is_some_and(|(published, plan)| published != hash(&plan.desired));
+        let can_judge = config.place == Place::One && turn.world.may_act.is_ok();
+        let with = runner.filter(|&runner| differs && can_judge && runner != turn.world.node);
+        self.mismatch.update(turn, config, &self.app, with);
     }
 
-    /// Whether a person let it run without having seen everybody.
-    pub fn is_released(&self, now: Instant) -> bool {
-        self.released.is_some_and(|until| until > now)
+    pub(super) fn tag(&self) -> Tag {
+        let run = self.replica.own_run();
+        let hash = if run.number == 0 { Hash::Nothing } else { run.hash.map_or(Hash::Unknown, Hash::Of) };
+        Tag { state: self.state.availability, number: run.number, hash }
     }
 
-    fn is_manual(&self, now: Instant) -> bool {
-        self.manual.is_some_and(|until| until > now)
+    pub(super) fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
+        let differs_since = self.mismatch.reported_since();
+        HandlerStatus { app: Some(&self.app), differs_since, ..self.state.status(config, world, self.tag()) }
     }
 
-    /// The configuration was read anew: what could never be done here may be possible now.
-    pub fn forgive(&mut self) {
-        self.standing.forgive();
-    }
-
-    pub fn saved(&self) -> SavedJob {
+    pub(super) fn saved(&self) -> SavedJob {
         SavedJob {
             app: self.app.clone(),
-            record: self.ledger.saved(self.current.as_ref().map(|current| current.began)),
-            outside: self.outside.as_deref().map(<[Address]>::to_vec),
-            outside_lc: self.outside_lc,
-            told_with: self.told_with.map(|(_, settings)| settings),
-            round: self.round.clone(),
+            record: self.record().clone(),
+            running_since: self.state.running_since(),
+            settings: Some(self.settings.1),
+            repeat: self.calls.repeat.clone(),
         }
     }
 
-    pub fn restore(&mut self, now: Instant, unix_now: u64, window: Duration, saved: SavedJob) {
-        self.ledger.restore(now, unix_now, window, &saved.record);
-        if let Some(outside) = saved.outside() {
-            (self.outside, self.outside_lc) = (Some(outside.into()), saved.outside_lc);
-            self.told_with = saved.told_with.map(|settings| (saved.outside_lc, settings));
-            self.round = saved.round();
+    pub(super) fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedJob) {
+        self.settings = (saved.record.generation, saved.settings.unwrap_or(self.settings.1));
+        (self.replica.record, self.calls.repeat) = (saved.record, saved.repeat);
+        if let Some(started) = saved.running_since {
+            self.state.adopt_orphan(now, unix_now, config, started);
         }
     }
-
-    pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
-        let one = config.place == Place::One;
-        HandlerStatus {
-            config,
-            app: Some(&self.app),
-            runner: self.runner(world, config).filter(|_| one).map(Into::into),
-            phase: self.phase,
-            waiting: self.waiting.as_ref(),
-            last: self.last.clone(),
-            failures_in_a_row: self.standing.failures,
-            differs_since: self.differs.since_if_told(),
-            gave_up: self.standing.gave_up || self.standing.failures >= FAILURES_MAX,
-        }
-    }
-}
-
-/// What is to be told: G as it concerns this node (with `self` the own addresses only), or without quorum P less the own
-/// addresses, where that is wanted and gate 7 lets it.
-fn plan(situation: &AppSituation, world: &World<'_>, config: &Config, may_withdraw: bool) -> Option<Plan> {
-    let verdict = situation.verdict_for(&config.name);
-    if let Some(left) = verdict.withdraw.as_ref().filter(|_| may_withdraw && world.may_act.is_err()) {
-        return Some(Plan { goal: left.clone(), withdraws: true });
-    }
-    let goal = verdict.publish.as_ref()?;
-    let goal = match config.place {
-        Place::SelfOnly => goal.iter().filter(|entry| &*entry.node == world.node).cloned().collect(),
-        Place::One | Place::OnePerSide | Place::All => goal.clone(),
-    };
-    Some(Plan { goal, withdraws: false })
-}
-
-/// `set` and these, sorted.
-fn with(set: &[Address], more: impl Iterator<Item = Address>) -> Vec<Address> {
-    let mut all = set.to_vec();
-    all.extend(more.filter(|entry| set.iter().all(|other| other.addr != entry.addr)));
-    all.sort_unstable();
-    all
-}
-
-fn hash(set: &[Address]) -> u32 {
-    set_hash(set.iter().map(|entry| entry.addr))
 }

@@ -1,259 +1,192 @@
-//! The tag `h.HANDLER.APP`: state, Lamport run number and hash of what was told; and who the runner is.
+//! The record: what one handler has published for one app. Every node with the handler holds a copy.
+//!
+//! This file is pure data: the life of a run and the Merge rule. `replica.rs` keeps a node's copy up to date.
 
-use core::fmt;
-use core::net::IpAddr;
+use std::collections::BTreeMap;
+use std::rc::Rc;
 
-use crate::time::Instant;
+use serde::{Deserialize, Serialize};
 
-/// A node's record of one job as its tag shows it: `S:LC:HASH8` (`interfaces`, 4.5).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+use super::tag::{NUMBER_MAX, set_hash};
+use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, MEMBERS_MAX, NAME_MAX, RECORD_RUNS_MAX};
+use crate::safety::addresses::{Address, Addresses, difference, union};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Record {
-    pub state: State,
-    /// Lamport number of its last run; 0: it never ran.
-    pub lc: u32,
-    pub told: Told,
+    /// The last run of each node. Like a version vector, it shows which of two records is newer.
+    pub(super) runs: BTreeMap<Rc<str>, RunEntry>,
+    /// Runs with smaller numbers count as known, so they need no entry.
+    pub(super) known_below: u32,
+    /// The set that the last successful run published. `None`: unknown.
+    pub published: Option<Addresses>,
+    /// The number of that run.
+    pub generation: u32,
+    /// Addresses that an unfinished, failed or overlapping run may have added or removed.
+    pub doubtful: Vec<Address>,
+    /// Exactly `published` is published. Otherwise another run is due.
+    pub certain: bool,
 }
 
-/// Whether the node can act for the job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    Able,
-    Running,
-    StoodBack,
-    NotAble,
+/// A run as its node's tag shows it. A successful run sorts after its own start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RunEntry {
+    pub number: u32,
+    /// The hash of the set that it published. `None`: it has not ended, or it failed.
+    pub hash: Option<u32>,
 }
 
-/// What the outside was told by a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
-    /// No run yet.
-    Nothing,
-    /// The run has not ended, or failed.
-    Unknown,
-    /// [`set_hash`] of what it told with success.
-    Set(u32),
+/// The addresses that a run adds and removes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Change {
+    pub add: Vec<Address>,
+    pub remove: Vec<Address>,
 }
-
-/// The end of the numbers: a greater one is no record, and own runs count no further. A broken peer may show this one;
-/// then no run is greater than another any more, and each node goes by its own last one.
-pub const LC_MAX: u32 = 4_000_000_000;
 
 impl Record {
-    /// The inverse of `Display`; `None` for anything else.
-    pub fn parse(value: &str) -> Option<Self> {
-        let mut parts = value.split(':');
-        let (state, lc, told) = (parts.next()?, parts.next()?, parts.next()?);
-        let state = State::parse(state)?;
-        let lc = lc.parse().ok().filter(|&lc| lc <= LC_MAX)?;
-        if parts.next().is_some() {
-            return None;
-        }
-        Some(Self { state, lc, told: Told::parse(told)? })
+    /// Every address that may be published. The safety rules decide from this set.
+    pub fn possibly_published(&self) -> Option<Addresses> {
+        let published = self.published.as_ref()?;
+        Some(if self.doubtful.is_empty() {
+            published.clone()
+        } else {
+            union(published, &self.doubtful).into()
+        })
     }
-}
 
-impl fmt::Display for Record {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}:{}", self.state.letter(), self.lc, self.told)
-    }
-}
-
-impl State {
-    fn parse(letter: &str) -> Option<Self> {
-        let all = [Self::Able, Self::Running, Self::StoodBack, Self::NotAble];
-        all.into_iter().find(|state| letter.chars().eq([state.letter()]))
-    }
-    fn letter(self) -> char {
-        match self {
-            Self::Able => 'i',
-            Self::Running => 'r',
-            Self::StoodBack => 'f',
-            Self::NotAble => 'n',
+    /// What a run must do to publish `desired`. It adds or removes each doubtful address again.
+    pub fn change_to(&self, desired: &[Address]) -> Change {
+        Change {
+            add: difference(desired, &difference(self.addresses(), &self.doubtful)),
+            remove: difference(&union(self.addresses(), &self.doubtful), desired),
         }
     }
-}
 
-impl Told {
-    /// The inverse of `Display`; `None` for anything else.
-    pub fn parse(text: &str) -> Option<Self> {
-        match text {
-            "-" => Some(Self::Nothing),
-            "?" => Some(Self::Unknown),
-            _ if text.len() == 8 => u32::from_str_radix(text, 16).ok().map(Self::Set),
-            _ => None,
-        }
+    /// `node` starts a run. Returns the run's number.
+    pub fn begin(&mut self, node: &Rc<str>, change: &Change) -> u32 {
+        let number = (self.greatest_number() + 1).min(NUMBER_MAX);
+        self.runs.insert(node.clone(), RunEntry { number, hash: None });
+        self.drop_old_runs();
+        self.doubt(&change.addresses());
+        number
     }
-}
 
-impl fmt::Display for Told {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Nothing => write!(f, "-"),
-            Self::Unknown => write!(f, "?"),
-            Self::Set(hash) => write!(f, "{hash:08x}"),
-        }
+    /// The run of `node` made `change`, and now `set` is published. A failed run leaves the record as it is.
+    pub fn succeed(&mut self, node: &str, change: &Change, set: Addresses) {
+        let Some(run) = self.runs.get_mut(node) else { return };
+        run.hash = Some(hash(&set));
+        (self.published, self.generation) = (Some(set), run.number);
+        self.doubtful = difference(&self.doubtful, &change.addresses());
+        self.certain = self.doubtful.is_empty();
     }
-}
 
-/// The record with the greatest (LC, node) that this node ever saw. It outlives its writer.
-#[derive(Clone, Debug)]
-pub struct Greatest {
-    pub lc: u32,
-    pub node: Box<str>,
-    pub told: Told,
-    /// When this node first saw that this was told; `resync` counts from here.
-    pub seen: Instant,
-}
-
-impl Greatest {
-    /// Takes a record that `node` shows, if it is greater, or the same one told anew.
-    pub fn note(greatest: &mut Option<Self>, now: Instant, (lc, node, told): (u32, &str, Told)) {
-        let Some(known) = greatest else {
-            if lc > 0 {
-                *greatest = Some(Self { lc, node: node.into(), told, seen: now });
-            }
-            return;
+    /// The Merge rule. A record that knows all runs of the other one replaces it. Otherwise either may have written last.
+    pub fn merge(&self, other: &Self) -> Self {
+        let mut merged = match (self.supersedes(other), other.supersedes(self)) {
+            (true, _) => self.clone(),
+            (_, true) => other.clone(),
+            _ => self.combine(other),
         };
-        if (lc, node) < (known.lc, &*known.node) || (lc, node, told) == (known.lc, &*known.node, known.told) {
-            return;
-        }
-        if (lc, told) != (known.lc, known.told) {
-            known.seen = now;
-        }
-        (known.lc, known.node, known.told) = (lc, node.into(), told);
+        merged.known_below = self.known_below.max(other.known_below);
+        self.runs.iter().chain(&other.runs).for_each(|(node, run)| merged.add_run(node, *run));
+        merged
     }
-}
 
-/// FNV-1a, 32 bits (Fowler, Noll, Vo; RFC 9923), over each address in turn: the byte 4 or 6, then its
-/// bytes in network order. `addrs` is sorted; addresses that follow their like do not count.
-pub fn set_hash(addrs: impl Iterator<Item = IpAddr>) -> u32 {
-    let mut hash = Fnv::start();
-    let mut last = None;
-    for addr in addrs.filter(|&addr| last.replace(addr) != Some(addr)) {
-        match addr {
-            IpAddr::V4(v4) => hash.write(&[4]).write(&v4.octets()),
-            IpAddr::V6(v6) => hash.write(&[6]).write(&v6.octets()),
+    fn supersedes(&self, other: &Self) -> bool {
+        let knows_more = !other.knows_all(self) || (self.certain && !other.certain);
+        let loses_the_set = self.published.is_none() && other.published.is_some();
+        self.knows_all(other) && knows_more && !loses_the_set
+    }
+
+    /// Every address on which the two disagree becomes doubtful.
+    fn combine(&self, other: &Self) -> Self {
+        let rank =
+            |it: &&Self| (it.published.is_some(), it.generation, it.published.clone(), it.doubtful.clone());
+        let mut both = [self, other];
+        both.sort_by_key(rank);
+        let [older, newer] = both;
+        let disputed = Change::between(older.addresses(), newer.addresses()).addresses();
+        let doubtful = union(&union(&newer.doubtful, &older.doubtful), &disputed);
+        Self { certain: self.certain && other.certain && doubtful.is_empty(), doubtful, ..newer.clone() }
+    }
+
+    pub fn doubt(&mut self, addresses: &[Address]) {
+        self.doubtful = union(&self.doubtful, addresses);
+        self.certain = false;
+    }
+
+    pub fn add_run(&mut self, node: &Rc<str>, run: RunEntry) {
+        self.runs.insert(node.clone(), run.max(self.run_of(node)));
+        self.drop_old_runs();
+    }
+
+    fn drop_old_runs(&mut self) {
+        while self.runs.len() > RECORD_RUNS_MAX {
+            let oldest = self.runs.values().map(|run| run.number).min().unwrap_or(0);
+            self.runs.retain(|_, run| run.number > oldest);
+            self.known_below = self.known_below.max(oldest + 1);
+        }
+    }
+
+    /// The published set; empty if it is unknown.
+    pub fn addresses(&self) -> &[Address] {
+        self.published.as_deref().unwrap_or_default()
+    }
+
+    /// The number is 0 if `node` never ran.
+    pub fn run_of(&self, node: &str) -> RunEntry {
+        self.runs.get(node).copied().unwrap_or_default()
+    }
+
+    pub fn newest_run(&self) -> Option<(&Rc<str>, &RunEntry)> {
+        self.runs.iter().max_by_key(|(_, run)| run.number)
+    }
+
+    pub fn greatest_number(&self) -> u32 {
+        self.newest_run().map_or(self.known_below, |(_, run)| run.number)
+    }
+
+    pub fn knows(&self, node: &str, run: RunEntry) -> bool {
+        run.number < self.known_below || run <= self.run_of(node)
+    }
+
+    pub fn knows_all(&self, other: &Self) -> bool {
+        other.runs.iter().all(|(node, run)| self.knows(node, *run))
+    }
+
+    /// Whether a record from a peer or a file is sorted and within the limits.
+    pub fn is_valid(&self) -> bool {
+        let is_valid_set = |set: &[Address]| {
+            set.len() <= MEMBERS_MAX * ADDRESSES_PER_INSTANCE_MAX
+                && set.is_sorted_by(|a, b| a.addr < b.addr)
+                && set.iter().all(|address| address.node.len() <= NAME_MAX)
         };
-    }
-    hash.0
-}
-
-/// FNV-1a, 32 bits.
-pub struct Fnv(u32);
-
-impl Fnv {
-    pub fn start() -> Self {
-        Self(0x811c_9dc5)
-    }
-    pub fn write(&mut self, bytes: &[u8]) -> &mut Self {
-        for &byte in bytes {
-            self.0 = (self.0 ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-        }
-        self
-    }
-    /// Bytes and an end mark, so that `ab`, `c` differs from `a`, `bc`.
-    pub fn field(&mut self, bytes: &[u8]) -> &mut Self {
-        self.write(bytes).write(&[0xff])
-    }
-    pub fn hash(&self) -> u32 {
-        self.0
+        self.runs.len() <= RECORD_RUNS_MAX
+            && self.runs.keys().all(|node| node.len() <= NAME_MAX)
+            && (self.known_below..=NUMBER_MAX).contains(&self.greatest_number())
+            && is_valid_set(self.addresses())
+            && is_valid_set(&self.doubtful)
     }
 }
 
-/// Who acts, among the running members that show the handler's tag (4.5): of those that are able or run, the one that
-/// shows the greatest (LC, node), so that it stays the same one until it fails, leaves or cannot; as long as none of
-/// them ever ran, the first by rendezvous hash. If there is none, the same of those that stood back.
-pub fn runner<'a>(handler: &str, shown: impl Iterator<Item = (&'a str, Record)>) -> Option<&'a str> {
-    let weigh = |(node, record): (&'a str, Record)| {
-        let unused = if record.lc == 0 { rendezvous(handler, node) } else { 0 };
-        (record.state != State::StoodBack, record.lc, unused, node)
-    };
-    let first = shown.filter(|(_, record)| record.state != State::NotAble).map(weigh).max();
-    first.map(|(.., node)| node)
+impl Change {
+    pub fn between(before: &[Address], after: &[Address]) -> Self {
+        Self { add: difference(after, before), remove: difference(before, after) }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.add.is_empty() && self.remove.is_empty()
+    }
+
+    pub fn applied_to(&self, set: &[Address]) -> Addresses {
+        union(&self.add, &difference(set, &self.remove)).into()
+    }
+
+    pub fn addresses(&self) -> Vec<Address> {
+        union(&self.add, &self.remove)
+    }
 }
 
-/// The weight of `node` for `handler` (Thaler and Ravishankar 1998: the greatest wins). FNV-1a alone
-/// mixes its last bytes badly; SplitMix64's output function does the rest.
-fn rendezvous(handler: &str, node: &str) -> u64 {
-    let low = Fnv::start().field(handler.as_bytes()).field(node.as_bytes()).hash();
-    let high = Fnv::start().field(node.as_bytes()).field(handler.as_bytes()).hash();
-    crate::rng::Rng::new((u64::from(high) << 32) | u64::from(low)).next_u64()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_record_reads_back_as_it_was_written() {
-        for text in ["i:0:-", "r:41:?", "i:41:00c0ffee", "f:7:?", "n:4000000000:deadbeef"] {
-            assert_eq!(Record::parse(text).map(|r| r.to_string()).as_deref(), Some(text));
-        }
-    }
-
-    #[test]
-    fn what_is_not_a_record_is_none() {
-        for text in
-            ["", "i", "i:1", "x:1:?", "i:1:?:", "i:-1:?", "i:1:c0ffee", "i:4000000001:?", "i:1:zzzzzzzz"]
-        {
-            assert_eq!(Record::parse(text), None, "{text}");
-        }
-    }
-
-    #[test]
-    fn the_hash_of_a_set_is_stable_and_tells_sets_apart() {
-        let hash = |set: &[&str]| set_hash(set.iter().map(|s| s.parse().expect("an address")));
-        assert_eq!(hash(&[]), 0x811c_9dc5);
-        // FNV-1a of 04 c0 00 02 01, by hand: other nodes must find the same.
-        assert_eq!(hash(&["192.0.2.1"]), Fnv::start().write(&[4, 192, 0, 2, 1]).hash());
-        assert_ne!(hash(&["192.0.2.1"]), hash(&["192.0.2.2"]));
-        assert_ne!(hash(&["192.0.2.1"]), hash(&["::ffff:192.0.2.1"]));
-        assert_eq!(hash(&["192.0.2.1", "192.0.2.1"]), hash(&["192.0.2.1"]));
-        assert_eq!(Fnv::start().write(b"foobar").hash(), 0xbf9c_f968, "the published test vector");
-    }
-
-    fn shown(state: State, lc: u32) -> Record {
-        Record { state, lc, told: Told::Nothing }
-    }
-
-    #[test]
-    fn before_the_first_run_the_runner_is_the_same_for_everybody_and_moves_only_if_it_goes() {
-        use State::{Able, NotAble, Running, StoodBack};
-        let all = [("fra1", Able), ("par1", Able), ("nyc1", Running)].map(|(n, s)| (n, shown(s, 0)));
-        let first = runner("dns", all.into_iter()).expect("a runner");
-        assert_eq!(runner("dns", all.into_iter().rev()), Some(first));
-        let without_another = all.into_iter().filter(|(n, _)| *n == first || *n == "fra1");
-        assert_eq!(runner("dns", without_another), Some(first));
-        for gone in [StoodBack, NotAble] {
-            let rest = all.map(|(n, r)| (n, if n == first { shown(gone, 0) } else { r }));
-            assert_ne!(runner("dns", rest.into_iter()), Some(first));
-        }
-        assert!(runner("dns", all.map(|(n, _)| (n, shown(StoodBack, 0))).into_iter()).is_some());
-        assert_eq!(runner("dns", all.map(|(n, _)| (n, shown(NotAble, 0))).into_iter()), None);
-    }
-
-    #[test]
-    fn the_greatest_record_shown_by_one_that_can_makes_the_runner() {
-        use State::{Able, NotAble, Running, StoodBack};
-        for (all, first) in [
-            ([("fra1", Able, 3), ("nyc1", Able, 7), ("par1", Able, 0)], "nyc1"),
-            ([("fra1", Running, 3), ("nyc1", NotAble, 7), ("par1", Able, 0)], "fra1"),
-            ([("fra1", Able, 3), ("nyc1", StoodBack, 7), ("par1", Able, 4)], "par1"),
-            ([("fra1", Able, 7), ("nyc1", Able, 7), ("par1", Able, 6)], "nyc1"),
-            ([("fra1", StoodBack, 8), ("nyc1", StoodBack, 7), ("par1", NotAble, 9)], "fra1"),
-        ] {
-            let all = all.map(|(node, state, lc)| (node, shown(state, lc)));
-            assert_eq!(runner("dns", all.into_iter()), Some(first), "{all:?}");
-        }
-    }
-
-    #[test]
-    fn different_handlers_have_different_runners() {
-        let names: Vec<String> = (0..8).map(|n| format!("n{n}")).collect();
-        let all = || names.iter().map(|n| (n.as_str(), shown(State::Able, 0)));
-        let mut runners: Vec<&str> = (0..64).filter_map(|h| runner(&format!("h{h}"), all())).collect();
-        runners.sort_unstable();
-        runners.dedup();
-        assert!(runners.len() >= 7, "{runners:?}");
-    }
+pub fn hash(set: &[Address]) -> u32 {
+    set_hash(set.iter().map(|address| address.addr))
 }

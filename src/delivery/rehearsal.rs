@@ -1,31 +1,25 @@
-//! A rehearsal: one run of a handler with PICORED_DRY_RUN=1, because a person wants to see what it would do.
+//! `picored test-handler`: builds the run that a handler would get now, marked with `PICORED_DRY_RUN=1`.
 //!
-//! It is told what a run at this moment would be told, and nothing is concluded from how it ends: no record, no
-//! failure, no P. While it lasts the handler starts no other run here.
-
-use core::net::IpAddr;
+//! The command line starts it. Its result changes nothing in the daemon.
 
 use serde_json::Value;
 
 use super::coalesce::{Call, Line};
-use super::handler::{Handler, Running};
-use super::retry::{self, Meaning};
-use super::run::{Run, Telling};
-use super::{
-    Action, AppSituation, Config, Delivery, EventKind, MemberEvent, Mode, Occurrence, Place, RunId, World,
-    serf,
-};
+use super::config::{Config, EventKind, MemberEvent, Mode, Place};
+use super::retry::RunResult;
+use super::run::{Run, RunInput};
+use super::world::{AppDecision, Occurrence, World};
+use super::{Delivery, serf};
 use crate::check::AppState;
 use crate::check::attempt::Exit;
 use crate::membership::Member;
-use crate::safety::Address;
 use crate::time::Instant;
 use crate::view::{self, Instance};
 
-/// What PICORED_EVENT says if the person names no event.
+/// The value of `PICORED_EVENT` without `--event`.
 const TEST: &str = "test";
 
-/// What a person wants rehearsed.
+/// The arguments of `test-handler`.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted<'a> {
     pub handler: &'a str,
@@ -34,28 +28,6 @@ pub struct Wanted<'a> {
     pub app: Option<&'a str>,
     /// The node concerned; default: this one. It is a member.
     pub node: Option<&'a str>,
-}
-
-/// The one that is under way.
-pub(super) struct Rehearsal {
-    handler: Box<str>,
-    mode: Mode,
-    place: Place,
-    running: Running,
-}
-
-impl Rehearsal {
-    pub fn is_of(&self, handler: &Handler) -> bool {
-        self.handler == handler.config.name
-    }
-    /// One that even KILL does not end does not count.
-    pub fn is_running(&self) -> bool {
-        !self.running.is_stuck()
-    }
-    /// When it is told to end, or killed.
-    pub fn deadline(&self) -> Option<Instant> {
-        self.running.deadline()
-    }
 }
 
 /// How a rehearsal ended.
@@ -71,66 +43,110 @@ pub struct Rehearsed {
 }
 
 impl Delivery {
-    /// Begins one; gives the run, which is also among the actions. The error says why not, for a person.
     pub fn rehearse(&mut self, now: Instant, world: &World<'_>, wanted: Wanted<'_>) -> Result<Run, String> {
-        let Some(handler) = self.handlers.iter().find(|handler| *handler.config.name == *wanted.handler)
-        else {
-            return Err(unknown("handler", wanted.handler, self.configs().map(|config| &*config.name)));
-        };
-        let mut retired = self.retired.iter().filter(|retired| retired.config.name == handler.config.name);
-        if handler.has_run() || retired.any(Handler::has_run) {
+        let run = self.test_run(now, world, wanted)?;
+        if self.rehearsal.is_some() {
+            return Err(format!("{} is already being tested", wanted.handler));
+        }
+        if self.handlers.iter().any(|handler| handler.child.is_some()) {
             return Err(format!("{} is running; try again when it has finished", wanted.handler));
         }
-        if let Some(rehearsal) = &self.rehearsal {
-            return Err(format!(
-                "{} is already being tested; try again when that has finished",
-                rehearsal.handler
-            ));
-        }
-        let run = rehearsed(handler, now, world, wanted)?;
-        let id = self.out.next_id;
-        self.out.next_id = id.wrapping_add(1);
-        let running = Running::new(id, 0, now, &handler.config);
-        let (mode, place) = (handler.config.mode, handler.config.place);
-        self.rehearsal = Some(Rehearsal { handler: wanted.handler.into(), mode, place, running });
-        self.out.actions.push_back(Action::Run { id, run: Box::new(run.clone()) });
+        let config = self.configs().find(|config| config.name == run.handler).cloned().ok_or("")?;
+        let mut turn = super::Turn { now, world, out: &mut self.out };
+        let child = super::child::Child::start(&mut turn, &config, None, run.clone());
+        self.rehearsal = Some((config, child));
         Ok(run)
     }
 
-    /// `Some` if it is the rehearsal that ended.
-    pub fn rehearsal_ended(&mut self, id: RunId, exit: &Exit, output: &[u8]) -> Option<Rehearsed> {
-        let Rehearsal { handler, mode, place, running } = self.rehearsal.take_if(|it| it.running.id == id)?;
-        let meaning = retry::meaning(exit, running.is_timed_out());
-        let text = follows(mode, place, meaning, running.is_timed_out());
-        let (ok, output) = (meaning == Meaning::Done, running.said(output));
-        Some(Rehearsed { handler, started: running.started, ok, output, meaning: text })
+    pub fn rehearsal_ended(
+        &mut self,
+        now: Instant,
+        id: u32,
+        exit: &Exit,
+        output: &[u8],
+    ) -> Option<Rehearsed> {
+        let (config, child) = self.rehearsal.take_if(|(_, child)| child.id == id)?;
+        let (_, last) = child.handle_exit(now, exit, output);
+        let (ok, meaning) =
+            consequence(config.mode, config.place, exit, now >= last.started + config.timeout);
+        Some(Rehearsed {
+            handler: config.name,
+            started: last.started,
+            ok,
+            output: last.output.into(),
+            meaning,
+        })
     }
 
-    /// TERM at the handler's timeout, KILL a little later.
-    pub(super) fn watch_rehearsal(&mut self, now: Instant) {
-        let Some(Rehearsal { running, .. }) = &mut self.rehearsal else { return };
-        if running.deadline().is_some_and(|at| at <= now) {
-            let (id, signal) = (running.id, running.next_stage(now));
-            self.out.actions.extend(signal.map(|signal| Action::Signal { id, signal }));
+    /// The error is a message for the operator.
+    pub fn test_run(&self, now: Instant, world: &World<'_>, wanted: Wanted<'_>) -> Result<Run, String> {
+        let Some(config) = self.configs().find(|config| *config.name == *wanted.handler) else {
+            return Err(unknown("handler", wanted.handler, self.configs().map(|config| &*config.name)));
+        };
+        if wanted.event.is_some() && config.mode == Mode::Sync {
+            return Err(format!("{} handles addresses, not events; leave out --event", config.name));
         }
+        let node = wanted.node.unwrap_or(world.node);
+        let mut run = if config.mode == Mode::Serf {
+            serf_run(config, world, world.member(node), wanted.event)
+        } else {
+            let app = app_of(config, wanted.app)?.and_then(|name| world.app(name));
+            let about = occurrence(wanted.event.unwrap_or(EventKind::AppUp), app, node, world.member(node));
+            self.app_run(now, world, config, app, about)
+        };
+        mark(&mut run, wanted.event);
+        Ok(run)
+    }
+
+    fn app_run(
+        &self,
+        now: Instant,
+        world: &World<'_>,
+        config: &Config,
+        app: Option<&AppDecision>,
+        about: Occurrence,
+    ) -> Run {
+        let decision = app.map(|app| app.decision_for(&config.name));
+        let good = || app.map(|app| app.addresses(Instance::is_good).into());
+        let desired =
+            decision.and_then(|decision| decision.desired.clone()).or_else(good).unwrap_or_default();
+        let job = app.and_then(|app| self.jobs_of(&app.name).find(|(it, _)| it.name == config.name));
+        let record = job.map(|(_, job)| job.record());
+        let change = record.map(|record| record.change_to(&desired));
+        let input = RunInput {
+            config,
+            now,
+            world,
+            app: app.filter(|_| about.app.is_some()),
+            reason: "manual",
+            generation: record.map_or(0, |record| record.greatest_number()) + 1,
+            attempt: 1,
+            publish: &desired,
+            guard: decision.map_or("", |decision| decision.guard()),
+            change: record.zip(change.as_ref()),
+            about: Some(about).filter(|_| config.mode != Mode::Sync),
+        };
+        input.run()
     }
 }
 
-/// What picored does after a run in earnest that ended so.
-fn follows(mode: Mode, place: Place, meaning: Meaning, timed_out: bool) -> &'static str {
-    match (meaning, mode) {
-        (Meaning::Done, Mode::Sync) => "success: the addresses would count as published",
-        (Meaning::Done, Mode::Event) => "success: the event would count as delivered",
-        (Meaning::Done, Mode::Picored1) => "success: the address would count as updated",
-        (Meaning::Done, Mode::Serf) => "success: the event would count as delivered",
+/// Whether a run that ended like this succeeded, and what the daemon would do next.
+pub fn consequence(mode: Mode, place: Place, exit: &Exit, timed_out: bool) -> (bool, &'static str) {
+    let result = RunResult::of(exit, timed_out);
+    let text = match (result, mode) {
+        (RunResult::Success, Mode::Sync) => "success: the addresses would count as published",
+        (RunResult::Success, Mode::Event) => "success: the event would count as delivered",
+        (RunResult::Success, Mode::Picored1) => "success: the address would count as updated",
+        (RunResult::Success, Mode::Serf) => "success: the event would count as delivered",
         // As Serf does it.
         (_, Mode::Serf) if timed_out => "timed out: would not be retried",
         (_, Mode::Serf) => "failed: would not be retried",
-        (Meaning::Never, _) if place.is_one() => "cannot work on this node: another node would take over",
-        (Meaning::Never, _) => "cannot work on this node: would not be retried before a reload",
-        (Meaning::Failed, _) if timed_out => "timed out: would be retried later",
-        (Meaning::Failed, _) => "failed: would be retried later",
-    }
+        (RunResult::Fatal, _) if place.is_one() => "cannot work on this node: another node would take over",
+        (RunResult::Fatal, _) => "cannot work on this node: would not be retried before a reload",
+        (RunResult::Failure, _) if timed_out => "timed out: would be retried later",
+        (RunResult::Failure, _) => "failed: would be retried later",
+    };
+    (result == RunResult::Success, text)
 }
 
 /// `no handler dnss; handlers: dns, mail`
@@ -139,27 +155,6 @@ pub fn unknown<'n>(what: &str, name: &str, known: impl Iterator<Item = &'n str>)
     let known: Vec<&str> = known.collect();
     let known = if known.is_empty() { "none".into() } else { known.join(", ") };
     format!("no {what} {name}; configured {what}s: {known}")
-}
-
-fn rehearsed(handler: &Handler, now: Instant, world: &World<'_>, wanted: Wanted<'_>) -> Result<Run, String> {
-    let config = &handler.config;
-    if wanted.event.is_some() && config.mode == Mode::Sync {
-        return Err(format!("{} handles addresses, not events; leave out --event", config.name));
-    }
-    let node = wanted.node.unwrap_or(world.node);
-    let member = world.members.iter().find(|member| *member.name == *node);
-    let mut run = match config.mode {
-        Mode::Serf => serf_run(config, world, member.copied(), wanted.event),
-        _ => {
-            let app = app_of(config, wanted.app)?;
-            let situation = world.apps.iter().find(|known| Some(&*known.name) == app);
-            let event = wanted.event.unwrap_or(EventKind::AppUp);
-            let about = occurrence(event, app, node, situation, member.copied());
-            told(handler, now, world, situation, about).run()
-        }
-    };
-    mark(&mut run, wanted.event);
-    Ok(run)
 }
 
 fn app_of<'a>(config: &'a Config, wanted: Option<&str>) -> Result<Option<&'a str>, String> {
@@ -171,75 +166,9 @@ fn app_of<'a>(config: &'a Config, wanted: Option<&str>) -> Result<Option<&'a str
     }
 }
 
-/// What the next run would be told, and nothing of it is noted.
-struct Told<'a> {
-    handler: &'a Handler,
-    now: Instant,
-    world: &'a World<'a>,
-    situation: Option<&'a AppSituation>,
-    publish: Vec<Address>,
-    about: Occurrence,
-}
-
-fn told<'a>(
-    handler: &'a Handler,
-    now: Instant,
-    world: &'a World<'a>,
-    situation: Option<&'a AppSituation>,
-    about: Occurrence,
-) -> Told<'a> {
-    let publish = situation.map(|situation| set(&handler.config, situation)).unwrap_or_default();
-    Told { handler, now, world, situation, publish, about }
-}
-
-impl Told<'_> {
-    fn run(&self) -> Run {
-        let config = &self.handler.config;
-        let job = self.situation.and_then(|app| self.handler.jobs().iter().find(|job| job.app == app.name));
-        let lc = job.map_or(0, |job| job.ledger.record().lc);
-        let is_about = matches!(config.mode, Mode::Event | Mode::Picored1);
-        let is_of_app = self.about.app.is_some() || config.mode == Mode::Sync;
-        let telling = Telling {
-            config,
-            now: self.now,
-            world: self.world,
-            situation: self.situation.filter(|_| is_of_app),
-            reason: "manual",
-            generation: lc.saturating_add(1),
-            attempt: 1,
-            publish: &self.publish,
-            guard: self.situation.map_or("", |app| app.verdict_for(&config.name).guard()),
-            previous: job.and_then(|job| Some((lc, job.outside.as_deref()?))),
-            about: Some(&self.about).filter(|_| is_about),
-        };
-        telling.run()
-    }
-}
-
-/// G; where there is none, the good ones: a rehearsal tells nobody.
-fn set(config: &Config, situation: &AppSituation) -> Vec<Address> {
-    if let Some(goal) = &situation.verdict_for(&config.name).publish {
-        return goal.to_vec();
-    }
-    let of = |instance: &Instance| -> Vec<Address> {
-        let address = |&addr: &IpAddr| Address { addr, node: instance.node.clone() };
-        instance.addrs.iter().map(address).collect()
-    };
-    let mut good: Vec<Address> =
-        situation.instances.iter().filter(|instance| instance.is_good()).flat_map(of).collect();
-    good.sort_unstable();
-    good
-}
-
-fn occurrence(
-    kind: EventKind,
-    app: Option<&str>,
-    node: &str,
-    situation: Option<&AppSituation>,
-    member: Option<&Member>,
-) -> Occurrence {
+fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Option<&Member>) -> Occurrence {
     let is_of_app = matches!(kind, EventKind::AppUp | EventKind::AppDown | EventKind::AppMaint);
-    let instance = situation.and_then(|app| app.instances.iter().find(|there| *there.node == *node));
+    let instance = app.and_then(|app| app.instances.iter().find(|there| *there.node == *node));
     let addrs = match (instance.filter(|_| is_of_app), member) {
         (Some(instance), _) => instance.addrs.clone(),
         (None, Some(member)) => view::published_by(member),
@@ -252,7 +181,7 @@ fn occurrence(
     };
     Occurrence {
         kind,
-        app: app.filter(|_| is_of_app).map(Into::into),
+        app: app.filter(|_| is_of_app).map(|app| app.name.clone()),
         node: node.into(),
         addrs,
         state,
@@ -272,7 +201,7 @@ fn serf_run(config: &Config, world: &World<'_>, member: Option<&Member>, event: 
     serf::run(config, world, &Call { event, members: member.map(line).into_iter().collect() }, 1)
 }
 
-/// Says in the environment and on stdin that this is no run in earnest.
+/// Marks the environment and the standard input as a dry run.
 fn mark(run: &mut Run, event: Option<EventKind>) {
     let event = event.map_or(TEST, EventKind::as_str);
     for (name, value) in &mut run.env {

@@ -1,12 +1,13 @@
-//! A run complete: argv, environment and stdin for each mode (`interfaces`, 4.2 and 4.3).
+//! Builds a run's arguments, environment and standard input, as picored.json(5) describes them.
 
 use core::net::IpAddr;
 use std::borrow::Cow;
 
 use serde::Serialize;
 
-use super::record::Fnv;
-use super::{AppSituation, Config, Mode, Occurrence, World};
+use super::config::{Config, Mode};
+use super::record::{Change, Record};
+use super::world::{AppDecision, Occurrence, World};
 use crate::limits::REASON_MAX;
 use crate::membership::State;
 use crate::safety::{Address, Reason};
@@ -25,37 +26,38 @@ pub struct Run {
     pub user: Option<Box<str>>,
 }
 
-/// All that a run is told.
-pub struct Telling<'a> {
+/// What a run is built from.
+pub struct RunInput<'a> {
     pub config: &'a Config,
     pub now: Instant,
     pub world: &'a World<'a>,
     /// `None` for node events.
-    pub situation: Option<&'a AppSituation>,
+    pub app: Option<&'a AppDecision>,
     pub reason: &'static str,
     pub generation: u32,
     pub attempt: u32,
     /// The set to publish, sorted by address.
     pub publish: &'a [Address],
-    /// The gate that made this set, for PICORED_GUARD; empty: none.
+    /// The value of `PICORED_GUARD`.
     pub guard: &'static str,
-    /// P and the generation that told it, where known.
-    pub previous: Option<(u32, &'a [Address])>,
+    /// The job's record and the change to make; `None` for events.
+    pub change: Option<(&'a Record, &'a Change)>,
     /// The event, or the one address of a `picored1` call.
-    pub about: Option<&'a Occurrence>,
+    pub about: Option<Occurrence>,
 }
 
-impl Telling<'_> {
+impl<'a> RunInput<'a> {
     /// Its size is bounded by the members, the addresses of an instance, and [`REASON_MAX`].
     pub fn run(&self) -> Run {
         let mut env = self.config.env.clone();
         env.retain(|(name, _)| !name.starts_with("PICORED_"));
         self.common_env(&mut env);
-        if let Some(about) = self.about {
+        if let Some(about) = self.about.as_ref() {
             event_env(about, &mut env);
         }
-        if self.config.mode != Mode::Event {
-            self.difference_env(&mut env);
+        if let Some((_, change)) = self.change {
+            env.push(("PICORED_ADD".into(), join(change.add.iter().map(|address| address.addr))));
+            env.push(("PICORED_REMOVE".into(), join(change.remove.iter().map(|address| address.addr))));
         }
         Run {
             handler: self.config.name.clone(),
@@ -69,7 +71,7 @@ impl Telling<'_> {
     /// As configured; `picored1` adds APP IP up|down, as the original PicoRed calls its handlers.
     fn argv(&self) -> Vec<Box<str>> {
         let mut argv = self.config.run.clone();
-        if let (Mode::Picored1, Some(about)) = (self.config.mode, self.about) {
+        if let (Mode::Picored1, Some(about)) = (self.config.mode, self.about.as_ref()) {
             argv.push(about.app.clone().unwrap_or_default());
             argv.push(join(about.addrs.iter().take(1)));
             argv.push(about.state.as_str().into());
@@ -102,42 +104,31 @@ impl Telling<'_> {
         put("PICORED_DRY_RUN", "0".into());
     }
 
-    fn difference_env(&self, env: &mut Vec<(Box<str>, Box<str>)>) {
-        let before = self.previous.map_or(&[][..], |(_, set)| set);
-        env.push(("PICORED_ADD".into(), join(missing(self.publish, before))));
-        env.push(("PICORED_REMOVE".into(), join(missing(before, self.publish))));
-    }
-
     fn stdin(&self) -> Vec<u8> {
-        let of_family = |v4: bool| -> Vec<IpAddr> {
-            self.publish.iter().map(|entry| entry.addr).filter(|addr| addr.is_ipv4() == v4).collect()
+        let of_family =
+            |v4| self.publish.iter().map(|it| it.addr).filter(|addr| addr.is_ipv4() == v4).collect();
+        let previous = |(record, _): (&'a Record, _)| {
+            Some(PreviousPart { generation: record.generation, nodes: nodes(record.published.as_ref()?) })
         };
-        let running = self.world.members.iter().filter(|m| m.state.is_running()).count();
         let input = Input {
             v: 1,
             mode: self.mode(),
             app: self.app(),
-            event: self.about.map(|about| about.kind.as_str()),
+            event: self.about.as_ref().map(|about| about.kind.as_str()),
             reason: self.reason,
             generation: self.generation,
             attempt: self.attempt,
             dry_run: false,
             self_: SelfPart { node: self.world.node },
-            cluster: ClusterPart {
-                name: self.world.cluster,
-                known: self.world.members.iter().filter(|m| m.state != State::Left).count(),
-                alive: running,
-                quorum: !self.world.may_act.as_ref().is_err_and(Reason::is_no_quorum),
-                witness: Some(self.world.witness).filter(|witness| !witness.is_empty()),
-            },
+            cluster: self.cluster(),
             publish: PublishPart {
                 nodes: nodes(self.publish),
                 addrs4: of_family(true),
                 addrs6: of_family(false),
             },
-            previous: self.previous.map(|(generation, set)| PreviousPart { generation, nodes: nodes(set) }),
+            previous: self.change.and_then(previous),
             guard: Some(self.guard).filter(|guard| !guard.is_empty()),
-            about: self.about.map(|about| AboutPart {
+            about: self.about.as_ref().map(|about| AboutPart {
                 node: &about.node,
                 state: about.state.as_str(),
                 addrs: &about.addrs,
@@ -150,10 +141,20 @@ impl Telling<'_> {
         bytes
     }
 
+    fn cluster(&self) -> ClusterPart<'_> {
+        ClusterPart {
+            name: self.world.cluster,
+            known: self.world.members.iter().filter(|m| m.state != State::Left).count(),
+            alive: self.world.members.iter().filter(|m| m.state.is_running()).count(),
+            quorum: !self.world.may_act.as_ref().is_err_and(Reason::is_no_quorum),
+            witness: Some(self.world.witness).filter(|witness| !witness.is_empty()),
+        }
+    }
+
     fn member<'b>(&'b self, instance: &'b Instance) -> MemberPart<'b> {
         let member = self.world.members.iter().find(|m| m.name == instance.node);
         let age = member.map_or(0, |m| self.now.since(m.since).as_secs());
-        let why = self.situation.and_then(|s| s.why.iter().find(|(node, _)| *node == instance.node));
+        let why = self.app.and_then(|s| s.why.iter().find(|(node, _)| *node == instance.node));
         MemberPart {
             node: &instance.node,
             state: instance.member.as_str(),
@@ -174,19 +175,19 @@ impl Telling<'_> {
     }
 
     fn event(&self) -> &'static str {
-        self.about.map_or("sync", |about| about.kind.as_str())
+        self.about.as_ref().map_or("sync", |about| about.kind.as_str())
     }
 
     fn app(&self) -> Option<&str> {
-        match (self.situation, self.about) {
-            (Some(situation), _) => Some(&situation.name),
+        match (self.app, self.about.as_ref()) {
+            (Some(app), _) => Some(&app.name),
             (None, Some(about)) => about.app.as_deref(),
             _ => None,
         }
     }
 
     fn instances(&self) -> &[Instance] {
-        self.situation.map_or(&[], |situation| &situation.instances)
+        self.app.map_or(&[], |app| &app.instances)
     }
 }
 
@@ -203,11 +204,6 @@ fn event_env(about: &Occurrence, env: &mut Vec<(Box<str>, Box<str>)>) {
 fn shorten(text: &str) -> &str {
     let end = (0..=REASON_MAX.min(text.len())).rev().find(|&at| text.is_char_boundary(at));
     text.get(..end.unwrap_or(0)).unwrap_or_default()
-}
-
-/// The addresses of `set` that `other` does not have.
-fn missing(set: &[Address], other: &[Address]) -> impl Iterator<Item = IpAddr> {
-    set.iter().map(|entry| entry.addr).filter(|&addr| other.iter().all(|entry| entry.addr != addr))
 }
 
 /// The nodes of a set, sorted; fallback addresses have none.
@@ -229,7 +225,7 @@ fn join(items: impl IntoIterator<Item = impl core::fmt::Display>) -> Box<str> {
     text.into()
 }
 
-/// The JSON on stdin, in the order of the contract's example.
+/// The JSON on stdin.
 #[derive(Serialize)]
 struct Input<'a> {
     v: u8,
@@ -297,14 +293,4 @@ struct MemberPart<'a> {
     addrs: &'a [IpAddr],
     published: bool,
     why: Cow<'a, str>,
-}
-
-/// What decides which records a handler writes, and where, as a hash: the program, its arguments and `env`.
-pub fn settings(config: &Config) -> u32 {
-    let mut hash = Fnv::start();
-    config.run.iter().for_each(|part| _ = hash.field(part.as_bytes()));
-    for (name, value) in config.env.iter().filter(|(name, _)| !config.secrets.contains(name)) {
-        hash.field(name.as_bytes()).field(value.as_bytes());
-    }
-    hash.hash()
 }

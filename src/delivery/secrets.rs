@@ -2,7 +2,7 @@
 
 pub mod file;
 
-use super::Config;
+use super::config::Config;
 use crate::limits::OUTPUT_MAX;
 use file::Variables;
 

@@ -1,163 +1,103 @@
-//! Mode `serf`: a script that was written for `serf agent -event-handler` gets the same variables and the same bytes on
-//! stdin (Serf's invoke.go), besides picored's own variables and its clean environment.
+//! Mode `serf`: a script written for `serf agent -event-handler` gets the same variables and the same standard input
+//! (Serf's invoke.go), plus picored's own variables.
 //!
-//! As in Serf, a run that fails is not repeated: such scripts are not written to be told the same thing twice, and
-//! the next call must not wait for it. It is logged, and `status` counts it until a run succeeds. What must not be
-//! missed belongs in a `sync` handler.
+//! As in Serf, a failed run is not repeated, because such scripts do not expect the same event twice.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use super::coalesce::{Call, Flushed};
-use super::handler::{Around, Out, Turn, runner};
-use super::job::Step;
-use super::ledger::{Kind, Ledger};
-use super::record::State;
-use super::retry::Meaning;
+use super::config::{Config, Place};
+use super::context::{HandlerContext, Outbox, Turn};
+use super::output::{HandlerStatus, ReportKind};
+use super::retry::RunResult;
 use super::run::Run;
-use super::{Config, HandlerStatus, LastRun, Place, ReportKind, World};
-use crate::check::attempt::Exit;
+use super::run_state::RunState;
+use super::tag::{Hash, Tag};
+use super::world::World;
 use crate::limits::{HANDLER_QUEUE_MAX, SERF_LINES_MAX};
 use crate::membership::Member;
 use crate::time::Instant;
 use crate::wire::serf;
 
-/// The calls that one handler has before it.
-pub struct Calls {
-    /// The tag `h.HANDLER`, shown with `where` `one`: whether this node can act. Runs are not in it, for a tag that
-    /// changes would be a change of a member, and so the next call.
-    ledger: Ledger,
-    waiting: VecDeque<Call>,
-    /// Members in `waiting`.
-    lines: usize,
-    /// Members not told of since the last report.
-    dropped: u32,
-    running: bool,
+pub struct SerfQueue {
+    pub state: RunState,
+    calls: VecDeque<Call>,
     runs: u32,
-    failures: u32,
-    last: Option<LastRun>,
-    phase: &'static str,
 }
 
-impl Calls {
+impl SerfQueue {
     pub fn new(config: &Config) -> Self {
-        Self {
-            ledger: Ledger::new(format!("h.{}", config.name), Kind::Event),
-            waiting: VecDeque::new(),
-            lines: 0,
-            dropped: 0,
-            running: false,
-            runs: 0,
-            failures: 0,
-            last: None,
-            phase: "idle",
-        }
+        Self { state: RunState::new(config, None), calls: VecDeque::new(), runs: 0 }
     }
 
-    /// Takes what just happened, and says whether a call is ready.
-    pub fn step(&mut self, turn: &mut Turn<'_>, around: Around<'_>) -> Step {
-        let config = around.config;
-        self.ledger.state = if around.not_able { State::NotAble } else { State::Able };
-        self.take(turn.flushed, turn.world, config);
-        if self.dropped > 0 {
-            turn.out.report(config, None, ReportKind::Dropped { count: self.dropped });
-            self.dropped = 0;
-        }
-        self.phase = match () {
-            () if self.running => {
-                if around.stuck {
-                    "stuck"
-                } else {
-                    "running"
-                }
-            }
-            () if !self.waiting.is_empty() => "waiting",
-            () => "idle",
+    /// Queues the new member events, and returns the run to start.
+    pub fn update(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        new: &Flushed,
+    ) -> Option<Run> {
+        let (config, world) = (handler.config, turn.world);
+        self.state.update_availability(turn, false, handler.unable);
+        // Only the current runner queues events. No other node takes over what it leaves undone.
+        let is_runner = || {
+            world.allows(config.place).is_ok()
+                && self.state.runner(config, world, self.tag()) == Some(world.node)
         };
-        if self.waiting.is_empty() { Step::Idle } else { Step::Ready }
-    }
-
-    /// With `one` the runner of this moment tells it; nobody notes what another one did not get to.
-    fn take(&mut self, flushed: &Flushed, world: &World<'_>, config: &Config) {
-        let acts = || world.lets(config.place).is_ok() && self.runner(world, config) == Some(world.node);
-        if flushed.calls.is_empty() && flushed.dropped == 0 || config.place.is_one() && !acts() {
-            return;
-        }
-        self.dropped = self.dropped.saturating_add(flushed.dropped);
-        for call in &flushed.calls {
-            if !config.member_events.is_empty() && !config.member_events.contains(&call.event) {
-                continue;
-            }
-            let mut call = call.clone();
-            if config.place == Place::SelfOnly {
-                call.members.retain(|line| *line.node == *world.node);
-            }
-            if !call.members.is_empty() {
-                self.lines += call.members.len();
-                self.waiting.push_back(call);
+        if !config.place.is_one() || is_runner() {
+            let count = new.dropped + self.push(&new.calls, world.node, config);
+            if count > 0 {
+                turn.out.report(config, None, ReportKind::Dropped { count });
             }
         }
-        while self.waiting.len() > HANDLER_QUEUE_MAX || self.lines > SERF_LINES_MAX {
-            let Some(oldest) = self.waiting.pop_front() else { break };
-            self.lines -= oldest.members.len();
-            // Bounded by SERF_LINES_MAX and one window.
-            self.dropped =
-                self.dropped.saturating_add(u32::try_from(oldest.members.len()).unwrap_or(u32::MAX));
+        if handler.busy.is_some() {
+            return None;
         }
-    }
-
-    /// Starts the run that [`Calls::step`] said is ready.
-    pub fn start(&mut self, turn: &mut Turn<'_>, config: &Config) -> Option<Run> {
-        let call = self.waiting.pop_front()?;
-        self.lines -= call.members.len();
+        let call = self.calls.pop_front()?;
         self.runs = self.runs.saturating_add(1);
-        let reason = call.event.as_str();
-        turn.out.report(config, None, ReportKind::Started { reason, attempt: 1, publish: Vec::new() });
-        (self.running, self.phase) = (true, "running");
-        self.last = Some(LastRun::begun(turn.now));
-        Some(run(config, turn.world, &call, self.runs))
+        let report = self.state.start(turn, call.event.as_str(), 1, Vec::new());
+        turn.out.report(config, None, report);
+        Some(run(config, world, &call, self.runs))
     }
 
-    pub fn ended(&mut self, now: Instant, config: &Config, meaning: Meaning, last: LastRun, out: &mut Out) {
-        self.running = false;
-        if meaning == Meaning::Done {
-            self.failures = 0;
-            out.report(config, None, ReportKind::succeeded(now, &last));
-        } else {
-            self.failures = self.failures.saturating_add(1);
-            let exit = last.exit.clone().unwrap_or(Exit::Code(0));
-            let output = last.output.clone();
-            out.report(config, None, ReportKind::Failed { exit, output, retry_in: None });
+    /// Returns the number of member lines that were dropped to make room.
+    fn push(&mut self, calls: &[Call], me: &str, config: &Config) -> usize {
+        let is_wanted =
+            |call: &&Call| config.member_events.is_empty() || config.member_events.contains(&call.event);
+        for mut call in calls.iter().filter(is_wanted).cloned() {
+            call.members.retain(|line| config.place != Place::SelfOnly || *line.node == *me);
+            if !call.members.is_empty() {
+                self.calls.push_back(call);
+            }
         }
-        self.last = Some(last);
+        let lines: usize = self.calls.iter().map(|call| call.members.len()).sum();
+        let mut dropped = 0;
+        while self.calls.len() > HANDLER_QUEUE_MAX || lines - dropped > SERF_LINES_MAX {
+            dropped += self.calls.pop_front().map_or(0, |call| call.members.len());
+        }
+        dropped
+    }
+
+    pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        let failures = &mut self.state.retry.failures;
+        *failures = if result == RunResult::Success { 0 } else { failures.saturating_add(1) };
+        self.state.report_end(now, config, None, out);
     }
 
     pub fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
+        self.calls.is_empty()
     }
 
-    /// The tag `h.HANDLER`.
-    pub fn tag(&self) -> (String, String) {
-        (self.ledger.key.to_string(), self.ledger.record().to_string())
-    }
-
-    fn runner<'a>(&self, world: &World<'a>, config: &Config) -> Option<&'a str> {
-        runner(config, &self.ledger, world)
+    /// The tag shows no runs: each change of a tag would be a member update, and so cause the next run.
+    pub fn tag(&self) -> Tag {
+        Tag { state: self.state.availability, number: 0, hash: Hash::Nothing }
     }
 
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
-        let one = config.place.is_one();
-        HandlerStatus {
-            config,
-            app: None,
-            runner: self.runner(world, config).filter(|_| one).map(Into::into),
-            phase: self.phase,
-            waiting: None,
-            last: self.last.clone(),
-            failures_in_a_row: self.failures,
-            differs_since: None,
-            gave_up: false,
-        }
+        let status = self.state.status(config, world, self.tag());
+        let phase = if status.phase == "idle" && !self.is_empty() { "waiting" } else { status.phase };
+        HandlerStatus { phase, gave_up: false, ..status }
     }
 }
 

@@ -4,14 +4,21 @@ mod cluster;
 mod ends;
 mod events;
 mod picored1;
+mod records;
 mod reload;
 mod restart;
 mod rules;
 mod serf;
 mod stories;
 
+use core::net::IpAddr;
+use core::time::Duration;
+
 use super::*;
+use crate::check::AppState;
 use crate::membership::State as MemberState;
+use crate::safety::{Address, Addresses, Decision, Reason};
+use crate::view::Instance;
 
 fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -90,7 +97,7 @@ impl Scene {
     fn seeded(config: Config, seed: u64) -> Self {
         Self {
             apps: config.apps.clone(),
-            delivery: Delivery::new(vec![config], seed, Instant::ZERO),
+            delivery: Delivery::new(OWN.into(), &[config], seed, Instant::ZERO),
             now: Instant::ZERO,
             members: vec![member(OWN)],
             goal: Some(vec![1, 2]),
@@ -106,7 +113,7 @@ impl Scene {
         }
     }
 
-    /// Another node with these tags.
+    /// Another node with these tags. Without a tag `v` it counts as an old version, which is never asked for records.
     fn other(mut self, name: &str, tags: &[(&str, &str)]) -> Self {
         self.members.push(member(name));
         self.tag(name, tags);
@@ -123,10 +130,7 @@ impl Scene {
     }
 
     fn look(&mut self) {
-        self.look_as(OWN);
-    }
-
-    fn look_as(&mut self, node: &str) {
+        let node = &*self.delivery.me.clone();
         let state = |n: u8| match self.goal.iter().flatten().any(|&g| g == n) || self.failed.contains(&n) {
             _ if self.silent.contains(&n) => AppState::Unknown,
             true => AppState::Up,
@@ -146,23 +150,23 @@ impl Scene {
         let set = |set: &Option<Vec<u8>>| Some(set.as_ref()?.iter().map(address).collect());
         let held: Vec<_> = self.held.iter().map(|n| (address(n), Reason::Settling)).collect();
         let (publish, withdraw) = (set(&self.goal), set(&self.withdraw));
-        let app = |name: &str| AppSituation {
+        let app = |name: &str| AppDecision {
             held: None,
             name: name.into(),
             instances: [1, 2, 3].map(instance).into(),
-            verdict: Verdict {
-                publish: publish.clone(),
+            overall: Decision {
+                desired: publish.clone(),
                 guard: self.guard.clone(),
-                withdraw: withdraw.clone(),
+                withdrawal: withdraw.clone(),
                 held: held.clone(),
-                ..Verdict::default()
+                ..Decision::default()
             },
-            of_handlers: vec![],
-            why: vec![("n3".into(), "http 502, 3/3 failed".into())],
+            by_handler: vec![],
+            why: Some(("n3".into(), "http 502, 3/3 failed".into())),
             verified: self.verified.clone(),
         };
         let members: Vec<&Member> = self.members.iter().collect();
-        let apps: Vec<AppSituation> = self.apps.iter().map(|name| app(name)).collect();
+        let apps: Vec<AppDecision> = self.apps.iter().map(|name| app(name)).collect();
         let world = World {
             node,
             cluster: "tny",
@@ -170,10 +174,10 @@ impl Scene {
             members: &members,
             apps: &apps,
             may_act: self.may_act.clone(),
-            may_withdraw: self.withdraw.is_some(),
             unseen: self.unseen,
             witness: "",
         };
+        self.delivery.read_tags(self.now, &world);
         self.delivery.update(self.now, &world);
         while let Some(action) = self.delivery.poll_action() {
             self.actions.push(action);
@@ -214,6 +218,18 @@ impl Scene {
         self.look();
     }
 
+    fn published(&self) -> Option<Addresses> {
+        self.delivery.jobs_of("web").next()?.1.record().published.clone()
+    }
+
+    /// The peer that was asked for its records since the last call.
+    fn asked_peer(&mut self) -> Option<Rc<str>> {
+        match self.actions.extract_if(.., |action| matches!(action, Action::FetchRecords { .. })).last() {
+            Some(Action::FetchRecords { node }) => Some(node),
+            _ => None,
+        }
+    }
+
     fn tag_shown(&self) -> String {
         self.delivery.tags().first().expect("a tag").1.clone()
     }
@@ -228,7 +244,6 @@ impl Scene {
             members: &members,
             apps: &[],
             may_act: self.may_act.clone(),
-            may_withdraw: false,
             unseen: None,
             witness: "",
         };
@@ -251,8 +266,13 @@ fn env<'a>(run: &'a Run, name: &str) -> &'a str {
     found.first().copied().unwrap_or("(none)")
 }
 
+/// The metadata of a current version with these handlers.
+fn meta_of(delivery: &Delivery) -> Box<[u8]> {
+    meta(&[delivery.tags(), vec![("v".into(), "0.2.0".into())]].concat())
+}
+
 fn goal_hash(goal: &[u8]) -> String {
-    format!("{:08x}", record::set_hash(goal.iter().map(|&n| ip(n))))
+    format!("{:08x}", tag::set_hash(goal.iter().map(|&n| ip(n))))
 }
 
 fn sync_one() -> Config {
@@ -261,9 +281,9 @@ fn sync_one() -> Config {
 
 /// A handler name under which `OWN`, or `par1`, is the runner of the two before the first run.
 fn with_runner(first: &str, mut config: Config) -> Config {
-    let able = record::Record { state: record::State::Able, lc: 0, told: record::Told::Nothing };
+    let able = Tag { state: Availability::Idle, number: 0, hash: Hash::Nothing };
     let both = [(OWN, able), ("par1", able)];
-    let is_first = |name: &String| record::runner(name, both.into_iter()) == Some(first);
+    let is_first = |name: &String| tag::runner(name, both.into_iter()) == Some(first);
     config.name = (0..).map(|n| format!("dns{n}")).find(is_first).expect("one of many").into();
     config
 }
@@ -420,12 +440,13 @@ fn nothing_runs_when_the_record_already_has_the_set() {
 }
 
 #[test]
-fn another_set_in_the_greatest_record_is_a_change_and_its_number_is_passed() {
+fn a_lost_run_with_an_unknown_set_is_followed_by_a_run_with_the_next_number() {
     let config = with_runner(OWN, sync_one());
     let shown = format!("f:41:{}", goal_hash(&[1]));
     let mut scene = Scene::new(config.clone()).other("par1", &[(&job_key(&config), &shown)]);
-    scene.look(); // and finds by its hash what was told
-    scene.run_for(secs(3));
+    scene.run_for(secs(9));
+    assert_eq!(scene.runs(), [], "a peer may still supply the record");
+    scene.run_for(secs(1));
     let (_, run) = scene.only_run();
     assert_eq!(env(&run, "PICORED_GENERATION"), "42");
     assert_eq!(env(&run, "PICORED_REASON"), "change");
@@ -462,14 +483,14 @@ fn no_run_while_another_s_is_fresh_even_for_another_app_of_the_handler() {
 }
 
 #[test]
-fn a_record_that_nobody_shows_any_more_is_shown_on_without_a_run() {
+fn the_record_outlives_the_node_that_wrote_it() {
     let shown = format!("i:9:{}", goal_hash(&[1, 2]));
     let mut scene = Scene::new(sync_one()).other("par1", &[("h.dns.web", &shown)]);
     scene.run_for(secs(5));
     assert_eq!(scene.tag_shown(), "i:0:-");
     scene.members.retain(|m| &*m.name == OWN);
     scene.run_for(secs(60));
-    assert_eq!(scene.tag_shown(), shown);
+    assert_eq!(scene.published().map(|set| set.len()), Some(2));
     assert_eq!(scene.runs(), []);
 }
 
@@ -519,25 +540,25 @@ fn what_the_record_says_was_told_is_what_every_node_takes_the_outside_to_show() 
     let key = job_key(&config);
     let mut scene = Scene::new(config).other("par1", &[(&key, "r:1:?")]);
     scene.look();
-    assert_eq!(scene.delivery.published("web"), Some(None));
+    assert_eq!(scene.published(), None);
     scene.tag("par1", &[(&key, &format!("i:1:{}", goal_hash(&[1, 2])))]);
     scene.look();
-    let published = scene.delivery.published("web").flatten().expect("told");
+    let published = scene.published().expect("told");
     assert_eq!(published.iter().map(|entry| entry.addr).collect::<Vec<_>>(), [ip(1), ip(2)]);
     // The next set is not taken over before its record is seen.
     scene.goal = Some(vec![1]);
     scene.look();
-    assert_eq!(scene.delivery.published("web").flatten().map(|set| set.len()), Some(2));
+    assert_eq!(scene.published().map(|set| set.len()), Some(2));
 }
 
 #[test]
-fn at_the_end_of_the_numbers_a_success_is_a_success() {
-    // A broken peer whose name is greater: no record of ours is greater any more.
+fn an_implausible_run_number_is_ignored() {
     let config = with_runner(OWN, sync_one());
     let key = job_key(&config);
     let mut scene = Scene::new(config).other("par1", &[(&key, "n:4000000000:deadbeef")]);
     scene.run_for(secs(3));
-    let (id, _) = scene.only_run();
+    let (id, run) = scene.only_run();
+    assert_eq!(env(&run, "PICORED_GENERATION"), "1");
     scene.end(id, 0);
     for _ in 0..3 {
         scene.run_for(secs(599));
@@ -556,7 +577,7 @@ fn at_the_end_of_the_numbers_a_success_is_a_success() {
 fn each_handler_keeps_what_its_own_outside_shows() {
     let broken = Config { name: "api".into(), ..sync_one() };
     let mut scene = Scene::new(sync_one());
-    scene.delivery = Delivery::new(vec![sync_one(), broken], 1, Instant::ZERO);
+    scene.delivery = Delivery::new(OWN.into(), &[sync_one(), broken], 1, Instant::ZERO);
     let end = |scene: &mut Scene, broken: i32| {
         scene.run_for(secs(10));
         for (id, run) in scene.runs() {
@@ -566,12 +587,9 @@ fn each_handler_keeps_what_its_own_outside_shows() {
     end(&mut scene, 0);
     scene.goal = Some(vec![1]);
     end(&mut scene, 1);
-    let count = |set: Option<Addresses>| set.map(|set| set.len());
     let by: Vec<_> =
-        scene.delivery.published_by("web").into_iter().map(|(name, set)| (name, count(set))).collect();
-    assert_eq!(by, [("dns".into(), Some(1)), ("api".into(), Some(2))]);
-    // Either's outside may show it.
-    assert_eq!(count(scene.delivery.published("web").flatten()), Some(2));
+        scene.delivery.jobs().map(|(config, job)| (&*config.name, job.record().addresses().len())).collect();
+    assert_eq!(by, [("dns", 1), ("api", 2)]);
 }
 
 #[test]

@@ -1,98 +1,84 @@
-//! Rule 3's last step: before a run, fresh tries of the failed members whose addresses it is about (gate 5).
+//! The last step before a run: fresh probes of the failed members that it might remove.
+//!
+//! This file only waits. `safety::verify` makes the probes, and `safety::decide` acts on their results.
 
 use core::time::Duration;
-use std::rc::Rc;
 
-use super::handler::Turn;
-use super::{Action, AppSituation, Verified};
-use crate::check::AppState;
-use crate::membership::State;
-use crate::safety::Address;
+use super::context::Turn;
+use super::output::Action;
+use super::waiting::Waiting;
+use super::world::{AppDecision, Verified};
+use crate::safety::addresses::{Address, has_instance};
 use crate::time::Instant;
 use crate::view::Instance;
 
-/// The failed tries of a round count for so long after the last of them ended.
+/// A round's failed probes count for this long after its last probe ended.
 const FRESH: Duration = Duration::from_secs(10);
-/// A round that waits asks again so often: what is tried or in line already keeps its place.
-const ASKED_AGAIN_AFTER: Duration = Duration::from_secs(10);
+/// An unfinished round repeats its request at this interval. Queued probes keep their place.
+const REQUEST_AGAIN_AFTER: Duration = Duration::from_secs(10);
 
-/// The round of tries that a run waits for, if it is to start.
+/// The round of probes that a run is waiting for.
 ///
-/// All tries begun since the round began count until it is over, however many nodes take their turns: a round that
-/// began anew for those that failed first would never end with more nodes than can be tried within [`FRESH`].
+/// All probes of a round count until it ends. Otherwise it would never end when there are more failed members than can be
+/// probed within [`FRESH`].
 #[derive(Default)]
 pub struct Verify(Option<Round>);
 
 #[derive(Clone, Copy)]
 struct Round {
     since: Instant,
-    asked: Instant,
+    requested: Instant,
 }
 
 impl Verify {
-    /// The run is not to start now after all.
-    pub fn forget(&mut self) {
+    pub fn reset(&mut self) {
         self.0 = None;
     }
 
-    /// All waits of a run of `goal` are over. Gives the nodes that are still tried, and when to look again; none: it may
-    /// start. Whether an address stays in G is the gates' to decide, here only time counts.
-    ///
-    /// A failed node for which the gates give nothing is not waited for: they have nothing to try there.
+    /// Requests probes where needed. Returns `None` when the run may start.
     pub fn wait(
         &mut self,
         turn: &mut Turn<'_>,
-        situation: &AppSituation,
-        outside: Option<&[Address]>,
-        goal: &[Address],
-    ) -> Option<(Vec<Rc<str>>, Instant)> {
+        app: &AppDecision,
+        published: Option<&[Address]>,
+        desired: &[Address],
+    ) -> Option<Waiting> {
         let now = turn.now;
-        let concerned = |i: &&Instance| {
-            let is_in = |set: &[Address]| set.iter().any(|entry| i.addrs.contains(&entry.addr));
-            let may_serve = matches!(i.app, AppState::Up | AppState::Unknown) && i.withdrawn_by.is_none();
-            // Where P is not known, it may be in it.
-            i.member == State::Dead && may_serve && (outside.is_none_or(is_in) || is_in(goal))
-        };
-        let failed = situation.instances.iter().filter(concerned);
-        let tries: Vec<&Verified> =
-            failed.filter_map(|i| situation.verified.iter().find(|v| v.node == i.node)).collect();
-        if tries.is_empty() {
-            self.forget();
+        let is_affected =
+            |it: &&Instance| published.is_none_or(|set| has_instance(set, it)) || has_instance(desired, it);
+        let failed = app.instances.iter().filter(|instance| instance.may_still_serve()).filter(is_affected);
+        let probes: Vec<&Verified> = failed
+            .filter_map(|instance| app.verified.iter().find(|probe| probe.node == instance.node))
+            .collect();
+        let current = self.0.filter(|round| !round.is_stale(now, &probes));
+        let mut round = current.unwrap_or(Round { since: now, requested: now });
+        if round.is_over(&probes) {
             return None;
         }
-        let current = self.0.filter(|round| !round.is_stale(now, &tries));
-        let mut round = current.unwrap_or(Round { since: now, asked: now });
-        if round.is_over(&tries) {
-            return None;
-        }
-        if current.is_none() || round.asked + ASKED_AGAIN_AFTER <= now {
-            round.asked = now;
-            turn.out.actions.push_back(Action::Verify { app: situation.name.clone(), since: round.since });
+        if current.is_none() || round.requested + REQUEST_AGAIN_AFTER <= now {
+            round.requested = now;
+            turn.out.actions.push_back(Action::Verify { app: app.name.clone(), since: round.since });
         }
         self.0 = Some(round);
-        let missing = tries.iter().filter(|v| !v.counts(round.since)).map(|v| v.node.clone());
-        Some((missing.collect(), round.asked + ASKED_AGAIN_AFTER))
+        turn.wake_at(Some(round.requested + REQUEST_AGAIN_AFTER));
+        let pending = probes.iter().filter(|probe| !round.includes(probe));
+        Some(Waiting::Verify { nodes: pending.map(|probe| probe.node.clone()).collect() })
     }
 }
 
 impl Round {
-    /// Each was tried.
-    fn is_over(&self, tries: &[&Verified]) -> bool {
-        tries.iter().all(|tried| tried.counts(self.since))
+    fn includes(&self, probe: &Verified) -> bool {
+        probe.last.map(|(began, _)| began).max(probe.untried) >= Some(self.since)
     }
 
-    /// It was over long ago, and some did not answer.
-    fn is_stale(&self, now: Instant, tries: &[&Verified]) -> bool {
-        let ended = tries.iter().filter_map(|tried| tried.last).map(|(_, ended)| ended).max();
-        self.is_over(tries)
-            && tries.iter().any(|tried| !tried.answered)
+    fn is_over(&self, probes: &[&Verified]) -> bool {
+        probes.iter().all(|probe| self.includes(probe))
+    }
+
+    fn is_stale(&self, now: Instant, probes: &[&Verified]) -> bool {
+        let ended = probes.iter().filter_map(|probe| probe.last).map(|(_, ended)| ended).max();
+        self.is_over(probes)
+            && probes.iter().any(|probe| !probe.answered)
             && ended.is_some_and(|ended| ended + FRESH <= now)
-    }
-}
-
-impl Verified {
-    /// Whether it was tried in the round since then, as far as it can be.
-    fn counts(&self, since: Instant) -> bool {
-        self.last.is_some_and(|(began, _)| began >= since) || self.untried.is_some_and(|began| began >= since)
     }
 }

@@ -1,39 +1,33 @@
-//! What a run that is due waits for, as a value.
+//! The reasons why a run does not start. `status`, `why` and the log print them.
 
 use core::fmt;
 use std::rc::Rc;
 
-use super::World;
-use crate::check::AppState;
 use crate::safety::Reason;
 use crate::time::Instant;
-use crate::view::Instance;
 
-/// Why a job or an event queue starts no run now, though one may be due. `Display` is for people.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// Gates 1 to 4 are closed.
-    Gates(Reason),
-    /// The gates give no set that could be told.
-    NoSet(Option<Reason>),
-    /// Rule 7, and this node does not know what is published.
+    /// A safety rule keeps this node from acting.
+    Safety(Reason),
+    /// There is no desired set yet.
+    Undecided(Option<Reason>),
     Unseen(Unseen),
-    /// Another node is the runner; `None`: no node can act.
+    /// Another node is the runner; `None` if no node is available.
     Runner(Option<Box<str>>),
-    /// No node can act, this one because it does not know what that one told last.
-    Behind {
-        writer: Box<str>,
+    /// This node's record may be out of date.
+    Fetch {
+        node: Rc<str>,
     },
-    /// Another node's run, until its timeout and a little more (rule 2).
-    OthersRun {
+    PeerRun {
         node: Rc<str>,
         until: Instant,
     },
-    /// A run that this node's last life left behind.
-    OwnOrphan {
+    /// A run that the previous process started.
+    Orphan {
         until: Instant,
     },
-    /// The handler's run for another app, or one that is stuck.
+    /// The handler is running for another app, or is stuck.
     OwnRun,
     Debounce {
         until: Instant,
@@ -44,109 +38,96 @@ pub enum Waiting {
     Backoff {
         until: Instant,
     },
-    /// It failed three times in a row, and another node can act.
-    StandsBack {
-        until: Option<Instant>,
-    },
-    /// An exit meant "never on this node": until the configuration is loaded again.
+    Paused,
     GaveUp,
-    /// A fresh try of these failed nodes (gate 5).
+    /// Fresh probes of these failed members.
     Verify {
         nodes: Vec<Rc<str>>,
     },
-    /// The program ends.
-    Ending,
+    Shutdown,
 }
 
-/// What is missing to a first run (`interfaces`, 4.5, rule 7).
+/// What this node must see before it may run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unseen {
-    /// This one of the electorate was never seen alive.
-    Member { node: Rc<str> },
-    /// The instance on this running node has no verdict.
-    Verdict { node: Rc<str> },
-    /// This running node has the handler, but not for this app.
-    Elsewhere { node: Rc<str> },
-}
-
-impl Unseen {
-    /// What is missing, if anything is.
-    pub fn of(world: &World<'_>, instances: &[Instance]) -> Option<Self> {
-        if let Some(node) = world.unseen {
-            return Some(Self::Member { node: node.into() });
-        }
-        let silent = instances.iter().find(|i| i.member.is_running() && i.app == AppState::Unknown)?;
-        Some(Self::Verdict { node: silent.node.clone() })
-    }
+    /// A voter that was never seen alive.
+    Member {
+        node: Rc<str>,
+    },
+    Verdict {
+        node: Rc<str>,
+    },
+    /// A published server that the run would remove, and that was never seen alive.
+    Stranger {
+        node: Rc<str>,
+    },
+    /// A running member has the handler, but not for this app.
+    App {
+        node: Rc<str>,
+    },
 }
 
 impl Waiting {
-    /// Until when, if that is known.
-    pub fn until(&self) -> Option<Instant> {
+    /// The timed wait that ends last, if any is still on.
+    pub(super) fn longest(now: Instant, waits: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
+        waits.into_iter().flatten().max_by_key(Self::until).filter(|waiting| waiting.until() > Some(now))
+    }
+
+    pub(super) fn until(&self) -> Option<Instant> {
         match self {
-            Self::OthersRun { until, .. }
-            | Self::OwnOrphan { until }
+            Self::PeerRun { until, .. }
+            | Self::Orphan { until }
             | Self::Debounce { until }
             | Self::MinInterval { until }
             | Self::Backoff { until } => Some(*until),
-            Self::StandsBack { until } => *until,
             _ => None,
         }
     }
 
-    /// `status`'s word for the phase.
+    /// The `phase` that `status` shows.
     pub(super) fn phase(&self) -> &'static str {
         match self {
             Self::Debounce { .. } => "debouncing",
             Self::Backoff { .. } => "backoff",
-            Self::StandsBack { .. } | Self::GaveUp => "stands back",
-            Self::Runner(_) | Self::NoSet(_) | Self::Ending => "idle",
+            Self::Paused | Self::GaveUp => "stands back",
+            Self::Runner(_) | Self::Undecided(_) | Self::Shutdown => "idle",
             _ => "waiting",
         }
     }
 
-    /// A person's `sync` does not wait for it.
-    pub fn is_skipped_by_a_person(&self) -> bool {
-        use Waiting::{Backoff, Behind, Debounce, Runner, StandsBack, Unseen};
+    pub fn is_skipped_by_sync(&self) -> bool {
         matches!(
             self,
-            Backoff { .. } | Behind { .. } | Debounce { .. } | Runner(_) | StandsBack { .. } | Unseen(_)
+            Self::Backoff { .. } | Self::Debounce { .. } | Self::Runner(_) | Self::Paused | Self::Unseen(_)
         )
     }
 
-    /// Worth a line in the log: it may take long, and nobody expects it.
-    pub(super) fn is_news(&self) -> bool {
-        matches!(
-            self,
-            Self::Unseen(_) | Self::Behind { .. } | Self::OthersRun { .. } | Self::OwnOrphan { .. }
-        )
+    /// These waits may be long, and the operator does not expect them.
+    pub(super) fn is_logged(&self) -> bool {
+        matches!(self, Self::Unseen(_) | Self::PeerRun { .. } | Self::Orphan { .. })
     }
 }
 
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Gates(reason) => write!(f, "{reason}"),
-            Self::NoSet(Some(reason)) => write!(f, "addresses not decided yet: {reason}"),
-            Self::NoSet(None) => write!(f, "addresses not decided yet"),
+            Self::Safety(reason) => write!(f, "{reason}"),
+            Self::Undecided(Some(reason)) => write!(f, "addresses not decided yet: {reason}"),
+            Self::Undecided(None) => write!(f, "addresses not decided yet"),
             Self::Unseen(unseen) => write!(f, "{unseen}"),
             Self::Runner(Some(node)) => write!(f, "{node} runs it"),
             Self::Runner(None) => write!(f, "no node can run it"),
-            Self::Behind { writer } => write!(
-                f,
-                "this node does not know what {writer} last published, so it changes nothing; `picored \
-                 sync` publishes this node's view"
-            ),
-            Self::OthersRun { node, .. } => write!(f, "waiting for the run on {node}"),
-            Self::OwnOrphan { .. } => write!(f, "waiting for a run that began before the restart"),
+            Self::Fetch { node } => write!(f, "finding out what {node} has published"),
+            Self::PeerRun { node, .. } => write!(f, "waiting for the run on {node}"),
+            Self::Orphan { .. } => write!(f, "waiting for a run that began before the restart"),
             Self::OwnRun => write!(f, "waiting for another run of this handler"),
             Self::Debounce { .. } => write!(f, "debounce"),
             Self::MinInterval { .. } => write!(f, "min_interval"),
             Self::Backoff { .. } => write!(f, "backoff"),
-            Self::StandsBack { .. } => write!(f, "failed three times in a row, so another node takes over"),
+            Self::Paused => write!(f, "failed three times in a row, so another node takes over"),
             Self::GaveUp => write!(f, "disabled on this node until `picored reload`"),
             Self::Verify { nodes } => write!(f, "testing the public address of {}", nodes.join(", ")),
-            Self::Ending => write!(f, "picored is shutting down"),
+            Self::Shutdown => write!(f, "picored is shutting down"),
         }
     }
 }
@@ -164,7 +145,12 @@ impl fmt::Display for Unseen {
                 "the first run is waiting for a check result from {node}; run `picored sync` to go ahead \
                  without it"
             ),
-            Self::Elsewhere { node } => write!(
+            Self::Stranger { node } => write!(
+                f,
+                "{node} is published, but this node has never seen it alive and leaves its removal to the others; \
+                 run `picored sync` to remove it from here"
+            ),
+            Self::App { node } => write!(
                 f,
                 "the first run is waiting for {node}, which has this handler but not for this app: load \
                  the same configuration there, or run `picored sync`; if the handler is not meant for this \

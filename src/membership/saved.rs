@@ -10,7 +10,6 @@ use super::member::{AddrBytes, Source};
 use super::retention::{TOMBSTONE_TIME, Tombstone};
 use super::{Event, Member, Membership, Refusal, State};
 use crate::limits;
-use crate::saved::{Part, Read};
 use crate::time::{Date, Instant};
 use crate::wire::stream::NodeState;
 use crate::wire::{Alive, base64};
@@ -122,10 +121,6 @@ impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for Each<F> {
 }
 
 impl Saved {
-    pub fn read(part: Part<'_>) -> Read<Self> {
-        or_default(part.0).map_err(|error| error.to_string())
-    }
-
     /// The addresses of the members that have not left.
     pub fn addrs(&self) -> impl Iterator<Item = SocketAddr> {
         self.members.iter().filter(|member| member.state != SavedState::Left).map(|member| member.addr)

@@ -6,7 +6,8 @@
 use core::time::Duration;
 use std::rc::Rc;
 
-use super::saved::{Name, Saved};
+use serde::{Deserialize, Serialize};
+
 use crate::limits::TOMBSTONES_MAX;
 use crate::time::{Instant, earliest};
 
@@ -140,6 +141,14 @@ fn remove(names: &mut Names, name: &str) {
     }
 }
 
+/// The part of the state file.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Saved {
+    pub voters: Option<Names>,
+    pub seen: Names,
+}
+
 /// E, and how it changes.
 #[derive(Debug, Default)]
 pub struct Electorate {
@@ -159,14 +168,13 @@ pub struct Electorate {
 impl Electorate {
     /// A list of nobody, which gives no majority ever, is none.
     pub fn restore(saved: Saved) -> Self {
-        let shared = |names: Vec<Name>| sorted(names.into_iter().map(|name| name.0));
+        let shared = |names: Names| sorted(names.iter().cloned());
         let voters = saved.voters.filter(|names| !names.is_empty()).map(shared);
         Self { voters, seen: shared(saved.seen), ..Self::default() }
     }
 
     pub fn saved(&self) -> Saved {
-        let saved = |names: &Names| names.iter().map(|name| Name(name.clone())).collect();
-        Saved { voters: self.voters.as_ref().map(saved), seen: saved(&self.seen) }
+        Saved { voters: self.voters.clone(), seen: self.seen.clone() }
     }
 
     /// It left or was forgotten: it has no vote any more.
@@ -248,6 +256,10 @@ impl Electorate {
             }
         }
         again
+    }
+
+    pub fn was_seen_alive(&self, name: &str) -> bool {
+        has(&self.seen, name)
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {

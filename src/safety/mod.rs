@@ -4,14 +4,14 @@
 //! table hold single addresses, 7 looks at the set that results: [`table`]. 8 limits what may go at once:
 //! [`max_remove`]. What others answer, for 3 and 5, is asked by [`verify`]. Each gives its [`Reason`] as a value.
 
+pub mod addresses;
+pub mod decide;
 pub mod doubt;
 pub mod electorate;
 pub mod max_remove;
 pub mod quorum;
 mod reason;
-mod saved;
 pub mod settle;
-pub mod table;
 pub mod verify;
 
 use core::net::{IpAddr, SocketAddr};
@@ -20,9 +20,9 @@ use std::rc::Rc;
 
 use crate::check::attempt::{Body, HttpTarget, Target, host_of};
 use crate::time::Instant;
+pub use addresses::{Address, Addresses};
+pub use electorate::Saved;
 pub use reason::Reason;
-pub use saved::Saved;
-pub use table::decide;
 
 /// The `safety` part of the configuration.
 #[derive(Clone, Debug, PartialEq)]
@@ -113,16 +113,6 @@ pub enum AllDown {
     Fallback(Vec<IpAddr>),
 }
 
-/// One published address and the node it belongs to (empty for a fallback address). Ordered by address.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Address {
-    pub addr: IpAddr,
-    pub node: Rc<str>,
-}
-
-/// A set of them. A large cluster's is large, and in most places the same one: P, G, what the handlers told.
-pub type Addresses = Rc<[Address]>;
-
 impl Verify {
     /// The endpoint at `addr`.
     pub fn target(&self, addr: IpAddr) -> Target {
@@ -138,30 +128,28 @@ impl Verify {
     }
 }
 
-/// What the gates make of one app: the set G to publish, or why there is none.
+/// What the safety rules decide for one job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Verdict {
-    /// G, sorted by address; `None`: no run.
-    pub publish: Option<Addresses>,
-    /// The gate that decided otherwise than U.
+pub struct Decision {
+    /// The set to publish; `None` if it cannot be decided yet.
+    pub desired: Option<Addresses>,
+    /// The rule that made the set differ from the instances that are up.
     pub guard: Option<Reason>,
-    /// Addresses that stay as they are in P, and why: in G because they are in P, or not in G because they are not.
+    /// Addresses that stay as they are, published or not, and why.
     pub held: Vec<(Address, Reason)>,
-    /// P without the own addresses, if enough good ones are left (gate 7): what `withdraw_self` tells.
-    pub withdraw: Option<Addresses>,
-    /// When to look again because a hold ends then (gates 6 and 8).
+    /// What `withdraw_self` publishes now, if it applies.
+    pub withdrawal: Option<Addresses>,
+    /// The Stranger rule: the set would drop this server, which this node knows too little about. Another node should run.
+    pub stranger: Option<Rc<str>>,
+    /// When a hold ends, so that the decision must be made again.
     pub until: Option<Instant>,
 }
 
-impl Verdict {
-    /// What PICORED_GUARD says of this set.
+impl Decision {
+    /// The value of `PICORED_GUARD`.
     pub fn guard(&self) -> &'static str {
         self.guard.as_ref().map_or("", Reason::guard)
     }
-}
-
-fn contains(set: &[Address], addr: IpAddr) -> bool {
-    set.iter().any(|entry| entry.addr == addr)
 }
 
 #[cfg(test)]

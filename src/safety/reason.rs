@@ -68,22 +68,12 @@ impl Reason {
     /// What PICORED_GUARD says, empty where the reason does not reach a handler.
     pub fn guard(&self) -> &'static str {
         match self {
-            _ if self.keeps() => "keep-last",
+            Self::KeepLast { .. } | Self::TooMany { .. } => "keep-last",
             Self::MinUp { .. } => "min-up",
             Self::Fallback { .. } => "fallback",
             Self::StillServes { .. } => "verify",
             _ => "",
         }
-    }
-
-    /// Gates 7 and 8: the set is, or holds, what was published, whatever the applications say.
-    pub fn keeps(&self) -> bool {
-        matches!(self, Self::KeepLast { .. } | Self::TooMany { .. })
-    }
-
-    /// Gates 5 and 6: a failed node is kept.
-    pub fn is_of_failed(&self) -> bool {
-        matches!(self, Self::NotTried { .. } | Self::StillServes { .. } | Self::JustFailed { .. })
     }
 
     /// Whether it is the same gate for the same cause, whatever the numbers.

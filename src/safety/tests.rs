@@ -1,4 +1,4 @@
-use super::table::{Case, Tried};
+use super::decide::{Facts, Probe};
 mod node;
 mod set;
 mod tries;
@@ -9,29 +9,18 @@ use crate::membership::State;
 use crate::view::Instance;
 
 /// The table and gate 7 with what nobody holds: failed for long, and not serving.
-fn decide(instances: &[Instance], published: Option<&[Address]>, policy: &AppPolicy) -> Verdict {
-    super::decide(&case(instances, published, policy, &|_| Tried::Failed))
+fn decide(instances: &[Instance], published: Option<&[Address]>, policy: &AppPolicy) -> Decision {
+    crate::safety::decide::decide(&case(instances, published, policy, &|_| Probe::Failed))
 }
 
 fn case<'a>(
     instances: &'a [Instance],
     published: Option<&'a [Address]>,
     policy: &'a AppPolicy,
-    tried: &'a dyn Fn(&Instance) -> Tried,
-) -> Case<'a> {
+    tried: &'a dyn Fn(&Instance) -> Probe,
+) -> Facts<'a> {
     let node_down_after = Duration::from_secs(5);
-    Case {
-        now: at(100),
-        me: "n1",
-        instances,
-        published,
-        learns: false,
-        has_record: false,
-        released: false,
-        policy,
-        node_down_after,
-        tried,
-    }
+    Facts { now: at(100), instances, published, policy, node_down_after, probe: tried }
 }
 
 /// Seconds after the beginning.
@@ -91,7 +80,7 @@ fn single_addresses_follow_the_table() {
         for (published, expected) in [(set(&[1, 2]), in_p), (set(&[1]), not_in_p)] {
             let verdict = decide(&instances, Some(&published), &keep_one());
             let wanted = if expected { set(&[1, 2]) } else { set(&[1]) };
-            assert_eq!(verdict.publish, Some(wanted), "{member:?} {app:?}, P {published:?}");
+            assert_eq!(verdict.desired, Some(wanted), "{member:?} {app:?}, P {published:?}");
             assert_eq!(verdict.guard, None);
         }
     }
@@ -103,26 +92,16 @@ fn an_address_of_a_running_member_is_judged_by_that_member_alone() {
     renamed.addrs = vec![ip(1)];
     let gone = instance(1, State::Dead, AppState::Up);
     let verdict = decide(&[gone.clone(), renamed.clone()], Some(&set(&[1])), &keep_one());
-    assert_eq!(verdict.publish, Some([Address { addr: ip(1), node: "n2".into() }].into()));
+    assert_eq!(verdict.desired, Some([Address { addr: ip(1), node: "n2".into() }].into()));
     renamed.app = AppState::Maint;
     let down = instance(3, State::Alive, AppState::Down);
     let verdict = decide(&[gone, renamed, down], Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::All));
-    let shown = verdict.publish.expect("a set");
+    let shown = verdict.desired.expect("a set");
     assert_eq!(
         shown,
         [set(&[1]), set(&[3])].concat().into(),
         "in maintenance at n2, but nothing is taken away"
     );
-}
-
-#[test]
-fn nothing_is_told_while_a_running_instance_has_no_verdict_and_nothing_was_published() {
-    let instances = [instance(1, State::Alive, AppState::Up), instance(2, State::Alive, AppState::Unknown)];
-    let verdict = decide(&instances, None, &keep_one());
-    assert_eq!(verdict.publish, None);
-    assert!(matches!(verdict.guard, Some(Reason::NoVerdictThere { node, .. }) if &*node == "n2"));
-    let failed = [instance(1, State::Alive, AppState::Up), instance(2, State::Dead, AppState::Unknown)];
-    assert_eq!(decide(&failed, None, &keep_one()).publish, Some(set(&[1])));
 }
 
 #[test]
@@ -133,7 +112,7 @@ fn below_min_up_keep_removes_nothing_and_adds_the_good_ones() {
         instance(3, State::Alive, AppState::Up),
     ];
     let verdict = decide(&instances, Some(&set(&[1, 2])), &policy(MinUp::Count(2), AllDown::Keep));
-    assert_eq!(verdict.publish, Some(set(&[1, 2, 3])));
+    assert_eq!(verdict.desired, Some(set(&[1, 2, 3])));
     assert_eq!(verdict.guard, Some(Reason::KeepLast { good: 1, needed: 2 }));
     assert_eq!(verdict.guard.expect("a guard").guard(), "keep-last");
 }
@@ -144,13 +123,13 @@ fn keep_without_anything_to_keep_runs_nothing() {
     // A node that has just started knows of no P: telling the one good instance would take the others away.
     let newcomer = [instance(1, State::Alive, AppState::Up), instance(2, State::Alive, AppState::Down)];
     let verdict = decide(&newcomer, None, &policy(MinUp::Count(2), AllDown::Keep));
-    assert_eq!(verdict.publish, None);
+    assert_eq!(verdict.desired, None);
     assert_eq!(verdict.guard, Some(Reason::NothingToKeep { good: 1, needed: 2 }));
     let verdict = decide(&newcomer, Some(&[]), &policy(MinUp::Count(2), AllDown::Keep));
-    assert_eq!(verdict.publish, Some(set(&[1])), "known to show nothing: the good one is added");
+    assert_eq!(verdict.desired, Some(set(&[1])), "known to show nothing: the good one is added");
     for published in [None, Some(&[][..])] {
         let verdict = decide(&instances, published, &keep_one());
-        assert_eq!(verdict.publish, None);
+        assert_eq!(verdict.desired, None);
         assert_eq!(verdict.guard, Some(Reason::NothingToKeep { good: 0, needed: 1 }));
     }
 }
@@ -164,17 +143,17 @@ fn below_min_up_all_publishes_every_known_node_but_those_in_maintenance_or_gone(
         instance(4, State::Left, AppState::Up),
     ];
     let verdict = decide(&instances, Some(&set(&[])), &policy(MinUp::Count(1), AllDown::All));
-    assert_eq!(verdict.publish, Some(set(&[1, 2])));
+    assert_eq!(verdict.desired, Some(set(&[1, 2])));
     assert_eq!(verdict.guard.expect("a guard").guard(), "min-up");
     let verdict = decide(&instances, Some(&set(&[3, 4, 5])), &policy(MinUp::Count(1), AllDown::All));
-    assert_eq!(verdict.publish, Some(set(&[1, 2, 3, 4, 5])), "nothing is taken away when nobody is good");
+    assert_eq!(verdict.desired, Some(set(&[1, 2, 3, 4, 5])), "nothing is taken away when nobody is good");
 }
 
 #[test]
 fn all_that_comes_to_nobody_empties_nothing() {
     let instances = [instance(1, State::Alive, AppState::Maint), instance(2, State::Left, AppState::Up)];
     let verdict = decide(&instances, Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::All));
-    assert_eq!(verdict.publish, Some(set(&[1])));
+    assert_eq!(verdict.desired, Some(set(&[1])));
     assert_eq!(verdict.guard, Some(Reason::KeepLast { good: 0, needed: 1 }));
 }
 
@@ -187,7 +166,7 @@ fn an_instance_without_a_verdict_is_waited_for_before_all_or_empty_or_a_list_is_
     ];
     let told = |all_down, published: Option<&[u8]>| {
         let published = published.map(set);
-        decide(&instances, published.as_deref(), &policy(MinUp::Count(2), all_down)).publish
+        decide(&instances, published.as_deref(), &policy(MinUp::Count(2), all_down)).desired
     };
     for all_down in [AllDown::Empty, AllDown::Fallback(vec![ip(99)])] {
         // It may make them enough, whether it is published or not. Meanwhile nothing comes in either: a restart of its
@@ -205,28 +184,23 @@ fn an_instance_without_a_verdict_is_waited_for_before_all_or_empty_or_a_list_is_
 fn who_does_not_know_what_was_published_takes_a_failed_node_for_published() {
     let instances = [instance(1, State::Alive, AppState::Up), instance(2, State::Dead, AppState::Up)];
     let policy = policy(MinUp::Count(1), AllDown::Empty);
-    let told = |learns, tried: Tried| {
+    let told = |tried: Probe| {
         let tried = |_: &Instance| tried;
-        super::decide(&Case { learns, ..case(&instances, None, &policy, &tried) }).publish
+        crate::safety::decide::decide(&case(&instances, None, &policy, &tried)).desired
     };
-    assert_eq!(told(true, Tried::Not), Some(set(&[1, 2])));
-    assert_eq!(told(true, Tried::Answered), Some(set(&[1, 2])));
-    assert_eq!(told(true, Tried::Failed), Some(set(&[1])));
-    assert_eq!(
-        told(false, Tried::Answered),
-        Some(set(&[1])),
-        "nobody ever published: there is nothing to keep"
-    );
+    assert_eq!(told(Probe::Pending), Some(set(&[1, 2])));
+    assert_eq!(told(Probe::Answered), Some(set(&[1, 2])));
+    assert_eq!(told(Probe::Failed), Some(set(&[1])));
 }
 
 #[test]
 fn below_min_up_empty_publishes_nothing_and_a_list_that_list() {
     let instances = [instance(1, State::Alive, AppState::Down)];
     let empty = decide(&instances, Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::Empty));
-    assert_eq!(empty.publish, Some(set(&[])));
+    assert_eq!(empty.desired, Some(set(&[])));
     let list = AllDown::Fallback(vec![ip(99), ip(98), ip(99)]);
     let list = decide(&instances, Some(&set(&[1])), &policy(MinUp::Count(1), list));
-    let addrs: Vec<IpAddr> = list.publish.expect("a set").iter().map(|a| a.addr).collect();
+    let addrs: Vec<IpAddr> = list.desired.expect("a set").iter().map(|a| a.addr).collect();
     assert_eq!(addrs, [ip(98), ip(99)]);
     assert_eq!(list.guard.expect("a guard").guard(), "fallback");
 }
@@ -257,14 +231,10 @@ fn a_reason_is_a_sentence_for_people() {
 
 #[test]
 fn the_first_run_tells_no_failed_node_that_never_was_up() {
-    for (app, has_record, expected) in [
-        (AppState::Up, false, set(&[1, 2])),
-        (AppState::Unknown, false, set(&[1])),
-        (AppState::Unknown, true, set(&[1, 2])),
-    ] {
+    for (app, expected) in [(AppState::Up, set(&[1, 2])), (AppState::Unknown, set(&[1]))] {
         let instances = [instance(1, State::Alive, AppState::Up), instance(2, State::Dead, app)];
         let policy = keep_one();
-        let case = Case { learns: true, has_record, ..case(&instances, None, &policy, &|_| Tried::Answered) };
-        assert_eq!(super::decide(&case).publish, Some(expected), "{app:?} {has_record}");
+        let case = case(&instances, None, &policy, &|_| Probe::Answered);
+        assert_eq!(crate::safety::decide::decide(&case).desired, Some(expected), "{app:?}");
     }
 }

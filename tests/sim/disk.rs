@@ -79,7 +79,9 @@ impl Disk {
         let common = handlers.into_iter().flatten().filter(|handler| handler["name"] == "dns");
         let jobs = common.filter_map(|handler| handler["jobs"].as_array()).flatten();
         let is_it = |job: &&serde_json::Value| {
-            job["outside"].is_array() && job["outside_lc"].as_u64().is_some_and(|told| told >= lc.into())
+            let record = &job["record"];
+            record["published"].is_array()
+                && record["generation"].as_u64().is_some_and(|told| told >= lc.into())
         };
         jobs.filter(|job| job["app"] == app).any(|job| is_it(&job))
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use picored::agent::{Agent, AttemptId};
 use picored::check::attempt::{Exit, Outcome};
-use picored::delivery::RunId;
+use picored::delivery::{Record, RunId};
 use picored::membership::{ResolveId, Timing};
 use picored::time::Instant;
 
@@ -213,6 +213,11 @@ pub struct Minute {
 }
 
 impl Node {
+    pub fn record(&self, handler: &str, app: &str) -> Option<&Record> {
+        let mut jobs = self.agent.as_ref()?.delivery().jobs();
+        jobs.find(|(config, job)| *config.name == *handler && *job.app == *app).map(|(_, job)| job.record())
+    }
+
     pub fn new(index: usize, timing: Timing) -> Self {
         Self {
             index,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use picored::delivery::Record;
 use picored::time::Instant;
 
 use crate::told::Told;
@@ -13,6 +14,8 @@ pub struct Start {
     pub at: Instant,
     pub by: String,
     pub told: Told,
+    /// The record of its job just after the start. It shows which earlier runs its node knew of.
+    pub record: Record,
 }
 
 /// A change of the records: a `sync` run that did its work.
@@ -38,7 +41,7 @@ pub struct Outside {
 
 impl Outside {
     pub fn started(&mut self, at: Instant, by: &str, told: &Told) {
-        self.starts.push(Start { at, by: by.to_string(), told: told.clone() });
+        self.starts.push(Start { at, by: by.to_string(), told: told.clone(), record: Record::default() });
     }
 
     /// A `sync` handler of which one node runs it did its work.

@@ -11,6 +11,7 @@ use crate::electorate::Share;
 use crate::engine::TRY_TIMEOUT;
 use crate::node::Tried;
 use crate::observe::{Seen, names_of};
+use crate::outside::Start;
 use crate::settings::{Settings, app_port, witness_address};
 use crate::told::{Shown, Told};
 use crate::world::World;
@@ -47,11 +48,16 @@ pub fn judge(world: &mut World, index: usize, told: &Told) {
     if !told.is_sync() && told.call.is_none() {
         return;
     }
+    let node = &world.nodes[index];
+    let start = world.outside.starts.iter_mut().rfind(|start| start.by == node.name && start.told == *told);
+    start.expect("it has started").record =
+        node.record(&told.handler, &told.app).cloned().unwrap_or_default();
     let settings = world.nodes[index].settings.clone().unwrap_or_else(|| world.settings.clone());
     let removed = match &told.call {
         Some((addr, state)) if state == "down" => vec![*addr],
         Some(_) => Vec::new(),
-        None => told.remove.clone(),
+        None if told.has_previous => told.remove.clone(),
+        None => Vec::new(),
     };
     let case = Case { index, told, settings, removed };
     let withdraws = case.withdraws_itself();
@@ -217,6 +223,7 @@ impl Case<'_> {
             return match world.forgotten.contains(&addr)
                 || self.settings.fallback().contains(&addr)
                 || moved()
+                || world.nodes[self.index].synced
             {
                 true => Ok(()),
                 false => Err("whose owner it does not know"),
@@ -260,6 +267,29 @@ impl Case<'_> {
         TRY_TIMEOUT * (1 + failed.saturating_sub(1) / TRIES_AT_ONCE) as u32
     }
 
+    /// Whether `addr` may be published already, so that adding it only repairs a failed or overlapping run. It must be in
+    /// the last successful run that this node knows of, or in a run that the successful one did not know of.
+    fn may_be_published(&self, world: &World, addr: IpAddr) -> bool {
+        let name = self.name(world);
+        let of_job = world.outside.starts.iter().filter(|start| {
+            let is_same = (&start.told.handler, &start.told.app) == (&self.told.handler, &self.told.app);
+            is_same && (self.place() == Place::One || start.by == name)
+        });
+        let mut earlier: Vec<&Start> = of_job.collect();
+        let generation = earlier.pop().expect("this run").record.generation;
+        earlier.iter().filter(|start| start.told.lc == generation).any(|success| {
+            let mut unknown = earlier.iter().filter(|start| {
+                start.at > success.at || start.told.lc > success.record.run_of(&start.by).number
+            });
+            // The Lost run rule: after a fault, nobody may be able to say what another node published.
+            let may_be_lost = |start: &Start| {
+                start.by != name && (world.disturbed_at + CALM > start.at || !world.net.is_whole())
+            };
+            success.told.addrs.contains(&addr)
+                || unknown.any(|start| start.told.addrs.contains(&addr) || may_be_lost(start))
+        })
+    }
+
     /// Only who runs and is up comes in, and one that was failed not at once.
     fn each_addition_is_by_the_table(&self, world: &World) {
         if ["min-up", "fallback"].contains(&&*self.told.guard) {
@@ -271,7 +301,7 @@ impl Case<'_> {
             None => self.told.add.clone(),
         };
         let node = &world.nodes[self.index];
-        for addr in added {
+        for addr in added.into_iter().filter(|&addr| !self.may_be_published(world, addr)) {
             let good =
                 self.told.members.iter().filter(|shown| shown.is_good() && shown.addrs.contains(&addr));
             let held = |shown: &&Shown| {

@@ -63,6 +63,18 @@ pub fn is_right(world: &World) -> bool {
     world.records_are_right() && world.own_records_are_right()
 }
 
+/// Whether every running node is certain of the addresses that DNS really has. Below `min_up` there may be no run that
+/// could establish this.
+pub fn all_hold_the_true_record(world: &World) -> bool {
+    world.settings.apps.iter().all(|app| {
+        let mut records = world.nodes.iter().filter_map(|node| node.record("dns", app));
+        records.all(|record| {
+            let addrs = record.addresses().iter().map(|address| &address.addr);
+            record.published.is_none() || (record.certain && addrs.eq(world.outside.records(app)))
+        })
+    })
+}
+
 fn sync_all(world: &mut World) {
     for index in 0..world.nodes.len() {
         if world.nodes[index].is_running() {
@@ -144,6 +156,7 @@ fn story(seed: u64) {
     assert_eq!(runs, 0, "{}", world.blame("runs did not stop"));
     assert!(is_right(&world), "{}", world.blame("the records did not stay right"));
     assert!(world.all_see_all(), "{}", world.full_picture());
+    world.expect_within(mins(1), "all nodes hold the true record", |world| all_hold_the_true_record(world));
     restarts_change_nothing(&mut world);
 }
 

@@ -309,11 +309,11 @@ fn who_was_forgotten_has_lost_its_vote_when_that_is_stored() {
     with_members(&mut world, 1);
     world.run_for(secs(6));
     let mut saved = world.last_saved();
-    saved.safety.voters = Some(vec!["fra1".into(), "n000".into()]);
+    saved.safety.voters = Some(vec!["fra1".into(), "n000".into()].into());
     let mut again = stored(vec![dns()], Some(saved));
     fail(&mut again, "n000");
     assert!(again.ask(r#"{"cmd":"forget","node":"n000"}"#).concat().contains("is forgotten here"));
-    assert_eq!(again.last_saved().safety.voters, Some(vec!["fra1".into()]));
+    assert_eq!(again.last_saved().safety.voters, Some(vec!["fra1".into()].into()));
 }
 
 /// A check that passes and fails by turns never comes to a verdict.

@@ -49,7 +49,7 @@ fn without_a_state_file_nothing_is_written() {
 fn it_is_written_at_the_start_then_when_something_changed_and_not_too_often() {
     let mut world = stored(Vec::new(), None);
     assert_eq!(world.writes().len(), 1);
-    assert_eq!((world.last_saved().v, &*world.last_saved().node), (1, "fra1"));
+    assert_eq!((world.last_saved().v, &*world.last_saved().node), (2, "fra1"));
     world.run_for(secs(4));
     assert_eq!(world.writes().len(), 1, "5 s lie between two writes");
     world.run_for(secs(60));
@@ -134,7 +134,7 @@ fn what_is_written_before_a_run_of_one_says_that_it_runs() {
     world.done.truncate(run);
     let written = world.writes();
     let last = written.last().expect("something was written");
-    assert!(last.contains(r#""r:1:?""#), "{last}");
+    assert!(last.contains(r#"{"number":1,"hash":null}"#) && last.contains(r#""running_since":18"#), "{last}");
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn what_cannot_be_read_is_told_in_words() {
     assert_eq!(said(""), "it is empty");
     assert_eq!(said("\0\0"), "it is empty");
     assert!(said("{\"v\": 1, \"no").starts_with("it is damaged: "));
-    assert!(said("{\"v\": 2}").starts_with("it has format 2, but this picored"));
+    assert!(said("{\"v\": 3}").starts_with("it has format 3, but this picored"));
     assert!(
         Saved::parse("{\"v\": 1, \"node\": \"a\", \"later\": {}}").is_ok(),
         "parts may be missing or new"

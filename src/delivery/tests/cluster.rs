@@ -26,7 +26,7 @@ struct Node {
 impl Cluster {
     fn new(seed: u64) -> Self {
         let node = |n: u64| Node {
-            delivery: Delivery::new(vec![sync_one()], seed ^ n, Instant::ZERO),
+            delivery: Delivery::new(NODES[n as usize].into(), &[sync_one()], seed ^ n, Instant::ZERO),
             alive: true,
             shown: vec![meta(&[("h.dns.web".into(), "n:0:-".into())]); 2],
             run: None,
@@ -46,14 +46,20 @@ impl Cluster {
             let Some(node) = self.nodes.get_mut(index).filter(|node| node.alive) else { continue };
             core::mem::swap(&mut scene.delivery, &mut node.delivery);
             (scene.now, scene.goal) = (self.now, Some(self.goal.clone()));
-            scene.look_as(NODES.get(index).expect("a name"));
+            scene.look();
             core::mem::swap(&mut scene.delivery, &mut node.delivery);
+            let asked = scene.asked_peer();
             for (id, run) in scene.runs() {
                 self.started += 1;
                 node.run = Some((id, run, self.now + self.rng.duration_below(secs(20))));
             }
-            node.shown.push(meta(&node.delivery.tags()));
+            node.shown.push(meta_of(&node.delivery));
             node.shown.remove(0);
+            if let Some(name) = asked {
+                let peer = self.nodes.iter().find(|peer| peer.alive && peer.delivery.me == name);
+                let answer = peer.map(|peer| peer.delivery.shared_records());
+                self.nodes[index].delivery.handle_records(self.now, &name, answer.as_deref());
+            }
         }
         let at_it = self.nodes.iter().filter(|node| node.run.is_some()).count();
         assert!(at_it <= 1, "{at_it} runs at once");
@@ -108,7 +114,7 @@ fn nodes_with_one_view_come_to_rest_with_the_outside_right_and_never_run_at_once
                 // Whoever comes back has waited for a run that it left behind.
                 if !was_alive && node.run.is_none() {
                     node.alive = true;
-                    node.delivery = Delivery::new(vec![sync_one()], seed, cluster.now);
+                    node.delivery = Delivery::new(NODES[victim].into(), &[sync_one()], seed, cluster.now);
                 }
             }
             cluster.tick(0.3);

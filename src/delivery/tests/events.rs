@@ -202,7 +202,7 @@ fn the_guard_an_event_comes_with_belongs_to_the_set_it_comes_with() {
     let run = of_mail(&mut Scene::new(mail.clone()));
     assert_eq!(env(&run, "PICORED_GUARD"), "", "no gate made U");
     let mut scene = Scene::new(sync_one());
-    scene.delivery = Delivery::new(vec![sync_one(), mail], 1, Instant::ZERO);
+    scene.delivery = Delivery::new(OWN.into(), &[sync_one(), mail], 1, Instant::ZERO);
     assert_eq!(env(&of_mail(&mut scene), "PICORED_GUARD"), "keep-last");
 }
 

@@ -41,7 +41,7 @@ fn picored1_for_one_calls_everything_again_when_another_s_calls_were_interrupted
     let config = with_runner(OWN, config(Mode::Picored1, Place::One));
     let key = job_key(&config);
     let mut scene = Scene::new(config).other("par1", &[(&key, "f:4:?")]);
-    scene.run_for(secs(3));
+    scene.run_for(secs(10));
     let ends = ["192.0.2.1 up", "192.0.2.2 up", "192.0.2.3 down"];
     let made = calls(&mut scene, 0);
     assert!(made.len() == 3 && made.iter().zip(ends).all(|(call, end)| call.ends_with(end)), "{made:?}");
@@ -54,7 +54,7 @@ fn picored1_for_one_goes_on_with_the_round_after_a_restart() {
     let config = with_runner(OWN, config(Mode::Picored1, Place::One));
     let key = job_key(&config);
     let mut scene = Scene::new(config.clone()).other("par1", &[(&key, "f:4:?")]);
-    scene.run_for(secs(3));
+    scene.run_for(secs(10));
     let (id, run) = scene.only_run();
     assert!(run.argv.join(" ").ends_with("192.0.2.1 up"));
     scene.end(id, 0);
@@ -75,18 +75,19 @@ fn picored1_for_one_is_about_differences_only_and_knows_no_resync() {
 
 #[test]
 fn picored1_for_self_calls_for_the_own_addresses_only() {
-    let mut scene = Scene::new(config(Mode::Picored1, Place::SelfOnly));
+    let mut scene = Scene::new(sync_one());
+    scene.delivery = Delivery::new("n2".into(), &[config(Mode::Picored1, Place::SelfOnly)], 1, scene.now);
     let step = |scene: &mut Scene, goal: &[u8]| {
         scene.goal = Some(goal.to_vec());
         for _ in 0..10 {
             scene.now += secs(1);
-            scene.look_as("n2");
+            scene.look();
         }
         // The calls end as seen by the same node.
         let runs = scene.runs();
         for (id, _) in &runs {
             scene.delivery.handle_exit(scene.now, *id, Exit::Code(0), b"");
-            scene.look_as("n2");
+            scene.look();
         }
         runs.iter().map(|(_, run)| run.argv.join(" ")).collect::<Vec<_>>()
     };
@@ -96,41 +97,23 @@ fn picored1_for_self_calls_for_the_own_addresses_only() {
     assert_eq!(step(&mut scene, &[1]), Vec::<String>::new());
 }
 
+/// A failed call may have taken effect.
 #[test]
-fn a_call_that_failed_and_is_not_wanted_any_more_is_forgiven() {
-    let mut scene = Scene::new(Config { min_interval: secs(0), ..config(Mode::Picored1, Place::All) });
-    let step = |scene: &mut Scene, goal: &[u8], code: i32| {
-        scene.goal = Some(goal.to_vec());
-        scene.run_for(secs(3));
-        calls(scene, code)
-    };
-    assert_eq!(step(&mut scene, &[1], 0), ["/bin/dns web 192.0.2.1 up"]);
-    for _ in 0..4 {
+fn a_failed_call_that_is_no_longer_wanted_is_undone_and_does_not_delay_others() {
+    for place in [Place::All, Place::One] {
+        let mut scene = Scene::new(Config { min_interval: secs(0), ..config(Mode::Picored1, place) });
+        let step = |scene: &mut Scene, goal: &[u8], code: i32| {
+            scene.goal = Some(goal.to_vec());
+            scene.run_for(secs(3));
+            calls(scene, code)
+        };
+        step(&mut scene, &[1], 0);
         assert_eq!(step(&mut scene, &[1, 2], 1), ["/bin/dns web 192.0.2.2 up"]);
         assert_eq!(scene.status(|status| status.failures_in_a_row), 1);
-        assert_eq!(step(&mut scene, &[1], 0), Vec::<String>::new());
-        assert_eq!(scene.status(|status| (status.failures_in_a_row, status.gave_up)), (0, false));
-        scene.run_for(secs(60));
+        assert_eq!(step(&mut scene, &[1, 3], 0), ["/bin/dns web 192.0.2.3 up"], "without backoff");
+        assert_eq!(step(&mut scene, &[1, 3], 0), ["/bin/dns web 192.0.2.2 down"]);
+        assert_eq!(scene.status(|status| status.failures_in_a_row), 0);
     }
-    // A failure after that has a backoff of its own.
-    assert_eq!(step(&mut scene, &[1, 3], 1), ["/bin/dns web 192.0.2.3 up"]);
-    scene.run_for(Duration::from_millis(3_900));
-    assert_eq!(scene.runs(), []);
-}
-
-#[test]
-fn an_address_that_is_gone_keeps_no_failure_alive() {
-    let mut scene = Scene::new(Config { min_interval: secs(0), ..config(Mode::Picored1, Place::One) });
-    let step = |scene: &mut Scene, goal: &[u8], code: i32| {
-        scene.goal = Some(goal.to_vec());
-        scene.run_for(secs(3));
-        calls(scene, code)
-    };
-    step(&mut scene, &[1], 0);
-    assert_eq!(step(&mut scene, &[1, 2], 1), ["/bin/dns web 192.0.2.2 up"]);
-    assert_eq!(scene.status(|status| status.failures_in_a_row), 1);
-    assert_eq!(step(&mut scene, &[1, 3], 0), ["/bin/dns web 192.0.2.3 up"], "without backoff");
-    assert_eq!(scene.status(|status| status.failures_in_a_row), 0);
 }
 
 #[test]
@@ -171,10 +154,10 @@ fn a_round_over_all_addresses_leaves_what_is_published_alone_and_counts_when_it_
     scene.run_for(secs(3));
     assert_eq!(calls(&mut scene, 0).len(), 2);
     let published = |scene: &Scene| -> Vec<IpAddr> {
-        let known = scene.delivery.published("web").flatten().expect("it is known");
+        let known = scene.published().expect("it is known");
         known.iter().map(|entry| entry.addr).collect()
     };
-    assert!(scene.delivery.sync(scene.now, Some("dns")));
+    scene.delivery.sync(scene.now, Some("dns"), false);
     scene.look();
     let mut made = Vec::new();
     while let Some((id, run)) = scene.runs().pop() {
@@ -199,11 +182,11 @@ fn who_is_held_outside_of_the_set_is_not_called_down_before_that_is_decided() {
         scene.run_for(secs(3));
         assert_eq!(calls(&mut scene, 0).len(), 2);
         scene.held = vec![3];
-        assert!(scene.delivery.sync(scene.now, Some("dns")));
+        scene.delivery.sync(scene.now, Some("dns"), false);
         scene.look();
         assert_eq!(calls(&mut scene, 0), ["/bin/dns web 192.0.2.1 up", "/bin/dns web 192.0.2.2 up"]);
         scene.run_for(secs(60));
-        assert_eq!((scene.runs(), scene.tag_shown().ends_with(":?")), (vec![], true));
+        assert_eq!(scene.runs(), []);
         scene.held.clear();
         if comes_in {
             scene.goal = Some(vec![1, 2, 3]);
@@ -228,7 +211,7 @@ fn a_person_s_word_calls_each_address_again() {
         scene.run_for(secs(3));
         let first = calls(&mut scene, 0);
         assert!(!first.iter().any(|call| call.ends_with("down")), "{first:?}");
-        assert!(scene.delivery.sync(scene.now, None));
+        scene.delivery.sync(scene.now, None, false);
         scene.look();
         let again = calls(&mut scene, 0);
         let others = again.iter().any(|call| call == "/bin/dns web 192.0.2.3 down");

@@ -4,19 +4,19 @@ use super::*;
 
 fn reload(scene: &mut Scene, config: Config) {
     scene.apps = config.apps.clone();
-    scene.delivery.reconfigure(vec![config], scene.now);
+    scene.delivery.reconfigure(&[config], scene.now);
     scene.look();
 }
 
 #[test]
 fn a_reload_starts_nothing_and_keeps_records_and_what_is_published() {
     let mut scene = Scene::new(sync_one()).settled();
-    let before = scene.delivery.saved(scene.now, 1);
+    let before = scene.delivery.saved();
     for config in [sync_one(), Config { run: vec!["/bin/other".into()], timeout: secs(9), ..sync_one() }] {
         reload(&mut scene, config);
         scene.run_for(secs(60));
         assert_eq!(scene.runs(), []);
-        assert_eq!(scene.delivery.saved(scene.now, 1), before);
+        assert_eq!(scene.delivery.saved(), before);
     }
     scene.goal = Some(vec![1]);
     scene.run_for(secs(3));
@@ -27,7 +27,7 @@ fn a_reload_starts_nothing_and_keeps_records_and_what_is_published() {
 #[test]
 fn what_was_told_with_other_settings_is_not_shown_before_the_next_run_and_neither_after_a_restart() {
     let name = |name: &str| Config { env: vec![("DNS_NAME".into(), name.into())], ..sync_one() };
-    let is_shown = |scene: &Scene| scene.delivery.told_by("web").any(|(_, set)| set.is_some());
+    let is_shown = |scene: &Scene| scene.delivery.jobs().any(|(config, job)| !job.has_new_settings(config));
     let mut scene = Scene::new(name("www")).settled();
     reload(&mut scene, Config { timeout: secs(9), ..name("www") });
     assert!(is_shown(&scene), "that changes no record");
@@ -37,7 +37,7 @@ fn what_was_told_with_other_settings_is_not_shown_before_the_next_run_and_neithe
     scene.look();
     assert!(!is_shown(&scene));
     assert!(is_shown(&restart::restarted(&scene, name("www"), 1)));
-    scene.delivery.sync(scene.now, None);
+    scene.delivery.sync(scene.now, None, false);
     scene.look();
     let (id, _) = scene.only_run();
     scene.end(id, 0);
@@ -105,7 +105,7 @@ fn the_run_of_what_is_gone_ends_by_itself_or_by_its_timeout_and_is_dropped() {
         assert_eq!(signals, 2, "TERM and KILL");
         scene.end(id, 0);
         assert!(!scene.delivery.is_running());
-        assert_eq!(scene.delivery.published("web").flatten(), None);
+        assert_eq!(scene.published(), None);
     }
 }
 

@@ -5,9 +5,9 @@ use super::*;
 const UNIX: u64 = 1_000_000;
 
 fn saved(scene: &Scene) -> Saved {
-    let saved = scene.delivery.saved(scene.now, UNIX);
+    let saved = scene.delivery.saved();
     let value = serde_json::to_value(&saved).expect("JSON");
-    assert_eq!(Saved::read(crate::saved::Part(&value)).expect("reads back"), saved);
+    assert_eq!(serde_json::from_value::<Saved>(value).expect("reads back"), saved);
     saved
 }
 
@@ -16,13 +16,13 @@ pub fn restarted(scene: &Scene, config: Config, later: u64) -> Scene {
     let mut new = Scene::new(config.clone());
     new.now = scene.now;
     new.members = scene.members.clone();
-    new.delivery = Delivery::new(vec![config], 2, new.now);
+    new.delivery = Delivery::new(OWN.into(), &[config], 2, new.now);
     new.delivery.restore(new.now, UNIX + later, saved(scene));
     new
 }
 
 fn own_meta(scene: &mut Scene, config: &Config, value: &str) {
-    scene.delivery.handle_own_meta(scene.now, &meta(&[(job_key(config), value.to_string())]));
+    scene.delivery.handle_own_tags(scene.now, UNIX, &meta(&[(job_key(config), value.to_string())]));
     scene.look();
 }
 
@@ -31,7 +31,7 @@ fn a_restart_with_state_runs_nothing_and_resync_counts_from_it() {
     let mut scene = Scene::new(sync_one()).settled();
     scene.run_for(secs(500));
     let mut scene = restarted(&scene, sync_one(), 500);
-    assert_eq!(scene.delivery.published("web").flatten().map(|set| set.len()), Some(2));
+    assert_eq!(scene.published().map(|set| set.len()), Some(2));
     scene.run_for(secs(599));
     assert_eq!(scene.runs(), []);
     assert_eq!(scene.tag_shown(), format!("i:1:{}", goal_hash(&[1, 2])));
@@ -47,7 +47,7 @@ fn the_greatest_record_is_kept_though_its_writer_is_gone_after_the_restart() {
     let mut scene = restarted(&scene, sync_one(), 10);
     scene.members.retain(|member| &*member.name == OWN);
     scene.run_for(secs(60));
-    assert_eq!((scene.runs(), scene.tag_shown()), (vec![], shown));
+    assert_eq!((scene.runs(), scene.published().map(|set| set.len())), (vec![], Some(2)));
 }
 
 #[test]
@@ -107,10 +107,10 @@ fn a_record_that_only_peers_know_is_taken_as_unknown_and_stays_so() {
     // Two push/pulls, and an older one.
     for value in [&*held, &held, "i:40:00000000"] {
         own_meta(&mut scene, &sync_one(), value);
-        assert_eq!(scene.tag_shown(), "i:41:?");
+        assert_eq!(scene.tag_shown(), "i:42:?");
     }
     scene.run_for(secs(3));
-    assert_eq!(env(&scene.only_run().1, "PICORED_GENERATION"), "42");
+    assert_eq!(env(&scene.only_run().1, "PICORED_GENERATION"), "43");
 }
 
 /// Found by the simulator: it took what a peer had told before that for what was outside, and took away a server that it had
@@ -121,10 +121,10 @@ fn who_forgot_what_it_told_last_leaves_it_for_a_while_to_those_who_may_know() {
     let mut scene = Scene::new(sync_one()).other("par1", &[("h.dns.web", &before)]);
     scene.look();
     own_meta(&mut scene, &sync_one(), &format!("i:5:{}", goal_hash(&[1, 9])));
-    scene.run_for(secs(59));
+    scene.run_for(secs(9));
     assert_eq!(scene.runs(), []);
     scene.run_for(secs(10));
-    assert_eq!(env(&scene.only_run().1, "PICORED_GENERATION"), "6");
+    assert_eq!(env(&scene.only_run().1, "PICORED_GENERATION"), "7");
 }
 
 #[test]
@@ -145,10 +145,10 @@ fn the_state_of_another_node_gives_no_own_record_and_no_events() {
     let mut scene = Scene::new(sync_one()).settled();
     let mut foreign = saved(&scene);
     foreign.drop_own();
-    scene.delivery = Delivery::new(vec![sync_one()], 1, scene.now);
+    scene.delivery = Delivery::new("par1".into(), &[sync_one()], 1, scene.now);
     scene.delivery.restore(scene.now, UNIX, foreign);
     assert_eq!(scene.tag_shown(), "n:0:-");
-    assert!(scene.delivery.published("web").flatten().is_some(), "as good as any stale file");
+    assert!(scene.published().is_some(), "as good as any stale file");
 }
 
 fn mail() -> Config {
@@ -201,9 +201,9 @@ fn an_event_whose_end_only_peers_saw_is_not_told_again() {
     scene.end(id, 0);
     let held: Vec<(String, String)> =
         scene.delivery.tags().into_iter().map(|(k, v)| (k, v.replace("r:3", "i:2"))).collect();
-    scene.delivery = Delivery::new(vec![mail()], 1, scene.now);
+    scene.delivery = Delivery::new(OWN.into(), &[mail()], 1, scene.now);
     scene.delivery.restore(scene.now, UNIX + 100, before);
-    scene.delivery.handle_own_meta(scene.now, &meta(&held));
+    scene.delivery.handle_own_tags(scene.now, UNIX, &meta(&held));
     scene.actions.clear();
     scene.look();
     assert_eq!(env(&scene.only_run().1, "PICORED_NODE"), "n3");

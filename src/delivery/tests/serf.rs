@@ -417,13 +417,13 @@ fn the_own_leave_is_told_and_waited_for_but_not_where_one_node_tells_for_all() {
         happen(&mut scene, &[(Join, OWN)]);
         assert_eq!(calls(&mut scene).len(), 1);
         scene.delivery.leave();
-        assert!(!scene.delivery.is_waiting());
+        assert!(!scene.delivery.has_last_events());
         happen(&mut scene, &[(Leave, OWN)]);
-        assert_eq!(scene.delivery.is_waiting(), place != Place::One);
+        assert_eq!(scene.delivery.has_last_events(), place != Place::One);
         scene.run_for(secs(1));
         let runs = scene.runs();
         assert_eq!(runs.len(), usize::from(place != Place::One));
-        assert!(!scene.delivery.is_waiting());
+        assert!(!scene.delivery.has_last_events());
         assert_eq!(scene.delivery.is_running(), place != Place::One);
     }
 }
@@ -433,9 +433,9 @@ fn nothing_is_told_after_stop() {
     let mut scene = scene();
     happen(&mut scene, &[(Join, "a")]);
     scene.delivery.leave();
-    assert!(scene.delivery.is_waiting());
+    assert!(scene.delivery.has_last_events());
     scene.delivery.stop();
-    assert!(!scene.delivery.is_waiting());
+    assert!(!scene.delivery.has_last_events());
     scene.run_for(secs(60));
     assert_eq!(scene.runs(), []);
 }

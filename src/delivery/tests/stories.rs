@@ -37,8 +37,13 @@ struct Node {
 impl Net {
     fn new() -> Self {
         let blank = meta(&[("h.dns.web".into(), "n:0:-".into())]);
-        let node = |seed| Node {
-            delivery: Some(Delivery::new(vec![sync_one()], seed, Instant::ZERO)),
+        let node = |seed: u64| Node {
+            delivery: Some(Delivery::new(
+                NODES[seed as usize - 1].into(),
+                &[sync_one()],
+                seed,
+                Instant::ZERO,
+            )),
             goal: vec![1, 2, 3],
             sees: vec![(true, blank.clone()); 3],
             shown: vec![blank.clone(); LATE],
@@ -70,9 +75,9 @@ impl Net {
 
     /// Of the two, who acts once the runner is gone.
     fn heir(others: [usize; 2]) -> [usize; 2] {
-        let blank = record::Record { state: record::State::Able, lc: 0, told: record::Told::Nothing };
+        let blank = Tag { state: Availability::Idle, number: 0, hash: Hash::Nothing };
         let [a, b] = others;
-        match record::runner("dns", others.map(|n| (NODES[n], blank)).into_iter()) == Some(NODES[a]) {
+        match tag::runner("dns", others.map(|n| (NODES[n], blank)).into_iter()) == Some(NODES[a]) {
             true => [a, b],
             false => [b, a],
         }
@@ -116,15 +121,30 @@ impl Net {
         let Some(delivery) = &mut node.delivery else { return };
         core::mem::swap(&mut scene.delivery, delivery);
         (scene.now, scene.goal) = (self.now, Some(node.goal.clone()));
-        scene.look_as(NODES[index]);
+        scene.look();
         core::mem::swap(&mut scene.delivery, delivery);
-        node.saved = delivery.saved(self.now, UNIX);
-        node.shown.push(meta(&delivery.tags()));
+        node.saved = delivery.saved();
+        node.shown.push(meta_of(delivery));
         node.shown.remove(0);
+        if let Some(name) = scene.asked_peer() {
+            self.fetch(index, &name);
+        }
+        let node = &mut self.nodes[index];
         for (id, run) in scene.runs() {
             self.started.push((index, env(&run, "PICORED_REASON").into()));
             node.runs.push((Some(id), run, self.now + self.takes));
         }
+    }
+
+    fn fetch(&mut self, index: usize, name: &str) {
+        let peer = NODES.iter().position(|node| *node == name).expect("a node");
+        let cut = self.cut.contains(&(index, peer)) || self.cut.contains(&(peer, index));
+        let answer = self.nodes[peer].delivery.as_ref().filter(|_| !cut).map(Delivery::shared_records);
+        self.nodes[index].delivery.as_mut().expect("running").handle_records(
+            self.now,
+            name,
+            answer.as_deref(),
+        );
     }
 
     fn end_runs(&mut self, index: usize) {
@@ -158,11 +178,11 @@ impl Net {
 
     /// It is back. What peers hold of it comes with the first push/pull, a second later.
     fn restart(&mut self, index: usize, with_state: bool) {
-        let mut delivery = Delivery::new(vec![sync_one()], 9, self.now);
+        let mut delivery = Delivery::new(NODES[index].into(), &[sync_one()], 9, self.now);
         if with_state {
             delivery.restore(self.now, UNIX, self.nodes[index].saved.clone());
         }
-        self.nodes[index].shown = vec![meta(&delivery.tags()); LATE];
+        self.nodes[index].shown = vec![meta_of(&delivery); LATE];
         self.nodes[index].delivery = Some(delivery);
         let held: Vec<Box<[u8]>> =
             (0..3).filter(|&n| n != index).map(|n| self.nodes[n].sees[index].1.clone()).collect();
@@ -170,7 +190,7 @@ impl Net {
         self.run_for(1);
         for meta in held {
             let delivery = self.nodes[index].delivery.as_mut().expect("running");
-            delivery.handle_own_meta(self.now, &meta);
+            delivery.handle_own_tags(self.now, UNIX, &meta);
         }
     }
 
@@ -260,8 +280,8 @@ fn after_an_overlap_with_different_sets_one_more_run_follows_whoever_ended_last(
         net.run_for(120);
         assert_eq!(net.started, [(greatest, "resync".to_string())], "first: {first}");
         assert!(net.is_right(goal));
-        assert!(!format!("{:?}", net.nodes[b].saved).contains("repeat: true"), "cleared");
-        assert!(!format!("{:?}", net.nodes[a].saved).contains("repeat: true"), "cleared everywhere");
+        assert!(net.nodes[b].saved.handlers[0].jobs[0].record.certain);
+        assert_eq!(net.nodes[a].saved, net.nodes[b].saved);
     }
 }
 

@@ -1,6 +1,5 @@
 //! Gates 1 to 4: whether this node may act at all.
 
-use crate::saved::Part;
 use std::rc::Rc;
 
 use super::*;
@@ -252,11 +251,11 @@ fn the_electorate_outlives_a_restart() {
     scene.sees(0, "ABC");
     scene.sees(60, "ABC");
     let text = serde_json::to_string(&scene.electorate.saved()).expect("JSON");
-    let saved = Saved::read(Part(&serde_json::from_str(&text).expect("JSON"))).expect("as it was written");
+    let saved = serde_json::from_str(&text).expect("as it was written");
     let mut again = Scene { electorate: Electorate::restore(saved), ..Scene::default() };
     let votes = again.sees(0, "A");
     assert_eq!((votes.alive, votes.voters, votes.unseen), (1, 3, None));
-    assert_eq!(Saved::read(Part(&serde_json::json!({}))).expect("an older file"), Saved::default());
+    assert_eq!(serde_json::from_str::<Saved>("{}").expect("an older file"), Saved::default());
 }
 
 /// Goal: the last to leave, whose file once named nobody, is not frozen for good.
@@ -269,7 +268,7 @@ fn who_leaves_keeps_its_own_vote_for_its_next_life() {
     scene.sees(101, "A-b-c");
     assert_eq!(scene.counts(102, "-A-b-c"), (1, 1));
     let saved = scene.electorate.saved();
-    assert_eq!(saved.voters, Some(vec!["a".into()]));
+    assert_eq!(saved.voters, Some(Rc::new(vec!["a".into()])));
     let mut again = Scene { electorate: Electorate::restore(saved), ..Scene::default() };
     assert!(again.sees(0, "A").has_majority());
 }
@@ -277,8 +276,8 @@ fn who_leaves_keeps_its_own_vote_for_its_next_life() {
 #[test]
 fn a_file_that_names_nobody_or_not_this_node_gives_it_a_vote_all_the_same() {
     let of = |names: &[&str]| {
-        let voters = Some(names.iter().map(|&name| name.into()).collect());
-        let electorate = Electorate::restore(Saved { voters, seen: Vec::new() });
+        let voters = Some(Rc::new(names.iter().map(|&name| name.into()).collect()));
+        let electorate = Electorate::restore(Saved { voters, seen: Rc::default() });
         Scene { electorate, expected: vec!["b".into()], ..Scene::default() }
     };
     assert_eq!(of(&[]).counts(0, "A"), (1, 2), "as at a first start");
@@ -422,7 +421,7 @@ fn names_that_come_and_go_before_the_first_record_are_not_remembered_but_expecte
         scene.sees(now as u64, &format!("A{other}"));
     }
     let seen = scene.electorate.saved().seen;
-    assert_eq!(seen.iter().map(|name| &*name.0).collect::<Vec<_>>(), ["a", "w", "x", "y"]);
+    assert_eq!(seen.iter().map(|name| &**name).collect::<Vec<_>>(), ["a", "w", "x", "y"]);
     let votes = scene.sees(100, "A");
     assert_eq!(votes.unseen, None, "x and y were there");
 }

@@ -1,0 +1,212 @@
+//! Computes the decision of every job from its record, and logs how the apps' decisions change.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::agent::gates::endpoints::probe_result;
+use crate::agent::{Agent, OwnApp, news};
+use crate::delivery::{AppDecision, Job};
+use crate::membership::State;
+use crate::safety::addresses::{self, Address, Addresses, difference, has_instance, union};
+use crate::safety::decide::{Facts, decide, withdrawal};
+use crate::safety::max_remove::History;
+use crate::safety::{Decision, Reason};
+use crate::time::{Instant, earliest};
+use crate::view::{self, Instance};
+
+/// The max_remove history of each of an app's jobs, by handler.
+pub type Histories = BTreeMap<Box<str>, History>;
+
+impl Agent {
+    pub(super) fn decide_sets(&mut self, now: Instant) {
+        self.situations.clear();
+        for index in 0..self.apps.len() {
+            let mut histories = core::mem::take(&mut self.apps[index].removals);
+            let app = self.decide_app(now, &self.apps[index], &mut histories);
+            self.apps[index].removals = histories;
+            self.log_decision(now, index, &app);
+            self.situations.push(app);
+        }
+        // Keep members that are still published, however long ago they failed.
+        let sets = self.apps.iter().filter_map(|own| own.published(&self.delivery)).collect::<Vec<_>>();
+        self.membership
+            .set_kept(sets.iter().flat_map(|set| set.iter()).map(|address| address.node.clone()).collect());
+    }
+
+    fn decide_app(&self, now: Instant, own: &OwnApp, histories: &mut Histories) -> AppDecision {
+        let name = &own.app.config().name;
+        let instances = view::instances(name, self.membership.members());
+        let (mut before, mut by_handler) = (core::mem::take(histories), Vec::new());
+        for (config, job) in self.delivery.jobs_of(name) {
+            let mut decision = self.decide_job(now, own, &instances, Some(job));
+            // `sync --force` skips the rule, which also clears the history.
+            if let Some(percent) = self.gates.config.max_remove.filter(|_| !job.is_forced(now))
+                && let Some(published) =
+                    self.without_forgotten(now, &instances, job.record().published.clone())
+            {
+                let mut history = before.remove(&config.name).unwrap_or_default();
+                history.limit(now, percent, &published, &mut decision);
+                histories.insert(config.name.clone(), history);
+            }
+            by_handler.push((config.name.clone(), decision));
+        }
+        let overall = by_handler.iter().map(|(_, decision)| decision.clone()).reduce(combine);
+        AppDecision {
+            name: name.clone(),
+            held: own.is_silent().then(|| Reason::NoVerdictHere { app: name.clone() }),
+            overall: overall.unwrap_or_else(|| self.decide_job(now, own, &instances, None)),
+            by_handler,
+            instances,
+            why: own.app.has_instance().then(|| (self.identity.node.clone(), own.app.summary(now))),
+            verified: Vec::new(),
+        }
+    }
+
+    /// Without a job, the decision only serves `status` and the log.
+    fn decide_job(&self, now: Instant, own: &OwnApp, all: &[Instance], job: Option<&Job>) -> Decision {
+        let published = job.map_or(own.logged.desired.clone(), |job| job.record().possibly_published());
+        let published = self.without_forgotten(now, all, published);
+        let private = self.private_instances(own, all, published.as_deref());
+        let public: Vec<Instance>;
+        let instances = if private.is_empty() {
+            all
+        } else {
+            public = all.iter().filter(|instance| !private.contains(instance)).cloned().collect();
+            &public
+        };
+        let awaits_checks = published.is_none() && !job.is_some_and(|job| job.is_manual(now));
+        if let Some(instance) = instances.iter().find(|instance| awaits_checks && instance.awaits_check()) {
+            return Decision {
+                guard: Some(Reason::NoVerdictThere { node: instance.node.clone() }),
+                ..Decision::default()
+            };
+        }
+        let facts = Facts {
+            now,
+            instances,
+            published: published.as_deref(),
+            policy: &own.policy,
+            node_down_after: self.gates.config.node_down_after,
+            probe: &|instance| probe_result(&self.gates.tries, own, instance),
+        };
+        let mut decision = decide(&facts);
+        if decision.desired == published {
+            decision.desired.clone_from(&published); // shares the allocation
+        }
+        if let Some(job) = job.filter(|_| self.gates.may_withdraw) {
+            // Not the doubtful addresses: two nodes that withdraw at once would keep adding each other again.
+            let published = job.record().published.as_deref();
+            decision.withdrawal = withdrawal(&Facts { published, ..facts }, &self.identity.node);
+        }
+        if let (Some(published), Some(desired)) = (&published, &decision.desired) {
+            decision.stranger = self.stranger(all, &difference(published, desired));
+        }
+        hold_private(&mut decision, &private);
+        decision
+    }
+
+    /// The Stranger rule. A record from a peer can name servers that this node has never seen alive. This node may remove
+    /// one such server if it is known to have failed, as when it replaces that server. Several may be the other side of a
+    /// partition, and of a server that is not even a member it knows nothing.
+    fn stranger(&self, instances: &[Instance], removed: &[Address]) -> Option<Rc<str>> {
+        let is_taken_over =
+            |addr| instances.iter().any(|it| it.member.is_running() && it.addrs.contains(addr));
+        let mut failed = None;
+        for Address { node, .. } in
+            removed.iter().filter(|it| !it.node.is_empty() && !is_taken_over(&it.addr))
+        {
+            let Some(member) = self.membership.member(node) else { return Some(node.clone()) };
+            let is_unseen = member.state == State::Dead && !self.gates.electorate.was_seen_alive(node);
+            if is_unseen && *failed.get_or_insert(node) != node {
+                return Some(node.clone());
+            }
+        }
+        None
+    }
+
+    /// No rule keeps the address of a forgotten node, unless another member has it now.
+    fn without_forgotten(
+        &self,
+        now: Instant,
+        instances: &[Instance],
+        set: Option<Addresses>,
+    ) -> Option<Addresses> {
+        let stays = |it: &Address| {
+            !self.membership.is_forgotten(now, &it.node)
+                || instances.iter().any(|other| other.addrs.contains(&it.addr))
+        };
+        set.map(|set| {
+            if set.iter().all(stays) { set } else { set.iter().filter(|it| stays(it)).cloned().collect() }
+        })
+    }
+
+    /// The instances whose private address must not be published; see [`view::unset`].
+    fn private_instances<'a>(
+        &self,
+        own: &OwnApp,
+        all: &'a [Instance],
+        published: Option<&[Address]>,
+    ) -> Vec<&'a Instance> {
+        let unset = view::unset(&own.app.config().name, all, self.membership.members());
+        let is_private = |instance: &&Instance| {
+            let found = unset.iter().find(|unset| unset.node == instance.node);
+            found.is_some_and(|unset| unset.is_sure || !has_instance(published.unwrap_or_default(), instance))
+        };
+        all.iter().filter(is_private).collect()
+    }
+
+    fn log_decision(&mut self, now: Instant, index: usize, app: &AppDecision) {
+        let (logged, new) = (&mut self.apps[index].logged, &app.overall);
+        let mut events = Vec::new();
+        // While this node may not act, its desired set has no effect.
+        if self.may_act.is_ok() {
+            if core::mem::replace(&mut logged.guard, new.guard.clone()) != new.guard {
+                events.push(news::of_guard(now, &app.name, new.guard.as_ref()));
+            }
+            if let Some(desired) = &new.desired
+                && logged.desired.replace(desired.clone()) != new.desired
+            {
+                events.push(news::published(now, &app.name, desired));
+                self.dirty |= app.by_handler.is_empty(); // it now counts as published
+            }
+        }
+        for held in &new.held {
+            if let Reason::StillServes { node } = &held.1
+                && logged.held.iter().all(|(_, reason)| *reason != held.1)
+            {
+                events.push(news::still_serves(now, &app.name, node));
+                logged.held.push(held.clone());
+            }
+        }
+        logged.held.retain(|held| new.held.contains(held));
+        events.into_iter().for_each(|event| self.tell(event));
+    }
+
+    /// When the first hold ends.
+    pub(super) fn hold_deadline(&self) -> Option<Instant> {
+        let of_jobs =
+            self.situations.iter().flat_map(|app| &app.by_handler).map(|(_, decision)| decision.until);
+        earliest(of_jobs.chain(self.situations.iter().map(|app| app.overall.until)))
+    }
+}
+
+/// Explains why healthy instances with a private address are left out.
+fn hold_private(decision: &mut Decision, private: &[&Instance]) {
+    for instance in private.iter().filter(|instance| instance.is_good()) {
+        let reason = Reason::PrivateAddress { node: instance.node.clone() };
+        decision.held.extend(addresses::of(instance).map(|address| (address, reason.clone())));
+        decision.guard.get_or_insert(reason);
+    }
+}
+
+/// An address is desired if any handler should publish it.
+fn combine(first: Decision, second: Decision) -> Decision {
+    let desired = match (&first.desired, &second.desired) {
+        (Some(a), Some(b)) if a != b => Some(union(a, b).into()),
+        (Some(_), Some(_)) => first.desired,
+        (None, Some(_)) => return second,
+        (_, None) => return first,
+    };
+    let (guard, until) = (first.guard.or(second.guard), earliest([first.until, second.until]));
+    Decision { desired, guard, held: [first.held, second.held].concat(), until, ..Decision::default() }
+}

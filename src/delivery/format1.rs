@@ -1,0 +1,111 @@
+//! Reads the handlers' part of a state file of format 1 (picored 0.1). The other parts are the same in format 2.
+
+use std::rc::Rc;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::record::{Record, RunEntry, hash};
+use super::saved::{Saved, SavedEvent, SavedHandler, SavedJob, SavedQueue};
+use super::tag::{Hash, Tag};
+use crate::safety::addresses::{Address, sorted};
+
+#[derive(Deserialize)]
+struct Handler {
+    name: Box<str>,
+    #[serde(default)]
+    kind: Box<str>,
+    #[serde(default)]
+    jobs: Vec<Job>,
+    queue: Option<Queue>,
+}
+
+#[derive(Deserialize)]
+struct Job {
+    app: Box<str>,
+    record: Runs,
+    /// The published set, and the number of the run that published it.
+    outside: Option<Vec<Address>>,
+    #[serde(default)]
+    outside_lc: u32,
+    told_with: Option<u32>,
+    #[serde(default)]
+    round: Vec<Address>,
+}
+
+#[derive(Deserialize)]
+struct Queue {
+    record: Runs,
+    events: Vec<SavedEvent>,
+}
+
+#[derive(Deserialize)]
+struct Runs {
+    /// This node's tag.
+    own: Box<str>,
+    running_since: Option<u64>,
+    /// The number, node and hash of the newest run.
+    greatest: Option<(u32, Rc<str>, Box<str>)>,
+    /// Two runs overlapped.
+    #[serde(default)]
+    repeat: bool,
+}
+
+/// `node` is the node that wrote the file.
+pub fn read(delivery: &Value, node: &str) -> serde_json::Result<Saved> {
+    let convert = |old: Handler| SavedHandler {
+        name: old.name,
+        kind: old.kind,
+        jobs: old.jobs.into_iter().map(|job| job.convert(node)).collect(),
+        queue: old.queue.map(Queue::convert),
+    };
+    let handlers = Option::<Vec<Handler>>::deserialize(&delivery["handlers"])?;
+    Ok(Saved { handlers: handlers.into_iter().flatten().map(convert).collect() })
+}
+
+impl Job {
+    fn convert(self, node: &str) -> SavedJob {
+        let published = self.outside.map(|set| sorted(set).into());
+        let mut record = Record { published, generation: self.outside_lc, ..Record::default() };
+        if self.record.own().number > 0 {
+            record.add_run(&node.into(), self.record.own());
+        }
+        if let Some((number, node, text)) = &self.record.greatest {
+            let run = RunEntry { number: *number, hash: Hash::parse(text).and_then(Hash::value) };
+            record.add_run(node, run);
+            record.known_below = run.number;
+            let matches = record.published.as_deref().is_some_and(|set| run.hash == Some(hash(set)));
+            record.certain = matches && !self.record.repeat;
+        }
+        let running_since = self.record.running_since;
+        SavedJob {
+            app: self.app,
+            record,
+            running_since,
+            settings: self.told_with,
+            repeat: sorted(self.round),
+        }
+    }
+}
+
+impl Queue {
+    fn convert(self) -> SavedQueue {
+        let RunEntry { number, hash: delivered } = self.record.own();
+        let greatest = self.record.greatest.map_or(0, |(number, ..)| number);
+        SavedQueue {
+            number,
+            greatest,
+            delivered,
+            running_since: self.record.running_since,
+            events: self.events,
+        }
+    }
+}
+
+impl Runs {
+    fn own(&self) -> RunEntry {
+        Tag::parse(&self.own)
+            .map(|tag| RunEntry { number: tag.number, hash: tag.hash.value() })
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,110 @@
+//! The output of `delivery`: actions for the agent, reports for the log, and the status of handlers.
+
+use core::net::IpAddr;
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::config::Config;
+use super::run::Run;
+use super::waiting::Waiting;
+use crate::check::attempt::Exit;
+use crate::time::Instant;
+
+pub type RunId = u32;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    /// Start the program, and call `handle_exit` when it has ended.
+    Run { id: RunId, run: Box<Run> },
+    /// Send the signal to the run's process group.
+    Signal { id: RunId, signal: Signal },
+    /// Probe the endpoints of the app's failed members. Probes that began before `since` do not count.
+    Verify { app: Box<str>, since: Instant },
+    /// Ask the member for its records, and call `handle_records` with the result.
+    FetchRecords { node: Rc<str> },
+    /// Log it.
+    Report(Report),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signal {
+    Term,
+    Kill,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    pub handler: Box<str>,
+    pub app: Option<Box<str>>,
+    pub what: ReportKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReportKind {
+    Started {
+        reason: &'static str,
+        attempt: u32,
+        publish: Vec<IpAddr>,
+    },
+    Succeeded {
+        took: Duration,
+        last_line: Box<str>,
+    },
+    Failed {
+        exit: Exit,
+        output: Box<str>,
+        retry_in: Option<Duration>,
+    },
+    TimedOut {
+        after: Duration,
+    },
+    /// This node leaves the handler to others until then; `None` means until a reload.
+    Paused {
+        until: Option<Instant>,
+    },
+    /// The handler gave up here, or has failed on all nodes.
+    Failing,
+    /// Events were dropped because the queue was full or they were too old.
+    Dropped {
+        count: usize,
+    },
+    Waits(Waiting),
+    /// A run on that node overlapped another run, so one more follows.
+    Overlapped {
+        with: Rc<str>,
+    },
+    /// That node, the runner, keeps publishing another set than this node would.
+    Differs {
+        with: Box<str>,
+    },
+}
+
+/// One job or queue, for `status`.
+#[derive(Clone, Debug)]
+pub struct HandlerStatus<'a> {
+    pub config: &'a Config,
+    /// `None` for `event` and `serf` handlers.
+    pub app: Option<&'a str>,
+    /// `None` if no node can run it, or if every node does (`all`, `self`).
+    pub runner: Option<Box<str>>,
+    /// `idle`, `debouncing`, `running`, `stuck`, `backoff`, `waiting` or `stands back`.
+    pub phase: &'static str,
+    pub waiting: Option<&'a Waiting>,
+    pub last: Option<LastRun>,
+    pub failures_in_a_row: u32,
+    /// See [`ReportKind::Differs`].
+    pub differs_since: Option<Instant>,
+    /// After a fatal exit code or three failures in a row.
+    pub gave_up: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LastRun {
+    pub started: Instant,
+    /// `None` while it is running.
+    pub ended: Option<Instant>,
+    pub exit: Option<Exit>,
+    /// It exited with 0 before its timeout.
+    pub ok: bool,
+    pub output: Box<str>,
+}

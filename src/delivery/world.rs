@@ -1,0 +1,105 @@
+//! The input of `delivery`: the cluster as the agent sees it, and the decisions of the safety rules.
+
+use core::net::IpAddr;
+use std::rc::Rc;
+
+use super::config::{EventKind, Place};
+use crate::check::AppState;
+use crate::membership::Member;
+use crate::safety::addresses::{self, Address};
+use crate::safety::{Decision, Reason};
+use crate::time::Instant;
+use crate::view::Instance;
+
+pub struct World<'a> {
+    pub node: &'a str,
+    pub cluster: &'a str,
+    /// Seconds since 1970; 0 if unknown.
+    pub unix_now: u64,
+    /// All members, including this node.
+    pub members: &'a [&'a Member],
+    pub apps: &'a [AppDecision],
+    /// The result of the node rules: settle, self-check, witness and quorum.
+    pub may_act: Result<(), Reason>,
+    /// A voter that was never seen alive.
+    pub unseen: Option<&'a str>,
+    /// How many witnesses answer, such as `2/3`; empty without witnesses.
+    pub witness: &'a str,
+}
+
+/// One app of this node's configuration. The agent computes it anew in each pass.
+#[derive(Clone, Debug)]
+pub struct AppDecision {
+    pub name: Box<str>,
+    pub instances: Vec<Instance>,
+    /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
+    pub held: Option<Reason>,
+    /// Each handler has its own record, and therefore its own decision.
+    pub by_handler: Vec<(Box<str>, Decision)>,
+    /// All handlers' decisions together, for `status` and the log.
+    pub overall: Decision,
+    /// The explanation of a node's check result. It is only known for this node.
+    pub why: Option<(Rc<str>, String)>,
+    pub verified: Vec<Verified>,
+}
+
+/// The last probe of a failed member's public endpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verified {
+    pub node: Rc<str>,
+    /// When it began and ended; `None` if none has ended yet.
+    pub last: Option<(Instant, Instant)>,
+    pub answered: bool,
+    /// When a later probe began that this machine could not send. Such a member stays published and delays no run.
+    pub untried: Option<Instant>,
+}
+
+/// An event for `event` handlers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Occurrence {
+    pub kind: EventKind,
+    /// `None` for node events.
+    pub app: Option<Box<str>>,
+    pub node: Rc<str>,
+    pub addrs: Vec<IpAddr>,
+    /// Node events have `up` for a join and `down` otherwise.
+    pub state: AppState,
+    /// The incarnation of `node`.
+    pub incarnation: u32,
+}
+
+impl<'a> World<'a> {
+    /// Whether the node rules allow a handler with this `where` to run. Alerts need no quorum.
+    pub(super) fn allows(&self, place: Place) -> Result<(), &Reason> {
+        match &self.may_act {
+            Err(reason) if place == Place::OnePerSide && reason.is_quorum() => Ok(()),
+            may_act => may_act.as_ref().copied(),
+        }
+    }
+
+    pub(super) fn others(&self) -> impl Iterator<Item = &'a Member> {
+        self.members.iter().copied().filter(|member| *member.name != *self.node)
+    }
+
+    pub(super) fn member(&self, node: &str) -> Option<&'a Member> {
+        self.members.iter().copied().find(|member| *member.name == *node)
+    }
+
+    pub(super) fn app(&self, name: &str) -> Option<&'a AppDecision> {
+        self.apps.iter().find(|app| *app.name == *name)
+    }
+}
+
+impl AppDecision {
+    pub fn decision_for(&self, handler: &str) -> &Decision {
+        let found = self.by_handler.iter().find(|(name, _)| **name == *handler);
+        found.map_or(&self.overall, |(_, decision)| decision)
+    }
+
+    /// The addresses of the instances that match `filter`.
+    pub fn addresses(&self, filter: impl Fn(&Instance) -> bool) -> Vec<Address> {
+        addresses::sorted(
+            self.instances.iter().filter(|instance| filter(instance)).flat_map(addresses::of).collect(),
+        )
+    }
+}

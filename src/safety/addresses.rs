@@ -1,0 +1,59 @@
+//! Sets of published addresses. A set is a slice that is sorted by address and has no address twice.
+
+use core::net::IpAddr;
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::view::Instance;
+
+/// An address and the node that it belongs to. A fallback address has an empty node name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "(IpAddr, Rc<str>)", into = "(IpAddr, Rc<str>)")]
+pub struct Address {
+    pub addr: IpAddr,
+    pub node: Rc<str>,
+}
+
+/// A shared set. The published and the desired set are usually the same allocation.
+pub type Addresses = Rc<[Address]>;
+
+/// Makes a set. Of two entries with the same address, the first stays.
+pub fn sorted(mut addresses: Vec<Address>) -> Vec<Address> {
+    addresses.sort_by_key(|address| address.addr);
+    addresses.dedup_by_key(|address| address.addr);
+    addresses
+}
+
+pub fn of(instance: &Instance) -> impl Iterator<Item = Address> {
+    instance.addrs.iter().map(|&addr| Address { addr, node: instance.node.clone() })
+}
+
+pub fn contains(set: &[Address], addr: IpAddr) -> bool {
+    set.binary_search_by_key(&addr, |address| address.addr).is_ok()
+}
+
+/// Whether the set has any address of `instance`.
+pub fn has_instance(set: &[Address], instance: &Instance) -> bool {
+    instance.addrs.iter().any(|&addr| contains(set, addr))
+}
+
+pub fn union(first: &[Address], second: &[Address]) -> Vec<Address> {
+    sorted([first, second].concat())
+}
+
+pub fn difference(set: &[Address], without: &[Address]) -> Vec<Address> {
+    set.iter().filter(|address| !contains(without, address.addr)).cloned().collect()
+}
+
+impl From<(IpAddr, Rc<str>)> for Address {
+    fn from((addr, node): (IpAddr, Rc<str>)) -> Self {
+        Self { addr, node }
+    }
+}
+
+impl From<Address> for (IpAddr, Rc<str>) {
+    fn from(address: Address) -> Self {
+        (address.addr, address.node)
+    }
+}

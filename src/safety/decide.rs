@@ -1,0 +1,206 @@
+//! Computes the desired set of one app: the verify and hold rules for each address, then min_up for the whole set.
+//!
+//! Below `min_up` nothing is removed, not even the address of a node that left, unless `all_down` is `empty` or a list.
+
+use core::time::Duration;
+
+use super::addresses::{self, Address, Addresses, contains, has_instance, sorted, union};
+use super::{AllDown, AppPolicy, Decision, MinUp, Reason};
+use crate::check::AppState;
+use crate::membership::State;
+use crate::time::{Instant, earliest};
+use crate::view::Instance;
+
+/// Everything that a decision depends on.
+#[derive(Clone, Copy)]
+pub struct Facts<'a> {
+    pub now: Instant,
+    pub instances: &'a [Instance],
+    /// The addresses that may be published now; `None` if unknown.
+    pub published: Option<&'a [Address]>,
+    pub policy: &'a AppPolicy,
+    pub node_down_after: Duration,
+    /// The result of probing a failed member's public endpoint.
+    pub probe: &'a dyn Fn(&Instance) -> Probe,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Probe {
+    Pending,
+    Answered,
+    /// No address answered, or the app has nothing to probe.
+    Failed,
+}
+
+/// What should happen to one instance's addresses.
+#[derive(Clone, Debug)]
+enum Choice {
+    Remove,
+    /// Leave them as they are, for this reason and at most until then.
+    Hold(Reason, Option<Instant>),
+    Publish,
+}
+
+pub fn decide(facts: &Facts<'_>) -> Decision {
+    let (set, mut decision) = facts.each_address();
+    let (good, needed) = (facts.count_good(&set), facts.policy.min_up.of(facts.instances));
+    (decision.desired, decision.guard) = if good >= needed {
+        let mut reasons = decision.held.iter().map(|(_, reason)| reason);
+        (Some(set.into()), reasons.find(|reason| !reason.guard().is_empty()).cloned())
+    } else {
+        let (desired, guard) = facts.below_min_up(&set, &decision.held, good, needed);
+        (desired.map(Into::into), Some(guard))
+    };
+    decision
+}
+
+/// `withdraw_self`: the published set without the addresses of `me`, if it has any and enough good ones remain.
+pub fn withdrawal(facts: &Facts<'_>, me: &str) -> Option<Addresses> {
+    let own = facts.instances.iter().find(|instance| *instance.node == *me);
+    let is_own = |it: &Address| *it.node == *me || own.is_some_and(|own| own.addrs.contains(&it.addr));
+    let published = facts.published?;
+    let rest: Addresses = published.iter().filter(|address| !is_own(address)).cloned().collect();
+    let is_enough = !rest.is_empty() && facts.count_good(&rest) >= facts.policy.min_up.of(facts.instances);
+    (rest.len() < published.len() && is_enough).then_some(rest)
+}
+
+impl Facts<'_> {
+    /// Returns the set before min_up, and a decision that so far lists only the held addresses.
+    fn each_address(&self) -> (Vec<Address>, Decision) {
+        let (mut set, mut decision) = (Vec::new(), Decision::default());
+        for (address, instance, choice) in choices(self.instances, |instance| self.choose(instance)) {
+            match choice {
+                Choice::Publish => set.push(address),
+                Choice::Remove => {}
+                Choice::Hold(reason, until) => {
+                    // If the published set is unknown, assume that it has every server that was up.
+                    let stays =
+                        self.published.map_or(instance.app == AppState::Up, |it| contains(it, address.addr));
+                    if stays {
+                        set.push(address.clone());
+                    }
+                    if stays || instance.member.is_running() {
+                        decision.held.push((address, reason));
+                    }
+                    decision.until = earliest([decision.until, until]);
+                }
+            }
+        }
+        (set, decision)
+    }
+
+    fn choose(&self, instance: &Instance) -> Choice {
+        match (instance.member, instance.effective()) {
+            (State::Alive | State::Suspect, AppState::Up) => self.choose_up(instance),
+            (State::Alive | State::Suspect, AppState::Unknown) => {
+                Choice::Hold(Reason::NoVerdictYet { node: instance.node.clone() }, None)
+            }
+            (State::Dead, AppState::Up | AppState::Unknown) => self.choose_failed(instance),
+            _ => Choice::Remove,
+        }
+    }
+
+    /// A member that has returned from a failure is added only after `hold_up`.
+    fn choose_up(&self, instance: &Instance) -> Choice {
+        // If the published set is unknown, holding the address back might remove it.
+        let is_unpublished = || self.published.is_some_and(|set| !has_instance(set, instance));
+        match instance.returned.map(|at| at + self.policy.hold_up) {
+            Some(until) if until > self.now && is_unpublished() => {
+                Choice::Hold(Reason::JustBack { node: instance.node.clone() }, Some(until))
+            }
+            _ => Choice::Publish,
+        }
+    }
+
+    /// A failed member is removed only after `node_down_after`, and only if its app does not answer either.
+    fn choose_failed(&self, instance: &Instance) -> Choice {
+        let (node, down_at) = (instance.node.clone(), instance.since + self.node_down_after);
+        match (self.probe)(instance) {
+            Probe::Answered => Choice::Hold(Reason::StillServes { node }, None),
+            _ if down_at > self.now => Choice::Hold(Reason::JustFailed { node }, Some(down_at)),
+            Probe::Pending => Choice::Hold(Reason::NotTried { node }, None),
+            Probe::Failed => Choice::Remove,
+        }
+    }
+
+    /// Whether it counts for `min_up`: alive and up, or failed but still answering.
+    fn is_good(&self, instance: &Instance) -> bool {
+        instance.is_good() || (instance.may_still_serve() && (self.probe)(instance) == Probe::Answered)
+    }
+
+    fn count_good(&self, set: &[Address]) -> usize {
+        self.instances.iter().filter(|instance| self.is_good(instance) && has_instance(set, instance)).count()
+    }
+
+    /// The min_up rule: `all_down` says what to publish when too few instances are good.
+    fn below_min_up(
+        &self,
+        set: &[Address],
+        held: &[(Address, Reason)],
+        good: usize,
+        needed: usize,
+    ) -> (Option<Vec<Address>>, Reason) {
+        // Keeping an unknown or empty set would mean removing addresses, so then there is no run.
+        let keep = |more: &[Address]| match self.published.map(|published| union(more, published)) {
+            Some(kept) if !kept.is_empty() => (Some(kept), Reason::KeepLast { good, needed }),
+            _ => (None, Reason::NothingToKeep { good, needed }),
+        };
+        // A held instance may turn out to be good within seconds, for example after a restart of its picored.
+        let undecided = held.iter().any(|(_, reason)| !matches!(reason, Reason::StillServes { .. }));
+        let all = self.in_service();
+        match &self.policy.all_down {
+            AllDown::All if !undecided && !all.is_empty() => {
+                (Some(union(&all, self.published.unwrap_or_default())), Reason::MinUp { good, needed })
+            }
+            AllDown::Keep | AllDown::All => keep(set),
+            AllDown::Empty | AllDown::Fallback(_) if undecided => keep(&[]),
+            AllDown::Empty => (Some(Vec::new()), Reason::MinUp { good, needed }),
+            AllDown::Fallback(list) => {
+                let list = list.iter().map(|&addr| Address { addr, node: "".into() });
+                (Some(sorted(list.collect())), Reason::Fallback { good, needed })
+            }
+        }
+    }
+
+    fn in_service(&self) -> Vec<Address> {
+        let choose = |it: &Instance| if it.is_in_service() { Choice::Publish } else { Choice::Remove };
+        let all = choices(self.instances, choose).into_iter();
+        all.filter(|(_, instance, _)| instance.is_in_service()).map(|(address, ..)| address).collect()
+    }
+}
+
+impl MinUp {
+    /// The number of good instances needed. A percentage needs at least one, even if all are in maintenance.
+    pub(super) fn of(self, instances: &[Instance]) -> usize {
+        match self {
+            Self::Count(count) => usize::try_from(count).unwrap_or(usize::MAX),
+            Self::Percent(percent) => {
+                let known = instances.iter().filter(|instance| instance.is_in_service()).count();
+                (known * usize::from(percent)).div_ceil(100).max(1)
+            }
+        }
+    }
+}
+
+/// One choice for each address, sorted. Several members may have the same address, for example after a rename. Then a
+/// running member wins over a failed one, and after that the choice that is most in favour of publishing.
+fn choices(
+    instances: &[Instance],
+    choose: impl Fn(&Instance) -> Choice,
+) -> Vec<(Address, &Instance, Choice)> {
+    let mut all = Vec::new();
+    for instance in instances {
+        let choice = choose(instance);
+        all.extend(addresses::of(instance).map(|address| (address, instance, choice.clone())));
+    }
+    let rank = |choice: &Choice| match choice {
+        Choice::Publish => 0,
+        Choice::Hold(..) => 1,
+        Choice::Remove => 2,
+    };
+    all.sort_by_key(|(address, instance, choice)| {
+        (address.addr, !instance.member.is_running(), rank(choice))
+    });
+    all.dedup_by_key(|(address, ..)| address.addr);
+    all
+}
