@@ -1,69 +1,64 @@
-//! `test-handler`: a rehearsal for a person, who is shown all that the handler was told and said, but no secret.
+//! The daemon's part of `test-handler`. It supplies the input, and the command line runs the handler.
 
-use crate::agent::{Agent, ClientId, news};
+use crate::agent::{Agent, news};
 use crate::check::attempt::Exit;
-use crate::control::{Rehearsed as Shown, error_line, reply_line};
+use crate::control::{TestPlan, TestResult};
 use crate::delivery::Rehearsed;
 use crate::delivery::rehearsal::Wanted;
-use crate::delivery::run::Run;
-use crate::delivery::secrets::MASK;
 use crate::time::Instant;
 
-/// Who waits for the end of the rehearsal, and what is known before that.
-pub struct Audience {
-    client: ClientId,
-    shown: Shown,
-}
-
 impl Agent {
-    pub(super) fn begin_rehearsal(&mut self, now: Instant, client: ClientId, wanted: Wanted<'_>) {
-        if let Err(error) = self.can_start_runs() {
-            return self.reply(client, error_line(&error));
-        }
+    /// Describes a test run and logs its start. If `program` is given, the handler must run that program.
+    pub(super) fn plan_test(
+        &mut self,
+        now: Instant,
+        wanted: Wanted<'_>,
+        program: Option<&str>,
+    ) -> Result<TestPlan, String> {
+        self.can_start_runs()?;
         if let Some(node) = wanted.node.filter(|node| self.membership.member(node).is_none()) {
-            return self.reply(client, error_line(&self.no_such_member(node)));
+            return Err(self.no_such_member(node));
+        }
+        let name = wanted.handler;
+        let jobs = self.status(now, false).handlers;
+        if jobs.iter().any(|job| job.name == name && matches!(&*job.phase, "running" | "stuck")) {
+            return Err(format!("{name} is running; try again when it has finished"));
         }
         let members: Vec<_> = self.membership.members().collect();
         let unix_now = self.wall.unix_secs(now);
         let world = self.identity.world(unix_now, &members, &self.situations, &self.may_act);
         let world = self.gates.complete(world);
-        let begun = self.delivery.rehearse(now, &world, wanted);
-        match begun {
-            Ok(run) => {
-                let audience = self.audience(client, &run);
-                self.persons.audience = Some(audience);
-                self.tell(news::rehearsing(now, wanted.handler));
-                self.dirty = true;
-            }
-            Err(error) => self.reply(client, error_line(&error)),
+        let run = self.delivery.test_run(now, &world, wanted)?;
+        if program.is_some() && program != run.argv.first().map(|program| &**program) {
+            return Err(format!(
+                "the configuration now names another program for {name}: run `picored reload`"
+            ));
         }
-    }
-
-    fn audience(&self, client: ClientId, run: &Run) -> Audience {
-        let config = self.delivery.configs().find(|config| config.name == run.handler);
-        let names = config.map(|config| config.secrets.as_slice()).unwrap_or_default();
-        let is_secret = |name: &str| names.iter().any(|secret| **secret == *name);
-        let value =
-            |name: &str, value: &str| if is_secret(name) { MASK.to_owned() } else { value.to_owned() };
-        let shown = Shown {
-            handler: run.handler.to_string(),
-            argv: run.argv.iter().map(ToString::to_string).collect(),
-            user: run.user.as_deref().map(str::to_owned),
-            env: run.env.iter().map(|(name, text)| (name.to_string(), value(name, text))).collect(),
-            stdin: String::from_utf8_lossy(&run.stdin).into_owned(),
-            ..Shown::default()
+        let config =
+            self.delivery.configs().find(|config| config.name == run.handler).expect("test_run found it");
+        let public_env = run.env.iter().filter(|(name, _)| !config.secrets.contains(name));
+        let plan = TestPlan {
+            input: TestResult {
+                handler: name.into(),
+                argv: run.argv.iter().map(ToString::to_string).collect(),
+                user: run.user.as_deref().map(str::to_owned),
+                env: public_env.map(|(name, value)| (name.to_string(), value.to_string())).collect(),
+                stdin: String::from_utf8_lossy(&run.stdin).into_owned(),
+                ..TestResult::default()
+            },
+            env_file: config.env_file.as_deref().map(str::to_owned),
+            timeout_ms: u64::try_from(config.timeout.as_millis()).unwrap_or(u64::MAX),
+            mode: config.mode,
+            place: config.place,
         };
-        Audience { client, shown }
+        self.tell(news::rehearsing(now, name));
+        Ok(plan)
     }
 
-    pub(super) fn tell_rehearsed(&mut self, now: Instant, rehearsed: &Rehearsed, exit: &Exit) {
-        self.dirty = true;
-        self.tell(news::rehearsed(now, &rehearsed.handler, exit));
-        let Some(Audience { client, mut shown }) = self.persons.audience.take() else { return };
-        shown.output = rehearsed.output.clone();
-        shown.exit = news::exit_text(exit);
-        (shown.succeeded, shown.meaning) = (rehearsed.ok, rehearsed.meaning.into());
-        shown.took_ms = u64::try_from(now.since(rehearsed.started).as_millis()).unwrap_or(u64::MAX);
-        self.reply(client, reply_line(&shown));
+    /// Unreachable. To be removed together with `Delivery::rehearsal_ended` and [`Audience`].
+    pub(super) fn tell_rehearsed(&mut self, _: Instant, _: &Rehearsed, _: &Exit) {
+        self.persons.audience.take();
     }
 }
+
+pub enum Audience {}

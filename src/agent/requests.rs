@@ -6,7 +6,6 @@ use crate::agent::persons::MaintAsked;
 use crate::agent::{Action, Agent, ClientId, Ending, news};
 use crate::control::text::{nearest, typed, visible};
 use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
-use crate::delivery::Config;
 use crate::delivery::rehearsal::Wanted;
 use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX};
 use crate::membership::NotForgotten;
@@ -53,19 +52,18 @@ impl Agent {
             Request::Sync { handler, dry_run, force } => {
                 self.answer_sync(now, client, handler.as_deref(), (dry_run, force));
             }
-            Request::TestHandler { handler, program, event, app, node } => {
-                let is_another = |config: &Config| {
-                    let runs = config.run.first().map(|program| &**program);
-                    *config.name == *handler && program.is_some() && runs != program.as_deref()
-                };
-                if self.delivery.configs().any(is_another) {
-                    return Err(format!(
-                        "the configuration now names another program for {handler}: run `picored reload`"
-                    ));
-                }
+            Request::TestHandler { client_runs: false, .. } => {
+                return Err("this command is older than the daemon; run the installed picored".into());
+            }
+            Request::TestHandler { handler, program, event, app, node, .. } => {
                 let event = event.as_deref().map(control::event).transpose()?;
                 let wanted = Wanted { handler: &handler, event, app: app.as_deref(), node: node.as_deref() };
-                self.begin_rehearsal(now, client, wanted);
+                let plan = self.plan_test(now, wanted, program.as_deref())?;
+                self.reply(client, reply_line(&plan));
+            }
+            Request::HandlerTested { handler, exit } => {
+                self.tell(news::rehearsed(now, &handler, &exit));
+                self.reply(client, reply_line(&Done { message: "logged".into() }));
             }
             Request::Stop => {
                 self.begin_stop(now);

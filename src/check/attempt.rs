@@ -3,6 +3,8 @@
 use core::fmt;
 use core::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
+
 use crate::limits::REASON_MAX;
 
 /// The thing to check.
@@ -78,12 +80,23 @@ impl Outcome {
 }
 
 /// How a child ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Exit {
     Code(i32),
     Signal(i32),
     /// Carries the reason.
     NotStarted(Box<str>),
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Code(code) => write!(f, "exit {code}"),
+            Self::Signal(signal) => write!(f, "signal {signal}"),
+            Self::NotStarted(why) => write!(f, "not started: {why}"),
+        }
+    }
 }
 
 /// Returns the outcome of an exec check that ended in time. `output` is the start of its output. Nagios

@@ -5,7 +5,7 @@ use core::time::Duration;
 use crate::cli::screen::{indented, labelled, or_dash, padded, push_line, safety};
 use crate::cli::table::{Table, Tone};
 use crate::control::text::{duration, visible};
-use crate::control::{Done, Rehearsed, Reloaded, Synced, Why, WhyApp, WhyJob};
+use crate::control::{Done, Reloaded, Synced, TestResult, Why, WhyApp, WhyJob};
 
 /// Lists each app with its addresses, its active safety rule and its handlers.
 pub fn why(why: &Why, colour: bool) -> String {
@@ -96,22 +96,22 @@ fn listed(addresses: &[String]) -> String {
 }
 
 /// Shows the handler's input and output without wrapping their lines.
-pub fn rehearsed(rehearsed: &Rehearsed, colour: bool) -> String {
+pub fn test_result(result: &TestResult, colour: bool) -> String {
     let mut out = String::new();
-    labelled(&mut out, "handler", &rehearsed.handler);
-    labelled(&mut out, "program", &rehearsed.argv.join(" "));
-    if let Some(user) = &rehearsed.user {
+    labelled(&mut out, "handler", &result.handler);
+    labelled(&mut out, "program", &result.argv.join(" "));
+    if let Some(user) = &result.user {
         labelled(&mut out, "user", user);
     }
     push_line(&mut out, "environment");
-    for (name, value) in &rehearsed.env {
+    for (name, value) in &result.env {
         push_line(&mut out, &["  ", &*visible(name), "=", &*visible(value)].concat());
     }
-    block(&mut out, "standard input", &rehearsed.stdin);
-    block(&mut out, "output", &rehearsed.output);
-    let tone = if rehearsed.succeeded { Tone::Good } else { Tone::Bad };
-    let took = duration(Duration::from_millis(rehearsed.took_ms));
-    let (exit, meaning) = (visible(&rehearsed.exit), visible(&rehearsed.meaning));
+    block(&mut out, "standard input", &result.stdin);
+    block(&mut out, "output", &result.output);
+    let tone = if result.succeeded { Tone::Good } else { Tone::Bad };
+    let took = duration(Duration::from_millis(result.took_ms));
+    let (exit, meaning) = (visible(&result.exit), visible(&result.meaning));
     let text = tone.paint(&[&exit, " after ", &took, " (", &*meaning, ")"].concat(), colour);
     push_line(&mut out, &[padded("ended", 10), text].concat());
     out
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_handler_test_is_shown_with_control_characters_escaped() {
-        let told = Rehearsed {
+        let result = TestResult {
             handler: "dns".into(),
             argv: vec!["/bin/x".into(), "y".into()],
             env: vec![("KEY".into(), "********".into())],
@@ -219,10 +219,10 @@ mod tests {
             exit: "exit 1".into(),
             meaning: "failed: tried again later".into(),
             took_ms: 1_500,
-            ..Rehearsed::default()
+            ..TestResult::default()
         };
         assert_eq!(
-            rehearsed(&told, false),
+            test_result(&result, false),
             "handler   dns\nprogram   /bin/x y\nenvironment\n  KEY=********\nstandard input\n  nothing\noutput\n  one\n  \
              two\\u{1b}[2J\nended     exit 1 after 1s (failed: tried again later)\n"
         );

@@ -362,7 +362,7 @@ fn code_of_driver() -> String {
 #[test]
 fn every_signal_is_there_and_no_other() {
     let code = code_of_driver();
-    let (_, handled) = code.split_once("fn handle_signals(").expect("the signals");
+    let (_, handled) = code.split_once("fn handle_signals(&mut self, now").expect("the signals");
     let handled = handled.split("\n    }\n").next().unwrap_or("");
     let named: BTreeSet<String> = handled
         .split("Unix::")

@@ -17,5 +17,6 @@ mod peers;
 mod persons;
 mod state;
 mod telling;
+mod test_handler;
 mod typed;
 mod web;

@@ -84,3 +84,46 @@ fn the_last_of_two_servers_reports_failures_and_its_remaining_address() {
     assert_eq!(left.status.code(), Some(1));
     assert_eq!(n1.wait(SOON), Some(0));
 }
+
+#[test]
+fn a_run_uses_the_current_env_file_or_else_the_last_valid_one() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let folder = Folder::new();
+    let secrets = folder.file("dns.env");
+    let write = |text: &str, mode: u32| {
+        std::fs::write(&secrets, text).unwrap();
+        std::fs::set_permissions(&secrets, PermissionsExt::from_mode(mode)).unwrap();
+    };
+    write("export TOKEN='first#1'\r\n", 0o600);
+    // The script fails once it has a new token, because `status` shows only the output of failed runs.
+    let script =
+        folder.script("handler", "#!/bin/sh\necho \"$TOKEN\" | tee -a \"$1\"\n[ \"$TOKEN\" = 'first#1' ]\n");
+    let dns = json!({ "run": [script, folder.file("tokens")], "env_file": secrets, "min_interval": "0s" });
+    let mut node = Daemon::new("a", json!({ "apps": { "web": app(&secrets) }, "handlers": { "dns": dns } }));
+    node.start();
+    let last_token = || folder.read("tokens").lines().last().unwrap_or_default().to_owned();
+    wait_for("the first run", SOON, || last_token() == "first#1");
+    for (text, mode, token, problem) in [
+        ("TOKEN = \"second#2\"\n", 0o600, "second#2", None),
+        (
+            "TOKEN=third#3\nTOKEN=third#3\n",
+            0o600,
+            "second#2",
+            Some("line 2 of the file: TOKEN appears twice"),
+        ),
+        ("TOKEN=third#3\n", 0o644, "second#2", Some("can be read by other users")),
+        ("TOKEN=fourth#4\n", 0o600, "fourth#4", None),
+    ] {
+        write(text, mode);
+        node.run(&["sync"]);
+        wait_for(text, SOON, || {
+            let status = node.ask("status -v").expect("an answer");
+            let output = status["handlers"][0]["last_run"]["output"].as_str().unwrap_or_default();
+            assert!(!output.contains('#'), "{output}");
+            let is_explained = |why| output.contains(why) && output.contains("the values read earlier");
+            last_token() == token && problem.map_or(output == "********", is_explained)
+        });
+    }
+    assert!(node.log().contains("handlers.dns.env_file"), "{}", node.log());
+}
