@@ -5,6 +5,7 @@ use crate::check::attempt::Exit;
 use crate::control::{TestPlan, TestResult};
 use crate::delivery::Rehearsed;
 use crate::delivery::rehearsal::Wanted;
+use crate::delivery::secrets::file;
 use crate::time::Instant;
 
 impl Agent {
@@ -36,7 +37,8 @@ impl Agent {
         }
         let config =
             self.delivery.configs().find(|config| config.name == run.handler).expect("test_run found it");
-        let public_env = run.env.iter().filter(|(name, _)| !config.secrets.contains(name));
+        let secrets = file::set(&mut config.secrets.iter().map(|name| &**name));
+        let public_env = run.env.iter().filter(|(name, _)| !secrets.contains(&**name));
         let plan = TestPlan {
             input: TestResult {
                 handler: name.into(),

@@ -432,7 +432,7 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
 }
 
 /// Internal limits, which the manual need not list.
-const INSIDE: [&str; 31] = [
+const INSIDE: [&str; 35] = [
     "INCARNATION_MAX",
     "LAMPORT_MAX",
     "USER_MESSAGES_MAX",
@@ -453,7 +453,6 @@ const INSIDE: [&str; 31] = [
     "TRIES_MAX",
     "TRYING_CLIENTS_MAX",
     "VERIFY_TRIES_MAX",
-    "OTHER_RUNS_MAX",
     "SERF_LINES_MAX",
     "SERF_KNOWN_MAX",
     "REQUEST_MAX",
@@ -464,6 +463,11 @@ const INSIDE: [&str; 31] = [
     "INFLATED_PARTS_MAX",
     "STREAM_NODES_MAX",
     "STREAM_VALUES_MAX",
+    "FETCH_PEERS_MAX",
+    "PEER_RUNS_MAX",
+    "RECORD_RUNS_MAX",
+    "REMOVAL_HISTORY_MAX",
+    "RUN_NUMBER_JUMP_MAX",
 ];
 
 #[test]
