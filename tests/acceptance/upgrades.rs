@@ -1,8 +1,7 @@
 //! A cluster of the released version (see `scripts/released`) is upgraded node by node.
 //!
-//! Every run must publish exactly the servers that are up, and each change must cause one run. There is one exception.
-//! The released version cannot send its published set to other nodes. So a new node may repeat a run of an old node
-//! once, when it takes over.
+//! Every run must publish exactly the servers that are up, and each change must cause one run. Upgrades, crashes and
+//! takeovers must cause none. Only the downgrade of the runner repeats a run.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -105,29 +104,16 @@ fn released() -> Option<PathBuf> {
 struct Cluster {
     world: World,
     released: PathBuf,
-    upgraded: BTreeSet<u8>,
     /// The nodes whose web server runs.
     serving: BTreeSet<u8>,
     changes: u32,
     checked_runs: usize,
-    /// The nodes that have a reason to repeat the last run.
-    may_repeat: BTreeSet<u8>,
-    repeated_runs: usize,
 }
 
 impl Cluster {
     fn start(released: PathBuf) -> Self {
         let world = World::start(&Setup { installed: Some(released.clone()), ..Setup::picored(3) });
-        Self {
-            serving: world.all().into_iter().collect(),
-            world,
-            released,
-            upgraded: BTreeSet::new(),
-            changes: 0,
-            checked_runs: 0,
-            may_repeat: BTreeSet::new(),
-            repeated_runs: 0,
-        }
+        Self { serving: world.all().into_iter().collect(), world, released, changes: 0, checked_runs: 0 }
     }
 
     fn runner_and_others(&self) -> [u8; 3] {
@@ -141,16 +127,12 @@ impl Cluster {
         install(self.world.node(n).agent.process(), Path::new(picored()));
         self.command(n, &["restart"]);
         self.wait_for_program(n, Path::new(picored()));
-        self.upgraded.insert(n);
-        if !self.may_repeat.is_empty() {
-            // The other new nodes pass their doubt about the published set on to this one.
-            self.may_repeat.insert(n);
-        }
         self.watch(&format!("upgrading n{n}"));
     }
 
     /// Follows "Go back" in `etc/docs/running.md`.
     fn downgrade(&mut self, n: u8) {
+        let was_runner = n == self.world.runner();
         self.command(n, &["stop"]);
         let process = self.world.node(n).agent.process_mut();
         process.wait_until_ended();
@@ -159,10 +141,9 @@ impl Cluster {
         let mark = process.log_from(0).len() as u64;
         install(process, &self.released);
         start_installed(process);
-        self.upgraded.remove(&n);
-        if n == self.world.runner() {
+        if was_runner {
             // Its state file lacks its last run, so it reports the result of that run as unknown.
-            self.may_repeat.extend(self.world.all());
+            self.expect_run("downgrading the runner");
         }
         self.watch(&format!("downgrading n{n}"));
         let log = self.world.node(n).agent.process().log_from(mark);
@@ -214,8 +195,6 @@ impl Cluster {
         self.world.wait_for_records(&Vec::from_iter(run.set), BACK);
         self.world.wait("all nodes to hear of the run", BACK, || self.all_see_idle(run.node, run.generation));
         self.checked_runs += 1;
-        let by_old_node = !self.upgraded.contains(&run.node);
-        self.may_repeat = if by_old_node { self.upgraded.clone() } else { BTreeSet::new() };
         run.node
     }
 
@@ -227,19 +206,15 @@ impl Cluster {
         })
     }
 
-    /// Checks that a step which changes no address causes no needless run.
-    fn watch(&mut self, step: &str) {
+    /// Checks that a step which changes no address causes no run.
+    fn watch(&self, step: &str) {
         self.world.observe(WATCH_SECS);
-        while let Some(run) = self.world.runs().get(self.checked_runs) {
-            assert!(self.may_repeat.contains(&run.node), "a needless run after {step}: {run:?}");
-            self.repeated_runs += 1;
-            self.expect_run(step);
-        }
+        let runs = self.world.runs().split_off(self.checked_runs);
+        assert!(runs.is_empty(), "needless runs after {step}: {runs:?}");
     }
 
-    fn judge(mut self, row: &Row) {
+    fn judge(self, row: &Row) {
         self.watch("the last change");
-        row.remark(&format!("repeated runs: {}", self.repeated_runs));
         let serving = Vec::from_iter(self.serving);
         row.judge(&self.world.verdict(), &Limits::new(Some(DEAD_APP), self.changes, &serving));
     }
