@@ -57,8 +57,7 @@ impl Replica {
         let with = unknown.filter(|_| overlapped).map(|(node, _)| node.clone());
         // The Forgotten run rule: this node lost its state file, so it may have made later runs that nobody saw.
         if merged.run_of(&self.me).number > self.own_run().number {
-            let add = merged.addresses().to_vec();
-            merged.begin(&self.me, &Change { add, remove: self.record.doubtful.clone() });
+            merged.begin(&self.me, &Change::between(&[], merged.addresses()));
         }
         if merged != self.record {
             (self.record, self.changed_at) = (merged, now);

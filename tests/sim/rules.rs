@@ -285,7 +285,10 @@ impl Case<'_> {
             let may_be_lost = |start: &Start| {
                 start.by != name && (world.disturbed_at + CALM > start.at || !world.net.is_whole())
             };
+            // A withdrawal or a single call settles only its own addresses.
+            let is_partial = !success.told.quorum || success.told.call.is_some();
             success.told.addrs.contains(&addr)
+                || (is_partial && success.record.doubtful.iter().any(|it| it.addr == addr))
                 || unknown.any(|start| start.told.addrs.contains(&addr) || may_be_lost(start))
         })
     }

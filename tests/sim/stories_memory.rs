@@ -122,9 +122,9 @@ fn a_restart_without_a_change_runs_nothing() {
             let mut allowed = 0;
             for name in world.names() {
                 for gracefully in [true, false] {
-                    // Who wrote last and does not know it any more: nobody can know whether it wrote once more
-                    // (rule 6), and so one run tells the same again.
-                    allowed += usize::from(memory != Memory::Kept && runner(&world) == name);
+                    // The Forgotten run rule: nobody knows whether it ran once more before it lost its state.
+                    let has_run = world.outside.starts.iter().any(|start| start.by == name);
+                    allowed += usize::from(memory != Memory::Kept && has_run);
                     match gracefully {
                         true => world.stop(&name),
                         false => world.crash(&name, Down::Process),
