@@ -12,6 +12,7 @@
 //! never those below. `tests/tidy.rs` keeps it so.
 
 // layer 1: what everybody may use
+pub mod duration;
 pub mod limits;
 pub mod queue;
 pub mod rng;

@@ -1,31 +1,26 @@
 //! Computes the decision of every job from its record, and logs how the apps' decisions change.
 
-use std::collections::BTreeMap;
-use std::rc::Rc;
-
-use crate::agent::gates::endpoints::probe_result;
-use crate::agent::{Agent, OwnApp, news};
+use crate::agent::own_app::Histories;
+use crate::agent::probes::probe_result;
+use crate::agent::{Agent, OwnApp, event_text};
 use crate::delivery::{AppDecision, Job};
 use crate::membership::State;
-use crate::safety::addresses::{self, Address, Addresses, difference, has_instance, union};
+use crate::safety::addresses::{self, Address, Addresses, has_instance, union};
 use crate::safety::decide::{Facts, decide, withdrawal};
-use crate::safety::max_remove::History;
+use crate::safety::stranger::{self, Owner};
 use crate::safety::{Decision, Reason};
 use crate::time::{Instant, earliest};
 use crate::view::{self, Instance};
 
-/// The max_remove history of each of an app's jobs, by handler.
-pub type Histories = BTreeMap<Box<str>, History>;
-
 impl Agent {
     pub(super) fn decide_sets(&mut self, now: Instant) {
-        self.situations.clear();
+        self.decisions.clear();
         for index in 0..self.apps.len() {
             let mut histories = core::mem::take(&mut self.apps[index].removals);
             let app = self.decide_app(now, &self.apps[index], &mut histories);
             self.apps[index].removals = histories;
             self.log_decision(now, index, &app);
-            self.situations.push(app);
+            self.decisions.push(app);
         }
         // Keep members that are still published, however long ago they failed.
         let sets = self.apps.iter().filter_map(|own| own.published(&self.delivery)).collect::<Vec<_>>();
@@ -39,21 +34,29 @@ impl Agent {
         let (mut before, mut by_handler) = (core::mem::take(histories), Vec::new());
         for (config, job) in self.delivery.jobs_of(name) {
             let mut decision = self.decide_job(now, own, &instances, Some(job));
+            if config.place.is_one()
+                && !job.is_manual(now)
+                && let Some(published) =
+                    self.without_forgotten(now, &instances, job.record().possibly_published())
+            {
+                stranger::check(&published, |address| self.owner(&instances, address), &mut decision);
+            }
             // `sync --force` skips the rule, which also clears the history.
-            if let Some(percent) = self.gates.config.max_remove.filter(|_| !job.is_forced(now))
+            if let Some(percent) = self.rules.config.max_remove.filter(|_| !job.is_forced(now))
                 && let Some(published) =
                     self.without_forgotten(now, &instances, job.record().published.clone())
             {
-                let mut history = before.remove(&config.name).unwrap_or_default();
+                let kept = before.iter().position(|(handler, _)| *handler == config.name);
+                let mut history = kept.map(|index| before.swap_remove(index).1).unwrap_or_default();
                 history.limit(now, percent, &published, &mut decision);
-                histories.insert(config.name.clone(), history);
+                histories.push((config.name.clone(), history));
             }
             by_handler.push((config.name.clone(), decision));
         }
         let overall = by_handler.iter().map(|(_, decision)| decision.clone()).reduce(combine);
         AppDecision {
             name: name.clone(),
-            held: own.is_silent().then(|| Reason::NoVerdictHere { app: name.clone() }),
+            held: own.awaits_checks().then(|| Reason::NoLocalResult { app: name.clone() }),
             overall: overall.unwrap_or_else(|| self.decide_job(now, own, &instances, None)),
             by_handler,
             instances,
@@ -77,7 +80,7 @@ impl Agent {
         let awaits_checks = published.is_none() && !job.is_some_and(|job| job.is_manual(now));
         if let Some(instance) = instances.iter().find(|instance| awaits_checks && instance.awaits_check()) {
             return Decision {
-                guard: Some(Reason::NoVerdictThere { node: instance.node.clone() }),
+                guard: Some(Reason::NoFirstResult { node: instance.node.clone() }),
                 ..Decision::default()
             };
         }
@@ -86,42 +89,31 @@ impl Agent {
             instances,
             published: published.as_deref(),
             policy: &own.policy,
-            node_down_after: self.gates.config.node_down_after,
-            probe: &|instance| probe_result(&self.gates.tries, own, instance),
+            node_down_after: self.rules.config.node_down_after,
+            probe: &|instance| probe_result(&self.rules.probes, own, instance),
         };
         let mut decision = decide(&facts);
         if decision.desired == published {
             decision.desired.clone_from(&published); // shares the allocation
         }
-        if let Some(job) = job.filter(|_| self.gates.may_withdraw) {
+        if let Some(job) = job.filter(|_| self.rules.may_withdraw) {
             // Not the doubtful addresses: two nodes that withdraw at once would keep adding each other again.
             let published = job.record().published.as_deref();
             decision.withdrawal = withdrawal(&Facts { published, ..facts }, &self.identity.node);
-        }
-        if let (Some(published), Some(desired)) = (&published, &decision.desired) {
-            decision.stranger = self.stranger(all, &difference(published, desired));
         }
         hold_private(&mut decision, &private);
         decision
     }
 
-    /// The Stranger rule. A record from a peer can name servers that this node has never seen alive. This node may remove
-    /// one such server if it is known to have failed, as when it replaces that server. Several may be the other side of a
-    /// partition, and of a server that is not even a member it knows nothing.
-    fn stranger(&self, instances: &[Instance], removed: &[Address]) -> Option<Rc<str>> {
+    fn owner(&self, instances: &[Instance], address: &Address) -> Owner {
         let is_taken_over =
-            |addr| instances.iter().any(|it| it.member.is_running() && it.addrs.contains(addr));
-        let mut failed = None;
-        for Address { node, .. } in
-            removed.iter().filter(|it| !it.node.is_empty() && !is_taken_over(&it.addr))
-        {
-            let Some(member) = self.membership.member(node) else { return Some(node.clone()) };
-            let is_unseen = member.state == State::Dead && !self.gates.electorate.was_seen_alive(node);
-            if is_unseen && *failed.get_or_insert(node) != node {
-                return Some(node.clone());
-            }
+            instances.iter().any(|it| it.member.is_running() && it.addrs.contains(&address.addr));
+        match self.membership.member(&address.node) {
+            _ if is_taken_over || address.node.is_empty() => Owner::Known,
+            Some(it) if it.state != State::Dead || self.rules.voters.was_seen_alive(&it.name) => Owner::Known,
+            Some(_) => Owner::ReportedFailed,
+            None => Owner::Unknown,
         }
-        None
     }
 
     /// No rule keeps the address of a forgotten node, unless another member has it now.
@@ -159,14 +151,14 @@ impl Agent {
         let (logged, new) = (&mut self.apps[index].logged, &app.overall);
         let mut events = Vec::new();
         // While this node may not act, its desired set has no effect.
-        if self.may_act.is_ok() {
+        if self.rules.may_act.is_ok() {
             if core::mem::replace(&mut logged.guard, new.guard.clone()) != new.guard {
-                events.push(news::of_guard(now, &app.name, new.guard.as_ref()));
+                events.push(event_text::of_guard(now, &app.name, new.guard.as_ref()));
             }
             if let Some(desired) = &new.desired
                 && logged.desired.replace(desired.clone()) != new.desired
             {
-                events.push(news::published(now, &app.name, desired));
+                events.push(event_text::published(now, &app.name, desired));
                 self.dirty |= app.by_handler.is_empty(); // it now counts as published
             }
         }
@@ -174,19 +166,19 @@ impl Agent {
             if let Reason::StillServes { node } = &held.1
                 && logged.held.iter().all(|(_, reason)| *reason != held.1)
             {
-                events.push(news::still_serves(now, &app.name, node));
+                events.push(event_text::still_serves(now, &app.name, node));
                 logged.held.push(held.clone());
             }
         }
         logged.held.retain(|held| new.held.contains(held));
-        events.into_iter().for_each(|event| self.tell(event));
+        events.into_iter().for_each(|event| self.emit(event));
     }
 
     /// When the first hold ends.
     pub(super) fn hold_deadline(&self) -> Option<Instant> {
         let of_jobs =
-            self.situations.iter().flat_map(|app| &app.by_handler).map(|(_, decision)| decision.until);
-        earliest(of_jobs.chain(self.situations.iter().map(|app| app.overall.until)))
+            self.decisions.iter().flat_map(|app| &app.by_handler).map(|(_, decision)| decision.until);
+        earliest(of_jobs.chain(self.decisions.iter().map(|app| app.overall.until)))
     }
 }
 

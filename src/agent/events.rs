@@ -17,9 +17,9 @@ const SAME_DATE: Duration = Duration::from_millis(250);
 
 /// The date, as far as it is known. For people only.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Wall(Option<Date>);
+pub struct WallClock(Option<Date>);
 
-impl Wall {
+impl WallClock {
     /// It is `unix` since 1970 at `now`. Whether the dates of moments have changed by that.
     pub fn set(&mut self, now: Instant, unix: Duration) -> bool {
         let is_known = self.unix(now).is_some_and(|known| known.abs_diff(unix) < SAME_DATE);
@@ -80,14 +80,14 @@ impl Event {
     }
 
     /// The JSON line of the control socket ([`crate::control::EventLine`]).
-    pub fn json_line(&self, wall: Wall) -> String {
+    pub fn json_line(&self, wall: WallClock) -> String {
         serde_json::to_string(&Dated { event: self, wall }).unwrap_or_default()
     }
 }
 
 struct Dated<'a> {
     event: &'a Event,
-    wall: Wall,
+    wall: WallClock,
 }
 
 impl Serialize for Dated<'_> {
@@ -117,9 +117,9 @@ fn level_name(level: Level) -> &'static str {
 
 /// The last [`EVENTS_MAX`] events.
 #[derive(Default)]
-pub struct Ring(VecDeque<Event>);
+pub struct RecentEvents(VecDeque<Event>);
 
-impl Ring {
+impl RecentEvents {
     /// The oldest makes room.
     pub fn push(&mut self, event: Event) {
         while self.0.len() >= EVENTS_MAX {
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn a_json_line_is_dated_as_soon_as_the_date_is_known() {
-        let mut wall = Wall::default();
+        let mut wall = WallClock::default();
         let event = event("nyc1 failed").with("node", "nyc1");
         assert!(event.json_line(wall).starts_with(r#"{"time":"","level":"warn""#));
         wall.set(Instant::ZERO + Duration::from_secs(10), Duration::from_secs(110));
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn the_ring_forgets_the_oldest() {
-        let mut ring = Ring::default();
+        let mut ring = RecentEvents::default();
         for n in 0..EVENTS_MAX + 5 {
             ring.push(event(&n.to_string()));
         }

@@ -1,5 +1,6 @@
 //! How much later than asked for the loop comes round: a suspended machine, or one that starves us.
 
+use core::cell::Cell;
 use core::time::Duration;
 
 use crate::limits::LATE;
@@ -8,6 +9,8 @@ use crate::time::Instant;
 /// Gauges, for `status` and the log.
 #[derive(Default)]
 pub struct Lateness {
+    /// The deadline that the driver was told last.
+    pub asked: Cell<Option<Instant>>,
     max: Duration,
     /// Of the running minute and of the one before it.
     minutes: [Duration; 2],

@@ -2,37 +2,35 @@
 
 mod attempts;
 mod decide;
-mod end;
+mod event_text;
 pub mod events;
-mod gates;
+mod keys;
 mod lateness;
-mod news;
-mod noise;
+mod log_throttle;
+mod logging;
+mod members;
+mod node_rules;
+mod operator;
 mod overrides;
-mod persons;
-mod rehearsing;
+mod own_app;
+mod probes;
 pub mod reload;
-mod requests;
+mod shutdown;
+mod similar_names;
 pub mod state;
-mod status;
-mod syncing;
 mod tags;
 #[cfg(test)]
 mod tests;
 mod transitions;
-mod tries;
 mod turn;
-mod why;
 mod witness;
 
-use core::cell::Cell;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::check::attempt::{Exit, Outcome, Target};
-use crate::check::{App, AppState};
 use crate::control::text::escape_controls;
 use crate::delivery::{AppDecision, Delivery, MemberEvent, Run, RunId, Signal, World};
 use crate::membership::{Member, Membership, QueryId, ResolveId, SendError, StreamEvent, StreamId, stamp};
@@ -41,15 +39,15 @@ use crate::time::{Date, Instant, earliest};
 use crate::wire::crypt::KeyRing;
 use crate::{check, delivery, membership, queue, safety};
 use attempts::Attempts;
-use end::Ending;
-use events::{Ring, Wall};
-use gates::Gates;
+use events::{RecentEvents, WallClock};
 use lateness::Lateness;
-use noise::Noise;
+use log_throttle::LogThrottle;
+use node_rules::NodeRules;
+use operator::Operator;
 use overrides::Overrides;
-use persons::Persons;
+use own_app::OwnApp;
+use shutdown::Shutdown;
 use transitions::Transitions;
-use tries::Tries;
 
 /// Everything that the agent needs to know, checked.
 #[derive(Clone)]
@@ -158,110 +156,37 @@ pub struct Agent {
     numbers: usize,
     delivery: Delivery,
     attempts: Attempts,
-    key_source: reload::KeySource,
+    key_source: keys::KeySource,
 
     /// What the gates make of each app, in the order of `apps`; of the last look.
-    situations: Vec<AppDecision>,
-    /// Gates 1 to 4, of the last look.
-    may_act: Result<(), safety::Reason>,
-    gates: Gates,
+    decisions: Vec<AppDecision>,
+    rules: NodeRules,
     /// Something changed that apps or handlers may depend on.
     dirty: bool,
     /// Own metadata as the members know it.
     meta: Vec<u8>,
     transitions: Transitions,
-    ending: Ending,
+    shutdown: Shutdown,
     store: state::Store,
 
     actions: VecDeque<Action>,
-    events: Ring,
-    noise: Noise,
-    /// Counters as they were when noise was looked for.
-    counted: Counted,
-    /// Clients that follow the events.
-    followers: Vec<ClientId>,
-    tries: Tries,
-    persons: Persons,
+    events: RecentEvents,
+    log_throttle: LogThrottle,
+    operator: Operator,
 
     rng: Rng,
     started: Instant,
-    wall: Wall,
+    wall: WallClock,
     lateness: Lateness,
-    /// The deadline that the driver was told last.
-    asked: Cell<Option<Instant>>,
-    rss_kib: u64,
-    descriptors: u32,
 }
 
 /// What the configuration says of this node.
-struct Identity {
+pub(crate) struct Identity {
     node: Rc<str>,
     cluster: Box<str>,
     advertise: SocketAddr,
     publish: Vec<IpAddr>,
     tags: Vec<(Box<str>, Box<str>)>,
-}
-
-impl Identity {
-    /// What delivery is to look at, put together from the agent's parts; the gates complete it.
-    fn world<'a>(
-        &'a self,
-        unix_now: u64,
-        members: &'a [&'a Member],
-        apps: &'a [AppDecision],
-        may_act: &Result<(), safety::Reason>,
-    ) -> World<'a> {
-        World {
-            node: &self.node,
-            cluster: &self.cluster,
-            unix_now,
-            members,
-            apps,
-            may_act: may_act.clone(),
-            unseen: None,
-            witness: "",
-        }
-    }
-}
-
-/// One app of the file.
-pub(crate) struct OwnApp {
-    app: App,
-    /// Never another one's, over reloads: by this, attempts find their app.
-    number: usize,
-    policy: safety::AppPolicy,
-    publish: Vec<IpAddr>,
-    /// At the last look, to see a change.
-    shown: Shown,
-    removals: decide::Histories,
-    /// The decision as the log last reported it.
-    logged: safety::Decision,
-}
-
-impl OwnApp {
-    /// The addresses that any handler may have published. An app without handlers pretends that its decisions take effect.
-    fn published(&self, delivery: &Delivery) -> Option<safety::Addresses> {
-        let mut jobs = delivery.jobs_of(&self.app.config().name).peekable();
-        if jobs.peek().is_none() {
-            return self.logged.desired.clone();
-        }
-        let sets = jobs.filter_map(|(_, job)| job.record().possibly_published());
-        sets.reduce(|all, set| safety::addresses::union(&all, &set).into())
-    }
-
-    /// Its own checks have no verdict yet.
-    fn is_silent(&self) -> bool {
-        self.app.has_instance() && self.app.state() == AppState::Unknown
-    }
-}
-
-/// Counters of membership that become noise when they grow.
-#[derive(Clone, Copy, Default, PartialEq)]
-struct Counted {
-    bad: [u64; 8],
-    not_allowed: u64,
-    refused: u64,
-    send_errors: u64,
 }
 
 impl Agent {
@@ -299,7 +224,7 @@ impl Agent {
             publish: config.publish,
             tags: config.tags,
         };
-        let key_source = reload::KeySource::new(config.keys_file, &config.membership.keys);
+        let key_source = keys::KeySource::new(config.keys_file, &config.membership.keys);
         let (handlers, keys) = (config.handlers.len(), config.membership.keys.keys.len());
         let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);
         let (mut overrides, mut electorate) = (Overrides::default(), safety::Saved::default());
@@ -311,9 +236,9 @@ impl Agent {
             overrides = Overrides::restore(now, Date::new(now, unix), core::mem::take(&mut saved.overrides));
             electorate = core::mem::take(&mut saved.safety);
         }
-        let gates = Gates::new(config.safety, &config.membership, electorate, now);
+        let rules = NodeRules::new(config.safety, &config.membership, electorate, now);
         let meta = tags::own_meta(&identity, &apps, &delivery, &overrides, false).bytes;
-        let persons = Persons::new(overrides);
+        let operator = Operator { overrides, ..Operator::default() };
         let seed = Seed { rng: rng.next_u64(), nonce: seed.nonce };
         let mut agent = Self {
             membership: Membership::new(config.membership, &meta, seed, now),
@@ -324,39 +249,32 @@ impl Agent {
             delivery,
             attempts: Attempts::default(),
             key_source,
-            situations: Vec::new(),
-            may_act: Err(safety::Reason::Settling),
-            gates,
+            decisions: Vec::new(),
+            rules,
             dirty: true,
             meta,
             transitions: Transitions::default(),
-            ending: Ending::Not,
+            shutdown: Shutdown::Not,
             store,
             actions: VecDeque::new(),
-            events: Ring::default(),
-            noise: Noise::default(),
-            counted: Counted::default(),
-            followers: Vec::new(),
-            tries: Tries::default(),
-            persons,
+            events: RecentEvents::default(),
+            log_throttle: LogThrottle::default(),
+            operator,
             rng,
             started: now,
-            wall: Wall::default(),
+            wall: WallClock::default(),
             lateness: Lateness::default(),
-            asked: Cell::new(None),
-            rss_kib: 0,
-            descriptors: 0,
         };
         if let Some(unix) = unix {
             agent.wall.set(now, unix);
         }
-        agent.tell(news::started(now, &agent.identity, agent.apps.len(), handlers, keys));
+        agent.emit(event_text::started(now, &agent.identity, agent.apps.len(), handlers, keys));
         if let Some(saved) = saved {
             agent.restore(now, saved);
         }
         let node = agent.identity.node.clone();
         agent.delivery.handle_member(now, MemberEvent::Join, &node, agent.membership.member(&node));
-        agent.drop_lost_words(now);
+        agent.drop_orphaned_overrides(now);
         agent.apply_overrides(now);
         agent.finish(now);
         agent
@@ -380,20 +298,20 @@ impl Agent {
     pub fn handle_packet(&mut self, now: Instant, from: SocketAddr, packet: &mut [u8]) {
         self.begin(now);
         self.membership.handle_packet(now, from, packet);
-        self.count_noise(now, from);
+        self.log_bad_input(now, from);
         self.finish(now);
     }
     pub fn handle_send_error(&mut self, now: Instant, to: SocketAddr, error: SendError) {
         self.begin(now);
         self.membership.handle_send_error(now, to, error);
-        self.watch_evidence(now);
-        self.count_noise(now, to);
+        self.update_self_check(now);
+        self.log_bad_input(now, to);
         self.finish(now);
     }
     pub fn accept_stream(&mut self, now: Instant, from: SocketAddr) -> Option<StreamId> {
         self.begin(now);
         let id = self.membership.accept_stream(now, from);
-        self.count_noise(now, from);
+        self.log_bad_input(now, from);
         self.finish(now);
         id
     }
@@ -401,14 +319,14 @@ impl Agent {
     pub fn refuse_stream(&mut self, now: Instant, from: SocketAddr) {
         self.begin(now);
         self.membership.refuse_stream(from);
-        self.count_noise(now, from);
+        self.log_bad_input(now, from);
         self.finish(now);
     }
     pub fn handle_stream(&mut self, now: Instant, id: StreamId, event: StreamEvent<'_>) {
         self.begin(now);
         let from = self.membership.stream_peer(id).unwrap_or(UNKNOWN_SOURCE); // before it is closed
         self.membership.handle_stream(now, id, event);
-        self.count_noise(now, from);
+        self.log_bad_input(now, from);
         self.finish(now);
     }
     pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
@@ -427,10 +345,7 @@ impl Agent {
     /// A handler's run ended; `output` is the end of what it printed.
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: Exit, output: &[u8]) {
         self.begin(now);
-        match self.delivery.rehearsal_ended(now, id, &exit, output) {
-            Some(rehearsed) => self.tell_rehearsed(now, &rehearsed, &exit),
-            None => self.delivery.handle_exit(now, id, exit, output),
-        }
+        self.delivery.handle_exit(now, id, exit, output);
         self.dirty = true;
         self.finish(now);
     }
@@ -446,20 +361,20 @@ impl Agent {
     }
     /// The client is gone.
     pub fn handle_client_gone(&mut self, client: ClientId) {
-        self.followers.retain(|&follower| follower != client);
-        self.ending.forget(client);
+        self.operator.followers.retain(|&follower| follower != client);
+        self.shutdown.forget(client);
         self.stop_trying(client);
     }
     /// What the process uses, read by the driver now and then (kilobytes, descriptors), for `status`.
     pub fn handle_usage(&mut self, rss_kib: u64, descriptors: u32) {
-        (self.rss_kib, self.descriptors) = (rss_kib, descriptors);
+        (self.operator.rss_kib, self.operator.descriptors) = (rss_kib, descriptors);
     }
     pub fn handle_timeout(&mut self, now: Instant) {
         self.begin(now);
         let is_due = |deadline: Option<Instant>| deadline.is_some_and(|at| at <= now);
         if is_due(self.membership.next_deadline()) {
             self.membership.handle_timeout(now);
-            self.count_noise(now, UNKNOWN_SOURCE);
+            self.log_bad_input(now, UNKNOWN_SOURCE);
         }
         let apps = self.apps.iter_mut().chain(&mut self.retired);
         for own in apps.filter(|own| is_due(own.app.next_deadline())) {
@@ -467,11 +382,11 @@ impl Agent {
         }
         self.drain_checks();
         self.expire_overrides(now);
-        self.dirty |= [self.delivery.next_deadline(), self.gates.next_deadline(), self.hold_deadline()]
+        self.dirty |= [self.delivery.next_deadline(), self.rules.next_deadline(), self.hold_deadline()]
             .into_iter()
             .any(is_due);
-        self.watch_evidence(now);
-        while let Some(event) = self.noise.poll(now) {
+        self.update_self_check(now);
+        while let Some(event) = self.log_throttle.poll(now) {
             self.log(&event);
         }
         self.finish(now);
@@ -518,7 +433,7 @@ impl Agent {
     /// What delivery looked at last, or would now.
     fn world<'a>(&'a self, now: Instant, members: &'a [&'a Member]) -> World<'a> {
         let unix_now = self.wall.unix_secs(now);
-        self.gates.complete(self.identity.world(unix_now, members, &self.situations, &self.may_act))
+        self.rules.world(&self.identity, unix_now, members, &self.decisions)
     }
 
     // For who looks on from inside the process; people ask with requests.
@@ -531,7 +446,7 @@ impl Agent {
 
     /// Why no handler may run now (`waiting` of `status`).
     pub fn waits(&self) -> bool {
-        self.may_act.is_err()
+        self.rules.may_act.is_err()
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
@@ -542,48 +457,18 @@ impl Agent {
             checks,
             self.dirty.then(|| self.lateness.last_input()),
             self.delivery.next_deadline(),
-            self.gates.next_deadline(),
+            self.rules.next_deadline(),
             self.hold_deadline(),
-            self.ending.deadline(),
-            self.noise.next_deadline(),
-            self.tries.deadline(),
+            self.shutdown.deadline(),
+            self.log_throttle.next_deadline(),
+            self.operator.pings.deadline(),
             self.store.deadline(),
-            self.persons.overrides.deadline(),
+            self.operator.overrides.deadline(),
         ]);
-        self.asked.set(deadline);
+        self.lateness.asked.set(deadline);
         deadline
     }
 }
 
 /// Where bytes of a stream came from is known to membership only.
 const UNKNOWN_SOURCE: SocketAddr = SocketAddr::new(IpAddr::V4(core::net::Ipv4Addr::UNSPECIFIED), 0);
-
-/// What others see of an own app, and whether it is held: then it may be needed all the same.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Shown {
-    state: AppState,
-    is_forced: bool,
-    is_held: bool,
-}
-
-impl Shown {
-    fn of(app: &App) -> Self {
-        Self { state: app.state(), is_forced: app.is_forced(), is_held: app.is_held() }
-    }
-}
-
-impl OwnApp {
-    fn new(number: usize, config: AppConfig, rng: &mut Rng, now: Instant) -> Self {
-        let app = App::new(config.check, rng, now);
-        let shown = Shown::of(&app);
-        Self {
-            app,
-            number,
-            policy: config.policy,
-            publish: config.publish,
-            shown,
-            removals: Default::default(),
-            logged: Default::default(),
-        }
-    }
-}

@@ -132,7 +132,7 @@ impl Overrides {
     }
 
     pub fn saved(&self, date: Date) -> Saved {
-        let saved = |word: &Override| SavedWord {
+        let saved = |word: &Override| SavedOverride {
             node: word.node.clone(),
             app: word.app.clone(),
             state: word.state.as_str().into(),
@@ -147,14 +147,14 @@ impl Overrides {
 
     /// What makes no sense is dropped. A clock that was set back makes nothing longer than it was to be.
     pub fn restore(now: Instant, date: Date, saved: Saved) -> Self {
-        let word = |saved: SavedWord| {
+        let word = |saved: SavedOverride| {
             let state = AppState::parse(&saved.state).filter(|state| *state != AppState::Unknown)?;
             let until = saved.until.map(|until| {
                 let time = Duration::from_secs(saved.for_secs.unwrap_or(u64::from(u32::MAX)));
                 let left = date.left(until).min(time);
                 (now + left, time)
             });
-            let SavedWord { node, app, at, by, reason, .. } = saved;
+            let SavedOverride { node, app, at, by, reason, .. } = saved;
             let is_sound = state == AppState::Maint || node.is_none() && app.is_some();
             is_sound.then_some(Override { node, app, state, until, at, by, reason })
         };
@@ -174,12 +174,12 @@ fn rounded_up(time: Duration) -> u64 {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Saved {
-    words: Vec<SavedWord>,
+    words: Vec<SavedOverride>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-struct SavedWord {
+struct SavedOverride {
     #[serde(skip_serializing_if = "Option::is_none")]
     node: Option<Box<str>>,
     #[serde(skip_serializing_if = "Option::is_none")]

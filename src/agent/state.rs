@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::agent::tags::VERSION;
-use crate::agent::{Action, Agent, ClientId, news, overrides};
+use crate::agent::{Action, Agent, ClientId, event_text, overrides};
 use crate::check::AppState;
 use crate::control::{Done, reply_line};
 use crate::limits::APPS_MAX;
@@ -149,8 +149,8 @@ impl Agent {
         }
         let others = self.membership.members().filter(|member| *member.name != *self.identity.node);
         let names: Vec<Rc<str>> = others.map(|member| member.name.clone()).collect();
-        names.iter().for_each(|node| self.learn_tags(now, node));
-        self.tell(news::restored(now, &saved.node, names.len()));
+        names.iter().for_each(|node| self.compare_app_tags(now, node));
+        self.emit(event_text::restored(now, &saved.node, names.len()));
     }
 
     /// [`Saved`] as the file holds it.
@@ -161,8 +161,8 @@ impl Agent {
             node: &self.identity.node,
             membership: self.membership.saved(now, date),
             delivery: self.delivery.saved(),
-            safety: self.gates.saved(),
-            overrides: self.persons.overrides.saved(date),
+            safety: self.rules.saved(),
+            overrides: self.operator.overrides.saved(date),
             verdicts: self.transitions.verdicts(&self.identity.node).collect(),
         };
         serde_json::to_string(&saving).unwrap_or_default()
@@ -215,7 +215,7 @@ impl Agent {
         match result {
             Ok(()) => {
                 if self.store.problem.take().is_some() {
-                    self.tell(news::state_stored(now));
+                    self.emit(event_text::state_stored(now));
                 }
             }
             Err(why) => {
@@ -225,7 +225,7 @@ impl Agent {
                 let is_new = self.store.problem.as_ref() != Some(&why);
                 self.store.problem = Some(why);
                 if let Some(problem) = self.state_problem().filter(|_| is_new) {
-                    self.tell(news::state_not_stored(now, &problem));
+                    self.emit(event_text::state_not_stored(now, &problem));
                 }
             }
         }
@@ -240,7 +240,7 @@ impl Agent {
     /// What the disk with the log does.
     pub fn handle_log(&mut self, now: Instant, problem: Option<String>) {
         if let Some(why) = problem.as_ref().filter(|_| problem != self.store.log_problem) {
-            self.tell(news::log_not_written(now, why));
+            self.emit(event_text::log_not_written(now, why));
         }
         self.store.log_problem = problem;
     }

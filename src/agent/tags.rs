@@ -63,7 +63,7 @@ pub fn own_meta(
 }
 
 /// What the others are not told, and what a person can do about it; `None`: they are told all.
-pub fn untold(left_out: &[String]) -> Option<String> {
+pub fn tags_problem(left_out: &[String]) -> Option<String> {
     if left_out.is_empty() {
         return None;
     }

@@ -12,6 +12,7 @@ mod telling;
 mod tries;
 
 use super::*;
+use crate::check::AppState;
 use crate::check::CheckConfig;
 use crate::delivery::{EventKind, Mode, Place};
 use crate::safety::{AllDown, AppPolicy, MinUp};
@@ -271,7 +272,8 @@ fn leave_says_goodbye_after_the_run_that_is_under_way_or_after_a_minute() {
         });
         let start = world.now;
         world.ask(r#"{"cmd":"leave"}"#);
-        let has_left = |world: &World| matches!(world.agent.ending, Ending::Leaving { .. } | Ending::Ended);
+        let has_left =
+            |world: &World| matches!(world.agent.shutdown, Shutdown::Leaving { .. } | Shutdown::Ended);
         world.run_for(run_takes.min(secs(59)));
         assert!(!has_left(&world), "the others wait for what it tells");
         world.run_for((start + run_takes).since(world.now));
@@ -290,9 +292,9 @@ fn leave_does_not_wait_for_a_serf_handler_before_the_goodbye() {
     assert!(world.agent.delivery.is_running());
     world.ask(r#"{"cmd":"leave"}"#);
     world.run_for(secs(1));
-    assert!(matches!(world.agent.ending, Ending::Withdrawing { .. }), "own apps are withdrawn first");
+    assert!(matches!(world.agent.shutdown, Shutdown::Withdrawing { .. }), "own apps are withdrawn first");
     world.run_for(secs(2));
-    assert!(matches!(world.agent.ending, Ending::Leaving { .. }), "nobody else waits for its result");
+    assert!(matches!(world.agent.shutdown, Shutdown::Leaving { .. }), "nobody else waits for its result");
 }
 
 #[test]

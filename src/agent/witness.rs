@@ -59,7 +59,7 @@ impl Witnesses {
     }
 
     /// Whether people are to hear now that they fail (true), or answer again.
-    pub fn news(&mut self, now: Instant) -> Option<bool> {
+    pub fn poll_change(&mut self, now: Instant) -> Option<bool> {
         let is_news = self.is_short != self.was_told && now.since(self.since) >= TOLD_AFTER;
         self.was_told ^= is_news;
         is_news.then_some(self.is_short)

@@ -1,7 +1,6 @@
 //! Runs the checks of the local apps and combines their results.
 
 pub mod attempt;
-pub mod duration;
 mod hold;
 pub mod http;
 pub mod schedule;
@@ -9,6 +8,7 @@ pub mod schedule;
 use core::time::Duration;
 use std::collections::VecDeque;
 
+use crate::duration;
 use crate::limits::CHECKS_MAX;
 use crate::rng::Rng;
 use crate::time::{Instant, earliest};

@@ -5,8 +5,8 @@
 use core::time::Duration;
 
 use super::attempt::{Outcome, Target};
-use super::duration;
 use super::{AppState, CheckConfig};
+use crate::duration;
 use crate::rng::Rng;
 use crate::time::Instant;
 

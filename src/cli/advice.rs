@@ -39,7 +39,7 @@ fn cluster(config: &Config, note: Note<'_>) {
     let (agent, member) = (&config.agent, &config.agent.membership);
     let own = own(config);
     let is_alone = member.join.is_empty() && member.members.iter().all(|name| **name == *member.node);
-    if is_alone && agent.handlers.iter().any(|handler| handler.mode.tells_sets()) {
+    if is_alone && agent.handlers.iter().any(|handler| handler.mode.publishes()) {
         let text = "is empty: this server assumes it is the only one, and its handlers remove all other addresses \
              from DNS; list all servers";
         note("join".into(), text.into());

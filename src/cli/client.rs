@@ -28,13 +28,13 @@ pub const RESTART_POLL: Duration = Duration::from_millis(50);
 const RECONNECT_MAX: Duration = Duration::from_secs(2);
 
 /// The paths that identify a configuration's daemon.
-pub struct Named {
+pub struct DaemonPaths {
     pub control: PathBuf,
     pub state: PathBuf,
 }
 
 /// Reads the paths without validating the file. Returns the defaults if the file is unreadable.
-pub fn named(config: &Path) -> Named {
+pub fn named(config: &Path) -> DaemonPaths {
     let mut bytes = Vec::new();
     if let Ok(file) = std::fs::File::open(config) {
         let _ = file.take(CONFIG_FILE_MAX as u64).read_to_end(&mut bytes);
@@ -49,7 +49,7 @@ pub fn named(config: &Path) -> Named {
         };
         PathBuf::from(value.as_deref().unwrap_or(default))
     };
-    Named { control: path("control", CONTROL_DEFAULT), state: path("state", STATE_DEFAULT) }
+    DaemonPaths { control: path("control", CONTROL_DEFAULT), state: path("state", STATE_DEFAULT) }
 }
 
 /// Checks that the file given with `--config` looks like a configuration. Otherwise a mistyped path would

@@ -5,13 +5,13 @@ pub mod check_config;
 pub mod child;
 mod client;
 mod commands;
-pub mod hanging;
 mod init;
 mod plan;
 mod render;
 mod resolve;
 pub mod run;
 mod screen;
+pub mod stuck_daemon;
 mod table;
 mod test_handler;
 pub mod usage;
@@ -168,11 +168,11 @@ fn ask_daemon(mut request: Request, socket: Option<PathBuf>, json: bool, config:
     let is_stop = request == Request::Stop && is_own;
     let socket = socket.unwrap_or_else(|| named.control.clone());
     let code = match commands::ask(&socket, &request.with_operator(login()), json, config) {
-        exit::NO_DAEMON if is_stop => hanging::stop(&named),
+        exit::NO_DAEMON if is_stop => stuck_daemon::stop(&named),
         code => code,
     };
     let is_silent = matches!(code, exit::NO_DAEMON | exit::STATUS_NO_DAEMON) && is_own;
-    if is_silent && let Some((pid, place)) = hanging::elsewhere(&named) {
+    if is_silent && let Some((pid, place)) = stuck_daemon::elsewhere(&named) {
         complain(&format!(
             "the daemon (process {pid}) listens at {place}: was \"control\" changed since it started? \
                      Run `picored stop --socket {place}`; the next start uses the new path"

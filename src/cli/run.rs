@@ -14,8 +14,8 @@ use signal_hook_mio::v1_0::Signals;
 
 use crate::agent::Agent;
 use crate::agent::state::Saved;
-use crate::cli::client::{self, Named};
-use crate::cli::hanging::{answers, ask, end_hanging, hanging, silent, still_holds};
+use crate::cli::client::{self, DaemonPaths};
+use crate::cli::stuck_daemon::{answers, ask, end_hanging, hanging, silent, still_holds};
 use crate::cli::{complain, exit};
 use crate::config::address::is_private;
 use crate::config::{self, Config};
@@ -268,7 +268,8 @@ fn run_for_cron(config_path: &Path) -> Result<u8, u8> {
             complain(&format!("{}; it was left running, because a new one could not start", silent(pid)));
         }
     })?;
-    let loaded = Named { control: PathBuf::from(&*config.control), state: PathBuf::from(&*config.state) };
+    let loaded =
+        DaemonPaths { control: PathBuf::from(&*config.control), state: PathBuf::from(&*config.state) };
     if let Some(pid) = hung {
         // The file changed meanwhile, so this may be the wrong daemon. Leave it to the next cron run.
         if (&loaded.control, &loaded.state) != (&named.control, &named.state) {
@@ -301,7 +302,7 @@ fn start_detached(config_path: &OsStr) -> io::Result<Child> {
 }
 
 /// Prints start-up errors, so that cron mails them.
-fn watch_start(mut child: Child, named: &Named) -> u8 {
+fn watch_start(mut child: Child, named: &DaemonPaths) -> u8 {
     let start = Instant::now();
     while start.elapsed() < START_MAX {
         match child.try_wait() {

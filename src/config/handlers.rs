@@ -116,7 +116,7 @@ fn show(report: &mut Report, config: &Config) {
     if !config.apps.is_empty() {
         report.show_list("apps", &config.apps);
     }
-    if !config.place.is_one() || config.mode.tells_sets() {
+    if !config.place.is_one() || config.mode.publishes() {
         report.hide("quorum");
     }
 }
@@ -150,7 +150,7 @@ fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
     let place = read_where(report, section, mode);
     let is_off = section.word(report, "quorum") == "off";
     match section.spot("quorum") {
-        Some(spot) if mode.tells_sets() => {
+        Some(spot) if mode.publishes() => {
             report.at(
                 &spot,
                 "applies only to \"mode\": \"event\" or \"serf\"; handlers that change records follow \
@@ -194,7 +194,7 @@ fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mod
         return Vec::new();
     }
     if !section.is_set("apps") {
-        if apps.is_empty() && mode.tells_sets() {
+        if apps.is_empty() && mode.publishes() {
             report.note(section.at, &section.path, "never runs: there are no apps in this file");
         }
         if let ([first, _, ..], Mode::Sync) = (apps, mode) {
@@ -227,7 +227,7 @@ fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mod
         }
     }
     if let Some(spot) = section.spot("apps")
-        && mode.tells_sets()
+        && mode.publishes()
         && matches!(&spot.value.kind, Kind::List(items) if items.is_empty())
     {
         report.at(&spot, "names no app, so it would never run; leave it out for all apps");

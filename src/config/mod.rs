@@ -182,7 +182,7 @@ fn read(
 pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<String> {
     let is_published = agent.publish.is_empty()
         && agent.apps.iter().any(|app| app.publish.is_empty() && !app.check.checks.is_empty())
-        && agent.handlers.iter().any(|handler| handler.mode.tells_sets());
+        && agent.handlers.iter().any(|handler| handler.mode.publishes());
     (is_published && address::is_private(advertise) && !advertise.is_loopback()).then(|| {
         format!(
             "is not set, so handlers would publish this node's gossip address, {advertise}, which is \

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::borrow::Cow;
 
-pub use crate::check::duration::rounded as duration;
+pub use crate::duration::rounded as duration;
 use crate::limits::REASON_MAX;
 
 /// Escapes backslashes and control, invisible and bidirectional characters.

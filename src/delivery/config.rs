@@ -93,7 +93,7 @@ impl Mode {
     }
 
     /// Whether handlers of this mode publish addresses. The others receive events.
-    pub fn tells_sets(self) -> bool {
+    pub fn publishes(self) -> bool {
         matches!(self, Self::Sync | Self::Picored1)
     }
 }

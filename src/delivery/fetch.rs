@@ -4,7 +4,6 @@
 //! One request is open at a time.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
@@ -37,7 +36,7 @@ pub struct Fetcher {
     /// A request is open.
     is_asking: bool,
     /// Peers that are asked once when they appear, because tags do not show the runs of nodes that are gone.
-    peers: BTreeMap<Rc<str>, Peer>,
+    peers: Vec<(Rc<str>, Peer)>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -71,27 +70,29 @@ impl Fetcher {
     }
 
     fn track(&mut self, turn: &mut Turn<'_>, peers: &[&Rc<str>]) {
-        self.peers.retain(|node, _| peers.contains(&node));
+        self.peers.retain(|(node, _)| peers.contains(&node));
         while self.peers.len() < peers.len().min(FETCH_PEERS_MAX) {
             let node = peers[turn.out.rng.below(peers.len())];
-            self.peers.entry(node.clone()).or_insert(Peer::New);
+            if self.peers.iter().all(|(known, _)| known != node) {
+                self.peers.push((node.clone(), Peer::New));
+            }
         }
     }
 
     fn next_peer(&self, turn: &mut Turn<'_>) -> Option<Rc<str>> {
         let mut is_due = |peer: Peer| matches!(peer, Peer::Silent { retry_at } if turn.has_reached(retry_at));
-        let silent = self.peers.iter().find(|(_, peer)| is_due(**peer)).map(|(node, _)| node);
+        let silent = self.peers.iter().find(|(_, peer)| is_due(*peer)).map(|(node, _)| node);
         self.new_peer().or(silent).cloned()
     }
 
     /// A peer whose first request has not ended. No shared job runs until there is none.
     pub fn new_peer(&self) -> Option<&Rc<str>> {
-        self.peers.iter().find(|(_, peer)| **peer == Peer::New).map(|(node, _)| node)
+        self.peers.iter().find(|(_, peer)| *peer == Peer::New).map(|(node, _)| node)
     }
 
     pub fn handle_answer(&mut self, now: Instant, node: &str, answered: bool) {
         self.is_asking = false;
-        if let Some(peer) = self.peers.get_mut(node) {
+        if let Some((_, peer)) = self.peers.iter_mut().find(|(known, _)| **known == *node) {
             *peer = if answered { Peer::Answered } else { Peer::Silent { retry_at: now + RETRY_PEER_AFTER } };
         }
     }

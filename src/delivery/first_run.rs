@@ -32,7 +32,7 @@ fn unseen(world: &World<'_>, app: &AppDecision) -> Option<Unseen> {
         return Some(Unseen::Member { node: node.into() });
     }
     let instance = app.instances.iter().find(|instance| instance.awaits_check())?;
-    Some(Unseen::Verdict { node: instance.node.clone() })
+    Some(Unseen::CheckResult { node: instance.node.clone() })
 }
 
 /// A running member that has the handler, but not for `app`. After [`NEW_FOR`] that counts as intended, unless the member

@@ -20,6 +20,7 @@ use super::verify::Verify;
 use super::waiting::{Unseen, Waiting};
 use super::world::{AppDecision, World};
 use super::{fetch, first_run};
+use crate::safety::Reason;
 use crate::safety::addresses::Addresses;
 use crate::time::Instant;
 
@@ -127,9 +128,7 @@ impl Job {
     pub(super) fn update(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
         let (config, app) = (handler.config, turn.world.app(&self.app)?);
         self.manual.take_if(|manual| turn.has_reached(manual.until));
-        let unseen = self.unseen(turn, config, app);
-        let unable = handler.unable || unseen.is_some() || app.held.is_some();
-        self.state.update_availability(turn, self.current.is_some() && !handler.stuck, unable);
+        let unseen = self.update_availability(turn, handler, app);
         let runner = self.state.runner(config, turn.world, self.tag());
         let plan = self.plan(turn.world, config, app, runner);
         self.watch_mismatch(turn, config, plan.as_ref(), runner);
@@ -145,6 +144,7 @@ impl Job {
             return self.stand_by(turn, handler, Some(Waiting::Undecided(guard)));
         };
         let Some(reason) = self.due(turn, config, &plan) else {
+            self.manual.take_if(|manual| manual.started);
             self.state.retry.nothing_due(turn.now, config.place);
             return self.stand_by(turn, handler, None);
         };
@@ -174,16 +174,20 @@ impl Job {
         None
     }
 
-    /// The First run and Stranger rules. `picored sync` overrides both.
-    fn unseen(&self, turn: &mut Turn<'_>, config: &Config, app: &AppDecision) -> Option<Unseen> {
-        if self.manual.is_some() {
-            return None;
-        }
-        if self.record().published.is_none() {
-            return first_run::wait(turn, config, app, self.created);
-        }
-        let node = app.decision_for(&config.name).stranger.clone().filter(|_| config.place.is_one())?;
-        Some(Unseen::Stranger { node })
+    /// Sets the state that the tag shows. Returns what the first run is waiting for.
+    fn update_availability(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        app: &AppDecision,
+    ) -> Option<Unseen> {
+        let is_first = self.record().published.is_none() && self.manual.is_none();
+        let unseen = is_first.then(|| first_run::wait(turn, handler.config, app, self.created)).flatten();
+        let has_strangers =
+            matches!(app.decision_for(&handler.config.name).guard, Some(Reason::Stranger { .. }));
+        let unable = handler.unable || has_strangers || unseen.is_some() || app.held.is_some();
+        self.state.update_availability(turn, self.current.is_some() && !handler.stuck, unable);
+        unseen
     }
 
     fn plan(
@@ -251,7 +255,7 @@ impl Job {
         }
         let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_requested();
         let is_elsewhere = needs_runner && runner != Some(turn.world.node);
-        unseen.map(Waiting::Unseen).or_else(|| is_elsewhere.then(|| self.state.left_to(turn.now, runner)))
+        unseen.map(Waiting::FirstRun).or_else(|| is_elsewhere.then(|| self.state.left_to(turn.now, runner)))
     }
 
     /// What the run still has to wait for.
@@ -361,7 +365,7 @@ impl Job {
         self.state.report_end(now, config, Some(&self.app), out);
         self.merge(now, config, &current.on_success, out);
         self.manual
-            .take_if(|manual| manual.started && current.on_success.change_to(&current.desired).is_empty());
+            .take_if(|manual| manual.started && self.replica.record.change_to(&current.desired).is_empty());
         if !self.calls.has_failed() {
             self.state.retry.succeeded();
         }
@@ -401,11 +405,6 @@ impl Job {
 
     pub fn record(&self) -> &Record {
         &self.replica.record
-    }
-
-    /// Whether this node knows the published set and the servers in it.
-    pub(super) fn knows_published(&self) -> bool {
-        self.record().published.is_some() && !matches!(self.state.waiting, Some(Waiting::Unseen(_)))
     }
 
     pub(super) fn is_new(&self, now: Instant) -> bool {

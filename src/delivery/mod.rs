@@ -18,7 +18,6 @@ mod job;
 mod output;
 mod peer_runs;
 mod record;
-pub mod rehearsal;
 mod replica;
 mod retry;
 pub mod run;
@@ -27,6 +26,7 @@ mod saved;
 pub mod secrets;
 mod serf;
 pub mod tag;
+pub mod test_run;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -49,7 +49,6 @@ use handler::{Handler, Lifecycle, Work};
 pub use job::Job;
 pub use output::{Action, HandlerStatus, LastRun, Report, ReportKind, RunId, Signal};
 pub use record::{Change, Record};
-pub use rehearsal::Rehearsed;
 pub use run::Run;
 pub use saved::Saved;
 use tag::{Availability, Hash, NUMBER_MAX, Tag};
@@ -67,7 +66,6 @@ pub struct Delivery {
     members: Option<Coalescer>,
     lifecycle: Lifecycle,
     out: Outbox,
-    rehearsal: Option<(Config, child::Child)>,
 }
 
 impl Delivery {
@@ -80,7 +78,6 @@ impl Delivery {
             members: None,
             lifecycle: Lifecycle::Running,
             out: Outbox { actions: VecDeque::new(), deadline: None, rng: Rng::new(seed), next_id: 1 },
-            rehearsal: None,
         };
         delivery.reconfigure(configs, now);
         delivery
@@ -112,7 +109,6 @@ impl Delivery {
     pub fn update(&mut self, now: Instant, world: &World<'_>) {
         let members = self.members.as_mut().map(|members| members.flush(now)).unwrap_or_default();
         let mut turn = Turn { now, world, out: &mut self.out };
-        self.rehearsal.iter_mut().for_each(|(config, child)| child.enforce_timeout(&mut turn, config));
         for handler in self.handlers.iter_mut().chain(&mut self.retired) {
             if let Some(child) = &mut handler.child {
                 child.enforce_timeout(&mut turn, &handler.config);
@@ -121,7 +117,6 @@ impl Delivery {
         for handler in &mut self.handlers {
             let replaced = self.retired.iter().find(|old| old.config.name == handler.config.name);
             let replaced = replaced.and_then(|old| old.child.as_ref());
-            let replaced = replaced.or(self.rehearsal.as_ref().map(|(_, child)| child));
             handler.update(&mut turn, self.lifecycle, replaced, self.fetcher.new_peer(), &members);
         }
     }
@@ -257,15 +252,14 @@ impl Delivery {
     pub fn awaits_first_run(&self, now: Instant) -> bool {
         let mut shared = self.jobs().filter(|(config, _)| config.place.is_one()).peekable();
         match shared.peek() {
-            Some(_) => shared.all(|(_, job)| !job.knows_published()),
+            Some(_) => shared.all(|(_, job)| job.record().published.is_none()),
             None => self.jobs().any(|(_, job)| job.is_new(now)),
         }
     }
 
     /// Whether a run is under way that is not stuck.
     pub fn is_running(&self) -> bool {
-        self.rehearsal.as_ref().is_some_and(|(_, child)| !child.is_stuck())
-            || self.handlers.iter().chain(&self.retired).any(Handler::is_running)
+        self.handlers.iter().chain(&self.retired).any(Handler::is_running)
     }
 
     /// Whether other nodes may be waiting for the result of a run here.

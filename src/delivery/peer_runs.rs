@@ -1,6 +1,5 @@
 //! The Patience rule: no run of a handler starts while another node's tag announces one.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::config::Config;
@@ -11,23 +10,25 @@ use crate::limits::PEER_RUNS_MAX;
 use crate::time::Instant;
 use crate::wire::serf;
 
-/// Other nodes' runs of one handler, by node and tag name.
+/// Other nodes' runs of one handler.
 ///
 /// A run ends when its tag says so, or after [`Config::patience`]. It does not end when the node fails or the tag
 /// disappears, because a handler can outlive its daemon.
 #[derive(Default)]
-pub struct PeerRuns(BTreeMap<(Rc<str>, Box<str>), PeerRun>);
+pub struct PeerRuns(Vec<PeerRun>);
 
 struct PeerRun {
+    node: Rc<str>,
+    key: Box<str>,
     number: u32,
     until: Instant,
 }
 
 impl PeerRuns {
     pub fn read_tags(&mut self, turn: &mut Turn<'_>, config: &Config) {
-        self.0.retain(|(node, key), run| {
+        self.0.retain(|run| {
             let expired = turn.has_reached(run.until);
-            match turn.world.member(node).and_then(|member| Tag::of(member, key)) {
+            match turn.world.member(&run.node).and_then(|member| Tag::of(member, &run.key)) {
                 // An expired run stays while its tag does, or it would be taken for a new one.
                 Some(tag) if tag.state == Availability::Running => tag.number == run.number,
                 Some(tag) if tag.number >= run.number => false,
@@ -40,21 +41,25 @@ impl PeerRuns {
         for member in turn.world.others() {
             for (key, value) in serf::tags(&member.meta).filter(|(key, _)| is_ours(key)) {
                 if let Some(Tag { state: Availability::Running, number, .. }) = Tag::parse(value)
+                    && self.find(&member.name, key).is_none()
                     && self.0.len() < PEER_RUNS_MAX
                 {
-                    let run =
-                        self.0.entry((member.name.clone(), key.into())).or_insert(PeerRun { number, until });
-                    turn.wake_at(Some(run.until));
+                    self.0.push(PeerRun { node: member.name.clone(), key: key.into(), number, until });
+                    turn.wake_at(Some(until));
                 }
             }
         }
     }
 
     pub fn waits(&self) -> impl Iterator<Item = Option<Waiting>> {
-        self.0.iter().map(|((node, _), run)| Some(Waiting::PeerRun { node: node.clone(), until: run.until }))
+        self.0.iter().map(|run| Some(Waiting::PeerRun { node: run.node.clone(), until: run.until }))
     }
 
-    pub fn is_running(&self, now: Instant, node: &Rc<str>, key: &str) -> bool {
-        self.0.get(&(node.clone(), key.into())).is_some_and(|run| now < run.until)
+    pub fn is_running(&self, now: Instant, node: &str, key: &str) -> bool {
+        self.find(node, key).is_some_and(|run| now < run.until)
+    }
+
+    fn find(&self, node: &str, key: &str) -> Option<&PeerRun> {
+        self.0.iter().find(|run| *run.node == *node && *run.key == *key)
     }
 }

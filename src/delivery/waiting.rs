@@ -12,7 +12,7 @@ pub enum Waiting {
     Safety(Reason),
     /// There is no desired set yet.
     Undecided(Option<Reason>),
-    Unseen(Unseen),
+    FirstRun(Unseen),
     /// Another node is the runner; `None` if no node is available.
     Runner(Option<Box<str>>),
     /// This node's record may be out of date.
@@ -47,18 +47,14 @@ pub enum Waiting {
     Shutdown,
 }
 
-/// What this node must see before it may run.
+/// What the first run is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unseen {
     /// A voter that was never seen alive.
     Member {
         node: Rc<str>,
     },
-    Verdict {
-        node: Rc<str>,
-    },
-    /// A published server that the run would remove, and that was never seen alive.
-    Stranger {
+    CheckResult {
         node: Rc<str>,
     },
     /// A running member has the handler, but not for this app.
@@ -98,13 +94,13 @@ impl Waiting {
     pub fn is_skipped_by_sync(&self) -> bool {
         matches!(
             self,
-            Self::Backoff { .. } | Self::Debounce { .. } | Self::Runner(_) | Self::Paused | Self::Unseen(_)
+            Self::Backoff { .. } | Self::Debounce { .. } | Self::Runner(_) | Self::Paused | Self::FirstRun(_)
         )
     }
 
     /// These waits may be long, and the operator does not expect them.
     pub(super) fn is_logged(&self) -> bool {
-        matches!(self, Self::Unseen(_) | Self::PeerRun { .. } | Self::Orphan { .. })
+        matches!(self, Self::FirstRun(_) | Self::PeerRun { .. } | Self::Orphan { .. })
     }
 }
 
@@ -114,7 +110,7 @@ impl fmt::Display for Waiting {
             Self::Safety(reason) => write!(f, "{reason}"),
             Self::Undecided(Some(reason)) => write!(f, "addresses not decided yet: {reason}"),
             Self::Undecided(None) => write!(f, "addresses not decided yet"),
-            Self::Unseen(unseen) => write!(f, "{unseen}"),
+            Self::FirstRun(unseen) => write!(f, "{unseen}"),
             Self::Runner(Some(node)) => write!(f, "{node} runs it"),
             Self::Runner(None) => write!(f, "no node can run it"),
             Self::Fetch { node } => write!(f, "finding out what {node} has published"),
@@ -140,15 +136,10 @@ impl fmt::Display for Unseen {
                 "the first run is waiting for {node}, which was never seen alive; run `picored sync` to go \
                  ahead without it"
             ),
-            Self::Verdict { node } => write!(
+            Self::CheckResult { node } => write!(
                 f,
                 "the first run is waiting for a check result from {node}; run `picored sync` to go ahead \
                  without it"
-            ),
-            Self::Stranger { node } => write!(
-                f,
-                "{node} is published, but this node has never seen it alive and leaves its removal to the others; \
-                 run `picored sync` to remove it from here"
             ),
             Self::App { node } => write!(
                 f,

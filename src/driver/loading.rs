@@ -88,7 +88,7 @@ impl Driver {
         let disk = notes.map(|notes| Disk::Replay(notes, 0));
         match request {
             ReadRequest::Reload(client) => {
-                let words = self.agent.words_of_others();
+                let words = self.agent.maintenance_tags();
                 let follows = |why| format!("{why}; nothing was changed");
                 let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)(disk, &words));
                 self.agent.handle_reload(now, client, result);

@@ -93,7 +93,7 @@ impl Facts<'_> {
         match (instance.member, instance.effective()) {
             (State::Alive | State::Suspect, AppState::Up) => self.choose_up(instance),
             (State::Alive | State::Suspect, AppState::Unknown) => {
-                Choice::Hold(Reason::NoVerdictYet { node: instance.node.clone() }, None)
+                Choice::Hold(Reason::NoResultYet { node: instance.node.clone() }, None)
             }
             (State::Dead, AppState::Up | AppState::Unknown) => self.choose_failed(instance),
             _ => Choice::Remove,

@@ -6,23 +6,23 @@
 
 pub mod addresses;
 pub mod decide;
-pub mod doubt;
-pub mod electorate;
 pub mod max_remove;
 pub mod quorum;
 mod reason;
+pub mod self_check;
 pub mod settle;
+pub mod stranger;
 pub mod verify;
+pub mod voters;
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
-use std::rc::Rc;
 
 use crate::check::attempt::{Body, HttpTarget, Target, host_of};
 use crate::time::Instant;
 pub use addresses::{Address, Addresses};
-pub use electorate::Saved;
 pub use reason::Reason;
+pub use voters::Saved;
 
 /// The `safety` part of the configuration.
 #[derive(Clone, Debug, PartialEq)]
@@ -139,8 +139,6 @@ pub struct Decision {
     pub held: Vec<(Address, Reason)>,
     /// What `withdraw_self` publishes now, if it applies.
     pub withdrawal: Option<Addresses>,
-    /// The Stranger rule: the set would drop this server, which this node knows too little about. Another node should run.
-    pub stranger: Option<Rc<str>>,
     /// When a hold ends, so that the decision must be made again.
     pub until: Option<Instant>,
 }

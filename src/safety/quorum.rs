@@ -1,7 +1,7 @@
 //! Gates 3 and 4: whether this node's side of the cluster may act.
 
-use super::electorate::Votes;
 use super::verify::Last;
+use super::voters::Votes;
 use super::{Config, Reason};
 use crate::time::Instant;
 
@@ -33,7 +33,7 @@ enum Case {
 
 impl Quorum {
     /// The gate. Looks at the votes first, for its delays.
-    pub fn gate(
+    pub fn check(
         &mut self,
         now: Instant,
         config: &Config,

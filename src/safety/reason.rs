@@ -13,15 +13,15 @@ pub enum Reason {
     /// Gate 1: the majority is back, and no peer told yet what it knows.
     SettlingAgain,
     /// Gate 1: an own check has no verdict yet.
-    NoVerdictHere { app: Box<str> },
+    NoLocalResult { app: Box<str> },
     /// Gate 2: the others know another server by this node's name.
-    Namesake { addr: SocketAddr },
+    NameConflict { addr: SocketAddr },
     /// Gate 2: the loop came round too late.
-    WasLate,
+    Stalled,
     /// Gate 2: the system refuses to send to so many of the other members.
     CannotSend { unsendable: usize, others: usize },
     /// Gate 2: Lifeguard's health score.
-    Unwell { score: u32 },
+    Unhealthy { score: u32 },
     /// Gate 3 in the cases of gate 4: there is no witness that could be asked.
     NoWitness { alive: usize, voters: usize, missing: Box<str> },
     /// Gate 3 in the cases of gate 4: too few answer.
@@ -39,9 +39,9 @@ pub enum Reason {
     /// Gate 4: less than half is alive.
     Minority { alive: usize, voters: usize, missing: Box<str> },
     /// Nothing was ever published by this node and some running instance has no verdict yet.
-    NoVerdictThere { node: Rc<str> },
+    NoFirstResult { node: Rc<str> },
     /// Table: the instance has no verdict yet.
-    NoVerdictYet { node: Rc<str> },
+    NoResultYet { node: Rc<str> },
     /// Gate 5: its public endpoint was not tried to the end yet.
     NotTried { node: Rc<str> },
     /// Gate 5: its public endpoint answers (PICORED_GUARD `verify`).
@@ -52,6 +52,8 @@ pub enum Reason {
     JustBack { node: Rc<str> },
     /// Table: its address is a private one that nobody said to publish, and others publish public ones.
     PrivateAddress { node: Rc<str> },
+    /// Stranger: the server is published, but this node never saw it alive.
+    Stranger { node: Rc<str> },
     /// Gate 7, `keep`: what was published stays (PICORED_GUARD `keep-last`).
     KeepLast { good: usize, needed: usize },
     /// Gate 7, `keep`, and nothing was published yet: no run.
@@ -124,15 +126,15 @@ impl fmt::Display for Reason {
             Self::SettlingAgain => {
                 write!(f, "settling again: the majority is back, waiting for its latest state")
             }
-            Self::NoVerdictHere { app } => write!(f, "the checks of {app} have no result here yet"),
-            Self::Namesake { addr } => {
+            Self::NoLocalResult { app } => write!(f, "the checks of {app} have no result here yet"),
+            Self::NameConflict { addr } => {
                 write!(
                     f,
                     "another server, {addr}, has this node's name, and they would undo each other's changes; "
                 )?;
                 write!(f, "rename one of them (\"node\")")
             }
-            Self::WasLate => {
+            Self::Stalled => {
                 write!(f, "self-check failed: picored stalled (suspended or overloaded); ")?;
                 write!(f, "waiting for two clean probe rounds")
             }
@@ -144,7 +146,7 @@ impl fmt::Display for Reason {
                 write!(f, "check this server's routes and firewall. If it has only IPv6, the others must ")?;
                 write!(f, "\"advertise\" IPv6 addresses")
             }
-            Self::Unwell { score } => {
+            Self::Unhealthy { score } => {
                 write!(f, "self-check failed: the health score is {score}, and the limit is 4; ")?;
                 write!(f, "check this server's load and network")
             }
@@ -195,10 +197,10 @@ impl fmt::Display for Reason {
                 write!(f, "no quorum: {alive} of {voters} alive ({missing} missing); ")?;
                 write!(f, "{GONE}")
             }
-            Self::NoVerdictThere { node } => {
+            Self::NoFirstResult { node } => {
                 write!(f, "{node} has no check result yet, and nothing has been published so far")
             }
-            Self::NoVerdictYet { node } => write!(f, "{node} has no check result yet: left unchanged"),
+            Self::NoResultYet { node } => write!(f, "{node} has no check result yet: left unchanged"),
             Self::NotTried { node } => {
                 write!(f, "{node} failed, and stays published while picored tests whether it still serves")
             }
@@ -223,6 +225,11 @@ impl fmt::Display for Reason {
                      \"publish\" on {node}"
                 )
             }
+            Self::Stranger { node } => write!(
+                f,
+                "{node} is published, but this node has never seen it alive and makes no changes; if it is \
+                 gone, run `picored sync`"
+            ),
             Self::KeepLast { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: nothing is removed")
             }

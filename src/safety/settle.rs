@@ -62,10 +62,10 @@ impl Settle {
     }
 
     /// The gate. `without_verdict`: an own app whose checks have none yet.
-    pub fn gate(&self, without_verdict: Option<&str>) -> Result<(), Reason> {
+    pub fn check(&self, without_verdict: Option<&str>) -> Result<(), Reason> {
         match (&self.phase, without_verdict) {
             (Phase::First(_), _) => Err(Reason::Settling),
-            (_, Some(app)) => Err(Reason::NoVerdictHere { app: app.into() }),
+            (_, Some(app)) => Err(Reason::NoLocalResult { app: app.into() }),
             (Phase::Again(_), None) => Err(Reason::SettlingAgain),
             (Phase::Done, None) => Ok(()),
         }

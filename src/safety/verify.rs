@@ -126,14 +126,14 @@ impl Compared {
 
 /// All tries. At most [`VERIFY_TRIES_MAX`] connections at once.
 #[derive(Default)]
-pub struct Tries {
+pub struct EndpointProbes {
     /// Sorted by key.
     entries: Vec<Entry>,
     steps: VecDeque<Step>,
     last_id: TryId,
 }
 
-impl Tries {
+impl EndpointProbes {
     /// Exactly this is wanted from now on.
     pub fn want(&mut self, now: Instant, mut wanted: Vec<Wanted>) {
         wanted.sort_by(|a, b| a.key.cmp(&b.key));

@@ -9,7 +9,7 @@ use picored::safety::{AllDown, OnNoQuorum};
 
 use crate::electorate::Share;
 use crate::engine::TRY_TIMEOUT;
-use crate::node::Tried;
+use crate::node::{Node, Tried};
 use crate::observe::{Seen, names_of};
 use crate::outside::Start;
 use crate::settings::{Settings, app_port, witness_address};
@@ -279,7 +279,10 @@ impl Case<'_> {
         let generation = earlier.pop().expect("this run").record.generation;
         earlier.iter().filter(|start| start.told.lc == generation).any(|success| {
             let mut unknown = earlier.iter().filter(|start| {
-                start.at > success.at || start.told.lc > success.record.run_of(&start.by).number
+                let known = success.record.run_of(&start.by);
+                let had_not_ended =
+                    start.told.lc == known.number && known.hash.is_none() && start.by != success.by;
+                start.at > success.at || start.told.lc > known.number || had_not_ended
             });
             // The Lost run rule: after a fault, nobody may be able to say what another node published.
             let may_be_lost = |start: &Start| {
@@ -287,7 +290,12 @@ impl Case<'_> {
             };
             // A withdrawal or a single call settles only its own addresses.
             let is_partial = !success.told.quorum || success.told.call.is_some();
+            // A node that lost its state may have lost runs with it.
+            let has_forgotten = |node: &Node| node.forgot_all || node.restored || node.disk.failed;
+            let may_be_forgotten =
+                world.nodes.iter().any(has_forgotten) && world.disturbed_at + CALM > success.at;
             success.told.addrs.contains(&addr)
+                || may_be_forgotten
                 || (is_partial && success.record.doubtful.iter().any(|it| it.addr == addr))
                 || unknown.any(|start| start.told.addrs.contains(&addr) || may_be_lost(start))
         })

@@ -90,21 +90,6 @@ fn a_name_in_join_that_was_never_reached_is_tried_at_its_hosts() {
 }
 
 #[test]
-fn a_rehearsal_is_told_what_the_gates_know() {
-    let mut config = config(vec![dns()]);
-    config.safety.witness = vec![Target::Tcp("198.51.100.53:53".parse().unwrap())];
-    let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
-    world.run_for(secs(60));
-    world.ask(r#"{"cmd":"test-handler","handler":"dns"}"#);
-    let rehearsed = |action: &Action| match action {
-        Action::Run { run, .. } => Some(String::from_utf8_lossy(&run.stdin).into_owned()),
-        _ => None,
-    };
-    let stdin = world.done.iter().find_map(rehearsed).unwrap_or_else(|| panic!("{:?}", world.done));
-    assert!(stdin.contains(r#""witness":"1/1""#), "{stdin}");
-}
-
-#[test]
 fn status_says_early_what_is_needed_later() {
     let mut config = config(vec![dns()]);
     config.safety.witness = vec![Target::Tcp("198.51.100.53:53".parse().unwrap())];
@@ -330,7 +315,7 @@ fn an_app_without_a_verdict_holds_the_node_for_some_minutes_only() {
         world.answer_attempts(|_| passes);
         world.done.clear();
         world.run_for(secs(1));
-        waited.push(world.agent.may_act.is_err());
+        waited.push(world.agent.rules.may_act.is_err());
     }
     assert!(waited[100] && !waited[299], "{:?}", world.waiting());
     assert_eq!(world.status().apps[0].state, "unknown");

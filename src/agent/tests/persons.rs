@@ -175,7 +175,7 @@ fn who_was_never_seen_is_named_by_a_dry_sync_and_by_why() {
     assert_eq!(waits, unseen);
     let dry = synced(&mut world, r#"{"cmd":"sync","dry_run":true}"#).jobs.remove(0);
     assert_eq!((dry.here, dry.text), (true, format!("would run here despite this: {unseen}")));
-    let verdict = delivery::Unseen::Verdict { node: "n2".into() }.to_string();
+    let verdict = delivery::Unseen::CheckResult { node: "n2".into() }.to_string();
     assert!(verdict.contains("`picored sync` to go ahead without it"), "{verdict}");
     assert_eq!(synced(&mut world, r#"{"cmd":"sync"}"#).jobs.remove(0).add, ["192.0.2.1"]);
     assert_eq!(world.runs(), 1);

@@ -108,7 +108,7 @@ fn joins_that_hang_leave_room_for_pings() {
 /// Goal: who ends joins nobody any more, and says so to those who wait for it; pings go on.
 #[test]
 fn joins_end_with_the_leaving_and_the_stop() {
-    for (command, ending) in [("leave", "leaving"), ("stop", "stopping")] {
+    for (command, shutdown) in [("leave", "leaving"), ("stop", "stopping")] {
         let mut world = World::new(vec![delivery::Config { timeout: secs(300), ..mail() }]);
         world.runs_hang = true;
         world.run_for(secs(60));
@@ -120,7 +120,7 @@ fn joins_end_with_the_leaving_and_the_stop() {
         ask_as(&mut world, 9, &format!(r#"{{"cmd":"{command}"}}"#));
         let (told, over) = lines(&world, 7);
         assert!(
-            over && told[1].contains(&format!("this node is {ending} and cannot join others")),
+            over && told[1].contains(&format!("this node is {shutdown} and cannot join others")),
             "{told:?}"
         );
         assert_eq!(told.len(), 2);

@@ -247,7 +247,7 @@ fn who_doubts_itself_tells_after_a_minute_what_no_other_node_can_tell() {
         let key = format!("h.{}", config.name);
         let mut scene = Scene::new(config).other("par1", &[(&key, other)]);
         scene.run_for(secs(1));
-        scene.may_act = Err(Reason::Unwell { score: 7 });
+        scene.may_act = Err(Reason::Unhealthy { score: 7 });
         tell(&mut scene, &["n1", "n2"]);
         scene.run_for(secs(59));
         assert_eq!(scene.runs(), []);

@@ -4,25 +4,25 @@ use std::rc::Rc;
 
 use super::*;
 use crate::membership::Evidence;
-use crate::safety::doubt::Doubt;
-use crate::safety::electorate::{Electorate, Target as Entry, View, Voter, Votes};
 use crate::safety::quorum::{Proof, Quorum, may_withdraw};
+use crate::safety::self_check::SelfCheck;
 use crate::safety::settle::Settle;
 use crate::safety::verify::Last;
+use crate::safety::voters::{Target as Entry, View, Voter, Voters, Votes};
 
 #[test]
 fn a_node_waits_until_it_has_settled_and_its_checks_have_verdicts() {
     let mut settle = Settle::new(at(20));
     settle.update(at(1), false, true);
-    assert_eq!(settle.gate(Some("web")), Err(Reason::Settling));
+    assert_eq!(settle.check(Some("web")), Err(Reason::Settling));
     settle.update(at(2), true, true);
-    assert_eq!(settle.gate(Some("web")), Err(Reason::NoVerdictHere { app: "web".into() }));
-    assert_eq!(settle.gate(None), Ok(()));
+    assert_eq!(settle.check(Some("web")), Err(Reason::NoLocalResult { app: "web".into() }));
+    assert_eq!(settle.check(None), Ok(()));
     let mut alone = Settle::new(at(20));
     alone.update(at(19), false, true);
-    assert_eq!((alone.gate(None), alone.next_deadline()), (Err(Reason::Settling), Some(at(20))));
+    assert_eq!((alone.check(None), alone.next_deadline()), (Err(Reason::Settling), Some(at(20))));
     alone.update(at(20), false, true);
-    assert_eq!((alone.gate(None), alone.next_deadline()), (Ok(()), None));
+    assert_eq!((alone.check(None), alone.next_deadline()), (Ok(()), None));
 }
 
 #[test]
@@ -30,15 +30,15 @@ fn a_majority_that_comes_back_is_heard_first_and_the_first_one_is_not_waited_for
     for (synced, ends) in [(true, 11), (false, 15)] {
         let mut settle = Settle::new(at(20));
         settle.update(at(1), true, false);
-        assert_eq!(settle.gate(None), Ok(()), "no quorum is another gate's matter");
+        assert_eq!(settle.check(None), Ok(()), "no quorum is another gate's matter");
         settle.update(at(10), true, true);
         settle.update(at(ends - 1), true, true);
-        assert_eq!(settle.gate(None), Err(Reason::SettlingAgain));
+        assert_eq!(settle.check(None), Err(Reason::SettlingAgain));
         if synced {
             settle.synced();
         }
         settle.update(at(ends), true, true);
-        assert_eq!(settle.gate(None), Ok(()), "{ends}");
+        assert_eq!(settle.check(None), Ok(()), "{ends}");
     }
 }
 
@@ -51,19 +51,19 @@ fn each_evidence_against_oneself_closes_until_two_rounds_without_it() {
     let cannot = Evidence { unsendable: 2, ..evidence(7) };
     let unwell = Evidence { score: 5, ..evidence(7) };
     for (against, late, reason) in [
-        (evidence(7), true, Reason::WasLate),
+        (evidence(7), true, Reason::Stalled),
         (cannot, false, Reason::CannotSend { unsendable: 2, others: 4 }),
-        (unwell, false, Reason::Unwell { score: 5 }),
+        (unwell, false, Reason::Unhealthy { score: 5 }),
     ] {
-        let mut doubt = Doubt::new(Duration::from_secs(3));
+        let mut doubt = SelfCheck::new(Duration::from_secs(3));
         doubt.update(at(0), &against, late);
         doubt.update(at(1), &evidence(8), false);
-        assert_eq!(doubt.gate(), Err(reason.clone()), "one round had begun before");
+        assert_eq!(doubt.check(), Err(reason.clone()), "one round had begun before");
         doubt.update(at(2), &Evidence { rounds: 8, ..against }, late);
         doubt.update(at(3), &evidence(9), false);
-        assert_eq!(doubt.gate(), Err(reason), "new evidence begins it anew");
+        assert_eq!(doubt.check(), Err(reason), "new evidence begins it anew");
         doubt.update(at(4), &evidence(10), false);
-        assert_eq!(doubt.gate(), Ok(()));
+        assert_eq!(doubt.check(), Ok(()));
     }
 }
 
@@ -74,28 +74,28 @@ fn less_is_no_evidence() {
         Evidence { unsendable: 1, ..evidence(0) },
         Evidence { score: 7, others: 0, ..evidence(0) },
     ] {
-        let mut doubt = Doubt::new(Duration::from_secs(3));
+        let mut doubt = SelfCheck::new(Duration::from_secs(3));
         doubt.update(at(0), &fine, false);
-        assert_eq!(doubt.gate(), Ok(()), "{fine:?}");
+        assert_eq!(doubt.check(), Ok(()), "{fine:?}");
     }
 }
 
 #[test]
 fn doubt_ends_even_if_there_is_nobody_to_probe() {
-    let mut doubt = Doubt::new(Duration::from_secs(3));
+    let mut doubt = SelfCheck::new(Duration::from_secs(3));
     let alone = Evidence::default();
     doubt.update(at(0), &alone, true);
     let until = doubt.next_deadline().expect("an end");
     doubt.update(until - Duration::from_micros(1), &alone, false);
-    assert_eq!(doubt.gate(), Err(Reason::WasLate));
+    assert_eq!(doubt.check(), Err(Reason::Stalled));
     doubt.update(until, &alone, false);
-    assert_eq!((doubt.gate(), doubt.next_deadline()), (Ok(()), None));
+    assert_eq!((doubt.check(), doubt.next_deadline()), (Ok(()), None));
 }
 
 /// What the node `a` sees of the electorate.
 #[derive(Default)]
 struct Scene {
-    electorate: Electorate,
+    electorate: Voters,
     expected: Vec<Box<str>>,
     targets: Vec<Entry>,
     no_record: bool,
@@ -252,7 +252,7 @@ fn the_electorate_outlives_a_restart() {
     scene.sees(60, "ABC");
     let text = serde_json::to_string(&scene.electorate.saved()).expect("JSON");
     let saved = serde_json::from_str(&text).expect("as it was written");
-    let mut again = Scene { electorate: Electorate::restore(saved), ..Scene::default() };
+    let mut again = Scene { electorate: Voters::restore(saved), ..Scene::default() };
     let votes = again.sees(0, "A");
     assert_eq!((votes.alive, votes.voters, votes.unseen), (1, 3, None));
     assert_eq!(serde_json::from_str::<Saved>("{}").expect("an older file"), Saved::default());
@@ -269,7 +269,7 @@ fn who_leaves_keeps_its_own_vote_for_its_next_life() {
     assert_eq!(scene.counts(102, "-A-b-c"), (1, 1));
     let saved = scene.electorate.saved();
     assert_eq!(saved.voters, Some(Rc::new(vec!["a".into()])));
-    let mut again = Scene { electorate: Electorate::restore(saved), ..Scene::default() };
+    let mut again = Scene { electorate: Voters::restore(saved), ..Scene::default() };
     assert!(again.sees(0, "A").has_majority());
 }
 
@@ -277,7 +277,7 @@ fn who_leaves_keeps_its_own_vote_for_its_next_life() {
 fn a_file_that_names_nobody_or_not_this_node_gives_it_a_vote_all_the_same() {
     let of = |names: &[&str]| {
         let voters = Some(Rc::new(names.iter().map(|&name| name.into()).collect()));
-        let electorate = Electorate::restore(Saved { voters, seen: Rc::default() });
+        let electorate = Voters::restore(Saved { voters, seen: Rc::default() });
         Scene { electorate, expected: vec!["b".into()], ..Scene::default() }
     };
     assert_eq!(of(&[]).counts(0, "A"), (1, 2), "as at a first start");
@@ -316,19 +316,25 @@ fn config() -> Config {
     Config { witness, ..Config::default() }
 }
 
-type Tries = Option<Option<Last>>;
+type EndpointProbes = Option<Option<Last>>;
 
-fn tried(answered: bool) -> Tries {
+fn tried(answered: bool) -> EndpointProbes {
     Some(Some(Last { began: at(0), ended: at(0), answered }))
 }
 
 /// The gate at `now`, the same case having begun at 0.
-fn gate(config: &Config, votes: &Votes, now: u64, witnesses: usize, tried: Tries) -> Result<(), Reason> {
+fn check(
+    config: &Config,
+    votes: &Votes,
+    now: u64,
+    witnesses: usize,
+    tried: EndpointProbes,
+) -> Result<(), Reason> {
     let mut quorum = Quorum::default();
     let tried = |_: &str| tried;
     let proof = Proof { witnesses: &|_| witnesses, untried: 0, tried: &tried };
-    _ = quorum.gate(at(0), config, votes, &proof);
-    let found = quorum.gate(at(now), config, votes, &proof);
+    _ = quorum.check(at(0), config, votes, &proof);
+    let found = quorum.check(at(now), config, votes, &proof);
     assert!(quorum.next_deadline().is_none_or(|due| due > at(now)), "it would spin");
     found
 }
@@ -336,10 +342,10 @@ fn gate(config: &Config, votes: &Votes, now: u64, witnesses: usize, tried: Tries
 #[test]
 fn a_majority_acts_and_needs_no_witness_and_quorum_off_needs_nothing() {
     for (alive, missing) in [(1, &[][..]), (2, &["c"]), (3, &["d", "e"])] {
-        assert_eq!(gate(&config(), &votes(alive, missing), 0, 0, None), Ok(()));
+        assert_eq!(check(&config(), &votes(alive, missing), 0, 0, None), Ok(()));
     }
     let off = Config { quorum: false, ..Config::default() };
-    assert_eq!(gate(&off, &votes(1, &["b", "c", "d"]), 0, 0, tried(true)), Ok(()));
+    assert_eq!(check(&off, &votes(1, &["b", "c", "d"]), 0, 0, tried(true)), Ok(()));
 }
 
 /// Found by the simulator: an address that never answered made eight of seven servers, and four, one of them suspected, a half.
@@ -347,7 +353,7 @@ fn a_majority_acts_and_needs_no_witness_and_quorum_off_needs_nothing() {
 fn who_is_suspected_makes_neither_a_majority_nor_a_half() {
     for missing in [&["c", "d", "e"][..], &["c", "d", "e", "f"]] {
         let votes = Votes { suspects: 1, ..votes(4, missing) };
-        let found = gate(&config(), &votes, 15, 1, tried(false));
+        let found = check(&config(), &votes, 15, 1, tried(false));
         assert!(matches!(found, Err(Reason::Suspecting { .. })), "{found:?}");
     }
 }
@@ -355,7 +361,7 @@ fn who_is_suspected_makes_neither_a_majority_nor_a_half() {
 #[test]
 fn half_acts_after_its_delay_if_a_witness_answers_and_nobody_missing_does() {
     let half = votes(1, &["b"]);
-    let of = |now, witnesses, tried| gate(&config(), &half, now, witnesses, tried);
+    let of = |now, witnesses, tried| check(&config(), &half, now, witnesses, tried);
     assert_eq!(of(15, 1, tried(false)), Ok(()));
     assert_eq!(of(15, 1, None), Ok(()), "nothing to verify there counts as failed");
     assert!(matches!(of(14, 1, tried(false)), Err(Reason::Waiting { .. })));
@@ -363,14 +369,14 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_nobody_missing_does() {
     assert_eq!(of(900, 1, Some(None)), Err(Reason::MissingNotTried { node: "b".into() }));
     assert_eq!(of(900, 1, tried(true)), Err(Reason::MissingServes { node: "b".into() }));
     let alone = Config { witness: Vec::new(), ..config() };
-    let silent = gate(&alone, &half, 900, 0, tried(false));
+    let silent = check(&alone, &half, 900, 0, tried(false));
     assert!(matches!(silent, Err(Reason::NoWitness { alive: 1, voters: 2, .. })));
     let mut quorum = Quorum::default();
     let by_name = |node: &str| tried(node == "d");
     let (four, proof) = (votes(2, &["c", "d"]), Proof { witnesses: &|_| 1, untried: 0, tried: &by_name });
-    _ = quorum.gate(at(0), &config(), &four, &proof);
+    _ = quorum.check(at(0), &config(), &four, &proof);
     let serves = Err(Reason::MissingServes { node: "d".into() });
-    assert_eq!(quorum.gate(at(15), &config(), &four, &proof), serves, "all that are missing are asked");
+    assert_eq!(quorum.check(at(15), &config(), &four, &proof), serves, "all that are missing are asked");
 }
 
 /// A node whose Internet goes has an answer from before that is younger than it takes to find the others failed.
@@ -378,24 +384,24 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_nobody_missing_does() {
 fn what_a_witness_answered_before_the_majority_was_lost_does_not_count() {
     let (half, nobody) = (votes(1, &["b"]), |_: &str| tried(false));
     let mut quorum = Quorum::default();
-    let mut gate = |now, answered: u64| {
+    let mut check = |now, answered: u64| {
         let answered = |since| usize::from(at(answered) >= since);
-        quorum.gate(at(now), &config(), &half, &Proof { witnesses: &answered, untried: 0, tried: &nobody })
+        quorum.check(at(now), &config(), &half, &Proof { witnesses: &answered, untried: 0, tried: &nobody })
     };
-    assert!(matches!(gate(10, 9), Err(Reason::Waiting { .. })));
-    assert!(matches!(gate(25, 9), Err(Reason::WitnessSilent { answered: 0, .. })));
-    assert_eq!(gate(25, 10), Ok(()));
+    assert!(matches!(check(10, 9), Err(Reason::Waiting { .. })));
+    assert!(matches!(check(25, 9), Err(Reason::WitnessSilent { answered: 0, .. })));
+    assert_eq!(check(25, 10), Ok(()));
 }
 
 #[test]
 fn less_than_half_freezes_but_for_a_minority_delay() {
     let few = votes(1, &["b", "c"]);
-    let frozen = gate(&config(), &few, 900_000, 1, None);
+    let frozen = check(&config(), &few, 900_000, 1, None);
     assert!(matches!(frozen, Err(Reason::Minority { alive: 1, voters: 3, .. })));
     let last_resort = Config { minority_delay: Some(Duration::from_secs(60)), ..config() };
-    assert!(matches!(gate(&last_resort, &few, 59, 1, None), Err(Reason::Waiting { .. })));
-    assert_eq!(gate(&last_resort, &few, 60, 1, None), Ok(()));
-    assert!(matches!(gate(&last_resort, &few, 60, 0, None), Err(Reason::WitnessSilent { .. })));
+    assert!(matches!(check(&last_resort, &few, 59, 1, None), Err(Reason::Waiting { .. })));
+    assert_eq!(check(&last_resort, &few, 60, 1, None), Ok(()));
+    assert!(matches!(check(&last_resort, &few, 60, 0, None), Err(Reason::WitnessSilent { .. })));
 }
 
 #[test]
@@ -405,10 +411,10 @@ fn the_delay_begins_anew_when_the_majority_was_back_or_the_case_is_another() {
     let half = votes(1, &["b"]);
     for between in [votes(1, &["b", "c"]), votes(2, &[])] {
         let mut quorum = Quorum::default();
-        _ = quorum.gate(at(0), &config(), &half, &proof);
-        _ = quorum.gate(at(10), &config(), &between, &proof);
-        assert!(quorum.gate(at(16), &config(), &half, &proof).is_err());
-        assert_eq!(quorum.gate(at(31), &config(), &half, &proof), Ok(()));
+        _ = quorum.check(at(0), &config(), &half, &proof);
+        _ = quorum.check(at(10), &config(), &between, &proof);
+        assert!(quorum.check(at(16), &config(), &half, &proof).is_err());
+        assert_eq!(quorum.check(at(31), &config(), &half, &proof), Ok(()));
     }
 }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::check::attempt::Outcome;
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, VERIFY_TRIES_MAX};
 use crate::safety::verify::{
-    Key, Last, Step, TRY_TIMEOUT, Tries, TryId, UNTRIED_AGAIN, VERIFY_EVERY, Wanted,
+    EndpointProbes, Key, Last, Step, TRY_TIMEOUT, TryId, UNTRIED_AGAIN, VERIFY_EVERY, Wanted,
 };
 
 fn key(node: &str) -> Key {
@@ -29,7 +29,7 @@ fn untried() -> Outcome {
 }
 
 /// Ids of what is started and aborted.
-fn steps(tries: &mut Tries) -> (Vec<TryId>, Vec<TryId>) {
+fn steps(tries: &mut EndpointProbes) -> (Vec<TryId>, Vec<TryId>) {
     let (mut started, mut aborted) = (Vec::new(), Vec::new());
     while let Some(step) = tries.poll_step() {
         match step {
@@ -42,7 +42,7 @@ fn steps(tries: &mut Tries) -> (Vec<TryId>, Vec<TryId>) {
 
 #[test]
 fn all_addresses_are_tried_at_once_and_one_answer_is_enough() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     tries.want(at(0), vec![wanted("b", 0, 3)]);
     let (started, _) = steps(&mut tries);
     assert_eq!(started.len(), 3);
@@ -56,7 +56,7 @@ fn all_addresses_are_tried_at_once_and_one_answer_is_enough() {
 
 #[test]
 fn what_does_not_answer_in_time_has_failed_and_is_tried_again_at_its_pace() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     tries.want(at(0), vec![wanted("b", 0, 1)]);
     let (first, _) = steps(&mut tries);
     assert_eq!(tries.next_deadline(), Some(at(0) + TRY_TIMEOUT));
@@ -72,7 +72,7 @@ fn what_does_not_answer_in_time_has_failed_and_is_tried_again_at_its_pace() {
 
 #[test]
 fn a_run_is_given_tries_begun_after_all_its_waits() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     tries.want(at(0), vec![wanted("b", 0, 1)]);
     let (old, _) = steps(&mut tries);
     tries.refresh(at(3), "web", at(3));
@@ -102,7 +102,7 @@ fn a_round_ends_however_many_there_are_and_however_often_others_ask() {
     const NODES: usize = 40;
     let names: Vec<String> = (0..NODES).map(|n| format!("n{n:02}")).collect();
     for ask_every in [1, 3, 7, 60] {
-        let mut tries = Tries::default();
+        let mut tries = EndpointProbes::default();
         tries.want(at(0), names.iter().map(|name| wanted(name, 0, 2)).collect());
         let mut open: Vec<TryId> = Vec::new();
         // What runs when the round begins may come to its end, then its own tries take this long at most, each.
@@ -128,7 +128,7 @@ fn a_round_ends_however_many_there_are_and_however_often_others_ask() {
 
 #[test]
 fn who_failed_anew_is_tried_anew_and_who_is_back_not_at_all() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     tries.want(at(0), vec![wanted("b", 0, 1)]);
     let id = steps(&mut tries).0[0];
     tries.handle_result(at(1), id, &answer());
@@ -143,7 +143,7 @@ fn who_failed_anew_is_tried_anew_and_who_is_back_not_at_all() {
 
 #[test]
 fn never_more_than_the_limit_at_once_and_everybody_has_its_turn() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     let names: Vec<String> = (0..40).map(|n| format!("n{n:02}")).collect();
     tries.want(at(0), names.iter().map(|name| wanted(name, 0, ADDRESSES_PER_INSTANCE_MAX as u8)).collect());
     let mut open: Vec<TryId> = Vec::new();
@@ -161,7 +161,7 @@ fn never_more_than_the_limit_at_once_and_everybody_has_its_turn() {
 /// Goal: a try with more addresses than there is room for waits for a place, and nobody looks for it before.
 #[test]
 fn what_does_not_fit_beside_the_others_sets_no_deadline() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     let most = VERIFY_TRIES_MAX as u8;
     tries.want(at(0), vec![wanted("b", 0, most - 1), wanted("c", 0, 2)]);
     assert_eq!(steps(&mut tries).0.len(), VERIFY_TRIES_MAX - 1);
@@ -172,7 +172,7 @@ fn what_does_not_fit_beside_the_others_sets_no_deadline() {
 
 #[test]
 fn a_witness_counts_for_its_time_and_a_faster_pace_counts_from_the_last_try() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     let witness = |every| {
         let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))];
         Wanted {
@@ -197,7 +197,7 @@ fn a_witness_counts_for_its_time_and_a_faster_pace_counts_from_the_last_try() {
 
 #[test]
 fn what_could_not_be_tried_says_nothing_and_is_tried_again_soon() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     tries.want(at(0), vec![wanted("b", 0, 2)]);
     let (ids, _) = steps(&mut tries);
     assert!(!tries.handle_result(at(1), ids[0], &untried()));
@@ -226,7 +226,7 @@ fn what_could_not_be_tried_says_nothing_and_is_tried_again_soon() {
 
 #[test]
 fn a_witness_that_could_not_be_asked_is_not_silent() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))];
     let every = Duration::from_secs(10);
     tries.want(at(0), vec![Wanted { key: Key::Witness(0), since: at(0), targets, live: vec![], every }]);
@@ -270,7 +270,7 @@ fn who_answers_as_those_do_that_are_up_serves_and_who_answers_otherwise_does_not
         (silence(), vec![], false),
         (answer(), vec![], true),
     ] {
-        let mut tries = Tries::default();
+        let mut tries = EndpointProbes::default();
         let endpoint = wanted("b", 0, 1);
         let up = wanted("c", 0, 2).targets;
         tries.want(at(0), vec![Wanted { live: up, ..endpoint }]);
@@ -289,7 +289,7 @@ fn who_answers_as_those_do_that_are_up_serves_and_who_answers_otherwise_does_not
 
 #[test]
 fn one_that_is_up_and_does_not_answer_in_time_is_not_waited_for() {
-    let mut tries = Tries::default();
+    let mut tries = EndpointProbes::default();
     tries.want(at(0), vec![Wanted { live: wanted("c", 0, 1).targets, ..wanted("b", 0, 2) }]);
     let ids = steps(&mut tries).0;
     assert!(

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
 
-use crate::cli::client::Named;
+use crate::cli::client::DaemonPaths;
 use crate::cli::{complain, exit, print};
 use crate::driver::control::connect;
 use crate::driver::lock::{self, Lock};
@@ -28,7 +28,7 @@ const END_MAX: Duration = Duration::from_secs(60);
 const END_POLL: Duration = Duration::from_millis(20);
 
 /// Stops the daemon with signals after `stop` got no reply. Returns the exit code.
-pub fn stop(named: &Named) -> u8 {
+pub fn stop(named: &DaemonPaths) -> u8 {
     // The state path may be only a guess, so do not create a lock file.
     let held = lock::lock_path(&named.state).exists().then(|| lock::lock_state(&named.state));
     let Some(Ok(Lock::Held { pid: Some(holder) })) = held else { return exit::NO_DAEMON };
@@ -64,7 +64,7 @@ fn has_lost_socket(pid: u32, control: &Path) -> bool {
 }
 
 /// Returns the daemon's pid and socket path if that path differs from the configured one.
-pub fn elsewhere(named: &Named) -> Option<(u32, String)> {
+pub fn elsewhere(named: &DaemonPaths) -> Option<(u32, String)> {
     let pid = lock::holder_of(&named.state)?;
     let place = listens_at(pid).filter(|place| Path::new(place) != named.control)?;
     Some((pid, place))
@@ -88,7 +88,7 @@ fn listens_at(pid: u32) -> Option<String> {
 }
 
 /// Returns the daemon's pid if it is stuck and still holds the lock.
-pub fn hanging(named: &Named, pid: Option<u32>) -> Option<Pid> {
+pub fn hanging(named: &DaemonPaths, pid: Option<u32>) -> Option<Pid> {
     for _ in 0..ANSWER_TRIES {
         let asked = Instant::now();
         match connect(&named.control).and_then(ask) {
@@ -116,17 +116,17 @@ fn is_silence(error: &io::Error) -> bool {
 }
 
 /// Whether `pid` holds the lock. Call this just before sending a signal, because pids are reused.
-pub fn still_holds(named: &Named, pid: Pid) -> bool {
+pub fn still_holds(named: &DaemonPaths, pid: Pid) -> bool {
     let pid = u32::try_from(pid.as_raw_pid()).ok();
     matches!(lock::lock_state(&named.state), Ok(Lock::Held { pid: now }) if now == pid)
 }
 
 /// Kills the daemon and returns whether it is gone.
-pub fn end_hanging(named: &Named, pid: Pid) -> bool {
+pub fn end_hanging(named: &DaemonPaths, pid: Pid) -> bool {
     end(named, pid, Signal::KILL, KILL_MAX)
 }
 
-fn end(named: &Named, pid: Pid, signal: Signal, timeout: Duration) -> bool {
+fn end(named: &DaemonPaths, pid: Pid, signal: Signal, timeout: Duration) -> bool {
     if still_holds(named, pid) {
         let _ = rustix::process::kill_process(pid, signal);
     }
@@ -152,7 +152,7 @@ pub fn ask(socket: UnixStream) -> io::Result<bool> {
 }
 
 /// Whether a daemon responds promptly.
-pub fn answers(named: &Named) -> bool {
+pub fn answers(named: &DaemonPaths) -> bool {
     connect(&named.control).and_then(|socket| ask_for(socket, PROMPT_MAX)).is_ok_and(|answered| answered)
 }
 

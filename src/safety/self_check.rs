@@ -13,7 +13,7 @@ const ROUNDS: u64 = 2;
 
 /// Whether this node doubts itself.
 #[derive(Debug)]
-pub struct Doubt {
+pub struct SelfCheck {
     probe_interval: Duration,
     of: Option<Of>,
 }
@@ -27,7 +27,7 @@ struct Of {
     until: Instant,
 }
 
-impl Doubt {
+impl SelfCheck {
     pub fn new(probe_interval: Duration) -> Self {
         Self { probe_interval, of: None }
     }
@@ -48,11 +48,11 @@ impl Doubt {
     fn against(evidence: &Evidence, late: bool) -> Option<Reason> {
         let Evidence { score, others, unsendable, namesake, .. } = *evidence;
         match () {
-            () if let Some(addr) = namesake => Some(Reason::Namesake { addr }),
-            () if late => Some(Reason::WasLate),
+            () if let Some(addr) = namesake => Some(Reason::NameConflict { addr }),
+            () if late => Some(Reason::Stalled),
             () if others > 0 && unsendable * 2 >= others => Some(Reason::CannotSend { unsendable, others }),
             // With nobody left to probe the score stays what it was, and says nothing.
-            () if others > 0 && score > SCORE_MAX => Some(Reason::Unwell { score }),
+            () if others > 0 && score > SCORE_MAX => Some(Reason::Unhealthy { score }),
             () => None,
         }
     }
@@ -67,7 +67,7 @@ impl Doubt {
         self.of.as_ref().map(|of| of.until)
     }
 
-    pub fn gate(&self) -> Result<(), Reason> {
+    pub fn check(&self) -> Result<(), Reason> {
         self.of.as_ref().map_or(Ok(()), |of| Err(of.reason.clone()))
     }
 }

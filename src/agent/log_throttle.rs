@@ -76,15 +76,28 @@ struct Target {
     told: Instant,
 }
 
+/// Counters of membership that become noise when they grow.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub struct Counted {
+    pub bad: [u64; 8],
+    pub not_allowed: u64,
+    pub refused: u64,
+    pub send_errors: u64,
+}
+
 /// All kinds of noise.
 #[derive(Default)]
-pub struct Noise {
+pub struct LogThrottle {
     /// One for each kind that was heard of.
     slots: Vec<Slot>,
     targets: Vec<Target>,
+    /// The number of members when their names were last compared.
+    pub names_compared: usize,
+    /// Counters as they were when noise was looked for.
+    pub counted: Counted,
 }
 
-impl Noise {
+impl LogThrottle {
     /// It happened `count` times more; `text` says what, and is asked for only when it is needed.
     /// Gives what is to be logged now.
     pub fn hit(
@@ -188,11 +201,11 @@ mod tests {
 
     #[test]
     fn a_flood_of_one_kind_is_one_line_a_minute() {
-        let mut noise = Noise::default();
+        let mut log_throttle = LogThrottle::default();
         let mut lines = Vec::new();
         for ms in 0..150_000u64 {
             let now = Instant::from_micros(ms * 1_000);
-            lines.extend(noise.hit(now, Kind::Bad(6), 1, || "from 192.0.2.1:7946".into()));
+            lines.extend(log_throttle.hit(now, Kind::Bad(6), 1, || "from 192.0.2.1:7946".into()));
         }
         let counts: Vec<_> = lines.iter().map(Event::log_line).collect();
         assert_eq!(
@@ -207,50 +220,50 @@ mod tests {
 
     #[test]
     fn what_was_held_back_is_said_when_the_minute_is_over() {
-        let mut noise = Noise::default();
-        assert!(noise.hit(at(0), Kind::Refused, 1, || "a".into()).is_some());
-        assert_eq!(noise.next_deadline(), None);
-        assert!(noise.hit(at(10), Kind::Refused, 2, || "b".into()).is_none());
-        assert_eq!(noise.next_deadline(), Some(at(60)));
-        assert!(noise.poll(at(59)).is_none());
-        assert_eq!(noise.poll(at(60)).unwrap().log_line(), "event=refused count=2: b");
-        assert!(noise.poll(at(60)).is_none());
+        let mut log_throttle = LogThrottle::default();
+        assert!(log_throttle.hit(at(0), Kind::Refused, 1, || "a".into()).is_some());
+        assert_eq!(log_throttle.next_deadline(), None);
+        assert!(log_throttle.hit(at(10), Kind::Refused, 2, || "b".into()).is_none());
+        assert_eq!(log_throttle.next_deadline(), Some(at(60)));
+        assert!(log_throttle.poll(at(59)).is_none());
+        assert_eq!(log_throttle.poll(at(60)).unwrap().log_line(), "event=refused count=2: b");
+        assert!(log_throttle.poll(at(60)).is_none());
     }
 
     #[test]
     fn each_target_is_told_once_until_its_error_changes_or_it_was_reached() {
-        let mut noise = Noise::default();
+        let mut log_throttle = LogThrottle::default();
         let mut told = |secs, name: &str, error: &str| {
-            noise.target_failed(at(secs), Kind::JoinFailed, name, error, error).is_some()
+            log_throttle.target_failed(at(secs), Kind::JoinFailed, name, error, error).is_some()
         };
         assert!(told(0, "a", "refused") && told(0, "b", "refused"), "one does not hide the other");
         assert!(!told(1, "a", "refused") && !told(500, "a", "refused"));
         assert!(told(501, "a", "timeout") && !told(502, "a", "refused"), "to and fro: once a minute");
         assert!(told(562, "a", "refused"));
-        noise.target_reached("a");
-        assert!(noise.target_failed(at(563), Kind::JoinFailed, "a", "refused", "").is_some());
+        log_throttle.target_reached("a");
+        assert!(log_throttle.target_failed(at(563), Kind::JoinFailed, "a", "refused", "").is_some());
         let mut failed = |secs, name: u64| {
-            noise.target_failed(at(secs), Kind::NotResolved, &name.to_string(), "no", "").is_some()
+            log_throttle.target_failed(at(secs), Kind::NotResolved, &name.to_string(), "no", "").is_some()
         };
         let told = (0..600).filter(|round| failed(600 + round, round % 100)).count();
         // a and b are there; of each hundred the first thirty fit.
         assert_eq!(told, TARGETS_MAX - 2 + 9, "those that fit once each, of the others one a minute");
-        assert_eq!(noise.targets.len(), TARGETS_MAX);
+        assert_eq!(log_throttle.targets.len(), TARGETS_MAX);
     }
 
     #[test]
     fn every_kind_has_its_own_minute() {
-        let mut noise = Noise::default();
+        let mut log_throttle = LogThrottle::default();
         let kinds = [Kind::Bad(0), Kind::Bad(7), Kind::NotAllowed, Kind::JoinFailed, Kind::TagsTooLong];
         for kind in kinds {
-            assert!(noise.hit(at(1), kind, 1, String::new).is_some(), "{kind:?}");
+            assert!(log_throttle.hit(at(1), kind, 1, String::new).is_some(), "{kind:?}");
         }
-        assert!(kinds.into_iter().all(|kind| noise.recent(at(2), kind).is_some()));
-        assert!(noise.recent(at(400), Kind::NotAllowed).is_none());
-        noise.hit(at(500), Kind::Conflict, 1, || "a".into());
-        noise.settled(Kind::Conflict, "b");
-        assert!(noise.recent(at(501), Kind::Conflict).is_some());
-        noise.settled(Kind::Conflict, "a");
-        assert!(noise.recent(at(501), Kind::Conflict).is_none());
+        assert!(kinds.into_iter().all(|kind| log_throttle.recent(at(2), kind).is_some()));
+        assert!(log_throttle.recent(at(400), Kind::NotAllowed).is_none());
+        log_throttle.hit(at(500), Kind::Conflict, 1, || "a".into());
+        log_throttle.settled(Kind::Conflict, "b");
+        assert!(log_throttle.recent(at(501), Kind::Conflict).is_some());
+        log_throttle.settled(Kind::Conflict, "a");
+        assert!(log_throttle.recent(at(501), Kind::Conflict).is_none());
     }
 }

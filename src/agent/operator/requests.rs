@@ -2,20 +2,20 @@
 
 use core::time::Duration;
 
-use crate::agent::persons::MaintAsked;
-use crate::agent::{Action, Agent, ClientId, Ending, news};
+use crate::agent::operator::maintenance::MaintAsked;
+use crate::agent::{Action, Agent, ClientId, Shutdown, event_text};
 use crate::control::text::{nearest, typed, visible};
 use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
-use crate::delivery::rehearsal::Wanted;
+use crate::delivery::test_run::Wanted;
 use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX};
 use crate::membership::NotForgotten;
 use crate::time::Instant;
 
 /// The longest reply. The driver disconnects a client whose backlog exceeds its limit.
-pub(super) const LINE_MAX: usize = CLIENT_BACKLOG_MAX / 2;
+pub(crate) const LINE_MAX: usize = CLIENT_BACKLOG_MAX / 2;
 
 impl Agent {
-    pub(super) fn answer(&mut self, now: Instant, client: ClientId, uid: Option<u32>, line: &[u8]) {
+    pub(crate) fn answer(&mut self, now: Instant, client: ClientId, uid: Option<u32>, line: &[u8]) {
         if let Err(error) = Request::parse(line).and_then(|request| self.dispatch(now, client, uid, request))
         {
             self.reply(client, error_line(&error));
@@ -62,7 +62,7 @@ impl Agent {
                 self.reply(client, reply_line(&plan));
             }
             Request::HandlerTested { handler, exit } => {
-                self.tell(news::rehearsed(now, &handler, &exit));
+                self.emit(event_text::test_ended(now, &handler, &exit));
                 self.reply(client, reply_line(&Done { message: "logged".into() }));
             }
             Request::Stop => {
@@ -106,26 +106,26 @@ impl Agent {
         self.reply(client, line);
     }
 
-    pub(super) fn reply(&mut self, client: ClientId, line: String) {
+    pub(crate) fn reply(&mut self, client: ClientId, line: String) {
         self.actions.push_back(Action::Reply { client, line, last: true });
     }
 
     /// Reports that the shutdown has begun. The final line follows when it is complete.
     fn reply_ending(&mut self, client: ClientId) {
-        if matches!(self.ending, Ending::Ended) {
+        if matches!(self.shutdown, Shutdown::Ended) {
             return self.reply(client, reply_line(&Done { message: "picored has already stopped".into() }));
         }
-        let mut message = self.ending.as_str().to_owned();
+        let mut message = self.shutdown.as_str().to_owned();
         if self.delivery.is_running() {
             message.push_str("; waiting for the running handler to finish or time out");
         }
         let line = reply_line(&Done { message });
         self.actions.push_back(Action::Reply { client, line, last: false });
-        self.ending.wait(client);
+        self.shutdown.wait(client);
     }
 
     fn reply_events(&mut self, client: ClientId, n: usize, follow: bool) {
-        if follow && self.followers.len() >= CLIENTS_MAX {
+        if follow && self.operator.followers.len() >= CLIENTS_MAX {
             let error = format!("{CLIENTS_MAX} clients already follow the events; stop one of them");
             return self.reply(client, error_line(&error));
         }
@@ -138,15 +138,15 @@ impl Agent {
             let last = !follow && index + 1 == count;
             self.actions.push_back(Action::Reply { client, line, last });
         }
-        if follow && !self.followers.contains(&client) {
-            self.followers.push(client);
+        if follow && !self.operator.followers.contains(&client) {
+            self.operator.followers.push(client);
         }
     }
 
     fn set_log_level(&mut self, now: Instant, client: ClientId, level: log::LevelFilter) {
-        self.persons.level_changed = true;
+        self.operator.level_changed = true;
         // Log the change first, because the new level may suppress the message.
-        self.tell(news::log_level(now, level));
+        self.emit(event_text::log_level(now, level));
         self.actions.push_back(Action::LogLevel { level });
         let word = level.as_str().to_ascii_lowercase();
         let message = format!("the log level is {word} until the next restart or reload");
@@ -158,7 +158,7 @@ impl Agent {
         match self.membership.forget_member(now, node) {
             Ok(named) => {
                 // Remove the member from the voters before the state is stored.
-                self.take_up_membership(now);
+                self.drain_membership(now);
                 let here = match named {
                     false => "",
                     true => "Remove it from \"members\" and \"join\", or the next start expects it again. ",
@@ -180,7 +180,7 @@ impl Agent {
     }
 
     /// Returns an error message that suggests existing members.
-    pub(super) fn no_such_member(&self, node: &str) -> String {
+    pub(crate) fn no_such_member(&self, node: &str) -> String {
         const SHOWN_MAX: usize = 10;
         let names = || self.membership.members().map(|member| &*member.name);
         let name = typed(node);

@@ -2,27 +2,46 @@
 
 use core::net::IpAddr;
 
-use super::{WITNESS_EVERY, WITNESS_EVERY_IDLE};
+use crate::agent::Action;
+use crate::agent::attempts::Owner;
+use crate::agent::node_rules::{WITNESS_EVERY, WITNESS_EVERY_IDLE};
 use crate::agent::{Agent, OwnApp};
 use crate::delivery::{AppDecision, Verified};
 use crate::safety::addresses::has_instance;
 use crate::safety::decide::Probe;
-use crate::safety::electorate::Target;
-use crate::safety::verify::{Key, LIVE_MAX, Last, Tries, VERIFY_EVERY, Wanted};
+use crate::safety::verify::Step;
+use crate::safety::verify::{EndpointProbes, Key, LIVE_MAX, Last, VERIFY_EVERY, Wanted};
+use crate::safety::voters::Target;
 use crate::time::Instant;
 use crate::view::Instance;
 
 impl Agent {
     /// Updates the list of endpoints to probe, and copies the results into the decisions.
-    pub(in crate::agent) fn update_probes(&mut self, now: Instant) {
+    pub(super) fn update_probes(&mut self, now: Instant) {
         let mut wanted = self.witnesses();
-        for (own, app) in self.apps.iter().zip(&self.situations) {
+        for (own, app) in self.apps.iter().zip(&self.decisions) {
             wanted.extend(self.endpoints(own, app));
         }
-        self.gates.tries.want(now, wanted);
-        for app in &mut self.situations {
+        self.rules.probes.want(now, wanted);
+        for app in &mut self.decisions {
             app.verified =
-                app.instances.iter().filter_map(|it| verified(&self.gates.tries, &app.name, it)).collect();
+                app.instances.iter().filter_map(|it| verified(&self.rules.probes, &app.name, it)).collect();
+        }
+    }
+
+    /// Hands out what is to be tried.
+    pub(super) fn drain_probes(&mut self) {
+        while let Some(step) = self.rules.probes.poll_step() {
+            match step {
+                Step::Start { id, target } => {
+                    let id = self.attempts.start(Owner::Try(id), false);
+                    self.actions.push_back(Action::Attempt { id, target });
+                }
+                Step::Abort { id } => {
+                    let aborted = self.attempts.abort(Owner::Try(id));
+                    self.actions.extend(aborted.map(|id| Action::AttemptAbort { id }));
+                }
+            }
         }
     }
 
@@ -38,9 +57,9 @@ impl Agent {
             every: VERIFY_EVERY,
         };
         // With exactly half of the votes, the quorum rule needs to know whether the other half still serves.
-        let is_half = self.gates.config.quorum && self.gates.votes.is_half();
+        let is_half = self.rules.config.quorum && self.rules.votes.is_half();
         let is_other_half =
-            |node: &str| is_half && self.gates.votes.missing.iter().any(|name| **name == *node);
+            |node: &str| is_half && self.rules.votes.missing.iter().any(|name| **name == *node);
         let is_unknown = self.delivery.jobs_of(&app.name).any(|(_, job)| job.record().published.is_none());
         let sets = [own.published(&self.delivery), app.overall.desired.clone()];
         let may_be_published =
@@ -57,20 +76,20 @@ impl Agent {
                 && is_other_half(&node)
             {
                 let mut hosts = entry.addrs.iter().map(|addr| addr.ip().to_canonical());
-                wanted.push(endpoint(&node, self.gates.started, &mut hosts));
+                wanted.push(endpoint(&node, self.rules.started, &mut hosts));
             }
         }
         wanted
     }
 
     fn witnesses(&self) -> Vec<Wanted> {
-        let config = &self.gates.config;
-        let every = match config.quorum && !self.gates.votes.has_majority() {
+        let config = &self.rules.config;
+        let every = match config.quorum && !self.rules.votes.has_majority() {
             true => WITNESS_EVERY,
             false => WITNESS_EVERY_IDLE,
         };
         // Tried anew at once when the majority is lost.
-        let since = self.gates.quorum.lost_since().unwrap_or(self.gates.started);
+        let since = self.rules.quorum.lost_since().unwrap_or(self.rules.started);
         let wanted = |(index, target): (usize, &crate::check::attempt::Target)| Wanted {
             key: Key::Witness(index),
             since,
@@ -83,12 +102,12 @@ impl Agent {
 }
 
 /// The last try of the failed node's endpoint since it failed.
-fn last_try(tries: &Tries, app: &str, i: &Instance) -> Option<Last> {
-    let last = tries.last(&Key::Node { app: app.into(), node: i.node.clone() });
+fn last_try(probes: &EndpointProbes, app: &str, i: &Instance) -> Option<Last> {
+    let last = probes.last(&Key::Node { app: app.into(), node: i.node.clone() });
     last.filter(|last| last.began >= i.since)
 }
 
-pub fn probe_result(probes: &Tries, own: &OwnApp, instance: &Instance) -> Probe {
+pub fn probe_result(probes: &EndpointProbes, own: &OwnApp, instance: &Instance) -> Probe {
     match last_try(probes, &own.app.config().name, instance) {
         None if own.policy.verify.is_some() => Probe::Pending,
         Some(last) if last.answered => Probe::Answered,
@@ -97,25 +116,22 @@ pub fn probe_result(probes: &Tries, own: &OwnApp, instance: &Instance) -> Probe 
 }
 
 /// Its addresses that no running member publishes: what answers there is that one.
-fn own_addrs<'a>(situation: &'a AppDecision, i: &'a Instance) -> impl Iterator<Item = IpAddr> {
+fn own_addrs<'a>(decision: &'a AppDecision, i: &'a Instance) -> impl Iterator<Item = IpAddr> {
     let running = |addr| {
-        situation
-            .instances
-            .iter()
-            .any(|o| o.member.is_running() && o.node != i.node && o.addrs.contains(addr))
+        decision.instances.iter().any(|o| o.member.is_running() && o.node != i.node && o.addrs.contains(addr))
     };
     i.addrs.iter().filter(move |addr| !running(addr)).copied()
 }
 
 /// An address of each server that is up, this node's last: asked from here, its own may answer otherwise than to others.
-fn live_addrs(situation: &AppDecision, me: &str) -> impl Iterator<Item = IpAddr> {
+fn live_addrs(decision: &AppDecision, me: &str) -> impl Iterator<Item = IpAddr> {
     let up = move |is_own: bool| {
-        situation.instances.iter().filter(move |i| i.is_good() && (*i.node == *me) == is_own)
+        decision.instances.iter().filter(move |i| i.is_good() && (*i.node == *me) == is_own)
     };
     up(false).chain(up(true)).filter_map(|i| i.addrs.first()).copied().take(LIVE_MAX)
 }
 
-fn verified(probes: &Tries, app: &str, instance: &Instance) -> Option<Verified> {
+fn verified(probes: &EndpointProbes, app: &str, instance: &Instance) -> Option<Verified> {
     let key =
         instance.may_still_serve().then(|| Key::Node { app: app.into(), node: instance.node.clone() })?;
     let last = last_try(probes, app, instance);

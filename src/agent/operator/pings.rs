@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use crate::agent::{Action, Agent, ClientId, Ending};
+use crate::agent::{Action, Agent, ClientId, Shutdown};
 use crate::control::text::printable;
 use crate::control::{self, Trying, error_line, reply_line, target_text};
 use crate::limits::{TRYING_CLIENTS_MAX, TRYING_TIME_MAX};
@@ -37,11 +37,11 @@ impl Job {
 
 /// All of it; who comes next is first.
 #[derive(Default)]
-pub struct Tries {
+pub struct OperatorPings {
     jobs: VecDeque<Job>,
 }
 
-impl Tries {
+impl OperatorPings {
     pub fn deadline(&self) -> Option<Instant> {
         earliest(self.jobs.iter().map(|job| Some(job.until)))
     }
@@ -49,7 +49,7 @@ impl Tries {
 
 impl Agent {
     /// Pings `node`, or all members that have not left.
-    pub(super) fn begin_pings(&mut self, now: Instant, client: ClientId, node: Option<&str>) {
+    pub(crate) fn begin_pings(&mut self, now: Instant, client: ClientId, node: Option<&str>) {
         let own = &self.identity.node;
         let tasks: VecDeque<Task> = match node {
             Some(node) if *node == **own => {
@@ -68,29 +68,30 @@ impl Agent {
         self.begin_trying(now, client, tasks);
     }
 
-    pub(super) fn begin_joins(&mut self, now: Instant, client: ClientId, targets: Vec<Target>) {
-        if !matches!(self.ending, Ending::Not) {
+    pub(crate) fn begin_joins(&mut self, now: Instant, client: ClientId, targets: Vec<Target>) {
+        if !matches!(self.shutdown, Shutdown::Not) {
             return self.refuse_join(client);
         }
         self.begin_trying(now, client, targets.into_iter().map(Task::Join).collect());
     }
 
     fn refuse_join(&mut self, client: ClientId) {
-        let error = format!("this node is {} and cannot join others", self.ending.as_str());
+        let error = format!("this node is {} and cannot join others", self.shutdown.as_str());
         self.reply(client, error_line(&error));
     }
 
     /// This node begins to end: joins that are under way or wait are over.
-    pub(super) fn stop_joins(&mut self) {
-        while let Some(client) = self.tries.jobs.iter().find(|job| job.joins()).map(|job| job.client) {
+    pub(crate) fn stop_joins(&mut self) {
+        while let Some(client) = self.operator.pings.jobs.iter().find(|job| job.joins()).map(|job| job.client)
+        {
             self.stop_trying(client);
             self.refuse_join(client);
         }
     }
 
     fn begin_trying(&mut self, now: Instant, client: ClientId, left: VecDeque<Task>) {
-        let same = self.tries.jobs.iter().any(|job| job.client == client);
-        if same || self.tries.jobs.len() >= TRYING_CLIENTS_MAX {
+        let same = self.operator.pings.jobs.iter().any(|job| job.client == client);
+        if same || self.operator.pings.jobs.len() >= TRYING_CLIENTS_MAX {
             let error = "too many `ping` or `join` commands are running; try again when they are done";
             return self.reply(client, error_line(error));
         }
@@ -98,20 +99,20 @@ impl Agent {
         self.actions.push_back(Action::Reply { client, line: head, last: left.is_empty() });
         if !left.is_empty() {
             let until = now + TRYING_TIME_MAX;
-            self.tries.jobs.push_back(Job { client, left, running: Vec::new(), until });
+            self.operator.pings.jobs.push_back(Job { client, left, running: Vec::new(), until });
         }
     }
 
     /// At the end of every input: gives up what took too long, and begins what there is room for.
-    pub(super) fn go_on_trying(&mut self, now: Instant) {
-        while let Some(at) = self.tries.jobs.iter().position(|job| job.until <= now) {
-            let Some(client) = self.tries.jobs.get(at).map(|job| job.client) else { return };
+    pub(crate) fn advance_pings(&mut self, now: Instant) {
+        while let Some(at) = self.operator.pings.jobs.iter().position(|job| job.until <= now) {
+            let Some(client) = self.operator.pings.jobs.get(at).map(|job| job.client) else { return };
             let left = self.stop_trying(client);
             let secs = TRYING_TIME_MAX.as_secs();
             self.reply(client, error_line(&format!("timed out after {secs} s, with {left} not finished")));
         }
         while let Some(at) = self.next_job()
-            && let Some(mut job) = self.tries.jobs.remove(at)
+            && let Some(mut job) = self.operator.pings.jobs.remove(at)
         {
             let Some(task) = job.left.pop_front() else { return };
             let id = match &task {
@@ -122,22 +123,22 @@ impl Agent {
             match id {
                 Some(id) => {
                     job.running.push((id, task));
-                    self.tries.jobs.push_back(job);
+                    self.operator.pings.jobs.push_back(job);
                 }
                 None => {
-                    self.tries.jobs.push_back(job);
-                    self.tell_tried(client, &not_tried(&task));
+                    self.operator.pings.jobs.push_back(job);
+                    self.reply_result(client, &not_tried(&task));
                 }
             }
             // Some are over at once.
-            self.take_up_membership(now);
+            self.drain_membership(now);
         }
     }
 
     /// The place of the first job of which there is room for more.
     fn next_job(&self) -> Option<usize> {
         let (ping, join) = (self.membership.may_try(), self.membership.may_join());
-        self.tries.jobs.iter().position(|job| match job.left.front() {
+        self.operator.pings.jobs.iter().position(|job| match job.left.front() {
             Some(Task::Ping(_)) => ping,
             Some(Task::Join(_)) => join,
             None => false,
@@ -145,16 +146,16 @@ impl Agent {
     }
 
     /// The client wants it no more. Gives how many were not done.
-    pub(super) fn stop_trying(&mut self, client: ClientId) -> usize {
-        let Some(at) = self.tries.jobs.iter().position(|job| job.client == client) else { return 0 };
-        let Some(job) = self.tries.jobs.remove(at) else { return 0 };
+    pub(crate) fn stop_trying(&mut self, client: ClientId) -> usize {
+        let Some(at) = self.operator.pings.jobs.iter().position(|job| job.client == client) else { return 0 };
+        let Some(job) = self.operator.pings.jobs.remove(at) else { return 0 };
         job.running.iter().for_each(|(id, _)| self.membership.cancel_try(*id));
         job.running.len() + job.left.len()
     }
 
     /// Something was tried.
-    pub(super) fn tried(&mut self, id: TryId, result: Tried) {
-        let mut running = self.tries.jobs.iter_mut().flat_map(|job| {
+    pub(crate) fn tried(&mut self, id: TryId, result: Tried) {
+        let mut running = self.operator.pings.jobs.iter_mut().flat_map(|job| {
             let at = job.running.iter().position(|(running, _)| *running == id)?;
             Some((job.client, job.running.swap_remove(at).1))
         });
@@ -163,22 +164,23 @@ impl Agent {
         match (task, result) {
             (Task::Join(target), Tried::Join { error }) => {
                 let (joined, why) = (error.is_none(), error.map(String::from));
-                self.tell_tried(client, &control::Joined { target: target_text(&target), joined, why });
+                self.reply_result(client, &control::Joined { target: target_text(&target), joined, why });
             }
             (_, Tried::Ping(pinged)) => {
                 let line = self.pinged(&pinged);
-                self.tell_tried(client, &line);
+                self.reply_result(client, &line);
             }
             (Task::Ping(_), Tried::Join { .. }) => {}
         }
     }
 
     /// One line of the reply; the last one ends it.
-    fn tell_tried(&mut self, client: ClientId, what: &impl Serialize) {
-        let Some(at) = self.tries.jobs.iter().position(|job| job.client == client) else { return };
-        let last = self.tries.jobs.get(at).is_some_and(|job| job.left.is_empty() && job.running.is_empty());
+    fn reply_result(&mut self, client: ClientId, what: &impl Serialize) {
+        let Some(at) = self.operator.pings.jobs.iter().position(|job| job.client == client) else { return };
+        let last =
+            self.operator.pings.jobs.get(at).is_some_and(|job| job.left.is_empty() && job.running.is_empty());
         if last {
-            self.tries.jobs.remove(at);
+            self.operator.pings.jobs.remove(at);
         }
         let line = serde_json::to_string(what).unwrap_or_default();
         self.actions.push_back(Action::Reply { client, line, last });

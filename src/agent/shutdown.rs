@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use serde::Serialize;
 
-use crate::agent::{Action, Agent, ClientId, news};
+use crate::agent::{Action, Agent, ClientId, event_text};
 use crate::control::{Done, reply_line};
 use crate::delivery::{AppDecision, Mode};
 use crate::time::Instant;
@@ -36,7 +36,7 @@ struct Left {
 }
 
 /// Where the end stands.
-pub enum Ending {
+pub enum Shutdown {
     Not,
     /// Only a run that is under way is waited for; its own timeout bounds it.
     Stopping {
@@ -64,7 +64,7 @@ pub enum Ending {
     Ended,
 }
 
-impl Ending {
+impl Shutdown {
     /// The next moment at which something happens by itself.
     pub fn deadline(&self) -> Option<Instant> {
         match self {
@@ -131,38 +131,38 @@ impl LeftBehind {
 impl Agent {
     /// It stops or leaves, and does not come back as another program.
     pub fn is_ending(&self) -> bool {
-        !matches!(self.ending, Ending::Not | Ending::Ended | Ending::Stopping { restart: true, .. })
+        !matches!(self.shutdown, Shutdown::Not | Shutdown::Ended | Shutdown::Stopping { restart: true, .. })
     }
 
     /// Refuses what a person wants to run while the node ends.
     pub(super) fn can_start_runs(&self) -> Result<(), String> {
-        match self.ending {
-            Ending::Not => Ok(()),
-            _ => Err(format!("this node is {} and starts no more handlers", self.ending.as_str())),
+        match self.shutdown {
+            Shutdown::Not => Ok(()),
+            _ => Err(format!("this node is {} and starts no more handlers", self.shutdown.as_str())),
         }
     }
 
     pub(super) fn begin_stop(&mut self, now: Instant) {
         // Whoever says stop while it leaves does not want to wait for the goodbye.
-        let clients = match &mut self.ending {
+        let clients = match &mut self.shutdown {
             // It is to be gone, says a person, and not to come back.
-            Ending::Stopping { restart, .. } => return *restart = false,
-            Ending::Ended => return,
+            Shutdown::Stopping { restart, .. } => return *restart = false,
+            Shutdown::Ended => return,
             other => other.clients().map(core::mem::take).unwrap_or_default(),
         };
         self.delivery.stop();
-        self.ending = Ending::Stopping { restart: false, clients };
+        self.shutdown = Shutdown::Stopping { restart: false, clients };
         self.stop_joins();
-        self.tell(news::stopping(now, self.delivery.is_running()));
+        self.emit(event_text::stopping(now, self.delivery.is_running()));
     }
 
     /// Who stops or leaves already goes on with that, and the error says so; or why the next life would be cut off.
     pub(super) fn begin_restart(&mut self, now: Instant) -> Result<(), String> {
-        match self.ending {
-            Ending::Not => {}
-            Ending::Stopping { restart: true, .. } => return Ok(()),
+        match self.shutdown {
+            Shutdown::Not => {}
+            Shutdown::Stopping { restart: true, .. } => return Ok(()),
             _ => {
-                let what = self.ending.as_str();
+                let what = self.shutdown.as_str();
                 return Err(format!(
                     "cannot restart: picored is already {what}; start it again after it has exited"
                 ));
@@ -172,18 +172,18 @@ impl Agent {
             return Err(problem);
         }
         self.delivery.stop();
-        self.ending = Ending::Stopping { restart: true, clients: Vec::new() };
+        self.shutdown = Shutdown::Stopping { restart: true, clients: Vec::new() };
         self.stop_joins();
-        self.tell(news::restarting(now, self.delivery.is_running()));
+        self.emit(event_text::restarting(now, self.delivery.is_running()));
         Ok(())
     }
 
     /// Who stops or restarts already goes on with that, and the error says so.
     pub(super) fn begin_leave(&mut self, now: Instant) -> Result<(), String> {
-        match self.ending {
-            Ending::Not => {}
-            Ending::Stopping { .. } => {
-                let what = self.ending.as_str();
+        match self.shutdown {
+            Shutdown::Not => {}
+            Shutdown::Stopping { .. } => {
+                let what = self.shutdown.as_str();
                 return Err(format!(
                     "cannot leave: picored is already {what}; the other nodes will see it as failed"
                 ));
@@ -195,36 +195,36 @@ impl Agent {
             true => now + WITHDRAW_TIME,
             false => now,
         };
-        self.ending = Ending::Withdrawing { until, latest: now + RUN_TIME_MAX, clients: Vec::new() };
+        self.shutdown = Shutdown::Withdrawing { until, latest: now + RUN_TIME_MAX, clients: Vec::new() };
         self.stop_joins();
         self.dirty = true;
-        self.tell(news::leaving(now));
+        self.emit(event_text::leaving(now));
         Ok(())
     }
 
     /// At the end of every input.
-    pub(super) fn go_on_ending(&mut self, now: Instant) {
+    pub(super) fn advance_shutdown(&mut self, now: Instant) {
         // Nobody hears the tags of a node that left: until its run is over they would wait for its result. And what it
         // published is to be gone before it is.
         let is_awaited =
-            self.delivery.is_awaited() || (self.ending.is_leaving() && self.is_still_published());
-        if let Ending::Withdrawing { until, latest, .. } = &mut self.ending
+            self.delivery.is_awaited() || (self.shutdown.is_leaving() && self.is_still_published());
+        if let Shutdown::Withdrawing { until, latest, .. } = &mut self.shutdown
             && is_awaited
         {
             *until = (*until).max(now + WITHDRAW_TIME).min(*latest);
         }
-        if let Ending::Withdrawing { until, clients, .. } = &mut self.ending
+        if let Shutdown::Withdrawing { until, clients, .. } = &mut self.shutdown
             && *until <= now
         {
             let (give_up, clients) = (Some(now + LEAVE_TIME_MAX), core::mem::take(clients));
             let left_behind = self.left_behind();
-            self.ending = Ending::Leaving { give_up, done: false, left_behind, clients };
+            self.shutdown = Shutdown::Leaving { give_up, done: false, left_behind, clients };
             self.membership.leave(now);
-            self.take_up_membership(now);
+            self.drain_membership(now);
         }
-        let is_over = match &mut self.ending {
-            Ending::Stopping { .. } => true,
-            Ending::Leaving { give_up, done, .. } => {
+        let is_over = match &mut self.shutdown {
+            Shutdown::Stopping { .. } => true,
+            Shutdown::Leaving { give_up, done, .. } => {
                 if give_up.take_if(|at| *at <= now).is_some() {
                     *done = true;
                     self.delivery.stop();
@@ -242,7 +242,7 @@ impl Agent {
     fn is_still_published(&self) -> bool {
         self.membership.knows_somebody()
             && self
-                .situations
+                .decisions
                 .iter()
                 .any(|app| !self.keeps_own(app) && !self.own_published(app, false).is_empty())
     }
@@ -271,7 +271,7 @@ impl Agent {
     fn left_behind(&self) -> LeftBehind {
         let is_alone = !self.membership.knows_somebody();
         let mut left = LeftBehind::default();
-        for app in &self.situations {
+        for app in &self.decisions {
             for (handler, addr) in self.own_published(app, is_alone) {
                 let by = format!("by {handler} for {}", app.name);
                 left.why = match &app.overall.guard {
@@ -298,16 +298,16 @@ impl Agent {
     }
 
     fn exit(&mut self, now: Instant) {
-        let mut ending = core::mem::replace(&mut self.ending, Ending::Ended);
-        let clients = ending.clients().map(core::mem::take).unwrap_or_default();
-        let (message, published, last) = match ending {
-            Ending::Leaving { left_behind, .. } => {
+        let mut shutdown = core::mem::replace(&mut self.shutdown, Shutdown::Ended);
+        let clients = shutdown.clients().map(core::mem::take).unwrap_or_default();
+        let (message, published, last) = match shutdown {
+            Shutdown::Leaving { left_behind, .. } => {
                 (left_behind.message(), left_behind.addrs, Action::Exit { code: 0 })
             }
-            Ending::Stopping { restart: true, .. } => ("restarts".into(), Vec::new(), Action::Restart),
+            Shutdown::Stopping { restart: true, .. } => ("restarts".into(), Vec::new(), Action::Restart),
             _ => ("stopped".into(), Vec::new(), Action::Exit { code: 0 }),
         };
-        self.tell(news::ended(now, &message, published.is_empty()));
+        self.emit(event_text::ended(now, &message, published.is_empty()));
         let line = match published.is_empty() {
             true => reply_line(&Done { message }),
             false => reply_line(&Left { message, published }),

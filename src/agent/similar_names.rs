@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::agent::Agent;
-use crate::agent::noise::Kind;
+use crate::agent::log_throttle::Kind;
 use crate::membership::{Member, State, Target};
 use crate::time::Instant;
 
@@ -11,9 +11,9 @@ impl Agent {
     /// Names count to the letter, as in memberlist. A server that was installed anew under a name that differs a little is
     /// another one, and the old one is waited for: whoever looks has to hear why. Looked for when there are more members, or
     /// fewer.
-    pub(super) fn tell_alike_names(&mut self, now: Instant) {
+    pub(super) fn warn_of_similar_names(&mut self, now: Instant) {
         let count = self.membership.members().count();
-        if core::mem::replace(&mut self.gates.named, count) == count {
+        if core::mem::replace(&mut self.log_throttle.names_compared, count) == count {
             return;
         }
         let there = self.membership.members().filter(|member| member.state != State::Left);
@@ -25,14 +25,14 @@ impl Agent {
         });
         let Some([a, b]) = alike else { return };
         let (a, b): (Rc<str>, Rc<str>) = (a.name.clone(), b.name.clone());
-        let event = self.noise.hit(now, Kind::Conflict, 1, || {
+        let event = self.log_throttle.hit(now, Kind::Conflict, 1, || {
             format!(
                 "{a} and {b} count as two members, because names must match letter for letter. If they are \
                  one server, give it one name (\"node\", or its host name) and run `picored forget` with \
                  the other name"
             )
         });
-        event.into_iter().for_each(|event| self.tell(event));
+        event.into_iter().for_each(|event| self.emit(event));
     }
 }
 

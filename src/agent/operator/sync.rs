@@ -2,7 +2,7 @@
 
 use crate::agent::{Agent, ClientId};
 use crate::control::{SyncJob, Synced, error_line, reply_line};
-use crate::delivery::{Config, HandlerStatus, Place, Waiting, rehearsal};
+use crate::delivery::{Config, HandlerStatus, Place, Waiting, test_run};
 use crate::membership::Member;
 use crate::safety::Address;
 use crate::time::Instant;
@@ -10,7 +10,7 @@ use crate::time::Instant;
 impl Agent {
     /// `sync`, of one handler or all. Nobody else is told, for there is no message for it: it is run here, whoever the
     /// runner is, and its number makes this node the next one.
-    pub(super) fn answer_sync(
+    pub(crate) fn answer_sync(
         &mut self,
         now: Instant,
         client: ClientId,
@@ -26,7 +26,7 @@ impl Agent {
             self.delivery.sync(now, handler, force);
             // What begins by it, and what it still waits for, is known when all was looked at.
             self.dirty = true;
-            self.look_again(now);
+            self.run_pass(now);
             self.store.note_change();
         }
         let jobs = self.plan(now, handler, dry_run, &before);
@@ -34,7 +34,7 @@ impl Agent {
     }
 
     fn can_sync(&self, handler: Option<&str>) -> Result<(), String> {
-        let mut configs = self.delivery.configs().filter(|config| config.mode.tells_sets());
+        let mut configs = self.delivery.configs().filter(|config| config.mode.publishes());
         let Some(name) = handler else {
             return match configs.next() {
                 Some(_) => Ok(()),
@@ -51,7 +51,7 @@ impl Agent {
             )),
             None => {
                 let known = self.delivery.configs().map(|config| &*config.name);
-                Err(rehearsal::unknown("handler", name, known))
+                Err(test_run::unknown("handler", name, known))
             }
         }
     }
@@ -81,8 +81,8 @@ impl Agent {
 
     fn plan_job(&self, job: &HandlerStatus<'_>, dry_run: bool, was: &Before) -> Option<SyncJob> {
         let name = job.app?;
-        let situation = self.situations.iter().find(|situation| *situation.name == *name)?;
-        let verdict = situation.decision_for(&job.config.name);
+        let decision = self.decisions.iter().find(|decision| *decision.name == *name)?;
+        let verdict = decision.decision_for(&job.config.name);
         let record =
             self.delivery.jobs_of(name).find(|(config, _)| config.name == job.config.name)?.1.record();
         let publish = verdict.desired.as_ref().map(|set| job.config.own_part(&self.identity.node, set));
@@ -93,7 +93,7 @@ impl Agent {
             Ok(text) => (true, text),
             Err(text) => (false, text),
         };
-        let is_said = matches!(job.waiting, Some(Waiting::Unseen(_)));
+        let is_said = matches!(job.waiting, Some(Waiting::FirstRun(_)));
         if record.published.is_none() && publish.is_some() && !is_said {
             text.push_str(" (the published addresses are unknown, so all count as added)");
         }
@@ -124,7 +124,7 @@ impl Agent {
         }
         // The word holds for a while.
         let later = if dry_run { "" } else { " (it will run if this clears within 10 min)" };
-        self.may_act.as_ref().map_err(|reason| format!("does not run: {reason}{later}"))?;
+        self.rules.may_act.as_ref().map_err(|reason| format!("does not run: {reason}{later}"))?;
         if !has_set {
             return Err(format!("does not run: it is not yet known which addresses to publish{later}"));
         }
@@ -141,7 +141,7 @@ impl Agent {
                 let name = &job.config.name;
                 Err(format!("{runner} is the runner; `picored sync {name}` here would run it here"))
             }
-            (true, Some(Waiting::Unseen(unseen))) => Ok(format!("would run here despite this: {unseen}")),
+            (true, Some(Waiting::FirstRun(unseen))) => Ok(format!("would run here despite this: {unseen}")),
             (true, Some(waiting)) if !waiting.is_skipped_by_sync() => {
                 Ok(format!("would run here after a wait: {waiting}"))
             }
@@ -168,5 +168,5 @@ struct Before {
 
 /// Whether it is this one (`None`: any) and there is a set that could be told anew.
 fn is_meant(config: &Config, handler: Option<&str>) -> bool {
-    config.mode.tells_sets() && handler.is_none_or(|name| *config.name == *name)
+    config.mode.publishes() && handler.is_none_or(|name| *config.name == *name)
 }

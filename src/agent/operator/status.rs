@@ -4,9 +4,9 @@ use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use crate::agent::noise::Kind;
+use crate::agent::log_throttle::Kind;
 use crate::agent::tags::VERSION;
-use crate::agent::{Agent, OwnApp, news};
+use crate::agent::{Agent, OwnApp};
 use crate::check::attempt::Outcome;
 use crate::check::{AppState, CheckStatus};
 use crate::control::{self, target_text};
@@ -23,7 +23,7 @@ const CRITICAL: u8 = 2;
 const SHOWN_MAX: usize = 3;
 
 impl Agent {
-    pub(super) fn members(&self, now: Instant) -> control::Members {
+    pub(crate) fn members(&self, now: Instant) -> control::Members {
         let members = self.membership.members().map(|member| self.member(now, member)).collect();
         control::Members { members }
     }
@@ -50,31 +50,31 @@ impl Agent {
         }
     }
 
-    pub(super) fn status(&mut self, now: Instant, verbose: bool) -> control::Status {
+    pub(crate) fn status(&mut self, now: Instant, verbose: bool) -> control::Status {
         let recent_late = self.lateness.recent_max(now);
         let members: Vec<&Member> = self.membership.members().collect();
         let mismatch = self.mismatch(now, &members);
         let careful = |text: String| if mismatch.is_some() { without_advice(&text) } else { text };
         let world = self.world(now, &members);
         let handlers = self.delivery.status(&world);
-        let apps = self.apps.iter().zip(&self.situations);
+        let apps = self.apps.iter().zip(&self.decisions);
         let mut status = control::Status {
             node: self.identity.node.to_string(),
             cluster: self.identity.cluster.to_string(),
             version: VERSION.into(),
             address: self.identity.advertise.to_string(),
             uptime_secs: now.since(self.started).as_secs(),
-            phase: self.ending.as_str().into(),
+            phase: self.shutdown.as_str().into(),
             waiting: self.waiting_text(now),
-            quorum: self.gates.quorum(),
-            witness: self.gates.witnesses().counted().map(Into::into),
+            quorum: self.rules.quorum(),
+            witness: self.rules.witnesses().counted().map(Into::into),
             overrides: self.overrides_shown(now),
             state_problem: self.state_problem(),
             members: count(&members),
-            apps: apps.map(|(own, situation)| self.app(now, own, situation, verbose)).collect(),
+            apps: apps.map(|(own, decision)| self.app(now, own, decision, verbose)).collect(),
             handlers: handlers.iter().map(|handler| self.handler(now, handler, verbose)).collect(),
-            rss_kib: self.rss_kib,
-            descriptors: self.descriptors,
+            rss_kib: self.operator.rss_kib,
+            descriptors: self.operator.descriptors,
             loop_late: control::Late {
                 recent_max_ms: millis(recent_late),
                 max_ms: millis(self.lateness.max()),
@@ -93,7 +93,7 @@ impl Agent {
         }
         let mut problems = self.problems(now, &members, status.waiting.as_deref());
         for handler in &handlers {
-            if let Some(Waiting::Unseen(unseen)) = handler.waiting {
+            if let Some(Waiting::FirstRun(unseen)) = handler.waiting {
                 let (name, app, unseen) =
                     (&handler.config.name, handler.app.unwrap_or_default(), careful(unseen.to_string()));
                 problems.push((DEGRADED, format!("handler {name} for {app} does not run: {unseen}")));
@@ -110,11 +110,11 @@ impl Agent {
         status
     }
 
-    fn app(&self, now: Instant, own: &OwnApp, situation: &AppDecision, verbose: bool) -> control::App {
+    fn app(&self, now: Instant, own: &OwnApp, decision: &AppDecision, verbose: bool) -> control::App {
         let has_instance = own.app.has_instance();
-        let verdict = &situation.overall;
+        let verdict = &decision.overall;
         let publish = verdict.desired.as_ref();
-        let instances = situation.instances.iter().map(|instance| control::Instance {
+        let instances = decision.instances.iter().map(|instance| control::Instance {
             node: instance.node.to_string(),
             member: instance.member.as_str().into(),
             state: instance.app.as_str().into(),
@@ -126,7 +126,7 @@ impl Agent {
         });
         let checks = own.app.checks().filter(|_| verbose);
         control::App {
-            name: situation.name.to_string(),
+            name: decision.name.to_string(),
             state: if has_instance { own.app.state().as_str().into() } else { "none".into() },
             forced: own.app.is_forced(),
             forced_for_secs: own.app.forced_until().map(|until| until.since(now).as_secs()),
@@ -162,7 +162,7 @@ impl Agent {
             started_secs_ago: now.since(run.started).as_secs(),
             took_ms: run.ended.map(|ended| millis(ended.since(run.started))),
             ended_secs_ago: run.ended.map(|ended| now.since(ended).as_secs()),
-            exit: run.exit.as_ref().map(news::exit_text),
+            exit: run.exit.as_ref().map(ToString::to_string),
             ok: run.ok,
             output: (verbose && !run.ok && run.ended.is_some()).then(|| run.output.to_string()),
         }
@@ -200,7 +200,7 @@ impl Agent {
                 format!("UDP port {port} to or from {name} is blocked (see `picored ping`)"),
             ));
         }
-        if self.gates.is_past_settle() && !self.membership.is_joined() {
+        if self.rules.is_past_settle() && !self.membership.is_joined() {
             let failed = self.unreached();
             // Who answers is told of first of all.
             let silent =
@@ -211,24 +211,25 @@ impl Agent {
             let text = "some servers in \"join\" have not been reached since the start";
             problems.push((DEGRADED, if why.is_empty() { text.into() } else { format!("{text} ({why})") }));
         }
-        problems.extend(self.gates.witnesses().problem().map(|text| (DEGRADED, text)));
+        problems.extend(self.rules.witnesses().problem().map(|text| (DEGRADED, text)));
         problems.extend(self.published_by_others().map(|text| (DEGRADED, text)));
         problems.extend(self.state_problem().map(|text| (DEGRADED, text)));
         problems.extend(self.keys_problem().map(|text| (DEGRADED, text)));
-        if let Some(quorum) = self.gates.quorum().filter(|quorum| !quorum.has) {
+        if let Some(quorum) = self.rules.quorum().filter(|quorum| !quorum.has) {
             let control::Quorum { alive, electorate, .. } = quorum;
             problems.push((CRITICAL, format!("no quorum: {alive} of {electorate} alive")));
         }
         problems.extend(self.overrides_shown(now).iter().filter_map(problem_of_override));
-        problems.extend(self.persons.untold.clone().map(|text| (DEGRADED, text)));
+        problems.extend(self.operator.tags_problem.clone().map(|text| (DEGRADED, text)));
         problems.extend(self.log_problem().map(|text| (DEGRADED, text)));
-        problems.extend(self.noise.recent(now, Kind::Conflict).map(|text| (DEGRADED, text.to_owned())));
+        problems
+            .extend(self.log_throttle.recent(now, Kind::Conflict).map(|text| (DEGRADED, text.to_owned())));
         problems
     }
 
     /// Why this node does not act, and what to do about it, unless that would harm.
-    pub(super) fn waiting_text(&self, now: Instant) -> Option<String> {
-        let text = self.may_act.as_ref().err()?.to_string();
+    pub(crate) fn waiting_text(&self, now: Instant) -> Option<String> {
+        let text = self.rules.may_act.as_ref().err()?.to_string();
         let members: Vec<&Member> = self.membership.members().collect();
         Some(if self.mismatch(now, &members).is_some() { without_advice(&text) } else { text })
     }
@@ -241,8 +242,8 @@ impl Agent {
 
     /// Servers that are there, and that this one cannot understand: another key, label or cluster. To forget them, as is right
     /// for those that are gone, would part healthy servers.
-    pub(super) fn mismatch(&self, now: Instant, members: &[&Member]) -> Option<String> {
-        if let Some(text) = self.noise.recent(now, Kind::ForeignCluster) {
+    pub(crate) fn mismatch(&self, now: Instant, members: &[&Member]) -> Option<String> {
+        if let Some(text) = self.log_throttle.recent(now, Kind::ForeignCluster) {
             return Some(format!("{text}: \"cluster\" must be the same on all servers"));
         }
         let mut missing: Vec<SocketAddr> = Vec::new();
@@ -259,7 +260,7 @@ impl Agent {
         missing.dedup();
         let is_missing = |from: IpAddr| missing.iter().any(|addr| addr.ip().to_canonical() == from);
         let heard = |error: wire::Error| {
-            let text = self.noise.recent(now, Kind::Bad(error.kind()))?;
+            let text = self.log_throttle.recent(now, Kind::Bad(error.kind()))?;
             source_of(text).is_some_and(is_missing).then_some(())
         };
         let (what, key) = match () {
@@ -294,7 +295,7 @@ fn source_of(text: &str) -> Option<IpAddr> {
 }
 
 /// What is so, without what to do about it, which stands behind a semicolon.
-pub(super) fn without_advice(text: &str) -> String {
+pub(crate) fn without_advice(text: &str) -> String {
     text.split("; ").next().unwrap_or_default().into()
 }
 
@@ -306,7 +307,7 @@ impl Agent {
             let member = self.membership.member(&i.node).filter(|member| member.state.is_running())?;
             Some(member.addr.ip().to_canonical())
         };
-        self.situations.iter().find_map(|app| {
+        self.decisions.iter().find_map(|app| {
             let own = |i| gossip(i).filter(|ip| i.addrs.contains(ip));
             let mut owners: Vec<(IpAddr, &str)> =
                 app.instances.iter().filter_map(|i| Some((own(i)?, &*i.node))).collect();

@@ -3,8 +3,8 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
-use crate::agent::requests::LINE_MAX;
-use crate::agent::status::without_advice;
+use crate::agent::operator::requests::LINE_MAX;
+use crate::agent::operator::status::without_advice;
 use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};
@@ -20,7 +20,7 @@ use crate::wire::serf;
 const ADDRESSES_MAX: usize = 500;
 
 impl Agent {
-    pub(super) fn answer_why(&mut self, now: Instant, client: ClientId, app: Option<&str>) {
+    pub(crate) fn answer_why(&mut self, now: Instant, client: ClientId, app: Option<&str>) {
         let known = || self.apps.iter().map(|own| &*own.app.config().name);
         if let Some(name) = app.filter(|name| !known().any(|known| known == *name)) {
             let near = nearest(name, known()).map_or(String::new(), |near| format!("; did you mean {near}?"));
@@ -30,13 +30,13 @@ impl Agent {
         let members: Vec<&Member> = self.membership.members().collect();
         let world = self.world(now, &members);
         let jobs = self.delivery.status(&world);
-        let pairs = self.apps.iter().zip(&self.situations);
-        let asked = pairs.filter(|(_, situation)| app.is_none_or(|app| *situation.name == *app));
+        let pairs = self.apps.iter().zip(&self.decisions);
+        let asked = pairs.filter(|(_, decision)| app.is_none_or(|app| *decision.name == *app));
         let mut why = Why {
             node: self.identity.node.to_string(),
             waiting: self.waiting_text(now),
             short: None,
-            apps: asked.map(|(own, situation)| self.why_app(now, own, situation, &jobs)).collect(),
+            apps: asked.map(|(own, decision)| self.why_app(now, own, decision, &jobs)).collect(),
         };
         if self.mismatch(now, &members).is_some() {
             for app in &mut why.apps {
@@ -52,14 +52,14 @@ impl Agent {
         &self,
         now: Instant,
         own: &OwnApp,
-        situation: &AppDecision,
+        decision: &AppDecision,
         jobs: &[HandlerStatus<'_>],
     ) -> WhyApp {
-        let jobs = jobs.iter().filter(|job| job.app == Some(&situation.name));
+        let jobs = jobs.iter().filter(|job| job.app == Some(&decision.name));
         WhyApp {
-            name: situation.name.to_string(),
-            guard: situation.overall.guard.as_ref().map(ToString::to_string),
-            addresses: self.why_addresses(now, own, situation),
+            name: decision.name.to_string(),
+            guard: decision.overall.guard.as_ref().map(ToString::to_string),
+            addresses: self.why_addresses(now, own, decision),
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }
     }
@@ -76,14 +76,14 @@ impl Agent {
     }
 
     /// Those of all instances, those published and those to be.
-    fn why_addresses(&self, now: Instant, own: &OwnApp, situation: &AppDecision) -> Vec<WhyAddress> {
+    fn why_addresses(&self, now: Instant, own: &OwnApp, decision: &AppDecision) -> Vec<WhyAddress> {
         let published = own.published(&self.delivery);
-        let (shown, publish) = (published.as_deref(), situation.overall.desired.as_deref());
+        let (shown, publish) = (published.as_deref(), decision.overall.desired.as_deref());
         let entry = |addr: IpAddr, node: &str| Address { addr, node: node.into() };
         let of = |instance: &Instance| -> Vec<Address> {
             instance.addrs.iter().map(|&addr| entry(addr, &instance.node)).collect()
         };
-        let mut known: BTreeSet<Address> = situation.instances.iter().flat_map(of).collect();
+        let mut known: BTreeSet<Address> = decision.instances.iter().flat_map(of).collect();
         for set in [shown, publish].into_iter().flatten() {
             let is_known = |addr| known.range(entry(addr, "")..).next().is_some_and(|next| next.addr == addr);
             let new = set.iter().filter(|entry| !is_known(entry.addr));
@@ -92,9 +92,9 @@ impl Agent {
         }
         let why = |entry: &Address| {
             let (publish, told) =
-                (publish.map(|set| contains(set, entry.addr)), self.told_of(&situation.name, entry));
+                (publish.map(|set| contains(set, entry.addr)), self.told_of(&decision.name, entry));
             let shown = same(told.iter().map(|(_, shown)| *shown));
-            let mut why = self.why_address(now, own, situation, entry, publish);
+            let mut why = self.why_address(now, own, decision, entry, publish);
             let late = told.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
             let late: Vec<&str> = late.map(|(name, _)| *name).collect();
             if !late.is_empty() {
@@ -110,18 +110,18 @@ impl Agent {
         &self,
         now: Instant,
         own: &OwnApp,
-        situation: &AppDecision,
+        decision: &AppDecision,
         entry: &Address,
         publish: Option<bool>,
     ) -> String {
-        let at = situation.instances.binary_search_by(|there| there.node.cmp(&entry.node));
-        let Some(instance) = at.ok().and_then(|at| situation.instances.get(at)) else {
+        let at = decision.instances.binary_search_by(|there| there.node.cmp(&entry.node));
+        let Some(instance) = at.ok().and_then(|at| decision.instances.get(at)) else {
             return match entry.node.is_empty() {
                 true => "a fallback address of `all_down`".into(),
                 false => format!("{} no longer has this app", entry.node),
             };
         };
-        let state = self.why_state(now, own, situation, instance);
+        let state = self.why_state(now, own, decision, instance);
         // What the states of the instances alone would come to.
         let wanted = match instance.app {
             AppState::Up if instance.member.is_running() => Some(true),
@@ -131,16 +131,16 @@ impl Agent {
         };
         let is_others = || {
             let running = |there: &&Instance| there.node != entry.node && there.member.is_running();
-            situation.instances.iter().filter(running).any(|there| there.addrs.contains(&entry.addr))
+            decision.instances.iter().filter(running).any(|there| there.addrs.contains(&entry.addr))
         };
-        if let Some((_, reason)) = situation.overall.held.iter().find(|(held, _)| held.addr == entry.addr) {
+        if let Some((_, reason)) = decision.overall.held.iter().find(|(held, _)| held.addr == entry.addr) {
             return format!("{state}: {reason}");
         }
         match (wanted, publish) {
             _ if !instance.member.is_running() && is_others() => {
                 format!("{state}; a running node now has this address, so its checks decide")
             }
-            (Some(wanted), Some(publish)) if wanted != publish => match &situation.overall.guard {
+            (Some(wanted), Some(publish)) if wanted != publish => match &decision.overall.guard {
                 Some(guard) => format!("{state}, but {guard}"),
                 None => state,
             },
@@ -152,7 +152,7 @@ impl Agent {
     }
 
     /// How the instance is, and by whose word.
-    fn why_state(&self, now: Instant, own: &OwnApp, situation: &AppDecision, instance: &Instance) -> String {
+    fn why_state(&self, now: Instant, own: &OwnApp, decision: &AppDecision, instance: &Instance) -> String {
         let is_own = instance.node == self.identity.node;
         let age = duration(now.since(instance.since));
         if instance.member == State::Left {
@@ -161,7 +161,7 @@ impl Agent {
         if let Some(by) = &instance.withdrawn_by {
             return format!("in maintenance, set on {by}");
         }
-        let said = self.persons.overrides.of_own(&situation.name).filter(|_| is_own);
+        let said = self.operator.overrides.of_own(&decision.name).filter(|_| is_own);
         let by = said.map(|word| &*word.by).filter(|by| !by.is_empty());
         let by = by.map_or(String::new(), |by| format!(" by {by}"));
         let app = match instance.app {
@@ -174,7 +174,7 @@ impl Agent {
         };
         match instance.member {
             State::Dead => {
-                let tried = situation.verified.iter().find(|tried| tried.node == instance.node);
+                let tried = decision.verified.iter().find(|tried| tried.node == instance.node);
                 format!(
                     "failed {age} ago, last known state: {app}{}",
                     tried.map_or_else(String::new, |tried| verify_text(now, tried))
@@ -199,7 +199,7 @@ impl Agent {
     }
 
     /// What a handler waits for; `None`: for nothing.
-    pub(super) fn waits_for(&self, job: &HandlerStatus<'_>) -> Option<String> {
+    pub(crate) fn waits_for(&self, job: &HandlerStatus<'_>) -> Option<String> {
         match job.phase {
             "stuck" => Some("a run is stuck and cannot be killed".into()),
             _ => job.waiting.map(ToString::to_string),

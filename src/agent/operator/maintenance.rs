@@ -2,32 +2,14 @@
 
 use core::time::Duration;
 
-use crate::agent::overrides::{Override, Overrides, Whose};
-use crate::agent::{Agent, ClientId, news, tags};
+use crate::agent::overrides::{Override, Whose};
+use crate::agent::{Agent, ClientId, event_text, tags};
 use crate::check::AppState;
 use crate::control::text::{duration, typed, visible};
 use crate::control::{self, ForceTo, MAINT_SECS, error_line};
 use crate::limits::{META_MAX, NAME_MAX, OVERRIDES_MAX};
 use crate::time::Instant;
 use crate::wire::serf;
-
-/// What persons said, and who waits for an answer.
-#[derive(Default)]
-pub struct Persons {
-    pub overrides: Overrides,
-    /// Who wants to see a rehearsal.
-    pub audience: Option<super::rehearsing::Audience>,
-    /// What the others are not told, for want of room.
-    pub untold: Option<String>,
-    /// What is logged is not what the configuration says.
-    pub level_changed: bool,
-}
-
-impl Persons {
-    pub fn new(overrides: Overrides) -> Self {
-        Self { overrides, ..Self::default() }
-    }
-}
 
 /// Maintenance, as a client asks for it or for its end.
 pub struct MaintAsked<'a> {
@@ -41,7 +23,7 @@ pub struct MaintAsked<'a> {
 }
 
 impl Agent {
-    fn reply_word(&mut self, now: Instant, client: ClientId, result: Result<String, String>) {
+    fn reply_result_when_stored(&mut self, now: Instant, client: ClientId, result: Result<String, String>) {
         match result {
             Ok(message) => self.reply_when_stored(now, client, message),
             Err(error) => self.reply(client, error_line(&error)),
@@ -51,9 +33,9 @@ impl Agent {
     // What is in force.
 
     /// Brings own apps in line with what persons said, and the tags after them.
-    pub(super) fn apply_overrides(&mut self, now: Instant) {
+    pub(crate) fn apply_overrides(&mut self, now: Instant) {
         for own in &mut self.apps {
-            let said = self.persons.overrides.of_own(&own.app.config().name);
+            let said = self.operator.overrides.of_own(&own.app.config().name);
             own.app.force(
                 now,
                 said.map(|word| word.state),
@@ -65,31 +47,31 @@ impl Agent {
     }
 
     /// Ends what is over.
-    pub(super) fn expire_overrides(&mut self, now: Instant) {
-        let over = self.persons.overrides.expire(now);
+    pub(crate) fn expire_overrides(&mut self, now: Instant) {
+        let over = self.operator.overrides.expire(now);
         if over.is_empty() {
             return;
         }
         for word in &over {
-            self.tell(news::word_over(now, word, &self.identity.node));
+            self.emit(event_text::override_expired(now, word, &self.identity.node));
         }
         self.apply_overrides(now);
     }
 
     /// What was said of an app whose instance went from the file: nobody could take it back, or see what it is for.
-    pub(super) fn drop_lost_words(&mut self, now: Instant) {
+    pub(crate) fn drop_orphaned_overrides(&mut self, now: Instant) {
         let has = |name: &str| {
             self.apps.iter().any(|own| *own.app.config().name == *name && own.app.has_instance())
         };
-        for word in self.persons.overrides.drop_lost(has) {
-            self.tell(news::word_lost(now, &word, &self.identity.node));
+        for word in self.operator.overrides.drop_lost(has) {
+            self.emit(event_text::override_dropped(now, &word, &self.identity.node));
         }
     }
 
     // Forced states.
 
     /// A person says how the instance here is.
-    pub(super) fn answer_app(
+    pub(crate) fn answer_app(
         &mut self,
         now: Instant,
         client: ClientId,
@@ -98,7 +80,7 @@ impl Agent {
         (time, by): (Option<Duration>, &str),
     ) {
         let result = self.force(now, name, to, time, by);
-        self.reply_word(now, client, result);
+        self.reply_result_when_stored(now, client, result);
     }
 
     fn force(
@@ -117,7 +99,7 @@ impl Agent {
         let time = time.filter(|_| state.is_some());
         match state {
             None => {
-                if !self.persons.overrides.unforce(name) {
+                if !self.operator.overrides.unforce(name) {
                     self.own_instance(name)?;
                 }
             }
@@ -127,14 +109,14 @@ impl Agent {
                 self.say(Override { app: Some(name.into()), ..word })?;
             }
         }
-        self.tell(news::forced(now, name, to.as_str(), time, by));
+        self.emit(event_text::forced(now, name, to.as_str(), time, by));
         self.apply_overrides(now);
         let mut message = match (to, time) {
             (ForceTo::Auto, _) => format!("{name} follows its checks again"),
             (_, Some(time)) => format!("{name} is forced {} for {}", to.as_str(), duration(time)),
             (_, None) => format!("{name} is forced {} until `picored app {name} auto`", to.as_str()),
         };
-        let own = self.persons.overrides.of_own(name);
+        let own = self.operator.overrides.of_own(name);
         if own.is_some_and(|word| word.state == AppState::Maint) {
             message.push_str(" as soon as its maintenance is over (`picored maint off`)");
         }
@@ -143,13 +125,13 @@ impl Agent {
 
     // Maintenance.
 
-    pub(super) fn answer_maint(&mut self, now: Instant, client: ClientId, on: bool, asked: &MaintAsked<'_>) {
+    pub(crate) fn answer_maint(&mut self, now: Instant, client: ClientId, on: bool, asked: &MaintAsked<'_>) {
         let whose = Whose { node: asked.node.filter(|node| *node != &*self.identity.node), app: asked.app };
         let result = match on {
             true => self.begin_maint(now, whose, asked),
             false => self.end_maint(now, whose, asked),
         };
-        self.reply_word(now, client, result);
+        self.reply_result_when_stored(now, client, result);
     }
 
     fn begin_maint(
@@ -170,7 +152,7 @@ impl Agent {
         let word = self.word(now, AppState::Maint, Some(time), (asked.by, asked.reason));
         let word = Override { node: whose.node.map(Into::into), app: whose.app.map(Into::into), ..word };
         self.say(word.clone())?;
-        self.tell(news::maint_on(now, &word, &self.identity.node));
+        self.emit(event_text::maint_on(now, &word, &self.identity.node));
         self.apply_overrides(now);
         let what = subject(whose.node, whose.app);
         let options = options(whose);
@@ -194,10 +176,10 @@ impl Agent {
         whose: Whose<'_>,
         asked: &MaintAsked<'_>,
     ) -> Result<String, String> {
-        if self.persons.overrides.end_maint(whose, asked.exact) == 0 {
+        if self.operator.overrides.end_maint(whose, asked.exact) == 0 {
             return Err(self.no_maint(whose));
         }
-        self.tell(news::maint_off(now, whose.node.unwrap_or(&self.identity.node), whose.app, asked.by));
+        self.emit(event_text::maint_off(now, whose.node.unwrap_or(&self.identity.node), whose.app, asked.by));
         self.apply_overrides(now);
         let ended = || format!("{} no longer in maintenance", subject(whose.node, whose.app));
         Ok(self
@@ -214,7 +196,7 @@ impl Agent {
     fn still_in_maint(&self, whose: Whose<'_>) -> Option<String> {
         let node = whose.node.unwrap_or(&self.identity.node);
         let what = subject(whose.node, whose.app);
-        let mut overrides = self.persons.overrides.list().filter(|word| word.state == AppState::Maint);
+        let mut overrides = self.operator.overrides.list().filter(|word| word.state == AppState::Maint);
         if whose.app.is_some()
             && overrides.any(|word| word.node.as_deref() == whose.node && word.app.is_none())
         {
@@ -246,7 +228,7 @@ impl Agent {
     }
 
     /// What other running members' `m.NODE` tags say of `node`.
-    pub(super) fn maint_elsewhere(&self, node: &str) -> Vec<control::MaintElsewhere> {
+    pub(crate) fn maint_elsewhere(&self, node: &str) -> Vec<control::MaintElsewhere> {
         let key = format!("m.{node}");
         let holders = self.membership.members().filter(|member| member.state.is_running());
         let said = holders.filter_map(|member| {
@@ -304,24 +286,24 @@ impl Agent {
 
     /// Takes the word if there is room for it, in the tags, too.
     fn say(&mut self, word: Override) -> Result<(), String> {
-        let mut overrides = self.persons.overrides.clone();
+        let mut overrides = self.operator.overrides.clone();
         if !overrides.say(word) {
             return Err(format!("{OVERRIDES_MAX} overrides (`maint`, `app`) are already set; end one first"));
         }
         let configs: Vec<_> = self.delivery.configs().cloned().collect();
         fits(&tags::longest(&self.identity, &self.apps, &configs, &overrides))?;
-        self.persons.overrides = overrides;
+        self.operator.overrides = overrides;
         Ok(())
     }
 
     /// The tags `m.NODE`: what persons said here of other nodes.
-    pub fn words_of_others(&self) -> Vec<(String, String)> {
-        self.persons.overrides.tags()
+    pub fn maintenance_tags(&self) -> Vec<(String, String)> {
+        self.operator.overrides.tags()
     }
 
     // What is shown of it.
 
-    pub(super) fn overrides_shown(&self, now: Instant) -> Vec<control::Override> {
+    pub(crate) fn overrides_shown(&self, now: Instant) -> Vec<control::Override> {
         let unix_now = self.wall.unix_secs(now);
         let shown = |word: &Override| control::Override {
             app: word.app.as_deref().map(str::to_owned),
@@ -333,7 +315,7 @@ impl Agent {
             by: word.by.to_string(),
             reason: word.reason.to_string(),
         };
-        self.persons.overrides.list().map(shown).collect()
+        self.operator.overrides.list().map(shown).collect()
     }
 }
 

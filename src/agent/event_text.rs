@@ -6,9 +6,8 @@ use log::Level;
 
 use crate::agent::Identity;
 use crate::agent::events::{Event, TEXT_MAX};
-use crate::agent::noise::Kind;
+use crate::agent::log_throttle::Kind;
 use crate::agent::overrides::Override;
-use crate::agent::reload::key_changes;
 use crate::agent::tags::VERSION;
 use crate::agent::transitions::Change;
 use crate::check::AppState;
@@ -23,9 +22,9 @@ use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 
 /// What becomes of a membership event.
-pub enum Told {
+pub enum LogAs {
     Event(Event),
-    Noise(Kind, String),
+    Throttled(Kind, String),
     /// A target of `join` that could not be reached: its name, why, and a sentence.
     Target(Kind, String, Box<str>, String),
     Nothing,
@@ -51,10 +50,10 @@ pub fn matters(event: &membership::Event) -> bool {
     }
 }
 
-pub fn of_membership(now: Instant, event: &membership::Event) -> Told {
+pub fn of_membership(now: Instant, event: &membership::Event) -> LogAs {
     use membership::Event as Happened;
     let new = |level, kind, text: String| Event::new(now, level, kind, text);
-    Told::Event(match event {
+    LogAs::Event(match event {
         Happened::Joined { node, returned } => {
             let text =
                 if *returned { format!("{node} is back") } else { format!("{node} joined the cluster") };
@@ -117,17 +116,17 @@ pub fn of_membership(now: Instant, event: &membership::Event) -> Told {
                 .with("key", fingerprint)
                 .with("from", from)
         }
-        other => return noise_of(other),
+        other => return throttled(other),
     })
 }
 
-fn noise_of(event: &membership::Event) -> Told {
+fn throttled(event: &membership::Event) -> LogAs {
     use membership::Event as Happened;
     let target = |kind, name: String, error: &str, what: &str| {
         let text = format!(
             "{name} could not be {what}: {error}; picored keeps trying, without logging each attempt"
         );
-        Told::Target(kind, name, error.into(), text)
+        LogAs::Target(kind, name, error.into(), text)
     };
     let (kind, text) = match event {
         Happened::Synced { addr, join: true, error: Some(error) } => {
@@ -150,9 +149,9 @@ fn noise_of(event: &membership::Event) -> Told {
         Happened::KeysRefused { change, from, error } => {
             (Kind::KeysRefused, format!("refused a key change ({}) from {from}: {error}", change.as_str()))
         }
-        _ => return Told::Nothing,
+        _ => return LogAs::Nothing,
     };
-    Told::Noise(kind, text)
+    LogAs::Throttled(kind, text)
 }
 
 /// It may only have moved, which shows within seconds.
@@ -226,7 +225,7 @@ pub fn of_report(now: Instant, report: &Report) -> Event {
                 Some(wait) => format!("retrying in {}", duration(*wait)),
                 None => "no retry on this node".into(),
             };
-            let exit = exit_text(exit);
+            let exit = exit.to_string();
             let text = quoting(format!("{name} failed with {exit}, {next}"), last_line(output));
             new(Level::Warn, "handler-failed", text).with("exit", &exit)
         }
@@ -329,7 +328,7 @@ pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, 
 }
 
 /// `joined`: by reaching its peers, not only because `settle` is over. `first`: since the start.
-pub fn gates_open(now: Instant, joined: bool, first: bool) -> Event {
+pub fn may_act(now: Instant, joined: bool, first: bool) -> Event {
     let text = match (first, joined) {
         (true, true) => "peers reached and local checks done; this node may run handlers",
         (true, false) => "\"settle\" has passed, so this node no longer waits for peers and may run handlers",
@@ -366,7 +365,7 @@ pub fn still_serves(now: Instant, app: &str, node: &str) -> Event {
     Event::new(now, Level::Warn, "unreachable-but-serving", text).with("app", app).with("node", node)
 }
 
-pub fn gates_closed(now: Instant, reason: &Reason) -> Event {
+pub fn may_not_act(now: Instant, reason: &Reason) -> Event {
     Event::new(now, Level::Warn, "waiting", format!("this node makes no changes: {reason}"))
 }
 
@@ -436,7 +435,7 @@ pub fn maint_off(now: Instant, node: &str, app: Option<&str>, by: &str) -> Event
 }
 
 /// What a person said has come to the end that it was given.
-pub fn word_over(now: Instant, word: &Override, own: &str) -> Event {
+pub fn override_expired(now: Instant, word: &Override, own: &str) -> Event {
     let node = word.node.as_deref().unwrap_or(own);
     let what = apps_of(node, word.app.as_deref());
     let (kind, text) = match word.state {
@@ -447,7 +446,7 @@ pub fn word_over(now: Instant, word: &Override, own: &str) -> Event {
 }
 
 /// What a person said is of an app that has no instance here any more.
-pub fn word_lost(now: Instant, word: &Override, own: &str) -> Event {
+pub fn override_dropped(now: Instant, word: &Override, own: &str) -> Event {
     let (kind, said) = match word.state {
         AppState::Maint => ("maint-over", "in maintenance"),
         AppState::Up => ("app-forced", "forced up"),
@@ -473,13 +472,13 @@ fn who(by: &str) -> &str {
     if by.is_empty() { "an operator" } else { by }
 }
 
-pub fn rehearsing(now: Instant, handler: &str) -> Event {
+pub fn test_started(now: Instant, handler: &str) -> Event {
     Event::new(now, Level::Info, "handler-test", format!("testing {handler} with PICORED_DRY_RUN=1"))
         .with("handler", handler)
 }
 
-pub fn rehearsed(now: Instant, handler: &str, exit: &Exit) -> Event {
-    let exit = exit_text(exit);
+pub fn test_ended(now: Instant, handler: &str, exit: &Exit) -> Event {
+    let exit = exit.to_string();
     Event::new(now, Level::Info, "handler-test", format!("the test of {handler} ended with {exit}"))
         .with("handler", handler)
         .with("exit", &exit)
@@ -519,6 +518,17 @@ pub fn keys_reloaded(now: Instant, before: &KeyRing, after: &KeyRing) -> Event {
     Event::new(now, Level::Info, "keys-reload", text).with("keys", &after.keys.len().to_string())
 }
 
+/// What changed from one ring to the next, in words and without the keys: `1a2b3c4d encrypts, …`.
+fn key_changes(before: &KeyRing, after: &KeyRing) -> String {
+    let new = after.keys.iter().filter(|key| !before.keys.contains(key));
+    let gone = before.keys.iter().filter(|key| !after.keys.contains(key));
+    let first = after.keys.first().filter(|key| before.keys.first() != Some(key));
+    let mut parts: Vec<String> = new.map(|key| format!("{} is new", key.fingerprint())).collect();
+    parts.extend(first.map(|key| format!("{} encrypts", key.fingerprint())));
+    parts.extend(gone.map(|key| format!("{} is removed", key.fingerprint())));
+    if parts.is_empty() { "the order of the secondary keys changed".into() } else { parts.join(", ") }
+}
+
 pub fn keys_not_stored(now: Instant, why: &str) -> Event {
     let text = format!(
         "the keys are in memory only, and a restart would cut this node off: {why}; fix that and repeat \
@@ -530,15 +540,6 @@ pub fn keys_not_stored(now: Instant, why: &str) -> Event {
 /// They are written, but it is not certain that this outlives a power cut.
 pub fn keys_doubtful(now: Instant, why: &str) -> Event {
     Event::new(now, Level::Warn, "keys-stored", format!("the keys are stored: {why}"))
-}
-
-/// `exit 0`, `signal 9`, `not started: …`.
-pub fn exit_text(exit: &Exit) -> String {
-    match exit {
-        Exit::Code(code) => format!("exit {code}"),
-        Exit::Signal(signal) => format!("signal {signal}"),
-        Exit::NotStarted(why) => format!("not started: {why}"),
-    }
 }
 
 fn last_line(output: &str) -> &str {

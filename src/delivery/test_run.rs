@@ -30,54 +30,7 @@ pub struct Wanted<'a> {
     pub node: Option<&'a str>,
 }
 
-/// How a rehearsal ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rehearsed {
-    pub handler: Box<str>,
-    pub started: Instant,
-    pub ok: bool,
-    /// The end of what it printed, without secrets.
-    pub output: String,
-    /// What picored does after a run that ends so; for people.
-    pub meaning: &'static str,
-}
-
 impl Delivery {
-    pub fn rehearse(&mut self, now: Instant, world: &World<'_>, wanted: Wanted<'_>) -> Result<Run, String> {
-        let run = self.test_run(now, world, wanted)?;
-        if self.rehearsal.is_some() {
-            return Err(format!("{} is already being tested", wanted.handler));
-        }
-        if self.handlers.iter().any(|handler| handler.child.is_some()) {
-            return Err(format!("{} is running; try again when it has finished", wanted.handler));
-        }
-        let config = self.configs().find(|config| config.name == run.handler).cloned().ok_or("")?;
-        let mut turn = super::Turn { now, world, out: &mut self.out };
-        let child = super::child::Child::start(&mut turn, &config, None, run.clone());
-        self.rehearsal = Some((config, child));
-        Ok(run)
-    }
-
-    pub fn rehearsal_ended(
-        &mut self,
-        now: Instant,
-        id: u32,
-        exit: &Exit,
-        output: &[u8],
-    ) -> Option<Rehearsed> {
-        let (config, child) = self.rehearsal.take_if(|(_, child)| child.id == id)?;
-        let (_, last) = child.handle_exit(now, exit, output);
-        let (ok, meaning) =
-            consequence(config.mode, config.place, exit, now >= last.started + config.timeout);
-        Some(Rehearsed {
-            handler: config.name,
-            started: last.started,
-            ok,
-            output: last.output.into(),
-            meaning,
-        })
-    }
-
     /// The error is a message for the operator.
     pub fn test_run(&self, now: Instant, world: &World<'_>, wanted: Wanted<'_>) -> Result<Run, String> {
         let Some(config) = self.configs().find(|config| *config.name == *wanted.handler) else {

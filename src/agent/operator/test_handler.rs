@@ -1,16 +1,14 @@
 //! The daemon's part of `test-handler`. It supplies the input, and the command line runs the handler.
 
-use crate::agent::{Agent, news};
-use crate::check::attempt::Exit;
+use crate::agent::{Agent, event_text};
 use crate::control::{TestPlan, TestResult};
-use crate::delivery::Rehearsed;
-use crate::delivery::rehearsal::Wanted;
 use crate::delivery::secrets::file;
+use crate::delivery::test_run::Wanted;
 use crate::time::Instant;
 
 impl Agent {
     /// Describes a test run and logs its start. If `program` is given, the handler must run that program.
-    pub(super) fn plan_test(
+    pub(crate) fn plan_test(
         &mut self,
         now: Instant,
         wanted: Wanted<'_>,
@@ -26,9 +24,7 @@ impl Agent {
             return Err(format!("{name} is running; try again when it has finished"));
         }
         let members: Vec<_> = self.membership.members().collect();
-        let unix_now = self.wall.unix_secs(now);
-        let world = self.identity.world(unix_now, &members, &self.situations, &self.may_act);
-        let world = self.gates.complete(world);
+        let world = self.world(now, &members);
         let run = self.delivery.test_run(now, &world, wanted)?;
         if program.is_some() && program != run.argv.first().map(|program| &**program) {
             return Err(format!(
@@ -53,14 +49,7 @@ impl Agent {
             mode: config.mode,
             place: config.place,
         };
-        self.tell(news::rehearsing(now, name));
+        self.emit(event_text::test_started(now, name));
         Ok(plan)
     }
-
-    /// Unreachable. To be removed together with `Delivery::rehearsal_ended` and [`Audience`].
-    pub(super) fn tell_rehearsed(&mut self, _: Instant, _: &Rehearsed, _: &Exit) {
-        self.persons.audience.take();
-    }
 }
-
-pub enum Audience {}

@@ -151,7 +151,7 @@ pub struct Saved {
 
 /// E, and how it changes.
 #[derive(Debug, Default)]
-pub struct Electorate {
+pub struct Voters {
     /// `None`: it never was stable; all that are expected or heard of vote.
     voters: Option<Names>,
     /// Alive at some time.
@@ -165,7 +165,7 @@ pub struct Electorate {
     due: Option<Instant>,
 }
 
-impl Electorate {
+impl Voters {
     /// A list of nobody, which gives no majority ever, is none.
     pub fn restore(saved: Saved) -> Self {
         let shared = |names: Names| sorted(names.iter().cloned());

@@ -1,0 +1,125 @@
+//! Keeps the gossip keys in use and their file in step, after a reload or a `serf keys` query.
+
+use crate::agent::{Action, Agent, event_text};
+use crate::control::Reloaded;
+use crate::control::text::cut;
+use crate::limits::REASON_MAX;
+use crate::membership::QueryId;
+use crate::time::Instant;
+use crate::wire::crypt::KeyRing;
+
+/// Where the gossip keys come from, and what was there when it was last read or written.
+pub struct KeySource {
+    file: Option<Box<str>>,
+    stored: KeyRing,
+}
+
+impl KeySource {
+    pub fn new(file: Option<Box<str>>, keys: &KeyRing) -> Self {
+        Self { file, stored: keys.clone() }
+    }
+}
+
+impl Agent {
+    /// The keys and where they are kept, or neither.
+    pub(super) fn reload_keys(
+        &mut self,
+        now: Instant,
+        keys: KeyRing,
+        file: Option<Box<str>>,
+        reloaded: &mut Reloaded,
+    ) {
+        let before = self.membership.keys().clone();
+        if keys != before && keys == self.key_source.stored {
+            // They are as old as the start: to go back to them would cut this node off.
+            reloaded.notes.push(KEYS_NOT_STORED.into());
+            return;
+        }
+        if keys != before {
+            if !self.membership.set_keys(now, keys.clone()) {
+                reloaded.at_restart.push("keys".into());
+                reloaded.notes.push(FIRST_OR_LAST_KEY.into());
+                return;
+            }
+            reloaded.changed.push("keys".into());
+            self.emit(event_text::keys_reloaded(now, &before, &keys));
+        }
+        if file != self.key_source.file {
+            reloaded.changed.push("keys_file".into());
+        }
+        self.key_source = KeySource { file, stored: keys };
+    }
+
+    /// A query wants the keys as they are now: they must still be so after a restart.
+    pub(super) fn store_keys(&mut self, now: Instant, id: QueryId) {
+        let keys = self.membership.keys();
+        if *keys == self.key_source.stored {
+            return self.membership.handle_keys_stored(now, id, Ok(""));
+        }
+        if let Some(path) = self.key_source.file.clone() {
+            let known = self.key_source.stored.clone();
+            self.actions.push_back(Action::WriteKeys { id, path, keys: keys.clone(), known });
+            return;
+        }
+        self.emit(event_text::keys_not_stored(
+            now,
+            "they are in the configuration file, which picored never writes",
+        ));
+        self.membership.handle_keys_stored(
+            now,
+            id,
+            Ok("in use, but not stored: put it into the configuration"),
+        );
+    }
+
+    /// `keys` were written to their file, with a word about it if there is one to say, or why they could not be.
+    pub fn handle_keys_written(
+        &mut self,
+        now: Instant,
+        id: QueryId,
+        keys: KeyRing,
+        result: Result<Option<String>, String>,
+    ) {
+        self.begin(now);
+        match &result {
+            Ok(doubt) => {
+                self.key_source.stored = keys;
+                if let Some(doubt) = doubt {
+                    self.emit(event_text::keys_doubtful(now, doubt));
+                }
+            }
+            Err(why) => self.emit(event_text::keys_not_stored(now, why)),
+        }
+        let answer = result.map(Option::unwrap_or_default);
+        let answer = answer.map_err(|why| format!("in use, but not stored: {why}"));
+        let cut = |text| cut(text, REASON_MAX);
+        self.membership.handle_keys_stored(now, id, answer.as_deref().map(cut).map_err(|why| cut(why)));
+        self.finish(now);
+    }
+
+    /// What a person has to know and do as long as the keys in use are not those that a restart would find.
+    pub(super) fn keys_problem(&self) -> Option<String> {
+        let KeySource { file, stored } = &self.key_source;
+        if self.membership.keys() == stored {
+            return None;
+        }
+        let todo = match file {
+            Some(path) => format!(
+                "fix the error with {path} (see event=keys-not-stored in the log) and repeat the last `serf \
+                 keys`, or write them there and run `picored reload`"
+            ),
+            None => "write them into \"keys\" of the configuration and run `picored reload`".into(),
+        };
+        Some(format!(
+            "the gossip keys in use are not stored, and a restart would cut this node off: `serf keys -list` shows \
+             them; {todo}"
+        ))
+    }
+}
+
+/// See [`Agent::take_over_keys`].
+const KEYS_NOT_STORED: &str = "the keys set by `serf keys` stay in use: they could not be stored, and the \
+     configured keys are older; write them into the configuration, or make the key file writable \
+     and repeat the last `serf keys`";
+const FIRST_OR_LAST_KEY: &str = "turning encryption on or off takes a restart of all nodes: nodes with and without \
+     keys cannot talk to each other";

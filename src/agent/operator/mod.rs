@@ -1,0 +1,28 @@
+//! The commands of the control socket. `requests.rs` dispatches them to the other files.
+
+mod maintenance;
+mod pings;
+mod requests;
+mod status;
+mod sync;
+mod test_handler;
+mod why;
+
+use crate::agent::ClientId;
+use crate::agent::overrides::Overrides;
+
+/// The state that commands set or show.
+#[derive(Default)]
+pub struct Operator {
+    pub overrides: Overrides,
+    /// Clients of `events --follow`.
+    pub followers: Vec<ClientId>,
+    pub pings: pings::OperatorPings,
+    /// `log-level` has overridden the configured level.
+    pub level_changed: bool,
+    /// Explains which tags did not fit into the metadata.
+    pub tags_problem: Option<String>,
+    /// Resource usage, as the driver last reported it.
+    pub rss_kib: u64,
+    pub descriptors: u32,
+}

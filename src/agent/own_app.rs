@@ -1,0 +1,148 @@
+//! The apps of this node's configuration, and their checks.
+
+use crate::agent::AppConfig;
+use crate::agent::attempts::Owner;
+use crate::agent::{Action, Agent};
+use crate::check::App;
+use crate::check::attempt::Outcome;
+use crate::check::attempt::Target;
+use crate::check::{self, AppState};
+use crate::delivery::Delivery;
+use crate::rng::Rng;
+use crate::safety::{self, max_remove::History};
+use crate::safety::{Address, Reason};
+use crate::time::Instant;
+use crate::view::Instance;
+use core::net::IpAddr;
+
+/// The max_remove history of each of an app's jobs, by handler.
+pub type Histories = Vec<(Box<str>, History)>;
+
+/// One app of the file.
+pub struct OwnApp {
+    pub app: App,
+    /// Never another one's, over reloads: by this, attempts find their app.
+    pub number: usize,
+    pub policy: safety::AppPolicy,
+    pub publish: Vec<IpAddr>,
+    /// At the last look, to see a change.
+    shown: Announced,
+    pub removals: Histories,
+    /// The decision as the log last reported it.
+    pub logged: safety::Decision,
+}
+
+impl OwnApp {
+    pub fn new(number: usize, config: AppConfig, rng: &mut Rng, now: Instant) -> Self {
+        let app = App::new(config.check, rng, now);
+        let shown = Announced::of(&app);
+        Self {
+            app,
+            number,
+            policy: config.policy,
+            publish: config.publish,
+            shown,
+            removals: Default::default(),
+            logged: Default::default(),
+        }
+    }
+
+    /// The addresses that any handler may have published. An app without handlers pretends that its decisions take effect.
+    pub fn published(&self, delivery: &Delivery) -> Option<safety::Addresses> {
+        let mut jobs = delivery.jobs_of(&self.app.config().name).peekable();
+        if jobs.peek().is_none() {
+            return self.logged.desired.clone();
+        }
+        let sets = jobs.filter_map(|(_, job)| job.record().possibly_published());
+        sets.reduce(|all, set| safety::addresses::union(&all, &set).into())
+    }
+
+    /// Its own checks have no verdict yet.
+    pub fn awaits_checks(&self) -> bool {
+        self.app.has_instance() && self.app.state() == AppState::Unknown
+    }
+}
+
+/// What others see of an own app, and whether it is held: then it may be needed all the same.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Announced {
+    state: AppState,
+    is_forced: bool,
+    is_held: bool,
+}
+
+impl Announced {
+    pub fn of(app: &App) -> Self {
+        Self { state: app.state(), is_forced: app.is_forced(), is_held: app.is_held() }
+    }
+}
+
+impl Agent {
+    /// Hands out what the checks want done, and sees whether an app changed.
+    pub(super) fn drain_checks(&mut self) {
+        for own in self.apps.iter_mut().chain(&mut self.retired) {
+            let app = own.number;
+            while let Some(action) = own.app.poll_action() {
+                match action {
+                    check::Action::Start { check, target } => {
+                        let is_child = matches!(target, Target::Exec(_));
+                        let id = self.attempts.start(Owner::Check { app, check }, is_child);
+                        self.actions.push_back(Action::Attempt { id, target });
+                    }
+                    check::Action::Abort { check } => {
+                        let aborted = self.attempts.abort(Owner::Check { app, check });
+                        // The driver says no more about a connection, and the check waits for no word of it.
+                        self.actions.extend(aborted.map(|id| Action::AttemptAbort { id }));
+                    }
+                    check::Action::Kill { check } => {
+                        let id = self.attempts.find(Owner::Check { app, check });
+                        self.actions.extend(id.map(|id| Action::AttemptKill { id }));
+                    }
+                }
+            }
+            let shown = Announced::of(&own.app);
+            self.dirty |= shown != own.shown;
+            own.shown = shown;
+        }
+        self.retired.retain(|own| !own.app.is_idle());
+    }
+
+    /// An own instance that is well again, and waits for long because it flapped, is needed where no other one is good, or may
+    /// turn out to be, and what the outside shows are others' addresses.
+    pub(super) fn shorten_needless_holds(&mut self, now: Instant) {
+        let me = &self.identity.node;
+        for (own, decision) in self.apps.iter_mut().zip(&self.decisions) {
+            // Who is held back for a private address serves nobody, and will not.
+            let is_private = |reason: &Reason| matches!(reason, Reason::PrivateAddress { .. });
+            let held = &decision.overall.held;
+            let may_return = held.iter().any(|(_, reason)| !is_private(reason));
+            if !own.app.is_held() || self.rules.may_act.is_err() || may_return {
+                continue;
+            }
+            let (mine, others): (Vec<&Instance>, Vec<_>) =
+                decision.instances.iter().partition(|i| i.node == *me);
+            let is_mine = |entry: &Address| mine.iter().any(|i| i.addrs.contains(&entry.addr));
+            let is_published = own.published(&self.delivery).is_none_or(|set| set.iter().any(is_mine));
+            let is_out = |i: &Instance| {
+                held.iter().any(|(address, reason)| address.node == i.node && is_private(reason))
+            };
+            if !is_published && !others.iter().any(|i| i.is_good() && !is_out(i)) {
+                own.app.shorten_hold(now);
+            }
+        }
+    }
+
+    /// An attempt ended: its owner is told.
+    pub(super) fn attempt_ended(&mut self, now: Instant, owner: Owner, outcome: Outcome) {
+        match owner {
+            Owner::Check { app, check } => {
+                let mut apps = self.apps.iter_mut().chain(&mut self.retired);
+                if let Some(own) = apps.find(|own| own.number == app) {
+                    own.app.handle_attempt(now, check, outcome);
+                    self.drain_checks();
+                }
+            }
+            Owner::Try(id) => self.dirty |= self.rules.probes.handle_result(now, id, &outcome),
+        }
+    }
+}
