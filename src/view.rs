@@ -54,8 +54,8 @@ impl Instance {
 
     /// Its node failed, and what it last said of the app was not that it is down or withdrawn: the app may serve on.
     pub fn may_still_serve(&self) -> bool {
-        let said = matches!(self.app, AppState::Up | AppState::Unknown);
-        self.member == State::Dead && said && !self.in_maintenance()
+        let announced = matches!(self.app, AppState::Up | AppState::Unknown);
+        self.member == State::Dead && announced && !self.in_maintenance()
     }
 }
 
@@ -105,9 +105,9 @@ fn instance<'t>(
     }
     let state = state?;
     // A word that a later version may have counts as no verdict: it neither adds nor removes an address.
-    let (said, forced) = parse_state(state).unwrap_or((AppState::Unknown, state.ends_with('!')));
+    let (announced, forced) = parse_state(state).unwrap_or((AppState::Unknown, state.ends_with('!')));
     // Who runs only by what the state file remembers has not said yet what its app is now.
-    let app_state = if member.state.is_running() && !member.heard { AppState::Unknown } else { said };
+    let app_state = if member.state.is_running() && !member.heard { AppState::Unknown } else { announced };
     let addrs = [of_app, of_node].into_iter().flatten().map(parse_addresses).find(|addrs| !addrs.is_empty());
     Some(Instance {
         node: member.name.clone(),
@@ -147,11 +147,11 @@ pub fn unset<'a>(app: &str, instances: &[Instance], members: impl Iterator<Item 
         return Vec::new(); // as nearly always, and found out at no cost
     }
     let unset = |member: &Member| {
-        let said = serf::tag(&member.meta, "p");
+        let announced = serf::tag(&member.meta, "p");
         let of_app = serf::tags(&member.meta).any(|(key, _)| key.strip_prefix("p.") == Some(app));
-        let is_unset = !of_app && said.is_none_or(|said| said == UNSET);
+        let is_unset = !of_app && announced.is_none_or(|announced| announced == UNSET);
         let is_shown = || private.iter().any(|i| i.node == member.name);
-        (is_unset && is_shown()).then(|| Unset { node: member.name.clone(), is_sure: said.is_some() })
+        (is_unset && is_shown()).then(|| Unset { node: member.name.clone(), is_sure: announced.is_some() })
     };
     members.filter_map(unset).collect()
 }
@@ -188,8 +188,8 @@ fn parse_addresses(value: &str) -> Vec<IpAddr> {
 /// said so makes a difference (see [`unset`]). `None`: no tag needed. The form is one that [`instances`] reads.
 pub fn publish_tag(publish: &[IpAddr], default: &[IpAddr]) -> Option<String> {
     let publish = sorted(publish.to_vec());
-    let is_said = publish.iter().any(|addr| is_private(*addr) && !addr.is_loopback());
-    if publish.is_empty() || (!is_said && publish == sorted(default.to_vec())) {
+    let is_explicit = publish.iter().any(|addr| is_private(*addr) && !addr.is_loopback());
+    if publish.is_empty() || (!is_explicit && publish == sorted(default.to_vec())) {
         return None;
     }
     let mut tag = String::new();

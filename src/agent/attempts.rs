@@ -1,7 +1,7 @@
 //! Which attempt belongs to whom: a check of an own app, or a try of the gates.
 
 use crate::agent::AttemptId;
-use crate::safety::verify::TryId;
+use crate::safety::verify::ProbeId;
 
 /// Who wants to know how an attempt ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -9,7 +9,7 @@ pub enum Owner {
     /// Check number `check` of app number `app`.
     Check { app: usize, check: usize },
     /// A witness, or the public endpoint of a failed node.
-    Try(TryId),
+    Probe(ProbeId),
 }
 
 struct Entry {
@@ -71,8 +71,8 @@ mod tests {
     #[test]
     fn an_answer_finds_its_owner_once() {
         let mut attempts = Attempts::default();
-        let (a, b) = (attempts.start(check(0, 1), false), attempts.start(Owner::Try(1), false));
-        assert_eq!(attempts.end(b), Some(Owner::Try(1)));
+        let (a, b) = (attempts.start(check(0, 1), false), attempts.start(Owner::Probe(1), false));
+        assert_eq!(attempts.end(b), Some(Owner::Probe(1)));
         assert_eq!(attempts.end(b), None);
         assert_eq!(attempts.end(a), Some(check(0, 1)));
     }

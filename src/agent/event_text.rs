@@ -1,6 +1,7 @@
 //! What happened, in words: the events that `events` shows and the log holds.
 
 use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
 
 use log::Level;
 
@@ -31,97 +32,90 @@ pub enum LogAs {
 }
 
 /// Whether apps or handlers may depend on it.
-pub fn matters(event: &membership::Event) -> bool {
-    use membership::Event as Happened;
+pub fn affects_decisions(event: &membership::Event) -> bool {
+    use membership::Event as Gossip;
     match event {
-        Happened::Joined { .. }
-        | Happened::Suspected { .. }
-        | Happened::Recovered { .. }
-        | Happened::Failed { .. }
-        | Happened::Left { .. }
-        | Happened::Updated { .. }
-        | Happened::Moved { .. }
-        | Happened::Forgotten { .. }
-        | Happened::FoundFailed { .. }
-        | Happened::LastTags { .. } => true,
+        Gossip::Joined { .. }
+        | Gossip::Suspected { .. }
+        | Gossip::Recovered { .. }
+        | Gossip::Failed { .. }
+        | Gossip::Left { .. }
+        | Gossip::Updated { .. }
+        | Gossip::Moved { .. }
+        | Gossip::Forgotten { .. }
+        | Gossip::FoundFailed { .. }
+        | Gossip::LastTags { .. } => true,
         // A peer was reached: gate 1 may open.
-        Happened::Synced { error, .. } => error.is_none(),
+        Gossip::Synced { error, .. } => error.is_none(),
         _ => false,
     }
 }
 
 pub fn of_membership(now: Instant, event: &membership::Event) -> LogAs {
-    use membership::Event as Happened;
-    let new = |level, kind, text: String| Event::new(now, level, kind, text);
+    use membership::Event as Gossip;
+    let about = |node: &str, kind, what: &str| {
+        Event::new(now, Level::Info, kind, format!("{node} {what}")).with("node", node)
+    };
     LogAs::Event(match event {
-        Happened::Joined { node, returned } => {
-            let text =
-                if *returned { format!("{node} is back") } else { format!("{node} joined the cluster") };
-            new(Level::Info, "node-joined", text).with("node", node)
+        Gossip::Joined { node, returned: true } => about(node, "node-joined", "is back"),
+        Gossip::Joined { node, returned: false } => about(node, "node-joined", "joined the cluster"),
+        Gossip::Suspected { node, from } => {
+            about(node, "node-suspect", &format!("does not answer {from} and may have failed"))
+                .with("from", from)
         }
-        Happened::Suspected { node, from } => {
-            let text = format!("{node} does not answer {from} and may have failed");
-            new(Level::Info, "node-suspect", text).with("node", node).with("from", from)
+        Gossip::Recovered { node } => about(node, "node-recovered", "answers again"),
+        Gossip::Failed { node, from } => {
+            Event { level: Level::Warn, ..about(node, "node-failed", "failed").with("from", from) }
         }
-        Happened::Recovered { node } => {
-            new(Level::Info, "node-recovered", format!("{node} answers again")).with("node", node)
+        Gossip::FoundFailed { node } => {
+            about(node, "node-failed-before", "had failed before this node heard of it")
         }
-        Happened::Failed { node, from } => {
-            new(Level::Warn, "node-failed", format!("{node} failed")).with("node", node).with("from", from)
-        }
-        Happened::FoundFailed { node } => {
-            let text = format!("{node} had failed before this node heard of it");
-            new(Level::Info, "node-failed-before", text).with("node", node)
-        }
-        Happened::Left { node } => {
-            new(Level::Info, "node-left", format!("{node} left the cluster")).with("node", node)
-        }
-        Happened::Moved { node, from, to } => {
-            let text = format!("{node} moved from {from} to {to}");
-            new(Level::Info, "node-address", text)
-                .with("node", node)
+        Gossip::Left { node } => about(node, "node-left", "left the cluster"),
+        Gossip::Moved { node, from, to } => {
+            about(node, "node-address", &format!("moved from {from} to {to}"))
                 .with("from", &from.to_string())
                 .with("to", &to.to_string())
         }
-        Happened::Forgotten { node } => {
-            new(Level::Info, "node-forgotten", format!("{node} was removed from the member list"))
-                .with("node", node)
-        }
-        Happened::Refuted { incarnation } => {
+        Gossip::Forgotten { node } => about(node, "node-forgotten", "was removed from the member list"),
+        Gossip::Refuted { incarnation } => {
             let text = "other nodes had this node listed as failed or out of date; corrected that";
-            new(Level::Info, "refuted", text.into()).with("incarnation", &incarnation.to_string())
+            Event::new(now, Level::Info, "refuted", text).with("incarnation", &incarnation.to_string())
         }
-        Happened::Synced { addr, join: true, error: None } => {
-            new(Level::Info, "join", format!("joined the cluster through {addr}"))
+        Gossip::Synced { addr, join: true, error: None } => {
+            Event::new(now, Level::Info, "join", format!("joined the cluster through {addr}"))
                 .with("addr", &addr.to_string())
         }
-        Happened::UdpBlocked { node, addr } => {
-            let port = addr.port();
-            let text = format!(
-                "UDP to or from {node} is blocked; open UDP port {port} in both directions, and test with \
-                 `picored ping {node}`"
-            );
-            new(Level::Warn, "udp-blocked", text).with("node", node).with("addr", &addr.to_string())
-        }
-        Happened::UdpRestored { node } => {
-            new(Level::Info, "udp-restored", format!("{node} answers by UDP again")).with("node", node)
-        }
-        Happened::KeysAsked { change, fingerprint, from, changed: true, .. } => {
-            let (kind, what) = match change {
-                KeyChange::Install => ("keys-install", "is installed"),
-                KeyChange::Use => ("keys-use", "encrypts from now on"),
-                KeyChange::Remove => ("keys-remove", "is removed"),
-            };
-            new(Level::Info, kind, format!("key {fingerprint} {what}; {from} asked for it"))
-                .with("key", fingerprint)
-                .with("from", from)
+        Gossip::UdpBlocked { node, addr } => udp_blocked(now, node, *addr),
+        Gossip::UdpRestored { node } => about(node, "udp-restored", "answers by UDP again"),
+        Gossip::KeysAsked { change, fingerprint, from, changed: true, .. } => {
+            key_changed(now, change, fingerprint, from)
         }
         other => return throttled(other),
     })
 }
 
+fn udp_blocked(now: Instant, node: &str, addr: SocketAddr) -> Event {
+    let port = addr.port();
+    let text = format!(
+        "UDP to or from {node} is blocked; open UDP port {port} in both directions, and test with \
+                 `picored ping {node}`"
+    );
+    Event::new(now, Level::Warn, "udp-blocked", text).with("node", node).with("addr", &addr.to_string())
+}
+
+fn key_changed(now: Instant, change: &KeyChange, fingerprint: &str, from: &str) -> Event {
+    let (kind, what) = match change {
+        KeyChange::Install => ("keys-install", "is installed"),
+        KeyChange::Use => ("keys-use", "encrypts from now on"),
+        KeyChange::Remove => ("keys-remove", "is removed"),
+    };
+    Event::new(now, Level::Info, kind, format!("key {fingerprint} {what}; {from} asked for it"))
+        .with("key", fingerprint)
+        .with("from", from)
+}
+
 fn throttled(event: &membership::Event) -> LogAs {
-    use membership::Event as Happened;
+    use membership::Event as Gossip;
     let target = |kind, name: String, error: &str, what: &str| {
         let text = format!(
             "{name} could not be {what}: {error}; picored keeps trying, without logging each attempt"
@@ -129,24 +123,24 @@ fn throttled(event: &membership::Event) -> LogAs {
         LogAs::Target(kind, name, error.into(), text)
     };
     let (kind, text) = match event {
-        Happened::Synced { addr, join: true, error: Some(error) } => {
+        Gossip::Synced { addr, join: true, error: Some(error) } => {
             return target(Kind::JoinFailed, addr.to_string(), error, "joined");
         }
-        Happened::NotResolved { host, error } => {
+        Gossip::NotResolved { host, error } => {
             return target(Kind::NotResolved, host.to_string(), error, "looked up");
         }
-        Happened::Synced { addr, join: false, error: Some(error) } => {
+        Gossip::Synced { addr, join: false, error: Some(error) } => {
             (Kind::SyncFailed, format!("cannot exchange member lists with {addr}: {error}"))
         }
-        Happened::Conflict { node, addr } => (Kind::Conflict, conflict(node, *addr)),
-        Happened::ForeignCluster { node, cluster, addr } => (
+        Gossip::Conflict { node, addr } => (Kind::Conflict, conflict(node, *addr)),
+        Gossip::ForeignCluster { node, cluster, addr } => (
             Kind::ForeignCluster,
             format!("refused {node} at {addr}, which belongs to the cluster {cluster}"),
         ),
-        Happened::TableFull { node } => {
+        Gossip::TableFull { node } => {
             (Kind::TableFull, format!("the member list is full; {node} is refused"))
         }
-        Happened::KeysRefused { change, from, error } => {
+        Gossip::KeysRefused { change, from, error } => {
             (Kind::KeysRefused, format!("refused a key change ({}) from {from}: {error}", change.as_str()))
         }
         _ => return LogAs::Nothing,
@@ -208,38 +202,29 @@ pub fn of_report(now: Instant, report: &Report) -> Event {
         Some(app) => format!("{} for {app}", report.handler),
         None => report.handler.to_string(),
     };
+    let event = of_report_kind(now, &name, &report.what).with("handler", &report.handler);
+    if let Some(app) = &report.app { event.with("app", app) } else { event }
+}
+
+fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
     let new = |level, kind, text: String| Event::new(now, level, kind, text);
-    let event = match &report.what {
+    match kind {
         ReportKind::Started { reason, attempt, publish } => {
             new(Level::Info, "handler-started", format!("{name} started ({reason}, attempt {attempt})"))
                 .with("reason", reason)
                 .with("attempt", &attempt.to_string())
                 .with("addrs", &list(publish.iter()))
         }
-        ReportKind::Succeeded { took, last_line: said } => {
-            let text = quoting(format!("{name} succeeded after {}", duration(*took)), said);
+        ReportKind::Succeeded { took, last_line: printed } => {
+            let text = with_output(format!("{name} succeeded after {}", duration(*took)), printed);
             new(Level::Info, "handler-done", text).with("took_ms", &took.as_millis().to_string())
         }
-        ReportKind::Failed { exit, output, retry_in } => {
-            let next = match retry_in {
-                Some(wait) => format!("retrying in {}", duration(*wait)),
-                None => "no retry on this node".into(),
-            };
-            let exit = exit.to_string();
-            let text = quoting(format!("{name} failed with {exit}, {next}"), last_line(output));
-            new(Level::Warn, "handler-failed", text).with("exit", &exit)
-        }
+        ReportKind::Failed { exit, output, retry_in } => run_failed(now, name, exit, output, *retry_in),
         ReportKind::TimedOut { after } => {
             let text = format!("{name} timed out after {}; terminating its process group", duration(*after));
             new(Level::Warn, "handler-timeout", text)
         }
-        ReportKind::Paused { until } => {
-            let text = match until {
-                Some(until) => format!("{name} is paused on this node for {}", duration(until.since(now))),
-                None => format!("{name} is disabled on this node until `picored reload`"),
-            };
-            new(Level::Warn, "handler-stands-back", text)
-        }
+        ReportKind::Paused { until } => paused(now, name, *until),
         ReportKind::Failing => {
             let text = format!("{name} keeps failing; whatever it updates may be out of date");
             new(Level::Error, "handler-failing", text)
@@ -260,23 +245,41 @@ pub fn of_report(now: Instant, report: &Report) -> Event {
             );
             new(Level::Warn, "handler-differs", text).with("node", with)
         }
+    }
+}
+
+fn run_failed(now: Instant, name: &str, exit: &Exit, output: &str, retry_in: Option<Duration>) -> Event {
+    let next = match retry_in {
+        Some(wait) => format!("retrying in {}", duration(wait)),
+        None => "no retry on this node".into(),
     };
-    let event = event.with("handler", &report.handler);
-    if let Some(app) = &report.app { event.with("app", app) } else { event }
+    let exit = exit.to_string();
+    let text = with_output(format!("{name} failed with {exit}, {next}"), last_line(output));
+    Event::new(now, Level::Warn, "handler-failed", text).with("exit", &exit)
+}
+
+fn paused(now: Instant, name: &str, until: Option<Instant>) -> Event {
+    let text = match until {
+        Some(until) => format!("{name} is paused on this node for {}", duration(until.since(now))),
+        None => format!("{name} is disabled on this node until `picored reload`"),
+    };
+    Event::new(now, Level::Warn, "handler-stands-back", text)
 }
 
 /// `text`, and behind it what a run printed last, as far as an event holds it: its beginning says what went wrong, and its
 /// end which records were changed.
-fn quoting(text: String, said: &str) -> String {
+fn with_output(text: String, printed: &str) -> String {
     const CUT: &str = "… (cut) …";
     let room = TEXT_MAX.saturating_sub(text.len() + ": ".len());
-    match said.len() <= room {
-        _ if said.is_empty() => text,
-        true => format!("{text}: {said}"),
+    match printed.len() <= room {
+        _ if printed.is_empty() => text,
+        true => format!("{text}: {printed}"),
         false => {
             let half = room.saturating_sub(CUT.len()) / 2;
-            let (start, end) =
-                (cut(said, half), (said.len() - half..).find_map(|at| said.get(at..)).unwrap_or_default());
+            let (start, end) = (
+                cut(printed, half),
+                (printed.len() - half..).find_map(|at| printed.get(at..)).unwrap_or_default(),
+            );
             // Whole words: half an address would be another one.
             let start = start.rsplit_once(' ').map_or(start, |(words, _)| words);
             let end = end.split_once(' ').map_or(end, |(_, words)| words);
@@ -291,8 +294,8 @@ pub fn output_of<'r>(report: &'r Report, event: &Event) -> Option<(Level, &'r st
         ReportKind::Failed { output, .. } if !event.text.ends_with(output.trim()) => {
             Some((Level::Warn, cut(output, OUTPUT_MAX)))
         }
-        ReportKind::Succeeded { last_line: said, .. } if !event.text.ends_with(&**said) => {
-            Some((Level::Info, said))
+        ReportKind::Succeeded { last_line: printed, .. } if !event.text.ends_with(&**printed) => {
+            Some((Level::Info, printed))
         }
         _ => None,
     }
@@ -402,59 +405,59 @@ pub fn leaving(now: Instant) -> Event {
 }
 
 /// `is_well`: there is nothing left for a person to do.
-pub fn ended(now: Instant, how: &str, is_well: bool) -> Event {
-    Event::new(now, if is_well { Level::Info } else { Level::Warn }, "ended", how)
+pub fn ended(now: Instant, how: &str, is_clean: bool) -> Event {
+    Event::new(now, if is_clean { Level::Info } else { Level::Warn }, "ended", how)
 }
 
-pub fn forced(now: Instant, app: &str, to: &str, until: Option<core::time::Duration>, by: &str) -> Event {
-    let who = who(by);
+pub fn forced(now: Instant, app: &str, to: &str, until: Option<Duration>, by: &str) -> Event {
+    let operator = operator(by);
     let text = match (to, until) {
-        ("auto", _) => format!("{app} follows its checks again, set by {who}"),
-        (_, Some(time)) => format!("{app} is forced {to} for {}, set by {who}", duration(time)),
-        (_, None) => format!("{app} is forced {to} until further notice, set by {who}"),
+        ("auto", _) => format!("{app} follows its checks again, set by {operator}"),
+        (_, Some(time)) => format!("{app} is forced {to} for {}, set by {operator}", duration(time)),
+        (_, None) => format!("{app} is forced {to} until further notice, set by {operator}"),
     };
     Event::new(now, Level::Info, "app-forced", text).with("app", app).with("to", to).with("by", by)
 }
 
 /// `own`: this node's name.
-pub fn maint_on(now: Instant, word: &Override, own: &str) -> Event {
-    let node = word.node.as_deref().unwrap_or(own);
-    let time = word.until.map_or(String::new(), |(_, time)| format!(" for {}", duration(time)));
-    let reason = if word.reason.is_empty() { String::new() } else { format!(": {}", word.reason) };
+pub fn maint_on(now: Instant, entry: &Override, own: &str) -> Event {
+    let node = entry.node.as_deref().unwrap_or(own);
+    let time = entry.until.map_or(String::new(), |(_, time)| format!(" for {}", duration(time)));
+    let reason = if entry.reason.is_empty() { String::new() } else { format!(": {}", entry.reason) };
     let text = format!(
         "{} in maintenance{time}, set by {}{reason}",
-        apps_of(node, word.app.as_deref()),
-        who(&word.by)
+        apps_of(node, entry.app.as_deref()),
+        operator(&entry.by)
     );
-    about_apps(Event::new(now, Level::Info, "maint", text), node, word.app.as_deref()).with("by", &word.by)
+    about_apps(Event::new(now, Level::Info, "maint", text), node, entry.app.as_deref()).with("by", &entry.by)
 }
 
 pub fn maint_off(now: Instant, node: &str, app: Option<&str>, by: &str) -> Event {
-    let text = format!("{} no longer in maintenance, ended by {}", apps_of(node, app), who(by));
+    let text = format!("{} no longer in maintenance, ended by {}", apps_of(node, app), operator(by));
     about_apps(Event::new(now, Level::Info, "maint-over", text), node, app).with("by", by)
 }
 
 /// What a person said has come to the end that it was given.
-pub fn override_expired(now: Instant, word: &Override, own: &str) -> Event {
-    let node = word.node.as_deref().unwrap_or(own);
-    let what = apps_of(node, word.app.as_deref());
-    let (kind, text) = match word.state {
+pub fn override_expired(now: Instant, entry: &Override, own: &str) -> Event {
+    let node = entry.node.as_deref().unwrap_or(own);
+    let what = apps_of(node, entry.app.as_deref());
+    let (kind, text) = match entry.state {
         AppState::Maint => ("maint-over", format!("{what} no longer in maintenance: the time has expired")),
         state => ("app-forced", format!("{what} no longer forced {}: the time has expired", state.as_str())),
     };
-    about_apps(Event::new(now, Level::Info, kind, text), node, word.app.as_deref())
+    about_apps(Event::new(now, Level::Info, kind, text), node, entry.app.as_deref())
 }
 
 /// What a person said is of an app that has no instance here any more.
-pub fn override_dropped(now: Instant, word: &Override, own: &str) -> Event {
-    let (kind, said) = match word.state {
+pub fn override_dropped(now: Instant, entry: &Override, own: &str) -> Event {
+    let (kind, state) = match entry.state {
         AppState::Maint => ("maint-over", "in maintenance"),
         AppState::Up => ("app-forced", "forced up"),
         _ => ("app-forced", "forced down"),
     };
-    let what = apps_of(own, word.app.as_deref());
-    let text = format!("{what} no longer {said}: this node does not serve the app any more");
-    about_apps(Event::new(now, Level::Warn, kind, text), own, word.app.as_deref())
+    let what = apps_of(own, entry.app.as_deref());
+    let text = format!("{what} no longer {state}: this node does not serve the app any more");
+    about_apps(Event::new(now, Level::Warn, kind, text), own, entry.app.as_deref())
 }
 
 fn about_apps(event: Event, node: &str, app: Option<&str>) -> Event {
@@ -468,7 +471,7 @@ fn apps_of(node: &str, app: Option<&str>) -> String {
     }
 }
 
-fn who(by: &str) -> &str {
+fn operator(by: &str) -> &str {
     if by.is_empty() { "an operator" } else { by }
 }
 
@@ -485,14 +488,14 @@ pub fn test_ended(now: Instant, handler: &str, exit: &Exit) -> Event {
 }
 
 pub fn log_level(now: Instant, level: log::LevelFilter) -> Event {
-    let word = level.as_str().to_ascii_lowercase();
+    let name = level.as_str().to_ascii_lowercase();
     Event::new(
         now,
         Level::Info,
         "log-level",
-        format!("the log level is {word} until the next restart or reload"),
+        format!("the log level is {name} until the next restart or reload"),
     )
-    .with("to", &word)
+    .with("to", &name)
 }
 
 /// The configuration was read anew.
@@ -538,7 +541,7 @@ pub fn keys_not_stored(now: Instant, why: &str) -> Event {
 }
 
 /// They are written, but it is not certain that this outlives a power cut.
-pub fn keys_doubtful(now: Instant, why: &str) -> Event {
+pub fn keys_stored_with_warning(now: Instant, why: &str) -> Event {
     Event::new(now, Level::Warn, "keys-stored", format!("the keys are stored: {why}"))
 }
 
@@ -603,24 +606,21 @@ mod tests {
 
     #[test]
     fn a_run_that_succeeded_shows_what_it_changed_and_the_log_gets_all_of_a_long_line() {
-        let report = |said: String| {
-            let what = ReportKind::Succeeded {
-                took: core::time::Duration::from_millis(645),
-                last_line: said.into(),
-            };
+        let report = |printed: String| {
+            let what = ReportKind::Succeeded { took: Duration::from_millis(645), last_line: printed.into() };
             Report { handler: "dns".into(), app: Some("web".into()), what }
         };
-        let told = |said: &str| {
-            let report = report(said.into());
+        let describe = |printed: &str| {
+            let report = report(printed.into());
             let event = of_report(Instant::ZERO, &report);
             let logged = output_of(&report, &event).map(|(level, line)| (level, line.to_owned()));
             (event.text.to_string(), logged)
         };
-        let said = "www.example.com: removed AAAA 2001:db8::1";
-        assert_eq!(told(said), (format!("dns for web succeeded after 645ms: {said}"), None));
-        assert_eq!(told(""), ("dns for web succeeded after 645ms".into(), None));
+        let printed = "www.example.com: removed AAAA 2001:db8::1";
+        assert_eq!(describe(printed), (format!("dns for web succeeded after 645ms: {printed}"), None));
+        assert_eq!(describe(""), ("dns for web succeeded after 645ms".into(), None));
         let long = "ä".repeat(2_000);
-        let (shown, logged) = told(&long);
+        let (shown, logged) = describe(&long);
         assert!(shown.contains("ä… (cut) …ä"), "{shown}");
         assert!((390..=TEXT_MAX).contains(&shown.len()), "{shown}");
         assert_eq!(logged, Some((Level::Info, long)));
@@ -638,9 +638,9 @@ mod tests {
     #[test]
     fn only_what_handlers_may_depend_on_makes_the_agent_look_again() {
         let addr = "192.0.2.1:7946".parse().unwrap();
-        assert!(matters(&membership::Event::Updated { node: "a".into() }));
-        assert!(matters(&membership::Event::Synced { addr, join: true, error: None }));
-        assert!(!matters(&membership::Event::Refuted { incarnation: 3 }));
-        assert!(!matters(&membership::Event::Synced { addr, join: true, error: Some("x".into()) }));
+        assert!(affects_decisions(&membership::Event::Updated { node: "a".into() }));
+        assert!(affects_decisions(&membership::Event::Synced { addr, join: true, error: None }));
+        assert!(!affects_decisions(&membership::Event::Refuted { incarnation: 3 }));
+        assert!(!affects_decisions(&membership::Event::Synced { addr, join: true, error: Some("x".into()) }));
     }
 }

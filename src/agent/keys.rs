@@ -82,10 +82,10 @@ impl Agent {
     ) {
         self.begin(now);
         match &result {
-            Ok(doubt) => {
+            Ok(warning) => {
                 self.key_source.stored = keys;
-                if let Some(doubt) = doubt {
-                    self.emit(event_text::keys_doubtful(now, doubt));
+                if let Some(warning) = warning {
+                    self.emit(event_text::keys_stored_with_warning(now, warning));
                 }
             }
             Err(why) => self.emit(event_text::keys_not_stored(now, why)),

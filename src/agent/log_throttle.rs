@@ -73,7 +73,7 @@ struct Target {
     /// Address or host name.
     name: Box<str>,
     error: Box<str>,
-    told: Instant,
+    logged: Instant,
 }
 
 /// Counters of membership that become noise when they grow.
@@ -133,10 +133,10 @@ impl LogThrottle {
     ) -> Option<Event> {
         let is_full = self.targets.len() >= TARGETS_MAX;
         match self.targets.iter_mut().find(|target| target.kind == kind && *target.name == *name) {
-            Some(same) if *same.error == *error || now < same.told + LOG_REPEAT => return None,
-            Some(target) => (target.error, target.told) = (error.into(), now),
+            Some(same) if *same.error == *error || now < same.logged + LOG_REPEAT => return None,
+            Some(target) => (target.error, target.logged) = (error.into(), now),
             None if is_full => return self.hit(now, kind, 1, || text.into()),
-            None => self.targets.push(Target { kind, name: name.into(), error: error.into(), told: now }),
+            None => self.targets.push(Target { kind, name: name.into(), error: error.into(), logged: now }),
         }
         Some(Event::new(now, Level::Warn, kind.name(), text))
     }
@@ -147,7 +147,7 @@ impl LogThrottle {
     }
 
     /// What was last heard of `kind` has come right, and is no problem any more.
-    pub fn settled(&mut self, kind: Kind, text: &str) {
+    pub fn resolve(&mut self, kind: Kind, text: &str) {
         let its = self.slots.iter_mut().filter(|slot| slot.kind == kind && *slot.text == *text);
         its.for_each(|slot| slot.seen = None);
     }
@@ -233,21 +233,21 @@ mod tests {
     #[test]
     fn each_target_is_told_once_until_its_error_changes_or_it_was_reached() {
         let mut log_throttle = LogThrottle::default();
-        let mut told = |secs, name: &str, error: &str| {
+        let mut logged = |secs, name: &str, error: &str| {
             log_throttle.target_failed(at(secs), Kind::JoinFailed, name, error, error).is_some()
         };
-        assert!(told(0, "a", "refused") && told(0, "b", "refused"), "one does not hide the other");
-        assert!(!told(1, "a", "refused") && !told(500, "a", "refused"));
-        assert!(told(501, "a", "timeout") && !told(502, "a", "refused"), "to and fro: once a minute");
-        assert!(told(562, "a", "refused"));
+        assert!(logged(0, "a", "refused") && logged(0, "b", "refused"), "one does not hide the other");
+        assert!(!logged(1, "a", "refused") && !logged(500, "a", "refused"));
+        assert!(logged(501, "a", "timeout") && !logged(502, "a", "refused"), "to and fro: once a minute");
+        assert!(logged(562, "a", "refused"));
         log_throttle.target_reached("a");
         assert!(log_throttle.target_failed(at(563), Kind::JoinFailed, "a", "refused", "").is_some());
         let mut failed = |secs, name: u64| {
             log_throttle.target_failed(at(secs), Kind::NotResolved, &name.to_string(), "no", "").is_some()
         };
-        let told = (0..600).filter(|round| failed(600 + round, round % 100)).count();
+        let logged = (0..600).filter(|round| failed(600 + round, round % 100)).count();
         // a and b are there; of each hundred the first thirty fit.
-        assert_eq!(told, TARGETS_MAX - 2 + 9, "those that fit once each, of the others one a minute");
+        assert_eq!(logged, TARGETS_MAX - 2 + 9, "those that fit once each, of the others one a minute");
         assert_eq!(log_throttle.targets.len(), TARGETS_MAX);
     }
 
@@ -261,9 +261,9 @@ mod tests {
         assert!(kinds.into_iter().all(|kind| log_throttle.recent(at(2), kind).is_some()));
         assert!(log_throttle.recent(at(400), Kind::NotAllowed).is_none());
         log_throttle.hit(at(500), Kind::Conflict, 1, || "a".into());
-        log_throttle.settled(Kind::Conflict, "b");
+        log_throttle.resolve(Kind::Conflict, "b");
         assert!(log_throttle.recent(at(501), Kind::Conflict).is_some());
-        log_throttle.settled(Kind::Conflict, "a");
+        log_throttle.resolve(Kind::Conflict, "a");
         assert!(log_throttle.recent(at(501), Kind::Conflict).is_none());
     }
 }

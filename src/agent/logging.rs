@@ -1,11 +1,10 @@
 //! Sends events to the log, the list of recent events and the clients that follow them.
 
 use crate::agent::events::Event;
-use crate::agent::log_throttle::Counted;
-use crate::agent::log_throttle::Kind;
+use crate::agent::log_throttle::{Counted, Kind};
 use crate::agent::{Action, Agent, ClientId, UNKNOWN_SOURCE};
 use crate::time::Instant;
-use crate::wire::{self};
+use crate::wire;
 use core::net::SocketAddr;
 
 impl Agent {

@@ -7,25 +7,28 @@ use crate::check::AppState;
 use crate::delivery::{EventKind, MemberEvent, Occurrence};
 use crate::membership::{self, Member};
 use crate::time::Instant;
-use crate::view::{self};
+use crate::view;
 use crate::wire::serf;
 
 impl Agent {
     pub(super) fn drain_membership(&mut self, now: Instant) {
         while let Some(event) = self.membership.poll_event() {
             self.store.note_change();
+            self.dirty |= event_text::affects_decisions(&event);
+            if let Some((kind, node)) = serf_event(&event) {
+                self.delivery.handle_member(now, kind, node, self.membership.member(node));
+            }
+            self.log_member_event(now, &event);
+            if let membership::Event::Synced { error: None, .. } = &event {
+                self.rules.synced();
+            }
             self.handle_member_event(now, event);
         }
     }
 
-    fn handle_member_event(&mut self, now: Instant, event: membership::Event) {
-        use membership::Event as Happened;
-        self.dirty |= event_text::matters(&event);
-        if let Some((told, node)) = serf_event(&event) {
-            self.delivery.handle_member(now, told, node, self.membership.member(node));
-        }
-        match event_text::of_membership(now, &event) {
-            event_text::LogAs::Event(told) => self.emit(told),
+    fn log_member_event(&mut self, now: Instant, event: &membership::Event) {
+        match event_text::of_membership(now, event) {
+            event_text::LogAs::Event(event) => self.emit(event),
             event_text::LogAs::Throttled(kind, text) => {
                 let event = self.log_throttle.hit(now, kind, 1, || text);
                 self.log_throttled(event);
@@ -36,48 +39,49 @@ impl Agent {
             }
             event_text::LogAs::Nothing => {}
         }
-        if let Happened::Synced { error: None, .. } = &event {
-            self.rules.synced();
-        }
+    }
+
+    fn handle_member_event(&mut self, now: Instant, event: membership::Event) {
+        use membership::Event as Gossip;
         match event {
-            Happened::Joined { node, returned } => {
+            Gossip::Joined { node, returned } => {
                 self.compare_app_tags(now, &node);
                 // Who was there before us is no news: the members found at our own start.
                 if returned || self.rules.has_settled() {
                     self.node_occurrence(now, EventKind::NodeJoined, &node);
                 }
             }
-            Happened::Updated { node } | Happened::FoundFailed { node } | Happened::LastTags { node } => {
+            Gossip::Updated { node } | Gossip::FoundFailed { node } | Gossip::LastTags { node } => {
                 self.compare_app_tags(now, &node)
             }
-            Happened::OwnSeen { meta } => {
+            Gossip::OwnSeen { meta } => {
                 self.delivery.handle_own_tags(now, self.wall.unix_secs(now), &meta);
                 self.dirty = true;
             }
-            Happened::Failed { node, .. } => self.node_occurrence(now, EventKind::NodeFailed, &node),
-            Happened::Left { node } => self.node_occurrence(now, EventKind::NodeLeft, &node),
-            Happened::Moved { node, to, .. } => {
-                self.log_throttle.settled(Kind::Conflict, &event_text::conflict(&node, to));
+            Gossip::Failed { node, .. } => self.node_occurrence(now, EventKind::NodeFailed, &node),
+            Gossip::Left { node } => self.node_occurrence(now, EventKind::NodeLeft, &node),
+            Gossip::Moved { node, to, .. } => {
+                self.log_throttle.resolve(Kind::Conflict, &event_text::conflict(&node, to));
                 self.compare_app_tags(now, &node);
                 self.node_occurrence(now, EventKind::NodeAddress, &node);
             }
-            Happened::Forgotten { node } => {
+            Gossip::Forgotten { node } => {
                 self.transitions.forget(&node);
                 self.rules.forget(&node);
             }
-            Happened::Synced { addr, join: true, error: None } => {
+            Gossip::Synced { addr, join: true, error: None } => {
                 self.log_throttle.target_reached(&addr.to_string());
             }
-            Happened::KeysAsked { id, .. } => self.store_keys(now, id),
-            Happened::RecordsRequested { id, .. } => {
+            Gossip::KeysAsked { id, .. } => self.store_keys(now, id),
+            Gossip::RecordsRequested { id } => {
                 self.membership.answer_records(now, id, &self.delivery.shared_records())
             }
-            Happened::RecordsReceived { node, answer } => {
+            Gossip::RecordsReceived { node, answer } => {
                 self.delivery.handle_records(now, &node, answer.as_deref());
                 self.dirty = true;
             }
-            Happened::LeaveDone => self.shutdown.leave_done(),
-            Happened::Tried { id, result } => self.tried(id, result),
+            Gossip::LeaveDone => self.shutdown.leave_done(),
+            Gossip::Tried { id, result } => self.handle_ping_result(id, result),
             _ => {}
         }
     }
@@ -86,12 +90,12 @@ impl Agent {
     /// one knew of: after a power cut nobody else would tell it.
     fn node_occurrence(&mut self, now: Instant, kind: EventKind, node: &str) {
         let Some(member) = self.membership.member(node) else { return };
-        let is_news = match kind {
+        let should_report = match kind {
             EventKind::NodeJoined => true,
             EventKind::NodeFailed => !member.failed_elsewhere || self.rules.has_settled(),
             _ => self.rules.has_settled(),
         };
-        if !is_news || node == &*self.identity.node {
+        if !should_report || node == &*self.identity.node {
             return;
         }
         let state = if kind == EventKind::NodeJoined { AppState::Up } else { AppState::Down };
@@ -111,25 +115,25 @@ impl Agent {
     pub(super) fn compare_app_tags(&mut self, now: Instant, node: &str) {
         let Some(member) = self.membership.member(node) else { return };
         let settled = self.rules.has_settled();
-        let mut told = Vec::new();
+        let mut changes = Vec::new();
         for (name, value) in serf::tags(&member.meta) {
             let Some(app) = name.strip_prefix("a.") else { continue };
             let Some((state, forced)) = view::parse_state(value) else { continue };
             let change = self.transitions.learn(&member.name, app, state, settled);
             if change != Change::Nothing {
-                told.push((change, app_occurrence(member, app, state), forced));
+                changes.push((change, app_occurrence(member, app, state), forced));
             }
         }
         let has = |app: &str| serf::tags(&member.meta).any(|(name, _)| name.strip_prefix("a.") == Some(app));
         self.transitions.keep(node, has);
-        for (change, occurrence, forced) in told {
+        for (change, occurrence, forced) in changes {
             // What a person said needs no check's word.
             let why =
                 self.own_summary(now, &occurrence).filter(|_| !forced && occurrence.state != AppState::Maint);
             self.emit(event_text::of_app(now, &occurrence, forced, change, why.as_deref()));
             match change {
                 Change::Nothing | Change::Learned => continue,
-                Change::News => self.delivery.handle_occurrence(now, &occurrence),
+                Change::Transition => self.delivery.handle_occurrence(now, &occurrence),
                 Change::FirstUp => self.delivery.handle_first_up(now, &occurrence),
             }
             self.dirty = true;
@@ -146,13 +150,13 @@ impl Agent {
 
 /// What a Serf agent would call it, and the member. One that came back at another address is said to have joined, too.
 fn serf_event(event: &membership::Event) -> Option<(MemberEvent, &str)> {
-    use membership::Event as Happened;
+    use membership::Event as Gossip;
     match event {
-        Happened::Joined { node, .. } => Some((MemberEvent::Join, node)),
-        Happened::Left { node } => Some((MemberEvent::Leave, node)),
-        Happened::Failed { node, .. } => Some((MemberEvent::Failed, node)),
-        Happened::Updated { node } | Happened::Moved { node, .. } => Some((MemberEvent::Update, node)),
-        Happened::Forgotten { node } => Some((MemberEvent::Reap, node)),
+        Gossip::Joined { node, .. } => Some((MemberEvent::Join, node)),
+        Gossip::Left { node } => Some((MemberEvent::Leave, node)),
+        Gossip::Failed { node, .. } => Some((MemberEvent::Failed, node)),
+        Gossip::Updated { node } | Gossip::Moved { node, .. } => Some((MemberEvent::Update, node)),
+        Gossip::Forgotten { node } => Some((MemberEvent::Reap, node)),
         _ => None,
     }
 }

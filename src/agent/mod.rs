@@ -191,7 +191,7 @@ pub(crate) struct Identity {
 
 impl Agent {
     pub fn new(config: Config, seed: Seed, now: Instant) -> Self {
-        Self::start(config, seed, now, state::Store::none(), None)
+        Self::assemble(config, seed, now, Duration::ZERO, None).start(now, None)
     }
 
     /// With what the state file holds, and keeping it up to date. `unix`: since 1970, for what in it has an age.
@@ -200,20 +200,22 @@ impl Agent {
         seed: Seed,
         now: Instant,
         unix: Duration,
-        saved: Option<state::Saved>,
+        mut saved: Option<state::Saved>,
     ) -> Self {
-        Self::start(config, seed, now, state::Store::new(now), Some((unix, saved)))
+        let mut agent = Self::assemble(config, seed, now, unix, saved.as_mut());
+        agent.store = state::Store::new(now);
+        agent.wall.set(now, unix);
+        agent.start(now, saved)
     }
 
-    fn start(
+    /// Builds the parts. Takes delivery's state, the overrides and the voters out of `saved`.
+    fn assemble(
         config: Config,
         seed: Seed,
         now: Instant,
-        store: state::Store,
-        saved: Option<(Duration, Option<state::Saved>)>,
+        unix: Duration,
+        saved: Option<&mut state::Saved>,
     ) -> Self {
-        let (unix, saved) = saved.unzip();
-        let mut saved = saved.flatten();
         let mut rng = Rng::new(seed.rng);
         let apps = config.apps.into_iter().enumerate();
         let apps: Vec<OwnApp> = apps.map(|(number, app)| OwnApp::new(number, app, &mut rng, now)).collect();
@@ -225,22 +227,20 @@ impl Agent {
             tags: config.tags,
         };
         let key_source = keys::KeySource::new(config.keys_file, &config.membership.keys);
-        let (handlers, keys) = (config.handlers.len(), config.membership.keys.keys.len());
         let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);
-        let (mut overrides, mut electorate) = (Overrides::default(), safety::Saved::default());
-        if let Some(saved) = &mut saved {
+        let (mut overrides, mut voters) = (Overrides::default(), safety::Saved::default());
+        if let Some(saved) = saved {
             // Before the own tags are shown for the first time: they say what was told, and what persons said.
             saved.keep_for(&identity.node);
-            let unix = unix.unwrap_or_default();
             delivery.restore(now, unix.as_secs(), core::mem::take(&mut saved.delivery));
             overrides = Overrides::restore(now, Date::new(now, unix), core::mem::take(&mut saved.overrides));
-            electorate = core::mem::take(&mut saved.safety);
+            voters = core::mem::take(&mut saved.safety);
         }
-        let rules = NodeRules::new(config.safety, &config.membership, electorate, now);
+        let rules = NodeRules::new(config.safety, &config.membership, voters, now);
         let meta = tags::own_meta(&identity, &apps, &delivery, &overrides, false).bytes;
         let operator = Operator { overrides, ..Operator::default() };
         let seed = Seed { rng: rng.next_u64(), nonce: seed.nonce };
-        let mut agent = Self {
+        Self {
             membership: Membership::new(config.membership, &meta, seed, now),
             identity,
             numbers: apps.len(),
@@ -255,7 +255,7 @@ impl Agent {
             meta,
             transitions: Transitions::default(),
             shutdown: Shutdown::Not,
-            store,
+            store: state::Store::none(),
             actions: VecDeque::new(),
             events: RecentEvents::default(),
             log_throttle: LogThrottle::default(),
@@ -264,20 +264,22 @@ impl Agent {
             started: now,
             wall: WallClock::default(),
             lateness: Lateness::default(),
-        };
-        if let Some(unix) = unix {
-            agent.wall.set(now, unix);
         }
-        agent.emit(event_text::started(now, &agent.identity, agent.apps.len(), handlers, keys));
+    }
+
+    /// Logs the start, restores the rest of `saved` and runs the first pass.
+    fn start(mut self, now: Instant, saved: Option<state::Saved>) -> Self {
+        let (handlers, keys) = (self.delivery.configs().count(), self.membership.keys().keys.len());
+        self.emit(event_text::started(now, &self.identity, self.apps.len(), handlers, keys));
         if let Some(saved) = saved {
-            agent.restore(now, saved);
+            self.restore(now, saved);
         }
-        let node = agent.identity.node.clone();
-        agent.delivery.handle_member(now, MemberEvent::Join, &node, agent.membership.member(&node));
-        agent.drop_orphaned_overrides(now);
-        agent.apply_overrides(now);
-        agent.finish(now);
-        agent
+        let node = self.identity.node.clone();
+        self.delivery.handle_member(now, MemberEvent::Join, &node, self.membership.member(&node));
+        self.drop_orphaned_overrides(now);
+        self.apply_overrides(now);
+        self.finish(now);
+        self
     }
 
     // What happened.
@@ -332,7 +334,7 @@ impl Agent {
     pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
         self.begin(now);
         self.membership.handle_resolved(now, id, addresses, error);
-        self.dirty = true; // where to try who was never reached (gate 4)
+        self.dirty = true; // the quorum rule may probe these addresses
         self.finish(now);
     }
     pub fn handle_attempt(&mut self, now: Instant, id: AttemptId, outcome: Outcome) {
@@ -363,7 +365,7 @@ impl Agent {
     pub fn handle_client_gone(&mut self, client: ClientId) {
         self.operator.followers.retain(|&follower| follower != client);
         self.shutdown.forget(client);
-        self.stop_trying(client);
+        self.cancel_pings(client);
     }
     /// What the process uses, read by the driver now and then (kilobytes, descriptors), for `status`.
     pub fn handle_usage(&mut self, rss_kib: u64, descriptors: u32) {

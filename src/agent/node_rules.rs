@@ -8,11 +8,11 @@ use crate::agent::{Agent, event_text};
 use crate::check::AppState;
 use crate::control::{self, target_text};
 use crate::delivery::{AppDecision, EventKind, World};
-use crate::membership::{self, JoinEntry, Member, State};
-use crate::safety::quorum::{Proof, Quorum, may_withdraw};
+use crate::membership::{self, JoinEntry, Member, Membership, State};
+use crate::safety::quorum::{ProbeResults, Quorum, may_withdraw};
 use crate::safety::self_check::SelfCheck;
 use crate::safety::settle::Settle;
-use crate::safety::verify::{EndpointProbes, Key, Last};
+use crate::safety::verify::{EndpointProbes, Key, LastProbe};
 use crate::safety::voters::{Target, View, Voter, Voters, Votes};
 use crate::safety::{self, OnNoQuorum, Reason};
 use crate::time::{Instant, earliest};
@@ -22,7 +22,7 @@ pub const WITNESS_EVERY: Duration = Duration::from_secs(10);
 /// See [`WITNESS_EVERY`].
 pub const WITNESS_EVERY_IDLE: Duration = Duration::from_secs(60);
 /// So long an answer of a witness counts.
-const WITNESS_COUNTS: Duration = Duration::from_secs(30);
+const WITNESS_AGE_MAX: Duration = Duration::from_secs(30);
 /// So long after `settle` gate 1 waits for a verdict of each own app at most.
 const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
 
@@ -109,7 +109,7 @@ impl NodeRules {
     /// The loop came round too late: gate 2.
     pub fn was_late(&mut self, now: Instant) {
         self.is_late = true;
-        self.voters.slept(now);
+        self.voters.reset_stability(now);
     }
     /// A push/pull went well.
     pub fn synced(&mut self) {
@@ -194,7 +194,7 @@ impl Agent {
             // A suspicion comes and goes, and is told as such.
             (Err(Reason::Suspecting { .. }), Ok(())) if !first => {}
             (Err(_), Ok(())) => self.emit(event_text::may_act(now, joined, first)),
-            (before, Err(reason)) if self.is_news(before, reason, first) => {
+            (before, Err(reason)) if self.should_report(before, reason, first) => {
                 self.emit(event_text::may_not_act(now, reason));
             }
             _ => {}
@@ -203,7 +203,7 @@ impl Agent {
     }
 
     /// Whether people are told that the gates are closed for `reason`. Of no quorum they are told in another way.
-    fn is_news(&self, before: &Result<(), Reason>, reason: &Reason, first: bool) -> bool {
+    fn should_report(&self, before: &Result<(), Reason>, reason: &Reason, first: bool) -> bool {
         let is_other = before.as_ref().err().is_none_or(|before| first || !before.is_like(reason));
         let is_passing = matches!(reason, Reason::Suspecting { .. });
         is_other && self.rules.has_settled && !reason.is_no_quorum() && !is_passing
@@ -220,30 +220,7 @@ impl Agent {
 
     fn count_votes(&mut self, now: Instant) {
         let me = &self.identity.node;
-        let voter = |member: &'_ Member| member.name == *me || (member.state.is_running() && member.heard);
-        // This is done at each change, for up to 1,000, of which half may be gone.
-        let mut places: Vec<&Member> = self.membership.members().filter(|member| voter(member)).collect();
-        places.sort_by_key(|member| member.addr);
-        let heir = |old: &Member| {
-            if old.state != State::Dead {
-                return None;
-            }
-            let at = places.partition_point(|member| member.addr < old.addr);
-            let heir = places.get(at).filter(|member| member.addr == old.addr)?;
-            // Since it was suspected last: one that never answers there, and only contradicts, has no claim.
-            Some((&heir.name, old.since.max(heir.since)))
-        };
-        let members: Vec<Voter<'_>> = self
-            .membership
-            .members()
-            .map(|member| Voter {
-                name: &member.name,
-                alive: voter(member),
-                suspect: member.state == State::Suspect,
-                left: member.state == State::Left,
-                heir: heir(member),
-            })
-            .collect();
+        let members = voters_of(&self.membership, me);
         let targets: Vec<Target> =
             self.membership.join_entries().map(|entry| self.join_entry(&entry)).collect();
         // Who was forgotten has no vote after a restart either, though the file still expects it.
@@ -251,14 +228,14 @@ impl Agent {
         let expected: Vec<Box<str>> = expected.cloned().collect();
         // What a node sees while it doubts itself may be its own fault.
         if self.rules.self_check.check().is_err() {
-            self.rules.voters.slept(now);
+            self.rules.voters.reset_stability(now);
         }
         let view = View {
             me,
             members: &members,
             expected: &expected,
             targets: &targets,
-            has_record: !self.delivery.awaits_first_run(now),
+            first_run_done: !self.delivery.awaits_first_run(now),
         };
         self.rules.votes = self.rules.voters.update(now, &view);
     }
@@ -279,12 +256,12 @@ impl Agent {
         let rules = &mut self.rules;
         let untried = rules.probes.witnesses_untried();
         let probes = &rules.probes;
-        let witnesses = |since: Instant| probes.witnesses_since(since.max(now - WITNESS_COUNTS));
+        let witnesses = |since: Instant| probes.witnesses_since(since.max(now - WITNESS_AGE_MAX));
         let apps = &self.apps;
         let tried = |node: &str| {
             let keys =
                 apps.iter().map(|own| Key::Node { app: own.app.config().name.clone(), node: node.into() });
-            let wanted: Vec<Option<Last>> =
+            let wanted: Vec<Option<LastProbe>> =
                 keys.filter(|key| probes.is_wanted(key)).map(|key| probes.last(&key)).collect();
             // One that answers is enough, and all must have been tried before none does.
             let answers = wanted.iter().flatten().find(|last| last.answered).copied();
@@ -293,8 +270,8 @@ impl Agent {
                 None => wanted.into_iter().min_by_key(Option::is_some),
             }
         };
-        let proof = Proof { witnesses: &witnesses, untried, tried: &tried };
-        let found = rules.quorum.check(now, &rules.config, &rules.votes, &proof);
+        let results = ProbeResults { witnesses: &witnesses, untried, tried: &tried };
+        let found = rules.quorum.check(now, &rules.config, &rules.votes, &results);
         let shown = match rules.quorum.lost_since() {
             Some(since) => witnesses(since),
             None => probes.witnesses_since(now - 2 * WITNESS_EVERY_IDLE),
@@ -328,7 +305,7 @@ impl Agent {
     fn report_witnesses(&mut self, now: Instant) {
         if !self.rules.votes.has_majority() {
             // They are only news if they fail while the others are there.
-            return self.rules.witnesses.begin_anew(now);
+            return self.rules.witnesses.reset_timer(now);
         }
         let Some(fail) = self.rules.witnesses.poll_change(now) else { return };
         self.emit(event_text::of_witnesses(now, self.rules.witnesses.problem()));
@@ -336,4 +313,31 @@ impl Agent {
             self.own_occurrence(now, EventKind::WitnessFailing, AppState::Down);
         }
     }
+}
+
+/// Describes every member for [`Voters`].
+fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
+    let is_alive = |member: &'_ Member| *member.name == *me || (member.state.is_running() && member.heard);
+    // This is done at each change, for up to 1,000, of which half may be gone.
+    let mut by_address: Vec<&Member> = membership.members().filter(|member| is_alive(member)).collect();
+    by_address.sort_by_key(|member| member.addr);
+    let successor = |old: &Member| {
+        if old.state != State::Dead {
+            return None;
+        }
+        let at = by_address.partition_point(|member| member.addr < old.addr);
+        let successor = by_address.get(at).filter(|member| member.addr == old.addr)?;
+        // Since it was suspected last: one that never answers there, and only contradicts, has no claim.
+        Some((&successor.name, old.since.max(successor.since)))
+    };
+    membership
+        .members()
+        .map(|member| Voter {
+            name: &member.name,
+            alive: is_alive(member),
+            suspect: member.state == State::Suspect,
+            left: member.state == State::Left,
+            successor: successor(member),
+        })
+        .collect()
 }

@@ -31,7 +31,7 @@ pub struct Override {
 impl Override {
     /// A later word of this kind about the same replaces it.
     fn is_like(&self, other: &Self) -> bool {
-        let maint = |word: &Self| word.state == AppState::Maint;
+        let maint = |entry: &Self| entry.state == AppState::Maint;
         (&self.node, &self.app, maint(self)) == (&other.node, &other.app, maint(other))
     }
     fn is_over(&self, now: Instant) -> bool {
@@ -41,7 +41,7 @@ impl Override {
 
 /// Of which maintenance is the talk: `None` is oneself, or all apps.
 #[derive(Clone, Copy, Debug)]
-pub struct Whose<'a> {
+pub struct Scope<'a> {
     pub node: Option<&'a str>,
     pub app: Option<&'a str>,
 }
@@ -49,64 +49,65 @@ pub struct Whose<'a> {
 /// All that is in force.
 #[derive(Clone, Debug, Default)]
 pub struct Overrides {
-    words: Vec<Override>,
+    entries: Vec<Override>,
 }
 
 impl Overrides {
     /// False: there are too many already.
-    pub fn say(&mut self, word: Override) -> bool {
-        self.words.retain(|other| !other.is_like(&word));
-        if self.words.len() >= OVERRIDES_MAX {
+    pub fn insert(&mut self, entry: Override) -> bool {
+        self.entries.retain(|other| !other.is_like(&entry));
+        if self.entries.len() >= OVERRIDES_MAX {
             return false;
         }
-        self.words.push(word);
+        self.entries.push(entry);
         true
     }
 
     /// The checks of this node's `app` decide again, unless there is maintenance. False: they did.
     pub fn unforce(&mut self, app: &str) -> bool {
-        let before = self.words.len();
-        self.words.retain(|word| word.state == AppState::Maint || word.app.as_deref() != Some(app));
-        self.words.len() < before
+        let before = self.entries.len();
+        self.entries.retain(|entry| entry.state == AppState::Maint || entry.app.as_deref() != Some(app));
+        self.entries.len() < before
     }
 
     /// Ends maintenance: of one app, or all that was said of the node (`exact`: of the node as a whole). Gives how many
     /// words that were.
-    pub fn end_maint(&mut self, of: Whose<'_>, exact: bool) -> usize {
-        let before = self.words.len();
-        self.words.retain(|word| {
-            let is_meant = of.app.is_none() && !exact || word.app.as_deref() == of.app;
-            let same = word.node.as_deref() == of.node && is_meant;
-            word.state != AppState::Maint || !same
+    pub fn end_maint(&mut self, of: Scope<'_>, exact: bool) -> usize {
+        let before = self.entries.len();
+        self.entries.retain(|entry| {
+            let is_match = of.app.is_none() && !exact || entry.app.as_deref() == of.app;
+            let same = entry.node.as_deref() == of.node && is_match;
+            entry.state != AppState::Maint || !same
         });
-        before - self.words.len()
+        before - self.entries.len()
     }
 
     /// Takes out what is over.
     pub fn expire(&mut self, now: Instant) -> Vec<Override> {
-        let (over, rest) = core::mem::take(&mut self.words).into_iter().partition(|word| word.is_over(now));
-        self.words = rest;
+        let (over, rest) =
+            core::mem::take(&mut self.entries).into_iter().partition(|entry| entry.is_over(now));
+        self.entries = rest;
         over
     }
 
     pub fn deadline(&self) -> Option<Instant> {
-        earliest(self.words.iter().map(|word| word.until.map(|(at, _)| at)))
+        earliest(self.entries.iter().map(|entry| entry.until.map(|(at, _)| at)))
     }
 
     /// What decides about this node's `app`; `None`: its checks.
     pub fn of_own(&self, app: &str) -> Option<&Override> {
         let about =
-            |word: &&Override| word.node.is_none() && word.app.as_deref().is_none_or(|about| about == app);
-        let words = || self.words.iter().filter(about);
-        words().find(|word| word.state == AppState::Maint).or_else(|| words().next())
+            |entry: &&Override| entry.node.is_none() && entry.app.as_deref().is_none_or(|about| about == app);
+        let entries = || self.entries.iter().filter(about);
+        entries().find(|entry| entry.state == AppState::Maint).or_else(|| entries().next())
     }
 
     /// The tags `m.NODE`: what is said of other nodes.
     pub fn tags(&self) -> Vec<(String, String)> {
         let mut tags: Vec<(String, String)> = Vec::new();
-        for word in &self.words {
-            let Some(node) = &word.node else { continue };
-            let (name, app) = (format!("m.{node}"), word.app.as_deref().unwrap_or("*"));
+        for entry in &self.entries {
+            let Some(node) = &entry.node else { continue };
+            let (name, app) = (format!("m.{node}"), entry.app.as_deref().unwrap_or("*"));
             match tags.iter_mut().find(|(known, _)| *known == name) {
                 None => tags.push((name, app.into())),
                 Some((_, apps)) if app == "*" || apps == "*" => *apps = "*".into(),
@@ -120,34 +121,34 @@ impl Overrides {
     }
 
     pub fn list(&self) -> impl Iterator<Item = &Override> {
-        self.words.iter()
+        self.entries.iter()
     }
 
     /// Takes out what was said of an app of this node that it does not have any more.
-    pub fn drop_lost(&mut self, has: impl Fn(&str) -> bool) -> Vec<Override> {
-        let stays = |word: &Override| word.node.is_some() || word.app.as_deref().is_none_or(&has);
-        let (rest, lost) = core::mem::take(&mut self.words).into_iter().partition(stays);
-        self.words = rest;
+    pub fn drop_orphaned(&mut self, has: impl Fn(&str) -> bool) -> Vec<Override> {
+        let stays = |entry: &Override| entry.node.is_some() || entry.app.as_deref().is_none_or(&has);
+        let (rest, lost) = core::mem::take(&mut self.entries).into_iter().partition(stays);
+        self.entries = rest;
         lost
     }
 
     pub fn saved(&self, date: Date) -> Saved {
-        let saved = |word: &Override| SavedOverride {
-            node: word.node.clone(),
-            app: word.app.clone(),
-            state: word.state.as_str().into(),
-            until: word.until.map(|(at, _)| rounded_up(date.unix(at))),
-            for_secs: word.until.map(|(_, time)| time.as_secs()),
-            at: word.at,
-            by: word.by.clone(),
-            reason: word.reason.clone(),
+        let saved = |entry: &Override| SavedOverride {
+            node: entry.node.clone(),
+            app: entry.app.clone(),
+            state: entry.state.as_str().into(),
+            until: entry.until.map(|(at, _)| rounded_up(date.unix(at))),
+            for_secs: entry.until.map(|(_, time)| time.as_secs()),
+            at: entry.at,
+            by: entry.by.clone(),
+            reason: entry.reason.clone(),
         };
-        Saved { words: self.words.iter().map(saved).collect() }
+        Saved { entries: self.entries.iter().map(saved).collect() }
     }
 
     /// What makes no sense is dropped. A clock that was set back makes nothing longer than it was to be.
     pub fn restore(now: Instant, date: Date, saved: Saved) -> Self {
-        let word = |saved: SavedOverride| {
+        let entry = |saved: SavedOverride| {
             let state = AppState::parse(&saved.state).filter(|state| *state != AppState::Unknown)?;
             let until = saved.until.map(|until| {
                 let time = Duration::from_secs(saved.for_secs.unwrap_or(u64::from(u32::MAX)));
@@ -155,12 +156,12 @@ impl Overrides {
                 (now + left, time)
             });
             let SavedOverride { node, app, at, by, reason, .. } = saved;
-            let is_sound = state == AppState::Maint || node.is_none() && app.is_some();
-            is_sound.then_some(Override { node, app, state, until, at, by, reason })
+            let is_valid = state == AppState::Maint || node.is_none() && app.is_some();
+            is_valid.then_some(Override { node, app, state, until, at, by, reason })
         };
         let mut overrides = Self::default();
-        for word in saved.words.into_iter().filter_map(word).filter(|word| !word.is_over(now)) {
-            overrides.say(word);
+        for entry in saved.entries.into_iter().filter_map(entry).filter(|entry| !entry.is_over(now)) {
+            overrides.insert(entry);
         }
         overrides
     }
@@ -174,7 +175,8 @@ fn rounded_up(time: Duration) -> u64 {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Saved {
-    words: Vec<SavedOverride>,
+    #[serde(rename = "words")]
+    entries: Vec<SavedOverride>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

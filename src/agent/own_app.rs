@@ -142,7 +142,7 @@ impl Agent {
                     self.drain_checks();
                 }
             }
-            Owner::Try(id) => self.dirty |= self.rules.probes.handle_result(now, id, &outcome),
+            Owner::Probe(id) => self.dirty |= self.rules.probes.handle_result(now, id, &outcome),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::delivery::{AppDecision, Verified};
 use crate::safety::addresses::has_instance;
 use crate::safety::decide::Probe;
 use crate::safety::verify::Step;
-use crate::safety::verify::{EndpointProbes, Key, LIVE_MAX, Last, VERIFY_EVERY, Wanted};
+use crate::safety::verify::{EndpointProbes, Key, LIVE_MAX, LastProbe, VERIFY_EVERY, Wanted};
 use crate::safety::voters::Target;
 use crate::time::Instant;
 use crate::view::Instance;
@@ -34,11 +34,11 @@ impl Agent {
         while let Some(step) = self.rules.probes.poll_step() {
             match step {
                 Step::Start { id, target } => {
-                    let id = self.attempts.start(Owner::Try(id), false);
+                    let id = self.attempts.start(Owner::Probe(id), false);
                     self.actions.push_back(Action::Attempt { id, target });
                 }
                 Step::Abort { id } => {
-                    let aborted = self.attempts.abort(Owner::Try(id));
+                    let aborted = self.attempts.abort(Owner::Probe(id));
                     self.actions.extend(aborted.map(|id| Action::AttemptAbort { id }));
                 }
             }
@@ -102,13 +102,13 @@ impl Agent {
 }
 
 /// The last try of the failed node's endpoint since it failed.
-fn last_try(probes: &EndpointProbes, app: &str, i: &Instance) -> Option<Last> {
+fn last_probe(probes: &EndpointProbes, app: &str, i: &Instance) -> Option<LastProbe> {
     let last = probes.last(&Key::Node { app: app.into(), node: i.node.clone() });
     last.filter(|last| last.began >= i.since)
 }
 
 pub fn probe_result(probes: &EndpointProbes, own: &OwnApp, instance: &Instance) -> Probe {
-    match last_try(probes, &own.app.config().name, instance) {
+    match last_probe(probes, &own.app.config().name, instance) {
         None if own.policy.verify.is_some() => Probe::Pending,
         Some(last) if last.answered => Probe::Answered,
         _ => Probe::Failed,
@@ -134,7 +134,7 @@ fn live_addrs(decision: &AppDecision, me: &str) -> impl Iterator<Item = IpAddr> 
 fn verified(probes: &EndpointProbes, app: &str, instance: &Instance) -> Option<Verified> {
     let key =
         instance.may_still_serve().then(|| Key::Node { app: app.into(), node: instance.node.clone() })?;
-    let last = last_try(probes, app, instance);
+    let last = last_probe(probes, app, instance);
     probes.is_wanted(&key).then(|| Verified {
         node: instance.node.clone(),
         last: last.map(|last| (last.began, last.ended)),

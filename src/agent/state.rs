@@ -38,8 +38,8 @@ pub struct Saved {
     #[serde(default)]
     pub overrides: overrides::Saved,
     /// What was last known of the own apps, by name: a change while picored did not run is news, too.
-    #[serde(default)]
-    pub verdicts: Vec<(Box<str>, Box<str>)>,
+    #[serde(default, rename = "verdicts")]
+    pub check_results: Vec<(Box<str>, Box<str>)>,
 }
 
 /// What becomes a [`Saved`]: the same without a copy of all members.
@@ -51,7 +51,8 @@ struct Saving<'a> {
     delivery: delivery::Saved,
     safety: safety::Saved,
     overrides: overrides::Saved,
-    verdicts: Vec<(&'a str, &'static str)>,
+    #[serde(rename = "verdicts")]
+    check_results: Vec<(&'a str, &'static str)>,
 }
 
 impl Saved {
@@ -87,7 +88,7 @@ impl Saved {
         if *self.node != *node {
             self.membership.incarnation = 0;
             self.delivery.drop_own();
-            (self.safety, self.overrides, self.verdicts) = Default::default();
+            (self.safety, self.overrides, self.check_results) = Default::default();
         }
     }
 }
@@ -142,7 +143,7 @@ impl Agent {
     /// Takes up what the state file held, less what delivery did already; before anything else happens.
     pub(super) fn restore(&mut self, now: Instant, saved: Saved) {
         self.membership.restore(now, self.wall.date(now), saved.membership);
-        for (app, state) in saved.verdicts.iter().take(APPS_MAX) {
+        for (app, state) in saved.check_results.iter().take(APPS_MAX) {
             if let Some(state) = AppState::parse(state) {
                 self.transitions.learn(&self.identity.node, app, state, false);
             }
@@ -163,7 +164,7 @@ impl Agent {
             delivery: self.delivery.saved(),
             safety: self.rules.saved(),
             overrides: self.operator.overrides.saved(date),
-            verdicts: self.transitions.verdicts(&self.identity.node).collect(),
+            check_results: self.transitions.check_results(&self.identity.node).collect(),
         };
         serde_json::to_string(&saving).unwrap_or_default()
     }

@@ -70,7 +70,7 @@ pub fn tags_problem(left_out: &[String]) -> Option<String> {
     let listed = |names: &[&str]| printable(&names.join(", ")).into_owned();
     let names: Vec<&str> = left_out.iter().map(|name| &**name).collect();
     let nodes: Vec<&str> = names.iter().filter_map(|name| name.strip_prefix("m.")).collect();
-    let words = match nodes.is_empty() {
+    let advice = match nodes.is_empty() {
         true => String::new(),
         false => format!(
             "the maintenance of {} set here has no effect: set it on another node and end it here \
@@ -80,7 +80,7 @@ pub fn tags_problem(left_out: &[String]) -> Option<String> {
     };
     Some(format!(
         "this node's gossip metadata exceeds {META_MAX} bytes, so the other nodes do not see its tags {}: \
-         {words}use shorter or fewer tags, apps or handlers",
+         {advice}use shorter or fewer tags, apps or handlers",
         listed(&names)
     ))
 }

@@ -1,15 +1,16 @@
 //! The parts joined, by way of the public methods only.
 
-mod alone;
 mod cluster;
-mod first;
-mod gates;
+mod first_run;
+mod names;
+mod node_rules;
+mod operator;
 mod overrides;
-mod persons;
+mod pings;
 mod reload;
+mod reporting;
+mod safety_rules;
 mod state;
-mod telling;
-mod tries;
 
 use super::*;
 use crate::check::AppState;
@@ -249,10 +250,10 @@ fn leave_does_not_wait_for_a_set_that_others_tell_themselves() {
     let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
     world.run_for(secs(60));
     assert_eq!(world.runs(), 1);
-    tries::hear_again(&mut world, "par1", 2, 1);
+    pings::hear_again(&mut world, "par1", 2, 1);
     world.ask(r#"{"cmd":"leave"}"#);
     for incarnation in 2..22 {
-        tries::hear_again(&mut world, "par1", 2, incarnation);
+        pings::hear_again(&mut world, "par1", 2, incarnation);
         world.run_for(secs(1));
     }
     assert!(world.done.contains(&Action::Exit { code: 0 }));
@@ -302,10 +303,10 @@ fn followers_are_told_and_those_gone_are_not() {
     let mut world = World::new(Vec::new());
     let lines = world.ask(r#"{"cmd":"events","n":1,"follow":true}"#);
     assert_eq!(lines.len(), 2, "{lines:?}");
-    let told = |world: &mut World| world.ask(r#"{"cmd":"app","app":"web","to":"up"}"#).concat();
-    assert!(told(&mut world).contains("app-forced"));
+    let force = |world: &mut World| world.ask(r#"{"cmd":"app","app":"web","to":"up"}"#).concat();
+    assert!(force(&mut world).contains("app-forced"));
     world.agent.handle_client_gone(1);
-    assert!(!told(&mut world).contains("app-forced"));
+    assert!(!force(&mut world).contains("app-forced"));
 }
 
 #[test]
@@ -325,7 +326,7 @@ fn a_late_loop_is_gauged_and_told_once() {
 }
 
 /// The runs of `serf` handlers: the event and stdin.
-fn told(world: &World) -> Vec<String> {
+fn serf_runs(world: &World) -> Vec<String> {
     let run = |action: &Action| {
         let Action::Run { run, .. } = action else { return None };
         let event = run.env.iter().find(|(name, _)| &**name == "SERF_EVENT").map(|(_, value)| value)?;
@@ -345,10 +346,10 @@ fn serf_handlers_are_told_of_the_own_start_and_of_changes_of_the_own_tags() {
     let version = tags::VERSION;
     let line = |app| format!("fra1\t192.0.2.1\t\ta.web={app},cluster=tny,dc=fra,v={version}\n");
     // The verdict came in the same window.
-    assert_eq!(told(&world), [format!("member-join {}", line("up"))]);
+    assert_eq!(serf_runs(&world), [format!("member-join {}", line("up"))]);
     world.ask(r#"{"cmd":"app","app":"web","to":"down"}"#);
     world.run_for(secs(30));
-    assert_eq!(told(&world), [format!("member-update {}", line("down!"))]);
+    assert_eq!(serf_runs(&world), [format!("member-update {}", line("down!"))]);
 }
 
 #[test]
@@ -358,8 +359,8 @@ fn serf_handlers_are_told_of_the_own_leave_before_the_end_and_of_nothing_after_a
         world.run_for(secs(30));
         world.ask(&format!(r#"{{"cmd":"{command}"}}"#));
         world.run_for(secs(30));
-        let told = told(&world);
-        assert_eq!(told.last().and_then(|told| told.split(' ').next()), last, "{told:?}");
+        let serf_runs = serf_runs(&world);
+        assert_eq!(serf_runs.last().and_then(|serf_runs| serf_runs.split(' ').next()), last, "{serf_runs:?}");
         let place = |is: fn(&Action) -> bool| world.done.iter().rposition(is);
         let (run, exit) = (
             place(|action| matches!(action, Action::Run { .. })),
@@ -382,9 +383,9 @@ fn calls_that_wait_behind_one_that_hangs_do_not_hold_up_the_end() {
     });
     world.ask(r#"{"cmd":"leave"}"#);
     world.run_for(secs(100));
-    assert!(world.agent.delivery.is_running() && told(&world).is_empty());
+    assert!(world.agent.delivery.is_running() && serf_runs(&world).is_empty());
     assert!(world.agent.next_deadline().is_none_or(|at| at > world.now), "it would spin");
     world.agent.handle_exit(world.now, id.expect("it ran"), Exit::Signal(9), b"");
     world.drain();
-    assert!(world.done.contains(&Action::Exit { code: 0 }) && told(&world).is_empty());
+    assert!(world.done.contains(&Action::Exit { code: 0 }) && serf_runs(&world).is_empty());
 }

@@ -19,7 +19,7 @@ pub enum Change {
     /// For the log only.
     Learned,
     /// For handlers, too.
-    News,
+    Transition,
     /// The same; nobody was told that it was not up.
     FirstUp,
 }
@@ -56,12 +56,12 @@ impl Transitions {
             _ if previous == state => Change::Nothing,
             AppState::Unknown if !settled => Change::Learned,
             AppState::Unknown if state == AppState::Up => Change::FirstUp,
-            _ => Change::News,
+            _ => Change::Transition,
         }
     }
 
     /// The last verdicts known of `node`'s apps.
-    pub fn verdicts(&self, node: &str) -> impl Iterator<Item = (&str, &'static str)> {
+    pub fn check_results(&self, node: &str) -> impl Iterator<Item = (&str, &'static str)> {
         let its = self.0.iter().filter(move |known| *known.node == *node && known.state != AppState::Unknown);
         its.map(|known| (&*known.app, known.state.as_str()))
     }
@@ -95,21 +95,24 @@ mod tests {
 
     #[test]
     fn the_first_verdict_ever_seen_is_learned_not_news() {
-        assert_eq!(changes(true, &[Up, Up, Down]), [Change::Learned, Change::Nothing, Change::News]);
+        assert_eq!(changes(true, &[Up, Up, Down]), [Change::Learned, Change::Nothing, Change::Transition]);
         assert_eq!(changes(false, &[Down]), [Change::Learned]);
     }
 
     #[test]
     fn a_restart_in_between_is_no_transition() {
         assert_eq!(changes(true, &[Up, Unknown, Up])[1..], [Change::Nothing, Change::Nothing]);
-        assert_eq!(changes(true, &[Up, Unknown, Down])[1..], [Change::Nothing, Change::News]);
+        assert_eq!(changes(true, &[Up, Unknown, Down])[1..], [Change::Nothing, Change::Transition]);
     }
 
     #[test]
     fn the_end_of_unknown_is_news_to_those_who_had_settled() {
         assert_eq!(changes(true, &[Unknown, Up]), [Change::Nothing, Change::FirstUp]);
-        assert_eq!(changes(true, &[Unknown, Down]), [Change::Nothing, Change::News]);
-        assert_eq!(changes(false, &[Unknown, Up, Maint]), [Change::Nothing, Change::Learned, Change::News]);
+        assert_eq!(changes(true, &[Unknown, Down]), [Change::Nothing, Change::Transition]);
+        assert_eq!(
+            changes(false, &[Unknown, Up, Maint]),
+            [Change::Nothing, Change::Learned, Change::Transition]
+        );
     }
 
     #[test]
@@ -120,7 +123,7 @@ mod tests {
         assert_eq!(transitions.learn(&"a".into(), "db", Down, true), Change::Learned);
         transitions.forget("a");
         assert_eq!(transitions.learn(&"a".into(), "web", Down, true), Change::Learned);
-        assert_eq!(transitions.learn(&"b".into(), "web", Down, true), Change::News);
+        assert_eq!(transitions.learn(&"b".into(), "web", Down, true), Change::Transition);
     }
 
     #[test]

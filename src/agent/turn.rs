@@ -7,7 +7,7 @@ use crate::control::text;
 use crate::delivery::{self, EventKind, MemberEvent, Occurrence, ReportKind};
 use crate::membership::Member;
 use crate::time::Instant;
-use crate::view::{self};
+use crate::view;
 
 impl Agent {
     /// Before anything is changed: how late is it?
@@ -91,7 +91,7 @@ impl Agent {
                     self.actions.push_back(Action::Run { id, run });
                 }
                 delivery::Action::FetchRecords { node } => {
-                    self.membership.request_records(now, &node, &[]);
+                    self.membership.request_records(now, &node);
                     self.drain_membership(now); // it may have failed at once
                 }
                 delivery::Action::Verify { app, since } => self.rules.refresh(now, &app, since),

@@ -6,7 +6,7 @@ use crate::safety;
 use crate::time::Instant;
 
 /// People are told of it after so long, and again only if it was well for as long.
-const TOLD_AFTER: Duration = Duration::from_secs(600);
+const REPORT_AFTER: Duration = Duration::from_secs(600);
 
 /// Gate 3 as people see it.
 pub struct Witnesses {
@@ -14,30 +14,30 @@ pub struct Witnesses {
     counted: String,
     needed: usize,
     /// Too few answer.
-    is_short: bool,
+    too_few: bool,
     /// Since when that is so, or not.
     since: Instant,
-    was_told: bool,
+    was_reported: bool,
 }
 
 impl Witnesses {
     pub fn new(now: Instant) -> Self {
-        Self { counted: String::new(), needed: 0, is_short: false, since: now, was_told: false }
+        Self { counted: String::new(), needed: 0, too_few: false, since: now, was_reported: false }
     }
 
     /// So many answered lately, and so many were not asked yet.
     pub fn count(&mut self, now: Instant, config: &safety::Config, answered: usize, untried: usize) {
         let all = config.witness.len();
         self.needed = config.witness_min;
-        let is_short = config.quorum && answered + untried < self.needed.min(all);
-        if is_short != self.is_short {
-            (self.is_short, self.since) = (is_short, now);
+        let too_few = config.quorum && answered + untried < self.needed.min(all);
+        if too_few != self.too_few {
+            (self.too_few, self.since) = (too_few, now);
         }
         self.counted = if all == 0 { String::new() } else { format!("{answered}/{all}") };
     }
 
     /// What they did until now does not count.
-    pub fn begin_anew(&mut self, now: Instant) {
+    pub fn reset_timer(&mut self, now: Instant) {
         self.since = now;
     }
 
@@ -55,13 +55,13 @@ impl Witnesses {
                  of the cluster is lost; check \"safety.witness\" and this server's outgoing connections"
             )
         };
-        self.is_short.then(text)
+        self.too_few.then(text)
     }
 
     /// Whether people are to hear now that they fail (true), or answer again.
     pub fn poll_change(&mut self, now: Instant) -> Option<bool> {
-        let is_news = self.is_short != self.was_told && now.since(self.since) >= TOLD_AFTER;
-        self.was_told ^= is_news;
-        is_news.then_some(self.is_short)
+        let should_report = self.too_few != self.was_reported && now.since(self.since) >= REPORT_AFTER;
+        self.was_reported ^= should_report;
+        should_report.then_some(self.too_few)
     }
 }

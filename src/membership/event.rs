@@ -117,7 +117,6 @@ pub enum Event {
     /// A peer asks for records. Answer with [`super::Membership::answer_records`].
     RecordsRequested {
         id: StreamId,
-        request: Box<[u8]>,
     },
     /// The result of [`super::Membership::request_records`]. `answer` is `None` if the request failed or timed out.
     RecordsReceived {

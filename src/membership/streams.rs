@@ -13,9 +13,6 @@ use crate::wire::packet::Envelope;
 use crate::wire::stream::{self, Reader, Received, StreamError, StreamMessage};
 use crate::wire::{self, Ack, Message, Ping};
 
-/// The longest request for records, in bytes. Longer ones are neither sent nor served.
-const RECORDS_REQUEST_MAX: usize = 64 * 1024;
-
 /// The time limit for connecting, sending a request for records and receiving the answer.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -194,15 +191,12 @@ impl Membership {
         self.open_stream(to, Purpose::User, request, deadline);
     }
 
-    /// Sends `request` to the member `node`. Exactly one [`Event::RecordsReceived`] follows.
-    pub fn request_records(&mut self, now: Instant, node: &str, request: &[u8]) {
+    /// Asks the member `node` for its records. Exactly one [`Event::RecordsReceived`] follows.
+    pub fn request_records(&mut self, now: Instant, node: &str) {
         self.begin_input(now);
-        let to =
-            self.table.get(node).map(|member| member.addr).filter(|_| request.len() <= RECORDS_REQUEST_MAX);
+        let to = self.table.get(node).map(|member| member.addr);
         let purpose = Purpose::Records { node: node.into() };
-        if !to
-            .is_some_and(|to| self.open_stream(to, purpose, records_message(request), now + RECORDS_TIMEOUT))
-        {
+        if !to.is_some_and(|to| self.open_stream(to, purpose, records_message(&[]), now + RECORDS_TIMEOUT)) {
             self.events.push_back(Event::RecordsReceived { node: node.into(), answer: None });
         }
         self.finish_input(now);
@@ -367,14 +361,10 @@ impl Membership {
                 self.close_stream(at);
                 self.handle_user(now, payload);
             }
-            StreamMessage::Records(request) if request.len() > RECORDS_REQUEST_MAX => {
-                self.counters.count_bad(wire::Error::TooLong);
-                self.close_stream(at);
-            }
-            StreamMessage::Records(request) => {
+            StreamMessage::Records(_) => {
                 // The stream stays open until `answer_records` or its deadline closes it.
                 let id = self.streams.open[at].id;
-                self.events.push_back(Event::RecordsRequested { id, request: request.into() });
+                self.events.push_back(Event::RecordsRequested { id });
             }
             StreamMessage::Ack(_) | StreamMessage::Error(_) => {
                 self.close_stream(at);

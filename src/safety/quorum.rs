@@ -1,19 +1,19 @@
 //! Gates 3 and 4: whether this node's side of the cluster may act.
 
-use super::verify::Last;
+use super::verify::LastProbe;
 use super::voters::Votes;
 use super::{Config, Reason};
 use crate::time::Instant;
 
 /// What decides besides the votes.
 #[derive(Clone, Copy)]
-pub struct Proof<'a> {
+pub struct ProbeResults<'a> {
     /// How many witnesses answered since then.
     pub witnesses: &'a dyn Fn(Instant) -> usize,
     /// Witnesses that could not be asked, or are asked for the first time.
     pub untried: usize,
     /// How one that is missing answered; outer `None`: there is nothing to try there.
-    pub tried: &'a dyn Fn(&str) -> Option<Option<Last>>,
+    pub tried: &'a dyn Fn(&str) -> Option<Option<LastProbe>>,
 }
 
 /// Since when there is no majority.
@@ -38,13 +38,16 @@ impl Quorum {
         now: Instant,
         config: &Config,
         votes: &Votes,
-        proof: &Proof<'_>,
+        results: &ProbeResults<'_>,
     ) -> Result<(), Reason> {
         self.due = None;
         // Nor may those who are suspected make a half: where one server counts twice, under a name and an address that
         // never answered, that is less than half.
-        let is_unsure =
-            if votes.is_half() { votes.suspects > 0 } else { votes.has_majority() && !votes.is_sure() };
+        let is_unsure = if votes.is_half() {
+            votes.suspects > 0
+        } else {
+            votes.has_majority() && !votes.has_unsuspected_majority()
+        };
         if config.quorum && is_unsure {
             let (alive, suspects, voters) = (votes.alive, votes.suspects, votes.voters);
             return Err(Reason::Suspecting { alive, suspects, voters });
@@ -70,16 +73,8 @@ impl Quorum {
         if self.due.is_some() {
             return Err(Reason::Waiting { alive, voters, missing });
         }
-        // Gate 3, where it is needed. What a witness answered before says nothing: this node's own Internet may be what
-        // was lost.
-        let (answered, needed) = ((proof.witnesses)(since), config.witness_min);
-        if answered < needed && answered + proof.untried >= needed {
-            return Err(Reason::WitnessNotTried { answered, needed, missing });
-        }
-        if answered < needed {
-            return Err(Reason::WitnessSilent { answered, needed, missing });
-        }
-        if case == Case::Half { half(votes, proof) } else { Ok(()) }
+        check_witnesses(config, results, since, missing)?;
+        if case == Case::Half { check_other_half(votes, results) } else { Ok(()) }
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
@@ -105,14 +100,31 @@ impl Case {
 /// another cause, and of two halves not in the one with the smallest name, whether the other one answers or not: as
 /// long as it is without quorum it stays as it is.
 pub fn may_withdraw(found: &Result<(), Reason>, votes: &Votes) -> bool {
-    found.as_ref().is_err_and(Reason::is_no_quorum) && votes.yields()
+    found.as_ref().is_err_and(Reason::is_no_quorum) && votes.may_withdraw()
+}
+
+/// The witness rule. Answers from before `since` do not count, because this node may have lost its own uplink then.
+fn check_witnesses(
+    config: &Config,
+    results: &ProbeResults<'_>,
+    since: Instant,
+    missing: Box<str>,
+) -> Result<(), Reason> {
+    let (answered, needed) = ((results.witnesses)(since), config.witness_min);
+    if answered < needed && answered + results.untried >= needed {
+        return Err(Reason::WitnessNotTried { answered, needed, missing });
+    }
+    if answered < needed {
+        return Err(Reason::WitnessSilent { answered, needed, missing });
+    }
+    Ok(())
 }
 
 /// Of those that are missing none may serve on: it would be the other half.
-fn half(votes: &Votes, proof: &Proof<'_>) -> Result<(), Reason> {
+fn check_other_half(votes: &Votes, results: &ProbeResults<'_>) -> Result<(), Reason> {
     let mut waiting = Ok(());
     for node in &votes.missing {
-        match (proof.tried)(node) {
+        match (results.tried)(node) {
             Some(Some(last)) if last.answered => return Err(Reason::MissingServes { node: node.clone() }),
             Some(None) => waiting = Err(Reason::MissingNotTried { node: node.clone() }),
             _ => {}

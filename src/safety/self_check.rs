@@ -15,11 +15,11 @@ const ROUNDS: u64 = 2;
 #[derive(Debug)]
 pub struct SelfCheck {
     probe_interval: Duration,
-    of: Option<Of>,
+    failure: Option<Failure>,
 }
 
 #[derive(Debug)]
-struct Of {
+struct Failure {
     reason: Reason,
     /// Probe rounds at the last evidence.
     rounds: u64,
@@ -29,23 +29,23 @@ struct Of {
 
 impl SelfCheck {
     pub fn new(probe_interval: Duration) -> Self {
-        Self { probe_interval, of: None }
+        Self { probe_interval, failure: None }
     }
 
     /// `late`: the loop came round too late since the last look.
     pub fn update(&mut self, now: Instant, evidence: &Evidence, late: bool) {
-        let of = match Self::against(evidence, late) {
+        let failure = match Self::find_fault(evidence, late) {
             // A cause that lasts on may have another number now, and other causes may follow: the last one is told.
-            Some(reason) => Some(self.doubted(now, reason, evidence)),
-            None => self.of.take().filter(|of| {
-                let rounds = evidence.rounds.saturating_sub(of.rounds);
-                rounds < ROUNDS && of.until > now
+            Some(reason) => Some(self.new_failure(now, reason, evidence)),
+            None => self.failure.take().filter(|failure| {
+                let rounds = evidence.rounds.saturating_sub(failure.rounds);
+                rounds < ROUNDS && failure.until > now
             }),
         };
-        self.of = of;
+        self.failure = failure;
     }
 
-    fn against(evidence: &Evidence, late: bool) -> Option<Reason> {
+    fn find_fault(evidence: &Evidence, late: bool) -> Option<Reason> {
         let Evidence { score, others, unsendable, namesake, .. } = *evidence;
         match () {
             () if let Some(addr) = namesake => Some(Reason::NameConflict { addr }),
@@ -57,17 +57,17 @@ impl SelfCheck {
         }
     }
 
-    fn doubted(&self, now: Instant, reason: Reason, evidence: &Evidence) -> Of {
+    fn new_failure(&self, now: Instant, reason: Reason, evidence: &Evidence) -> Failure {
         // Lifeguard stretches the rounds by the score.
         let rounds = evidence.score.saturating_add(1).saturating_mul(ROUNDS as u32 + 1);
-        Of { reason, rounds: evidence.rounds, until: now + self.probe_interval.saturating_mul(rounds) }
+        Failure { reason, rounds: evidence.rounds, until: now + self.probe_interval.saturating_mul(rounds) }
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.of.as_ref().map(|of| of.until)
+        self.failure.as_ref().map(|failure| failure.until)
     }
 
     pub fn check(&self) -> Result<(), Reason> {
-        self.of.as_ref().map_or(Ok(()), |of| Err(of.reason.clone()))
+        self.failure.as_ref().map_or(Ok(()), |failure| Err(failure.reason.clone()))
     }
 }

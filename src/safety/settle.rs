@@ -62,8 +62,8 @@ impl Settle {
     }
 
     /// The gate. `without_verdict`: an own app whose checks have none yet.
-    pub fn check(&self, without_verdict: Option<&str>) -> Result<(), Reason> {
-        match (&self.phase, without_verdict) {
+    pub fn check(&self, app_without_result: Option<&str>) -> Result<(), Reason> {
+        match (&self.phase, app_without_result) {
             (Phase::First(_), _) => Err(Reason::Settling),
             (_, Some(app)) => Err(Reason::NoLocalResult { app: app.into() }),
             (Phase::Again(_), None) => Err(Reason::SettlingAgain),

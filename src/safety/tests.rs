@@ -1,8 +1,11 @@
-use super::decide::{Facts, Probe};
-mod node;
-mod set;
-mod tries;
+//! Helpers for the tests of the safety rules, and tests of min_up.
 
+mod decide;
+mod node_rules;
+mod stranger;
+mod verify;
+
+use super::decide::{Facts, Probe};
 use super::*;
 use crate::check::AppState;
 use crate::membership::State;
@@ -63,7 +66,7 @@ fn single_addresses_follow_the_table() {
     let yes = (true, true);
     let no = (false, false);
     // (member, app) -> in G when (in P, not in P)
-    for (member, app, (in_p, not_in_p)) in [
+    for (member, app, (if_published, if_unpublished)) in [
         (State::Alive, Up, yes),
         (State::Suspect, Up, yes),
         (State::Alive, Unknown, (true, false)),
@@ -77,11 +80,11 @@ fn single_addresses_follow_the_table() {
     ] {
         // n1 is good, so that gate 7 has no say.
         let instances = [instance(1, State::Alive, Up), instance(2, member, app)];
-        for (published, expected) in [(set(&[1, 2]), in_p), (set(&[1]), not_in_p)] {
-            let verdict = decide(&instances, Some(&published), &keep_one());
+        for (published, expected) in [(set(&[1, 2]), if_published), (set(&[1]), if_unpublished)] {
+            let decision = decide(&instances, Some(&published), &keep_one());
             let wanted = if expected { set(&[1, 2]) } else { set(&[1]) };
-            assert_eq!(verdict.desired, Some(wanted), "{member:?} {app:?}, P {published:?}");
-            assert_eq!(verdict.guard, None);
+            assert_eq!(decision.desired, Some(wanted), "{member:?} {app:?}, P {published:?}");
+            assert_eq!(decision.guard, None);
         }
     }
 }
@@ -91,12 +94,12 @@ fn an_address_of_a_running_member_is_judged_by_that_member_alone() {
     let mut renamed = instance(2, State::Alive, AppState::Up);
     renamed.addrs = vec![ip(1)];
     let gone = instance(1, State::Dead, AppState::Up);
-    let verdict = decide(&[gone.clone(), renamed.clone()], Some(&set(&[1])), &keep_one());
-    assert_eq!(verdict.desired, Some([Address { addr: ip(1), node: "n2".into() }].into()));
+    let decision = decide(&[gone.clone(), renamed.clone()], Some(&set(&[1])), &keep_one());
+    assert_eq!(decision.desired, Some([Address { addr: ip(1), node: "n2".into() }].into()));
     renamed.app = AppState::Maint;
     let down = instance(3, State::Alive, AppState::Down);
-    let verdict = decide(&[gone, renamed, down], Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::All));
-    let shown = verdict.desired.expect("a set");
+    let decision = decide(&[gone, renamed, down], Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::All));
+    let shown = decision.desired.expect("a set");
     assert_eq!(
         shown,
         [set(&[1]), set(&[3])].concat().into(),
@@ -111,10 +114,10 @@ fn below_min_up_keep_removes_nothing_and_adds_the_good_ones() {
         instance(2, State::Dead, AppState::Up),
         instance(3, State::Alive, AppState::Up),
     ];
-    let verdict = decide(&instances, Some(&set(&[1, 2])), &policy(MinUp::Count(2), AllDown::Keep));
-    assert_eq!(verdict.desired, Some(set(&[1, 2, 3])));
-    assert_eq!(verdict.guard, Some(Reason::KeepLast { good: 1, needed: 2 }));
-    assert_eq!(verdict.guard.expect("a guard").guard(), "keep-last");
+    let decision = decide(&instances, Some(&set(&[1, 2])), &policy(MinUp::Count(2), AllDown::Keep));
+    assert_eq!(decision.desired, Some(set(&[1, 2, 3])));
+    assert_eq!(decision.guard, Some(Reason::KeepLast { good: 1, needed: 2 }));
+    assert_eq!(decision.guard.expect("a guard").guard(), "keep-last");
 }
 
 #[test]
@@ -122,15 +125,15 @@ fn keep_without_anything_to_keep_runs_nothing() {
     let instances = [instance(1, State::Alive, AppState::Down)];
     // A node that has just started knows of no P: telling the one good instance would take the others away.
     let newcomer = [instance(1, State::Alive, AppState::Up), instance(2, State::Alive, AppState::Down)];
-    let verdict = decide(&newcomer, None, &policy(MinUp::Count(2), AllDown::Keep));
-    assert_eq!(verdict.desired, None);
-    assert_eq!(verdict.guard, Some(Reason::NothingToKeep { good: 1, needed: 2 }));
-    let verdict = decide(&newcomer, Some(&[]), &policy(MinUp::Count(2), AllDown::Keep));
-    assert_eq!(verdict.desired, Some(set(&[1])), "known to show nothing: the good one is added");
+    let decision = decide(&newcomer, None, &policy(MinUp::Count(2), AllDown::Keep));
+    assert_eq!(decision.desired, None);
+    assert_eq!(decision.guard, Some(Reason::NothingToKeep { good: 1, needed: 2 }));
+    let decision = decide(&newcomer, Some(&[]), &policy(MinUp::Count(2), AllDown::Keep));
+    assert_eq!(decision.desired, Some(set(&[1])), "known to show nothing: the good one is added");
     for published in [None, Some(&[][..])] {
-        let verdict = decide(&instances, published, &keep_one());
-        assert_eq!(verdict.desired, None);
-        assert_eq!(verdict.guard, Some(Reason::NothingToKeep { good: 0, needed: 1 }));
+        let decision = decide(&instances, published, &keep_one());
+        assert_eq!(decision.desired, None);
+        assert_eq!(decision.guard, Some(Reason::NothingToKeep { good: 0, needed: 1 }));
     }
 }
 
@@ -142,19 +145,19 @@ fn below_min_up_all_publishes_every_known_node_but_those_in_maintenance_or_gone(
         instance(3, State::Alive, AppState::Maint),
         instance(4, State::Left, AppState::Up),
     ];
-    let verdict = decide(&instances, Some(&set(&[])), &policy(MinUp::Count(1), AllDown::All));
-    assert_eq!(verdict.desired, Some(set(&[1, 2])));
-    assert_eq!(verdict.guard.expect("a guard").guard(), "min-up");
-    let verdict = decide(&instances, Some(&set(&[3, 4, 5])), &policy(MinUp::Count(1), AllDown::All));
-    assert_eq!(verdict.desired, Some(set(&[1, 2, 3, 4, 5])), "nothing is taken away when nobody is good");
+    let decision = decide(&instances, Some(&set(&[])), &policy(MinUp::Count(1), AllDown::All));
+    assert_eq!(decision.desired, Some(set(&[1, 2])));
+    assert_eq!(decision.guard.expect("a guard").guard(), "min-up");
+    let decision = decide(&instances, Some(&set(&[3, 4, 5])), &policy(MinUp::Count(1), AllDown::All));
+    assert_eq!(decision.desired, Some(set(&[1, 2, 3, 4, 5])), "nothing is taken away when nobody is good");
 }
 
 #[test]
 fn all_that_comes_to_nobody_empties_nothing() {
     let instances = [instance(1, State::Alive, AppState::Maint), instance(2, State::Left, AppState::Up)];
-    let verdict = decide(&instances, Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::All));
-    assert_eq!(verdict.desired, Some(set(&[1])));
-    assert_eq!(verdict.guard, Some(Reason::KeepLast { good: 0, needed: 1 }));
+    let decision = decide(&instances, Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::All));
+    assert_eq!(decision.desired, Some(set(&[1])));
+    assert_eq!(decision.guard, Some(Reason::KeepLast { good: 0, needed: 1 }));
 }
 
 #[test]
@@ -164,7 +167,7 @@ fn an_instance_without_a_verdict_is_waited_for_before_all_or_empty_or_a_list_is_
         instance(2, State::Alive, AppState::Unknown),
         instance(3, State::Alive, AppState::Up),
     ];
-    let told = |all_down, published: Option<&[u8]>| {
+    let decided = |all_down, published: Option<&[u8]>| {
         let published = published.map(set);
         decide(&instances, published.as_deref(), &policy(MinUp::Count(2), all_down)).desired
     };
@@ -172,25 +175,29 @@ fn an_instance_without_a_verdict_is_waited_for_before_all_or_empty_or_a_list_is_
         // It may make them enough, whether it is published or not. Meanwhile nothing comes in either: a restart of its
         // picored is no reason for a run.
         for published in [&[1, 2][..], &[1]] {
-            assert_eq!(told(all_down.clone(), Some(published)), Some(set(published)));
+            assert_eq!(decided(all_down.clone(), Some(published)), Some(set(published)));
         }
-        assert_eq!(told(all_down.clone(), Some(&[])), None, "all that was published was forgotten");
-        assert_eq!(told(all_down, None), None);
+        assert_eq!(decided(all_down.clone(), Some(&[])), None, "all that was published was forgotten");
+        assert_eq!(decided(all_down, None), None);
     }
-    assert_eq!(told(AllDown::All, Some(&[1, 2])), Some(set(&[1, 2, 3])), "who is good comes in in any case");
+    assert_eq!(
+        decided(AllDown::All, Some(&[1, 2])),
+        Some(set(&[1, 2, 3])),
+        "who is good comes in in any case"
+    );
 }
 
 #[test]
 fn who_does_not_know_what_was_published_takes_a_failed_node_for_published() {
     let instances = [instance(1, State::Alive, AppState::Up), instance(2, State::Dead, AppState::Up)];
     let policy = policy(MinUp::Count(1), AllDown::Empty);
-    let told = |tried: Probe| {
+    let decided = |tried: Probe| {
         let tried = |_: &Instance| tried;
         crate::safety::decide::decide(&case(&instances, None, &policy, &tried)).desired
     };
-    assert_eq!(told(Probe::Pending), Some(set(&[1, 2])));
-    assert_eq!(told(Probe::Answered), Some(set(&[1, 2])));
-    assert_eq!(told(Probe::Failed), Some(set(&[1])));
+    assert_eq!(decided(Probe::Pending), Some(set(&[1, 2])));
+    assert_eq!(decided(Probe::Answered), Some(set(&[1, 2])));
+    assert_eq!(decided(Probe::Failed), Some(set(&[1])));
 }
 
 #[test]

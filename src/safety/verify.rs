@@ -14,12 +14,12 @@ pub const VERIFY_EVERY: Duration = Duration::from_secs(30);
 /// So many servers that are up are asked the same, to compare.
 pub const LIVE_MAX: usize = 3;
 /// A connection that did not answer within this does not.
-pub const TRY_TIMEOUT: Duration = Duration::from_secs(5);
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// What could not even be tried is tried again after this.
-pub const UNTRIED_AGAIN: Duration = Duration::from_secs(2);
+pub const UNTRIED_RETRY: Duration = Duration::from_secs(2);
 
 /// One connection of a try.
-pub type TryId = u32;
+pub type ProbeId = u32;
 
 /// Whose endpoint is tried.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,13 +48,13 @@ pub struct Wanted {
 /// What the driver is to do.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    Start { id: TryId, target: Target },
-    Abort { id: TryId },
+    Start { id: ProbeId, target: Target },
+    Abort { id: ProbeId },
 }
 
 /// How the last try ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Last {
+pub struct LastProbe {
     pub began: Instant,
     pub ended: Instant,
     pub answered: bool,
@@ -62,7 +62,7 @@ pub struct Last {
 
 struct Entry {
     wanted: Wanted,
-    last: Option<Last>,
+    last: Option<LastProbe>,
     /// When the last one ended that was answered.
     answered_at: Option<Instant>,
     /// Since the last try that said something, one could not be made, which began then: it is not known how it would
@@ -80,8 +80,8 @@ enum Phase {
     Running {
         began: Instant,
         until: Instant,
-        open: Vec<TryId>,
-        compared: Compared,
+        open: Vec<ProbeId>,
+        comparison: Comparison,
         /// Connections that could be begun. Of several addresses some may be out of this node's reach for good (IPv6,
         /// say); but where there is none at all, nothing was tried.
         made: usize,
@@ -95,7 +95,7 @@ enum Phase {
 /// is gone, and would keep that address in DNS for ever. What tells them apart is how the servers answer that are up: one
 /// that serves answers as they do.
 #[derive(Default)]
-struct Compared {
+struct Comparison {
     /// What was answered, and was not what the check wants.
     wrong: Vec<Outcome>,
     /// So many that are up were asked, one after the other.
@@ -104,7 +104,7 @@ struct Compared {
     differs: bool,
 }
 
-impl Compared {
+impl Comparison {
     /// True once it is known that the one that is tried serves.
     fn handle(&mut self, outcome: &Outcome) -> bool {
         match (outcome, self.asked) {
@@ -130,7 +130,7 @@ pub struct EndpointProbes {
     /// Sorted by key.
     entries: Vec<Entry>,
     steps: VecDeque<Step>,
-    last_id: TryId,
+    last_id: ProbeId,
 }
 
 impl EndpointProbes {
@@ -175,21 +175,21 @@ impl EndpointProbes {
     }
 
     /// A connection answered, or did not, or could not be made. True if something is known now that was not.
-    pub fn handle_result(&mut self, now: Instant, id: TryId, outcome: &Outcome) -> bool {
+    pub fn handle_result(&mut self, now: Instant, id: ProbeId, outcome: &Outcome) -> bool {
         let is_its =
             |entry: &Entry| matches!(&entry.phase, Phase::Running { open, .. } if open.contains(&id));
         let Some(index) = self.entries.iter().position(is_its) else { return false };
         let Some(entry) = self.entries.get_mut(index) else { return false };
-        let Phase::Running { open, made, compared, .. } = &mut entry.phase else { return false };
+        let Phase::Running { open, made, comparison, .. } = &mut entry.phase else { return false };
         open.retain(|&other| other != id);
-        if compared.asked == 0 && matches!(outcome, Outcome::NotTried(_)) {
+        if comparison.asked == 0 && matches!(outcome, Outcome::NotTried(_)) {
             *made = made.saturating_sub(1);
         }
-        let is_over = if compared.handle(outcome) {
+        let is_over = if comparison.handle(outcome) {
             self.steps.extend(entry.end(now, true));
             true
         } else {
-            open.is_empty() && self.go_on(now, index)
+            open.is_empty() && self.advance(now, index)
         };
         self.start_due(now);
         is_over
@@ -201,7 +201,7 @@ impl EndpointProbes {
         for index in 0..self.entries.len() {
             let phase = self.entries.get(index).map(|entry| &entry.phase);
             if matches!(phase, Some(Phase::Running { until, .. }) if *until <= now) {
-                ended |= self.go_on(now, index);
+                ended |= self.advance(now, index);
             }
         }
         self.start_due(now);
@@ -209,17 +209,17 @@ impl EndpointProbes {
     }
 
     /// All that was asked has answered, or its time is over: the next one to compare with is asked, or it ends (true).
-    fn go_on(&mut self, now: Instant, index: usize) -> bool {
+    fn advance(&mut self, now: Instant, index: usize) -> bool {
         let Some(entry) = self.entries.get_mut(index) else { return false };
-        let Phase::Running { until, open, compared, .. } = &mut entry.phase else { return false };
-        let next = entry.wanted.live.get(compared.asked).filter(|_| !compared.wrong.is_empty());
+        let Phase::Running { until, open, comparison, .. } = &mut entry.phase else { return false };
+        let next = entry.wanted.live.get(comparison.asked).filter(|_| !comparison.wrong.is_empty());
         let Some(target) = next else {
-            let serves = compared.serves();
+            let serves = comparison.serves();
             self.steps.extend(entry.end(now, serves));
             return true;
         };
-        compared.asked += 1;
-        *until = now + TRY_TIMEOUT;
+        comparison.asked += 1;
+        *until = now + PROBE_TIMEOUT;
         self.last_id = self.last_id.wrapping_add(1);
         let before = core::mem::replace(open, vec![self.last_id]);
         self.steps.extend(before.into_iter().map(|id| Step::Abort { id }));
@@ -242,7 +242,7 @@ impl EndpointProbes {
     }
 
     /// How the last try ended; `None`: none has, it is not wanted, or it failed and could not be repeated.
-    pub fn last(&self, key: &Key) -> Option<Last> {
+    pub fn last(&self, key: &Key) -> Option<LastProbe> {
         self.entry(key).and_then(|entry| entry.last)
     }
 
@@ -314,8 +314,8 @@ impl EndpointProbes {
                 self.steps.push_back(Step::Start { id: self.last_id, target: target.clone() });
             }
             let (made, counts) = (entry.wanted.targets.len(), entry.asked.is_some());
-            let (until, compared) = (now + TRY_TIMEOUT, Compared::default());
-            entry.phase = Phase::Running { began: now, until, open, compared, made, counts };
+            let (until, comparison) = (now + PROBE_TIMEOUT, Comparison::default());
+            entry.phase = Phase::Running { began: now, until, open, comparison, made, counts };
         }
     }
 
@@ -333,13 +333,13 @@ impl Entry {
         if self.untried.is_some() {
             // An answer stands until there is another one; that it did not answer is not concluded from old news.
             self.last = self.last.filter(|last| last.answered);
-            self.phase = Phase::Waiting { at: now + UNTRIED_AGAIN };
+            self.phase = Phase::Waiting { at: now + UNTRIED_RETRY };
             return phase.aborts();
         }
         self.asked = self.asked.filter(|&asked| asked > began);
         let next = self.asked.unwrap_or((began + self.wanted.every).max(now));
         self.phase = Phase::Waiting { at: next };
-        self.last = Some(Last { began, ended: now, answered });
+        self.last = Some(LastProbe { began, ended: now, answered });
         if answered {
             self.answered_at = Some(now);
         }

@@ -15,7 +15,7 @@ use crate::time::{Instant, earliest};
 pub const STABLE: Duration = Duration::from_secs(60);
 /// The same where all of E are alive, and others besides. Servers that are rebooted one after another would else have votes in
 /// some E and not in others, until two that are well are each half of theirs.
-pub const GROWN: Duration = Duration::from_secs(30);
+pub const STABLE_GROWING: Duration = Duration::from_secs(30);
 
 /// A member as the electorate sees it.
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +27,7 @@ pub struct Voter<'a> {
     pub suspect: bool,
     pub left: bool,
     /// Another one that is alive at its address, and since when that and this one's failure are so.
-    pub heir: Option<(&'a Rc<str>, Instant)>,
+    pub successor: Option<(&'a Rc<str>, Instant)>,
 }
 
 /// What is known now.
@@ -41,7 +41,7 @@ pub struct View<'a> {
     /// Entries of `join` that are not this node: the name reached there, else a text that stands for it.
     pub targets: &'a [Target],
     /// Some run of a `one` handler is known: before that E does not shrink (`interfaces`, 4.5, rule 7).
-    pub has_record: bool,
+    pub first_run_done: bool,
 }
 
 /// An entry of `join`.
@@ -64,22 +64,22 @@ pub struct Votes {
     /// One of E that was never seen alive.
     pub unseen: Option<Rc<str>>,
     /// The one of E with the smallest name was seen alive at some time, and is not now.
-    pub first_missing: bool,
+    pub lowest_name_missing: bool,
 }
 
 impl Votes {
     /// Whether this side may take itself away for the other's sake. Of two halves only the one without the smallest
     /// name of E: each may see the other serve and be without quorum, and both together would empty the records. With
     /// less than half, somebody else may have the majority.
-    pub fn yields(&self) -> bool {
-        !self.is_half() || self.first_missing
+    pub fn may_withdraw(&self) -> bool {
+        !self.is_half() || self.lowest_name_missing
     }
     pub fn has_majority(&self) -> bool {
         self.alive * 2 > self.voters
     }
     /// A majority without those that are suspected. Who is cut off sees the others fail one after another: the last of
     /// them, suspected only, must not help it to take the first away.
-    pub fn is_sure(&self) -> bool {
+    pub fn has_unsuspected_majority(&self) -> bool {
         (self.alive - self.suspects.min(self.alive)) * 2 > self.voters
     }
     pub fn is_half(&self) -> bool {
@@ -188,7 +188,7 @@ impl Voters {
 
     /// This node slept, or was starved, or doubts itself for another reason: what it saw says nothing of the others, so
     /// being stable begins anew.
-    pub fn slept(&mut self, now: Instant) {
+    pub fn reset_stability(&mut self, now: Instant) {
         self.since = self.since.map(|_| now);
     }
 
@@ -216,9 +216,9 @@ impl Voters {
         self.since = self.since.or(Some(now)).filter(|_| votes.has_majority());
         let grows =
             self.voters.as_ref().is_some_and(|voters| without(voters, &**self.alive).next().is_none());
-        let stable = if grows { GROWN } else { STABLE };
+        let stable = if grows { STABLE_GROWING } else { STABLE };
         let is_stable = self.since.is_some_and(|since| now.since(since) >= stable);
-        let may_follow = self.voters.is_some() || view.has_record;
+        let may_follow = self.voters.is_some() || view.first_run_done;
         if is_stable && may_follow && self.voters.as_ref() != Some(&self.alive) {
             self.voters = Some(self.alive.clone());
             self.dropped = Names::default();
@@ -239,10 +239,11 @@ impl Voters {
     /// would each be the only voter. Gives when to look again.
     fn inherit(&mut self, now: Instant, view: &View<'_>) -> Option<Instant> {
         let mut again = None;
-        for (old, (heir, since)) in view.members.iter().filter_map(|member| Some((member.name, member.heir?)))
+        for (old, (successor, since)) in
+            view.members.iter().filter_map(|member| Some((member.name, member.successor?)))
         {
             let votes = |name| self.voters.as_ref().map(|voters| has(voters, name));
-            if **heir == *view.me || votes(heir) == Some(true) || votes(old) == Some(false) {
+            if **successor == *view.me || votes(successor) == Some(true) || votes(old) == Some(false) {
                 continue;
             }
             let at = since + STABLE;
@@ -252,7 +253,7 @@ impl Voters {
             }
             self.drop(old);
             if let Some(voters) = &mut self.voters {
-                insert(voters, heir, Some(heir));
+                insert(voters, successor, Some(successor));
             }
         }
         again
@@ -273,7 +274,7 @@ impl Voters {
         };
         let missing: Vec<Rc<str>> = without(&voters, &**self.alive).cloned().collect();
         // Who was never seen may have lost its vote before the first handler was there that could take it away.
-        let awaited = if view.has_record { voters.clone() } else { self.first(view) };
+        let awaited = if view.first_run_done { voters.clone() } else { self.first(view) };
         let suspects = view.members.iter().filter(|m| m.alive && m.suspect && has(&voters, m.name)).count();
         Votes {
             alive: voters.len().saturating_sub(missing.len()),
@@ -281,7 +282,7 @@ impl Voters {
             voters: voters.len(),
             unseen: without(&awaited, &**self.seen).next().cloned(),
             // A text that stands for one never reached says nothing of who is first.
-            first_missing: missing
+            lowest_name_missing: missing
                 .first()
                 .is_some_and(|name| voters.first() == Some(name) && has(&self.seen, name)),
             missing,

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::agent::overrides::{Override, Whose};
+use crate::agent::overrides::{Override, Scope};
 use crate::agent::{Agent, ClientId, event_text, tags};
 use crate::check::AppState;
 use crate::control::text::{duration, typed, visible};
@@ -12,7 +12,7 @@ use crate::time::Instant;
 use crate::wire::serf;
 
 /// Maintenance, as a client asks for it or for its end.
-pub struct MaintAsked<'a> {
+pub struct MaintRequest<'a> {
     pub app: Option<&'a str>,
     pub node: Option<&'a str>,
     /// Only this word ends, not all that was said of the node.
@@ -35,11 +35,11 @@ impl Agent {
     /// Brings own apps in line with what persons said, and the tags after them.
     pub(crate) fn apply_overrides(&mut self, now: Instant) {
         for own in &mut self.apps {
-            let said = self.operator.overrides.of_own(&own.app.config().name);
+            let found = self.operator.overrides.of_own(&own.app.config().name);
             own.app.force(
                 now,
-                said.map(|word| word.state),
-                said.and_then(|word| word.until).map(|(at, _)| at),
+                found.map(|entry| entry.state),
+                found.and_then(|entry| entry.until).map(|(at, _)| at),
             );
         }
         self.dirty = true;
@@ -52,8 +52,8 @@ impl Agent {
         if over.is_empty() {
             return;
         }
-        for word in &over {
-            self.emit(event_text::override_expired(now, word, &self.identity.node));
+        for entry in &over {
+            self.emit(event_text::override_expired(now, entry, &self.identity.node));
         }
         self.apply_overrides(now);
     }
@@ -63,8 +63,8 @@ impl Agent {
         let has = |name: &str| {
             self.apps.iter().any(|own| *own.app.config().name == *name && own.app.has_instance())
         };
-        for word in self.operator.overrides.drop_lost(has) {
-            self.emit(event_text::override_dropped(now, &word, &self.identity.node));
+        for entry in self.operator.overrides.drop_orphaned(has) {
+            self.emit(event_text::override_dropped(now, &entry, &self.identity.node));
         }
     }
 
@@ -105,8 +105,8 @@ impl Agent {
             }
             Some(state) => {
                 self.own_instance(name)?;
-                let word = self.word(now, state, time, (by, ""));
-                self.say(Override { app: Some(name.into()), ..word })?;
+                let entry = self.new_override(now, state, time, (by, ""));
+                self.set_override(Override { app: Some(name.into()), ..entry })?;
             }
         }
         self.emit(event_text::forced(now, name, to.as_str(), time, by));
@@ -117,7 +117,7 @@ impl Agent {
             (_, None) => format!("{name} is forced {} until `picored app {name} auto`", to.as_str()),
         };
         let own = self.operator.overrides.of_own(name);
-        if own.is_some_and(|word| word.state == AppState::Maint) {
+        if own.is_some_and(|entry| entry.state == AppState::Maint) {
             message.push_str(" as soon as its maintenance is over (`picored maint off`)");
         }
         Ok(message)
@@ -125,11 +125,17 @@ impl Agent {
 
     // Maintenance.
 
-    pub(crate) fn answer_maint(&mut self, now: Instant, client: ClientId, on: bool, asked: &MaintAsked<'_>) {
-        let whose = Whose { node: asked.node.filter(|node| *node != &*self.identity.node), app: asked.app };
+    pub(crate) fn answer_maint(
+        &mut self,
+        now: Instant,
+        client: ClientId,
+        on: bool,
+        asked: &MaintRequest<'_>,
+    ) {
+        let scope = Scope { node: asked.node.filter(|node| *node != &*self.identity.node), app: asked.app };
         let result = match on {
-            true => self.begin_maint(now, whose, asked),
-            false => self.end_maint(now, whose, asked),
+            true => self.begin_maint(now, scope, asked),
+            false => self.end_maint(now, scope, asked),
         };
         self.reply_result_when_stored(now, client, result);
     }
@@ -137,10 +143,10 @@ impl Agent {
     fn begin_maint(
         &mut self,
         now: Instant,
-        whose: Whose<'_>,
-        asked: &MaintAsked<'_>,
+        scope: Scope<'_>,
+        asked: &MaintRequest<'_>,
     ) -> Result<String, String> {
-        match (whose.node, whose.app) {
+        match (scope.node, scope.app) {
             (None, Some(app)) => self.own_instance(app)?,
             (None, None) if !self.apps.iter().any(|own| own.app.has_instance()) => {
                 return Err("this node serves no app, so there is nothing to put into maintenance".into());
@@ -149,19 +155,19 @@ impl Agent {
             (None, None) => {}
         }
         let time = asked.time.unwrap_or(Duration::from_secs(MAINT_SECS));
-        let word = self.word(now, AppState::Maint, Some(time), (asked.by, asked.reason));
-        let word = Override { node: whose.node.map(Into::into), app: whose.app.map(Into::into), ..word };
-        self.say(word.clone())?;
-        self.emit(event_text::maint_on(now, &word, &self.identity.node));
+        let entry = self.new_override(now, AppState::Maint, Some(time), (asked.by, asked.reason));
+        let entry = Override { node: scope.node.map(Into::into), app: scope.app.map(Into::into), ..entry };
+        self.set_override(entry.clone())?;
+        self.emit(event_text::maint_on(now, &entry, &self.identity.node));
         self.apply_overrides(now);
-        let what = subject(whose.node, whose.app);
-        let options = options(whose);
+        let what = subject(scope.node, scope.app);
+        let options = options(scope);
         let mut message =
             format!("{what} in maintenance for {}, or until `picored maint off{options}`", duration(time));
-        if whose.node.is_some() {
+        if scope.node.is_some() {
             message.push_str(". It applies only while this node is running and the others can reach it");
         }
-        if let (Some(node), Some(app)) = (whose.node, whose.app)
+        if let (Some(node), Some(app)) = (scope.node, scope.app)
             && let Some(member) = self.membership.member(node)
             && serf::tag(&member.meta, &format!("a.{app}")).is_none()
         {
@@ -173,55 +179,56 @@ impl Agent {
     fn end_maint(
         &mut self,
         now: Instant,
-        whose: Whose<'_>,
-        asked: &MaintAsked<'_>,
+        scope: Scope<'_>,
+        asked: &MaintRequest<'_>,
     ) -> Result<String, String> {
-        if self.operator.overrides.end_maint(whose, asked.exact) == 0 {
-            return Err(self.no_maint(whose));
+        if self.operator.overrides.end_maint(scope, asked.exact) == 0 {
+            return Err(self.no_maint(scope));
         }
-        self.emit(event_text::maint_off(now, whose.node.unwrap_or(&self.identity.node), whose.app, asked.by));
+        self.emit(event_text::maint_off(now, scope.node.unwrap_or(&self.identity.node), scope.app, asked.by));
         self.apply_overrides(now);
-        let ended = || format!("{} no longer in maintenance", subject(whose.node, whose.app));
+        let ended = || format!("{} no longer in maintenance", subject(scope.node, scope.app));
         Ok(self
-            .still_in_maint(whose)
+            .still_in_maint(scope)
             .map_or_else(ended, |text| format!("this maintenance has ended, but {text}")))
     }
 
-    fn no_maint(&self, whose: Whose<'_>) -> String {
-        let none = || format!("{} not in any maintenance that was set here", subject(whose.node, whose.app));
-        self.still_in_maint(whose).unwrap_or_else(none)
+    fn no_maint(&self, scope: Scope<'_>) -> String {
+        let none = || format!("{} not in any maintenance that was set here", subject(scope.node, scope.app));
+        self.still_in_maint(scope).unwrap_or_else(none)
     }
 
     /// Who else holds it.
-    fn still_in_maint(&self, whose: Whose<'_>) -> Option<String> {
-        let node = whose.node.unwrap_or(&self.identity.node);
-        let what = subject(whose.node, whose.app);
-        let mut overrides = self.operator.overrides.list().filter(|word| word.state == AppState::Maint);
-        if whose.app.is_some()
-            && overrides.any(|word| word.node.as_deref() == whose.node && word.app.is_none())
+    fn still_in_maint(&self, scope: Scope<'_>) -> Option<String> {
+        let node = scope.node.unwrap_or(&self.identity.node);
+        let what = subject(scope.node, scope.app);
+        let mut overrides = self.operator.overrides.list().filter(|entry| entry.state == AppState::Maint);
+        if scope.app.is_some()
+            && overrides.any(|entry| entry.node.as_deref() == scope.node && entry.app.is_none())
         {
-            let options = options(Whose { app: None, ..whose });
+            let options = options(Scope { app: None, ..scope });
             return Some(format!(
                 "{what} in maintenance with the whole node: `picored maint off{options}` ends that"
             ));
         }
-        let says_so = |member: &&crate::membership::Member| {
+        let announces_maint = |member: &&crate::membership::Member| {
             let mut tags =
                 serf::tags(&member.meta).filter_map(|(name, value)| Some((name.strip_prefix("a.")?, value)));
-            tags.any(|(app, value)| whose.app.is_none_or(|own| own == app) && value.starts_with("maint"))
+            tags.any(|(app, value)| scope.app.is_none_or(|own| own == app) && value.starts_with("maint"))
         };
-        if let Some(member) = whose.node.and_then(|node| self.membership.member(node)).filter(says_so) {
+        if let Some(member) = scope.node.and_then(|node| self.membership.member(node)).filter(announces_maint)
+        {
             return Some(format!("{what} in maintenance, set on that node: end it at {}", member.name));
         }
         // The own tags may still be those of before.
-        let is_meant = |held: &&control::MaintElsewhere| {
+        let is_match = |held: &&control::MaintElsewhere| {
             let is_its = |app: &str| held.apps.split(',').any(|other| other == "*" || other == app);
-            *held.held_by != *self.identity.node && whose.app.is_none_or(is_its)
+            *held.held_by != *self.identity.node && scope.app.is_none_or(is_its)
         };
         let elsewhere = self.maint_elsewhere(node);
-        let held = elsewhere.iter().find(is_meant)?;
+        let held = elsewhere.iter().find(is_match)?;
         let what = match &*held.apps {
-            apps if whose.app.is_none() && apps != "*" => format!("{} at {node} is", visible(apps)),
+            apps if scope.app.is_none() && apps != "*" => format!("{} at {node} is", visible(apps)),
             _ => what,
         };
         Some(format!("{what} in maintenance, set on {}: end it there", visible(&held.held_by)))
@@ -231,11 +238,11 @@ impl Agent {
     pub(crate) fn maint_elsewhere(&self, node: &str) -> Vec<control::MaintElsewhere> {
         let key = format!("m.{node}");
         let holders = self.membership.members().filter(|member| member.state.is_running());
-        let said = holders.filter_map(|member| {
+        let found = holders.filter_map(|member| {
             let apps = serf::tag(&member.meta, &key)?;
             Some(control::MaintElsewhere { held_by: member.name.to_string(), apps: apps.into() })
         });
-        said.collect()
+        found.collect()
     }
 
     /// Another node's apps can be withdrawn from here: it is known, and the names can stand in a tag.
@@ -266,7 +273,7 @@ impl Agent {
         }
     }
 
-    fn word(
+    fn new_override(
         &self,
         now: Instant,
         state: AppState,
@@ -285,9 +292,9 @@ impl Agent {
     }
 
     /// Takes the word if there is room for it, in the tags, too.
-    fn say(&mut self, word: Override) -> Result<(), String> {
+    fn set_override(&mut self, entry: Override) -> Result<(), String> {
         let mut overrides = self.operator.overrides.clone();
-        if !overrides.say(word) {
+        if !overrides.insert(entry) {
             return Err(format!("{OVERRIDES_MAX} overrides (`maint`, `app`) are already set; end one first"));
         }
         let configs: Vec<_> = self.delivery.configs().cloned().collect();
@@ -305,15 +312,15 @@ impl Agent {
 
     pub(crate) fn overrides_shown(&self, now: Instant) -> Vec<control::Override> {
         let unix_now = self.wall.unix_secs(now);
-        let shown = |word: &Override| control::Override {
-            app: word.app.as_deref().map(str::to_owned),
-            node: word.node.as_deref().unwrap_or(&self.identity.node).into(),
-            state: word.state.as_str().into(),
-            for_secs: word.until.map(|(at, _)| at.since(now).as_secs()),
-            since: word.at,
-            since_secs: if word.at == 0 { 0 } else { unix_now.saturating_sub(word.at) },
-            by: word.by.to_string(),
-            reason: word.reason.to_string(),
+        let shown = |entry: &Override| control::Override {
+            app: entry.app.as_deref().map(str::to_owned),
+            node: entry.node.as_deref().unwrap_or(&self.identity.node).into(),
+            state: entry.state.as_str().into(),
+            for_secs: entry.until.map(|(at, _)| at.since(now).as_secs()),
+            since: entry.at,
+            since_secs: if entry.at == 0 { 0 } else { unix_now.saturating_sub(entry.at) },
+            by: entry.by.to_string(),
+            reason: entry.reason.to_string(),
         };
         self.operator.overrides.list().map(shown).collect()
     }
@@ -329,19 +336,19 @@ fn subject(node: Option<&str>, app: Option<&str>) -> String {
 }
 
 /// As the command line wants them again.
-fn options(whose: Whose<'_>) -> String {
+fn options(scope: Scope<'_>) -> String {
     let of = |name, value: Option<&str>| {
         value.map_or(String::new(), |value| format!(" {name} {}", quoted(&visible(value))))
     };
-    of("--node", whose.node) + &of("--app", whose.app)
+    of("--node", scope.node) + &of("--app", scope.app)
 }
 
 /// As a shell takes it for one word.
-fn quoted(word: &str) -> String {
+fn quoted(argument: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:@".contains(c);
-    match !word.is_empty() && word.chars().all(is_plain) {
-        true => word.into(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
+    match !argument.is_empty() && argument.chars().all(is_plain) {
+        true => argument.into(),
+        false => format!("'{}'", argument.replace('\'', r"'\''")),
     }
 }
 
@@ -354,10 +361,10 @@ fn fits(tags: &[(String, String)]) -> Result<(), String> {
     if total <= META_MAX {
         return Ok(());
     }
-    let words: Vec<_> = tags.iter().filter(|(name, _)| name.starts_with("m.")).cloned().collect();
-    let ours = words.iter().map(|word| size(core::slice::from_ref(word)) - size(&[]));
+    let entries: Vec<_> = tags.iter().filter(|(name, _)| name.starts_with("m.")).cloned().collect();
+    let ours = entries.iter().map(|entry| size(core::slice::from_ref(entry)) - size(&[]));
     let parts: Vec<String> =
-        words.iter().zip(ours).map(|((name, _), size)| format!("{} {size}", visible(name))).collect();
+        entries.iter().zip(ours).map(|((name, _), size)| format!("{} {size}", visible(name))).collect();
     Err(format!(
         "this node's gossip metadata could reach {total} bytes, and the limit is {META_MAX} (maintenance \
          takes: {}); end another maintenance here, or run the command on another node",

@@ -2,6 +2,7 @@
 
 mod maintenance;
 mod pings;
+mod problems;
 mod requests;
 mod status;
 mod sync;

@@ -65,14 +65,14 @@ impl Agent {
                 self.membership.members().filter(asked).map(|m| Task::Ping(m.name.clone())).collect()
             }
         };
-        self.begin_trying(now, client, tasks);
+        self.queue_tasks(now, client, tasks);
     }
 
     pub(crate) fn begin_joins(&mut self, now: Instant, client: ClientId, targets: Vec<Target>) {
         if !matches!(self.shutdown, Shutdown::Not) {
             return self.refuse_join(client);
         }
-        self.begin_trying(now, client, targets.into_iter().map(Task::Join).collect());
+        self.queue_tasks(now, client, targets.into_iter().map(Task::Join).collect());
     }
 
     fn refuse_join(&mut self, client: ClientId) {
@@ -84,12 +84,12 @@ impl Agent {
     pub(crate) fn stop_joins(&mut self) {
         while let Some(client) = self.operator.pings.jobs.iter().find(|job| job.joins()).map(|job| job.client)
         {
-            self.stop_trying(client);
+            self.cancel_pings(client);
             self.refuse_join(client);
         }
     }
 
-    fn begin_trying(&mut self, now: Instant, client: ClientId, left: VecDeque<Task>) {
+    fn queue_tasks(&mut self, now: Instant, client: ClientId, left: VecDeque<Task>) {
         let same = self.operator.pings.jobs.iter().any(|job| job.client == client);
         if same || self.operator.pings.jobs.len() >= TRYING_CLIENTS_MAX {
             let error = "too many `ping` or `join` commands are running; try again when they are done";
@@ -107,7 +107,7 @@ impl Agent {
     pub(crate) fn advance_pings(&mut self, now: Instant) {
         while let Some(at) = self.operator.pings.jobs.iter().position(|job| job.until <= now) {
             let Some(client) = self.operator.pings.jobs.get(at).map(|job| job.client) else { return };
-            let left = self.stop_trying(client);
+            let left = self.cancel_pings(client);
             let secs = TRYING_TIME_MAX.as_secs();
             self.reply(client, error_line(&format!("timed out after {secs} s, with {left} not finished")));
         }
@@ -146,7 +146,7 @@ impl Agent {
     }
 
     /// The client wants it no more. Gives how many were not done.
-    pub(crate) fn stop_trying(&mut self, client: ClientId) -> usize {
+    pub(crate) fn cancel_pings(&mut self, client: ClientId) -> usize {
         let Some(at) = self.operator.pings.jobs.iter().position(|job| job.client == client) else { return 0 };
         let Some(job) = self.operator.pings.jobs.remove(at) else { return 0 };
         job.running.iter().for_each(|(id, _)| self.membership.cancel_try(*id));
@@ -154,7 +154,7 @@ impl Agent {
     }
 
     /// Something was tried.
-    pub(crate) fn tried(&mut self, id: TryId, result: Tried) {
+    pub(crate) fn handle_ping_result(&mut self, id: TryId, result: Tried) {
         let mut running = self.operator.pings.jobs.iter_mut().flat_map(|job| {
             let at = job.running.iter().position(|(running, _)| *running == id)?;
             Some((job.client, job.running.swap_remove(at).1))

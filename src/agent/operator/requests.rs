@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::agent::operator::maintenance::MaintAsked;
+use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::{Action, Agent, ClientId, Shutdown, event_text};
 use crate::control::text::{nearest, typed, visible};
 use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
@@ -39,7 +39,7 @@ impl Agent {
                 self.answer_app(now, client, &app, to, (time, &by));
             }
             Request::Maint { to, exact, app, node, for_secs, reason, by } => {
-                let asked = MaintAsked {
+                let asked = MaintRequest {
                     app: app.as_deref(),
                     node: node.as_deref(),
                     exact,
@@ -148,8 +148,8 @@ impl Agent {
         // Log the change first, because the new level may suppress the message.
         self.emit(event_text::log_level(now, level));
         self.actions.push_back(Action::LogLevel { level });
-        let word = level.as_str().to_ascii_lowercase();
-        let message = format!("the log level is {word} until the next restart or reload");
+        let name = level.as_str().to_ascii_lowercase();
+        let message = format!("the log level is {name} until the next restart or reload");
         self.reply(client, reply_line(&Done { message }));
     }
 

@@ -72,7 +72,7 @@ impl Agent {
     fn plan(&self, now: Instant, handler: Option<&str>, dry_run: bool, before: &[Before]) -> Vec<SyncJob> {
         let members: Vec<&Member> = self.membership.members().collect();
         let world = self.world(now, &members);
-        let jobs = self.delivery.status(&world).into_iter().filter(|job| is_meant(job.config, handler));
+        let jobs = self.delivery.status(&world).into_iter().filter(|job| is_selected(job.config, handler));
         let was = |job: &HandlerStatus<'_>| {
             before.iter().find(|was| was.handler == job.config.name && was.app.as_deref() == job.app)
         };
@@ -81,20 +81,20 @@ impl Agent {
 
     fn plan_job(&self, job: &HandlerStatus<'_>, dry_run: bool, was: &Before) -> Option<SyncJob> {
         let name = job.app?;
-        let decision = self.decisions.iter().find(|decision| *decision.name == *name)?;
-        let verdict = decision.decision_for(&job.config.name);
+        let app = self.decisions.iter().find(|app| *app.name == *name)?;
+        let decision = app.decision_for(&job.config.name);
         let record =
             self.delivery.jobs_of(name).find(|(config, _)| config.name == job.config.name)?.1.record();
-        let publish = verdict.desired.as_ref().map(|set| job.config.own_part(&self.identity.node, set));
+        let publish = decision.desired.as_ref().map(|set| job.config.own_part(&self.identity.node, set));
         let change = publish.as_ref().map(|set| record.change_to(set)).unwrap_or_default();
         let texts = |set: &[Address]| set.iter().map(|address| address.addr.to_string()).collect();
-        let happens = self.what_happens(job, publish.is_some(), was, dry_run);
+        let happens = self.describe_outcome(job, publish.is_some(), was, dry_run);
         let (here, mut text) = match happens {
             Ok(text) => (true, text),
             Err(text) => (false, text),
         };
-        let is_said = matches!(job.waiting, Some(Waiting::FirstRun(_)));
-        if record.published.is_none() && publish.is_some() && !is_said {
+        let is_explained = matches!(job.waiting, Some(Waiting::FirstRun(_)));
+        if record.published.is_none() && publish.is_some() && !is_explained {
             text.push_str(" (the published addresses are unknown, so all count as added)");
         }
         Some(SyncJob {
@@ -103,7 +103,7 @@ impl Agent {
             publish: publish.as_deref().map(texts),
             add: texts(&change.add),
             remove: texts(&change.remove),
-            guard: verdict.guard.as_ref().map(ToString::to_string),
+            guard: decision.guard.as_ref().map(ToString::to_string),
             runner: was.runner.as_deref().map(str::to_owned),
             here,
             text,
@@ -111,7 +111,7 @@ impl Agent {
     }
 
     /// What comes of it here; `Err`: nothing. In words for a person.
-    fn what_happens(
+    fn describe_outcome(
         &self,
         job: &HandlerStatus<'_>,
         has_set: bool,
@@ -132,6 +132,10 @@ impl Agent {
         if !dry_run && job.phase == "idle" && job.waiting.is_none() {
             return Err(GAVE_UP.into());
         }
+        self.when_it_runs(job, was, dry_run)
+    }
+
+    fn when_it_runs(&self, job: &HandlerStatus<'_>, was: &Before, dry_run: bool) -> Result<String, String> {
         let is_one = job.config.place == Place::One;
         let other = was.runner.as_deref().filter(|runner| is_one && **runner != *self.identity.node);
         match (dry_run, job.waiting) {
@@ -167,6 +171,6 @@ struct Before {
 }
 
 /// Whether it is this one (`None`: any) and there is a set that could be told anew.
-fn is_meant(config: &Config, handler: Option<&str>) -> bool {
+fn is_selected(config: &Config, handler: Option<&str>) -> bool {
     config.mode.publishes() && handler.is_none_or(|name| *config.name == *name)
 }

@@ -4,6 +4,7 @@ use crate::agent::{Agent, event_text};
 use crate::control::{TestPlan, TestResult};
 use crate::delivery::secrets::file;
 use crate::delivery::test_run::Wanted;
+use crate::delivery::{Config, Run};
 use crate::time::Instant;
 
 impl Agent {
@@ -33,23 +34,27 @@ impl Agent {
         }
         let config =
             self.delivery.configs().find(|config| config.name == run.handler).expect("test_run found it");
-        let secrets = file::set(&mut config.secrets.iter().map(|name| &**name));
-        let public_env = run.env.iter().filter(|(name, _)| !secrets.contains(&**name));
-        let plan = TestPlan {
-            input: TestResult {
-                handler: name.into(),
-                argv: run.argv.iter().map(ToString::to_string).collect(),
-                user: run.user.as_deref().map(str::to_owned),
-                env: public_env.map(|(name, value)| (name.to_string(), value.to_string())).collect(),
-                stdin: String::from_utf8_lossy(&run.stdin).into_owned(),
-                ..TestResult::default()
-            },
-            env_file: config.env_file.as_deref().map(str::to_owned),
-            timeout_ms: u64::try_from(config.timeout.as_millis()).unwrap_or(u64::MAX),
-            mode: config.mode,
-            place: config.place,
-        };
+        let plan = plan_without_secrets(config, &run);
         self.emit(event_text::test_started(now, name));
         Ok(plan)
+    }
+}
+
+fn plan_without_secrets(config: &Config, run: &Run) -> TestPlan {
+    let secrets = file::set(&mut config.secrets.iter().map(|name| &**name));
+    let public_env = run.env.iter().filter(|(name, _)| !secrets.contains(&**name));
+    TestPlan {
+        input: TestResult {
+            handler: config.name.to_string(),
+            argv: run.argv.iter().map(ToString::to_string).collect(),
+            user: run.user.as_deref().map(str::to_owned),
+            env: public_env.map(|(name, value)| (name.to_string(), value.to_string())).collect(),
+            stdin: String::from_utf8_lossy(&run.stdin).into_owned(),
+            ..TestResult::default()
+        },
+        env_file: config.env_file.as_deref().map(str::to_owned),
+        timeout_ms: u64::try_from(config.timeout.as_millis()).unwrap_or(u64::MAX),
+        mode: config.mode,
+        place: config.place,
     }
 }

@@ -3,8 +3,8 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
+use crate::agent::operator::problems::without_advice;
 use crate::agent::operator::requests::LINE_MAX;
-use crate::agent::operator::status::without_advice;
 use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};
@@ -45,7 +45,7 @@ impl Agent {
                 advice.for_each(|text| *text = without_advice(text));
             }
         }
-        self.reply(client, fitting(why));
+        self.reply(client, reply_within_limit(why));
     }
 
     fn why_app(
@@ -65,7 +65,7 @@ impl Agent {
     }
 
     /// What each handler that tells it told with success; not those that tell only of this node where `entry` is another's.
-    fn told_of<'a>(&'a self, app: &'a str, entry: &Address) -> Vec<(&'a str, Option<bool>)> {
+    fn published_by_handlers<'a>(&'a self, app: &'a str, entry: &Address) -> Vec<(&'a str, Option<bool>)> {
         let is_own = entry.node == self.identity.node;
         let jobs = self.delivery.jobs_of(app).filter(|(config, _)| is_own || config.place != Place::SelfOnly);
         let state = |(config, job): (&'a Config, &Job)| {
@@ -91,11 +91,13 @@ impl Agent {
             known.extend(new);
         }
         let why = |entry: &Address| {
-            let (publish, told) =
-                (publish.map(|set| contains(set, entry.addr)), self.told_of(&decision.name, entry));
-            let shown = same(told.iter().map(|(_, shown)| *shown));
+            let (publish, by_handler) = (
+                publish.map(|set| contains(set, entry.addr)),
+                self.published_by_handlers(&decision.name, entry),
+            );
+            let shown = same(by_handler.iter().map(|(_, shown)| *shown));
             let mut why = self.why_address(now, own, decision, entry, publish);
-            let late = told.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
+            let late = by_handler.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
             let late: Vec<&str> = late.map(|(name, _)| *name).collect();
             if !late.is_empty() {
                 why.push_str(&format!("; not yet applied by {}", late.join(", ")));
@@ -122,13 +124,6 @@ impl Agent {
             };
         };
         let state = self.why_state(now, own, decision, instance);
-        // What the states of the instances alone would come to.
-        let wanted = match instance.app {
-            AppState::Up if instance.member.is_running() => Some(true),
-            AppState::Unknown if instance.member.is_running() => None,
-            AppState::Up | AppState::Unknown if instance.member == State::Dead => None,
-            _ => Some(false),
-        };
         let is_others = || {
             let running = |there: &&Instance| there.node != entry.node && there.member.is_running();
             decision.instances.iter().filter(running).any(|there| there.addrs.contains(&entry.addr))
@@ -136,7 +131,7 @@ impl Agent {
         if let Some((_, reason)) = decision.overall.held.iter().find(|(held, _)| held.addr == entry.addr) {
             return format!("{state}: {reason}");
         }
-        match (wanted, publish) {
+        match (implied_by_state(instance), publish) {
             _ if !instance.member.is_running() && is_others() => {
                 format!("{state}; a running node now has this address, so its checks decide")
             }
@@ -161,8 +156,8 @@ impl Agent {
         if let Some(by) = &instance.withdrawn_by {
             return format!("in maintenance, set on {by}");
         }
-        let said = self.operator.overrides.of_own(&decision.name).filter(|_| is_own);
-        let by = said.map(|word| &*word.by).filter(|by| !by.is_empty());
+        let found = self.operator.overrides.of_own(&decision.name).filter(|_| is_own);
+        let by = found.map(|entry| &*entry.by).filter(|by| !by.is_empty());
         let by = by.map_or(String::new(), |by| format!(" by {by}"));
         let app = match instance.app {
             AppState::Maint => format!("in maintenance{by}"),
@@ -207,6 +202,16 @@ impl Agent {
     }
 }
 
+/// Whether the instance's state alone would publish it. `None` means that it stays as it is.
+fn implied_by_state(instance: &Instance) -> Option<bool> {
+    match instance.app {
+        AppState::Up if instance.member.is_running() => Some(true),
+        AppState::Unknown if instance.member.is_running() => None,
+        AppState::Up | AppState::Unknown if instance.member == State::Dead => None,
+        _ => Some(false),
+    }
+}
+
 /// What all of them say; `None`: there are none, or they do not agree.
 fn same(mut all: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     let first = all.next()??;
@@ -214,7 +219,7 @@ fn same(mut all: impl Iterator<Item = Option<bool>>) -> Option<bool> {
 }
 
 /// The reply, shortened if it is too long.
-fn fitting(mut why: Why) -> String {
+fn reply_within_limit(mut why: Why) -> String {
     let line = reply_line(&why);
     if line.len() <= LINE_MAX {
         return line;
@@ -271,8 +276,8 @@ mod tests {
         };
         let read = |line: &str| -> Why { serde_json::from_str(line).expect("a reply") };
         let small = Why { apps: vec![app(10)], ..Why::default() };
-        assert_eq!(read(&fitting(small.clone())), small);
-        let line = fitting(Why { apps: vec![app(4_000), app(4_000)], ..Why::default() });
+        assert_eq!(read(&reply_within_limit(small.clone())), small);
+        let line = reply_within_limit(Why { apps: vec![app(4_000), app(4_000)], ..Why::default() });
         assert!(line.len() <= LINE_MAX, "{}", line.len());
         let short = read(&line);
         assert!(short.short.is_some_and(|text| text.contains("at most 250 addresses")));

@@ -171,7 +171,7 @@ impl Cluster {
     }
 
     /// Runs of the `sync` handler.
-    pub fn told(&self) -> Vec<&Ran> {
+    pub fn sync_runs(&self) -> Vec<&Ran> {
         self.ran.iter().filter(|ran| ran.handler == "dns").collect()
     }
 

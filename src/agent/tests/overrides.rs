@@ -1,19 +1,19 @@
 //! What persons said: how long it holds, what it shows, and that it is kept.
 
 use super::*;
-use crate::agent::overrides::{Override, Overrides, Whose};
+use crate::agent::overrides::{Override, Overrides, Scope};
 use crate::agent::state::Saved;
 use crate::time::Date;
 
-fn word(node: Option<&str>, app: Option<&str>, state: AppState, for_secs: Option<u64>) -> Override {
+fn entry(node: Option<&str>, app: Option<&str>, state: AppState, for_secs: Option<u64>) -> Override {
     let until = for_secs.map(|time| (Instant::ZERO + secs(time), secs(time)));
     let [node, app] = [node, app].map(|name| name.map(Into::into));
     Override { node, app, state, until, at: 1_000, by: "anna".into(), reason: "disk".into() }
 }
 
-fn all(words: &[Override]) -> Overrides {
+fn all(entries: &[Override]) -> Overrides {
     let mut overrides = Overrides::default();
-    words.iter().for_each(|word| assert!(overrides.say(word.clone())));
+    entries.iter().for_each(|entry| assert!(overrides.insert(entry.clone())));
     overrides
 }
 
@@ -62,11 +62,11 @@ impl World {
 #[test]
 fn maintenance_goes_before_a_forced_state_and_leaves_it_behind() {
     let mut overrides = all(&[
-        word(None, Some("web"), AppState::Down, None),
-        word(None, None, AppState::Maint, Some(60)),
-        word(None, Some("db"), AppState::Up, Some(30)),
+        entry(None, Some("web"), AppState::Down, None),
+        entry(None, None, AppState::Maint, Some(60)),
+        entry(None, Some("db"), AppState::Up, Some(30)),
     ]);
-    let state = |overrides: &Overrides, app| overrides.of_own(app).map(|word| word.state);
+    let state = |overrides: &Overrides, app| overrides.of_own(app).map(|entry| entry.state);
     assert_eq!([state(&overrides, "web"), state(&overrides, "new")], [Some(AppState::Maint); 2]);
     assert_eq!(overrides.deadline(), Some(Instant::ZERO + secs(30)));
     assert_eq!(overrides.expire(Instant::ZERO + secs(29)), []);
@@ -79,33 +79,33 @@ fn maintenance_goes_before_a_forced_state_and_leaves_it_behind() {
 #[test]
 fn a_later_word_about_the_same_replaces_the_earlier_one() {
     let mut overrides = all(&[
-        word(None, Some("web"), AppState::Down, None),
-        word(None, Some("web"), AppState::Up, None),
-        word(None, Some("web"), AppState::Maint, Some(9)),
-        word(Some("par1"), Some("web"), AppState::Maint, None),
+        entry(None, Some("web"), AppState::Down, None),
+        entry(None, Some("web"), AppState::Up, None),
+        entry(None, Some("web"), AppState::Maint, Some(9)),
+        entry(Some("par1"), Some("web"), AppState::Maint, None),
     ]);
     assert_eq!(overrides.list().count(), 3);
-    assert_eq!(overrides.end_maint(Whose { node: None, app: Some("db") }, false), 0);
-    assert_eq!(overrides.end_maint(Whose { node: None, app: None }, false), 1);
-    assert_eq!(overrides.of_own("web").map(|word| word.state), Some(AppState::Up));
+    assert_eq!(overrides.end_maint(Scope { node: None, app: Some("db") }, false), 0);
+    assert_eq!(overrides.end_maint(Scope { node: None, app: None }, false), 1);
+    assert_eq!(overrides.of_own("web").map(|entry| entry.state), Some(AppState::Up));
     assert_eq!(overrides.tags(), [("m.par1".to_owned(), "web".to_owned())]);
 }
 
 #[test]
 fn a_word_that_is_taken_back_leaves_the_others() {
     let mut overrides = all(&[
-        word(None, None, AppState::Maint, None),
-        word(None, Some("db"), AppState::Maint, None),
-        word(Some("par1"), None, AppState::Maint, None),
+        entry(None, None, AppState::Maint, None),
+        entry(None, Some("db"), AppState::Maint, None),
+        entry(Some("par1"), None, AppState::Maint, None),
     ]);
-    assert_eq!(overrides.end_maint(Whose { node: None, app: None }, true), 1);
-    let state = |app| overrides.of_own(app).map(|word| word.state);
+    assert_eq!(overrides.end_maint(Scope { node: None, app: None }, true), 1);
+    let state = |app| overrides.of_own(app).map(|entry| entry.state);
     assert_eq!((state("web"), state("db"), overrides.list().count()), (None, Some(AppState::Maint), 2));
 }
 
 #[test]
 fn other_nodes_maintenance_is_a_tag_of_this_one() {
-    let at = |node, app| word(Some(node), app, AppState::Maint, None);
+    let at = |node, app| entry(Some(node), app, AppState::Maint, None);
     let overrides = all(&[at("par1", Some("web")), at("nyc1", None), at("par1", Some("db"))]);
     let tags = [("m.par1", "web,db"), ("m.nyc1", "*")].map(|(name, value)| (name.into(), value.into()));
     assert_eq!(overrides.tags(), tags);
@@ -116,37 +116,39 @@ fn other_nodes_maintenance_is_a_tag_of_this_one() {
 #[test]
 fn there_is_an_end_to_what_is_remembered() {
     let mut overrides = Overrides::default();
-    let said = (0..1_000)
-        .filter(|n| overrides.say(word(Some("par1"), Some(&format!("app{n}")), AppState::Maint, None)));
-    assert_eq!(said.count(), crate::limits::OVERRIDES_MAX);
+    let reply = (0..1_000)
+        .filter(|n| overrides.insert(entry(Some("par1"), Some(&format!("app{n}")), AppState::Maint, None)));
+    assert_eq!(reply.count(), crate::limits::OVERRIDES_MAX);
 }
 
 #[test]
 fn words_outlive_a_restart_and_no_clock_makes_them_longer() {
     let now = Instant::ZERO + secs(40);
-    let words =
-        [word(None, Some("web"), AppState::Down, Some(100)), word(Some("par1"), None, AppState::Maint, None)];
-    let saved = all(&words).saved(Date::new(now, secs(5_000)));
+    let entries = [
+        entry(None, Some("web"), AppState::Down, Some(100)),
+        entry(Some("par1"), None, AppState::Maint, None),
+    ];
+    let saved = all(&entries).saved(Date::new(now, secs(5_000)));
     let text = serde_json::to_string(&saved).unwrap();
     let left = |unix_now| {
         let restored = restored(unix_now, &text);
         let web = restored.of_own("web").cloned();
         assert_eq!(restored.tags(), [("m.par1".to_owned(), "*".to_owned())]);
-        web.map(|word| (word.until.unwrap().0.since(Instant::ZERO), word.at, word.by, word.reason))
+        web.map(|entry| (entry.until.unwrap().0.since(Instant::ZERO), entry.at, entry.by, entry.reason))
     };
-    let said = |time| Some((secs(time), 1_000, "anna".into(), "disk".into()));
-    assert_eq!(left(5_000), said(60));
-    assert_eq!(left(5_010), said(50));
+    let reply = |time| Some((secs(time), 1_000, "anna".into(), "disk".into()));
+    assert_eq!(left(5_000), reply(60));
+    assert_eq!(left(5_010), reply(50));
     assert_eq!(left(5_060), None, "over meanwhile");
-    assert_eq!(left(0), said(100), "a clock set back by years: as long as was said, not longer");
+    assert_eq!(left(0), reply(100), "a clock set back by years: as long as was said, not longer");
 }
 
 #[test]
 fn an_end_has_one_date() {
-    let words = all(&[word(None, Some("web"), AppState::Down, Some(100))]);
+    let entries = all(&[entry(None, Some("web"), AppState::Down, Some(100))]);
     let saved = |millis: u64| {
         let step = Duration::from_millis(millis);
-        words.saved(Date::new(Instant::ZERO + step, Duration::from_millis(1_800_000_000_700) + step))
+        entries.saved(Date::new(Instant::ZERO + step, Duration::from_millis(1_800_000_000_700) + step))
     };
     let differs = (0..3_000).step_by(7).find(|&millis| saved(millis) != saved(0));
     assert_eq!(differs, None);
@@ -157,7 +159,7 @@ fn nonsense_in_the_state_file_is_dropped() {
     let text = r#"{"words":[{"app":"web","state":"sideways"},{"state":"up"},{"node":"par1","app":"web","state":"up"},
         {"app":"web","state":"unknown"},{"app":"web","state":"down"}]}"#;
     let restored = restored(0, text);
-    let left: Vec<_> = restored.list().map(|word| (word.app.as_deref(), word.state)).collect();
+    let left: Vec<_> = restored.list().map(|entry| (entry.app.as_deref(), entry.state)).collect();
     assert_eq!(left, [(Some("web"), AppState::Down)]);
 }
 
@@ -172,10 +174,10 @@ fn maintenance_withdraws_at_once_ends_by_itself_and_names_who_said_it() {
     assert_eq!(tag(&mut world, "a.web").as_deref(), Some("maint"));
     world.run_for(secs(60));
     let status = world.status();
-    let said = &status.overrides[0];
-    assert_eq!((said.app.as_deref(), &*said.node, &*said.state), (None, "fra1", "maint"));
-    assert_eq!((&*said.by, &*said.reason), ("anna", "new disk"));
-    assert_eq!((said.for_secs, said.since, said.since_secs), (Some(540), 1_000_030, 60));
+    let reply = &status.overrides[0];
+    assert_eq!((reply.app.as_deref(), &*reply.node, &*reply.state), (None, "fra1", "maint"));
+    assert_eq!((&*reply.by, &*reply.reason), ("anna", "new disk"));
+    assert_eq!((reply.for_secs, reply.since, reply.since_secs), (Some(540), 1_000_030, 60));
     assert_eq!(status.code, 1);
     assert!(status.problems[0].contains("all apps at fra1: in maintenance for another 9m"), "{status:?}");
     world.done.clear();
@@ -238,13 +240,16 @@ fn who_ends_a_maintenance_is_told_what_still_holds() {
     world.run_for(secs(30));
     world.ok(r#"{"cmd":"maint","to":"on"}"#);
     world.ok(r#"{"cmd":"maint","to":"on","app":"web"}"#);
-    let said = world.ok(r#"{"cmd":"maint","to":"off","app":"web"}"#);
-    assert!(said.contains("has ended, but web at this node is in maintenance with the whole node"), "{said}");
-    let said = world.ok(r#"{"cmd":"maint","to":"off"}"#);
-    assert!(said.contains("no longer in maintenance"), "{said}");
+    let reply = world.ok(r#"{"cmd":"maint","to":"off","app":"web"}"#);
+    assert!(
+        reply.contains("has ended, but web at this node is in maintenance with the whole node"),
+        "{reply}"
+    );
+    let reply = world.ok(r#"{"cmd":"maint","to":"off"}"#);
+    assert!(reply.contains("no longer in maintenance"), "{reply}");
     world.with_peer();
-    let said = world.ok(r#"{"cmd":"maint","to":"on","node":"par1","app":"wbe"}"#);
-    assert!(said.contains("par1 has no app wbe"), "{said}");
+    let reply = world.ok(r#"{"cmd":"maint","to":"on","node":"par1","app":"wbe"}"#);
+    assert!(reply.contains("par1 has no app wbe"), "{reply}");
 }
 
 #[test]
@@ -262,22 +267,22 @@ fn a_person_is_told_when_it_is_written_or_that_it_is_not() {
     assert!(written.unwrap().contains("anna"));
     world.agent.handle_persisted(world.now, Err("No space left on device".into()));
     world.drain();
-    let told = |world: &World| {
+    let reported = |world: &World| {
         let lines = world.done.iter().filter(|action| {
             matches!(action, Action::Reply { line, last: true, .. }
             if line.contains("lost at the next restart") && line.contains("No space left"))
         });
         lines.count()
     };
-    assert_eq!(told(&world), 1);
+    assert_eq!(reported(&world), 1);
     world.agent.handle_persisted(world.now, Err("No space left on device".into()));
     world.drain();
-    assert_eq!(told(&world), 1, "once");
+    assert_eq!(reported(&world), 1, "once");
 }
 
 #[test]
 fn what_was_said_holds_after_a_restart() {
-    let saved = all(&[word(None, Some("web"), AppState::Down, Some(100))])
+    let saved = all(&[entry(None, Some("web"), AppState::Down, Some(100))])
         .saved(Date::new(Instant::ZERO, secs(1_000)));
     let saved = Saved { overrides: saved, node: "fra1".into(), ..Saved::default() };
     let agent =
@@ -291,21 +296,21 @@ fn what_was_said_holds_after_a_restart() {
 
 #[test]
 fn what_was_said_of_an_app_that_is_gone_is_dropped_and_logged() {
-    let words = all(&[
-        word(None, Some("web"), AppState::Down, None),
-        word(None, Some("old"), AppState::Down, None),
-        word(None, Some("old"), AppState::Maint, None),
-        word(None, None, AppState::Maint, Some(10)),
-        word(Some("par1"), Some("old"), AppState::Maint, None),
+    let entries = all(&[
+        entry(None, Some("web"), AppState::Down, None),
+        entry(None, Some("old"), AppState::Down, None),
+        entry(None, Some("old"), AppState::Maint, None),
+        entry(None, None, AppState::Maint, Some(10)),
+        entry(Some("par1"), Some("old"), AppState::Maint, None),
     ]);
-    let saved = words.saved(Date::new(Instant::ZERO, secs(1_000)));
+    let saved = entries.saved(Date::new(Instant::ZERO, secs(1_000)));
     let saved = Saved { overrides: saved, node: "fra1".into(), ..Saved::default() };
     let agent =
         Agent::with_state(config(Vec::new()), Seed::from_u64(7), Instant::ZERO, secs(1_000), Some(saved));
     let mut world = World::of(agent);
     assert_eq!(world.logged("does not serve the app any more"), 2);
     let status = world.status();
-    let left: Vec<_> = status.overrides.iter().map(|word| (word.app.as_deref(), &*word.node)).collect();
+    let left: Vec<_> = status.overrides.iter().map(|entry| (entry.app.as_deref(), &*entry.node)).collect();
     assert_eq!(left, [(Some("web"), "fra1"), (None, "fra1"), (Some("old"), "par1")]);
 }
 
@@ -327,11 +332,11 @@ fn the_kernel_s_word_goes_with_the_client_s() {
 #[test]
 fn words_that_do_not_fit_any_more_never_take_the_apps_out_of_the_tags() {
     let node = |n: usize| format!("{n}{}", "x".repeat(60));
-    let words: Vec<Override> =
-        (0..9).map(|n| word(Some(&node(n)), None, AppState::Maint, Some(3_600))).collect();
+    let entries: Vec<Override> =
+        (0..9).map(|n| entry(Some(&node(n)), None, AppState::Maint, Some(3_600))).collect();
     let saved = Saved {
         node: "fra1".into(),
-        overrides: all(&words).saved(Date::new(Instant::ZERO, secs(1_000))),
+        overrides: all(&entries).saved(Date::new(Instant::ZERO, secs(1_000))),
         ..Saved::default()
     };
     let unix = secs(1_000);
@@ -344,6 +349,6 @@ fn words_that_do_not_fit_any_more_never_take_the_apps_out_of_the_tags() {
     let shown = |world: &mut World, n| tag(world, &format!("m.{}", node(n))).is_some();
     assert!(shown(&mut world, 0) && !shown(&mut world, 8), "the latest goes first");
     let problems = world.status().problems;
-    let told = problems.iter().find(|text| text.contains("maintenance of")).expect("a problem");
-    assert!(told.contains(&node(8)) && !told.contains(&node(0)), "{told}");
+    let reported = problems.iter().find(|text| text.contains("maintenance of")).expect("a problem");
+    assert!(reported.contains(&node(8)) && !reported.contains(&node(0)), "{reported}");
 }

@@ -246,13 +246,13 @@ fn keys_of_the_configuration_itself_are_not_written() {
     assert_eq!(world.logged("event=keys-refused"), 1);
     // It is told as long as it is so.
     world.run_for(secs(3_600));
-    let told = |world: &mut World| {
+    let reported = |world: &mut World| {
         let problems = world.status().problems;
         problems.iter().any(|problem| problem.contains("into \"keys\" of the configuration"))
     };
-    assert!(told(&mut world));
+    assert!(reported(&mut world));
     world.reload(reload(keys(&[OLD, NEW]), None));
-    assert!(!told(&mut world));
+    assert!(!reported(&mut world));
 }
 
 fn app(name: &str, target: Target) -> AppConfig {

@@ -62,14 +62,14 @@ fn it_is_written_at_the_start_then_when_something_changed_and_not_too_often() {
 /// An outage that began while picored did not run is one all the same, and the others call it news, too.
 #[test]
 fn what_became_of_an_app_during_a_restart_is_told() {
-    for (passes, told) in [(true, 0), (false, 1)] {
+    for (passes, reported) in [(true, 0), (false, 1)] {
         let mail = || delivery::Config { events: vec![EventKind::AppDown], ..mail() };
         let mut world = stored(vec![mail()], None);
         world.run_for(secs(60));
         let mut world = stored(vec![mail()], Some(world.last_saved()));
         world.attempts_hang = !passes;
         world.run_for(secs(120));
-        assert_eq!(world.runs(), told);
+        assert_eq!(world.runs(), reported);
     }
 }
 
@@ -162,8 +162,9 @@ fn a_restart_waits_for_the_run_answers_and_stores_before_it_begins() {
     let restart = world.place(is_restart);
     // Not its last line: the connection closes with the process.
     let is_end = |line: &str| line.contains(r#":"restarts"}"#);
-    let told = |action: &Action| matches!(action, Action::Reply { line, last: false, .. } if is_end(line));
-    assert!(world.place(told) < restart);
+    let reported =
+        |action: &Action| matches!(action, Action::Reply { line, last: false, .. } if is_end(line));
+    assert!(world.place(reported) < restart);
     assert_eq!(restart + 1, world.done.len(), "nothing comes after it: {:?}", world.done);
     let mut again = stored(vec![mail()], None);
     again.agent.restart(again.now).unwrap();
@@ -202,8 +203,8 @@ fn who_ends_already_does_not_restart_and_says_so() {
         let mut world = with_run();
         world.ask(end);
         let refused = world.ask(restart);
-        let said = format!(r#"{{"error":"cannot restart: picored is already {what}"#);
-        assert!(refused.len() == 1 && refused[0].starts_with(&said), "{refused:?}");
+        let reply = format!(r#"{{"error":"cannot restart: picored is already {what}"#);
+        assert!(refused.len() == 1 && refused[0].starts_with(&reply), "{refused:?}");
     }
     let mut world = with_run();
     for _ in 0..2 {
@@ -248,11 +249,11 @@ fn a_date_that_jumps_is_taken_up_in_the_file() {
 
 #[test]
 fn what_cannot_be_read_is_told_in_words() {
-    let said = |text: &str| Saved::parse(text).expect_err(text);
-    assert_eq!(said(""), "it is empty");
-    assert_eq!(said("\0\0"), "it is empty");
-    assert!(said("{\"v\": 1, \"no").starts_with("it is damaged: "));
-    assert!(said("{\"v\": 3}").starts_with("it has format 3, but this picored"));
+    let reply = |text: &str| Saved::parse(text).expect_err(text);
+    assert_eq!(reply(""), "it is empty");
+    assert_eq!(reply("\0\0"), "it is empty");
+    assert!(reply("{\"v\": 1, \"no").starts_with("it is damaged: "));
+    assert!(reply("{\"v\": 3}").starts_with("it has format 3, but this picored"));
     assert!(
         Saved::parse("{\"v\": 1, \"node\": \"a\", \"later\": {}}").is_ok(),
         "parts may be missing or new"

@@ -4,8 +4,6 @@ use super::*;
 use crate::wire::crypt::Key;
 use crate::wire::stream::{encode_records, seal};
 
-const REQUEST_MAX: usize = 64 * 1024;
-
 /// Two joined nodes with a label and a key.
 fn pair() -> Net {
     let mut net = Net::new(&[]);
@@ -22,12 +20,12 @@ fn pair() -> Net {
 }
 
 /// Sends a request from a. Returns the stream on which b received it, if it did.
-fn ask(net: &mut Net, node: &str, sent: &[u8]) -> Option<StreamId> {
+fn ask(net: &mut Net, node: &str) -> Option<StreamId> {
     net.log.clear();
-    net.nodes[0].request_records(net.now, node, sent);
+    net.nodes[0].request_records(net.now, node);
     net.settle();
     net.log.iter().find_map(|entry| match entry {
-        (1, Event::RecordsRequested { id, request }) if **request == *sent => Some(*id),
+        (1, Event::RecordsRequested { id }) => Some(*id),
         _ => None,
     })
 }
@@ -48,8 +46,8 @@ fn results(net: &Net) -> Vec<(&str, Option<&[u8]>)> {
 #[test]
 fn a_request_is_answered_once_and_its_stream_is_closed() {
     let mut net = pair();
-    for (request, reply) in [(vec![], vec![]), (vec![1; REQUEST_MAX], vec![2; limits::STREAM_MAX - 100])] {
-        let id = ask(&mut net, "b", &request).expect("it arrives");
+    for reply in [vec![], vec![2; limits::STREAM_MAX - 100]] {
+        let id = ask(&mut net, "b").expect("it arrives");
         answer(&mut net, id, &reply);
         assert!(net.nodes.iter().all(|node| node.streams.deadlines().count() == 0));
         answer(&mut net, id, b"again");
@@ -61,13 +59,10 @@ fn a_request_is_answered_once_and_its_stream_is_closed() {
 #[test]
 fn a_request_that_cannot_be_sent_fails_at_once() {
     let mut net = pair();
-    assert_eq!(ask(&mut net, "unknown", b"?"), None);
+    assert_eq!(ask(&mut net, "unknown"), None);
     assert_eq!(results(&net), [("unknown", None)]);
-    let opened = net.nodes[0].counters().streams_out;
-    ask(&mut net, "b", &vec![1; REQUEST_MAX + 1]);
-    assert_eq!((results(&net), net.nodes[0].counters().streams_out), (vec![("b", None)], opened));
     net.no_streams.push((0, 1));
-    ask(&mut net, "b", b"?");
+    ask(&mut net, "b");
     assert_eq!(results(&net), [("b", None)]);
 }
 
@@ -75,7 +70,7 @@ fn a_request_that_cannot_be_sent_fails_at_once() {
 fn requests_beyond_the_stream_limit_each_get_a_result() {
     let mut net = pair();
     for _ in 0..=limits::STREAMS_MAX {
-        net.nodes[0].request_records(net.now, "b", b"?");
+        net.nodes[0].request_records(net.now, "b");
     }
     net.run(15 * SECOND);
     assert_eq!(results(&net), [("b", None); limits::STREAMS_MAX + 1]);
@@ -84,7 +79,7 @@ fn requests_beyond_the_stream_limit_each_get_a_result() {
 #[test]
 fn an_unanswered_request_fails_after_three_seconds() {
     let mut net = pair();
-    let id = ask(&mut net, "b", b"?").expect("it arrives");
+    let id = ask(&mut net, "b").expect("it arrives");
     net.run(Duration::from_millis(2_999));
     assert_eq!(results(&net), []);
     net.run(Duration::from_millis(1));
@@ -97,25 +92,25 @@ fn an_oversized_answer_fails_the_request() {
     let mut net = pair();
     // The requester refuses the first, which is too long only with its header. The second is never sent.
     for len in [limits::STREAM_MAX, limits::STREAM_MAX + 1] {
-        let id = ask(&mut net, "b", b"?").expect("it arrives");
+        let id = ask(&mut net, "b").expect("it arrives");
         answer(&mut net, id, &vec![2; len]);
         assert!(results(&net) == [("b", None)]);
     }
 }
 
 #[test]
-fn oversized_and_unencrypted_requests_are_not_served() {
+fn a_request_must_be_encrypted_and_its_payload_is_ignored() {
     let mut net = pair();
     let sealed = (*net.nodes[0].envelope).clone();
     let plain = Envelope { keys: KeyRing::default(), ..sealed.clone() };
-    for (envelope, len, error) in
-        [(sealed, REQUEST_MAX + 1, wire::Error::TooLong), (plain, 1, wire::Error::NotAuthentic)]
-    {
+    for (envelope, is_served) in [(sealed, true), (plain, false)] {
         let mut request = Vec::new();
-        encode_records(&vec![1; len], &mut request);
+        encode_records(b"ignored", &mut request);
         let b = &mut net.nodes[1];
         let id = b.accept_stream(net.now, addr(1)).expect("a free stream");
         b.handle_stream(net.now, id, StreamEvent::Data(&seal(&envelope, true, [0; 12], &request)));
-        assert_eq!((b.poll_event(), b.stream_peer(id), b.counters().bad[error.kind()]), (None, None, 1));
+        assert_eq!(b.poll_event(), is_served.then_some(Event::RecordsRequested { id }));
+        assert_eq!(b.stream_peer(id).is_some(), is_served);
+        assert_eq!(b.counters().bad[wire::Error::NotAuthentic.kind()], u64::from(!is_served));
     }
 }

@@ -1,9 +1,9 @@
 //! The gates of one node: what it reads, what it remembers, what it cannot know.
 
 use super::cluster::dns;
+use super::pings::{hear, with_member, with_members};
 use super::reload::reload;
 use super::state::stored;
-use super::tries::{hear, with_member, with_members};
 use super::*;
 use crate::safety::Verify;
 use crate::wire::{Claim, Message};
@@ -57,7 +57,7 @@ impl World {
         }
     }
 
-    fn tries_at(&self, to: &str) -> Vec<AttemptId> {
+    fn probes_at(&self, to: &str) -> Vec<AttemptId> {
         let tried = |action: &Action| match action {
             Action::Attempt { id, target } if target.to_string() == format!("tcp {to}") => Some(*id),
             _ => None,
@@ -75,7 +75,7 @@ fn a_name_in_join_that_was_never_reached_is_tried_at_its_hosts() {
     world.run_for(secs(120));
     // Attempts pass here: it serves.
     assert!(world.resolve(&[[203, 0, 113, 7].into(), [203, 0, 113, 8].into()]) > 0);
-    assert_eq!((world.tries_at("203.0.113.7:443").len(), world.tries_at("203.0.113.8:443").len()), (1, 1));
+    assert_eq!((world.probes_at("203.0.113.7:443").len(), world.probes_at("203.0.113.8:443").len()), (1, 1));
     assert!(world.waiting().contains("par1.example.net:7946 still serves"), "{}", world.waiting());
     // From now on nobody is there.
     world.attempts_hang = true;

@@ -70,15 +70,15 @@ fn pings_of_all_run_a_few_at_once_and_each_is_told_when_it_is_done() {
     world.run_for(PING_TIME_MAX);
     assert_eq!((lines(&world, 7).0.len(), lines(&world, 7).1), (1 + TRIES_MAX, false));
     world.run_for(2 * PING_TIME_MAX);
-    let (told, over) = lines(&world, 7);
-    assert_eq!((told.len(), over), (11, true));
-    let told: Vec<Pinged> = told[1..].iter().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let mut names: Vec<_> = told.iter().map(|pinged| pinged.node.clone()).collect();
+    let (replies, over) = lines(&world, 7);
+    assert_eq!((replies.len(), over), (11, true));
+    let replies: Vec<Pinged> = replies[1..].iter().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let mut names: Vec<_> = replies.iter().map(|pinged| pinged.node.clone()).collect();
     names.sort();
     assert_eq!(names, (0..10).map(|n| format!("n{n:03}")).collect::<Vec<_>>());
-    let why = told[0].problem.as_deref().unwrap_or_default();
+    let why = replies[0].problem.as_deref().unwrap_or_default();
     assert!(why.contains("n000 does not answer at all") && why.contains("port 7946"), "{why}");
-    assert_eq!((told[0].udp_ms, told[0].udp_why.as_deref()), (None, Some("no answer")));
+    assert_eq!((replies[0].udp_ms, replies[0].udp_why.as_deref()), (None, Some("no answer")));
 }
 
 /// Goal: joins that nobody answers do not keep pings from being answered, nor pings joins.
@@ -118,12 +118,12 @@ fn joins_end_with_the_leaving_and_the_stop() {
         ask_as(&mut world, 7, r#"{"cmd":"join","targets":["192.0.2.9:7946","192.0.2.8:7946"]}"#);
         ask_as(&mut world, 8, PING_ALL);
         ask_as(&mut world, 9, &format!(r#"{{"cmd":"{command}"}}"#));
-        let (told, over) = lines(&world, 7);
+        let (replies, over) = lines(&world, 7);
         assert!(
-            over && told[1].contains(&format!("this node is {shutdown} and cannot join others")),
-            "{told:?}"
+            over && replies[1].contains(&format!("this node is {shutdown} and cannot join others")),
+            "{replies:?}"
         );
-        assert_eq!(told.len(), 2);
+        assert_eq!(replies.len(), 2);
         world.run_for(PING_TIME_MAX);
         assert_eq!((lines(&world, 8).0.len(), lines(&world, 8).1), (2, true));
     }
@@ -160,10 +160,10 @@ fn nobody_waits_longer_than_the_time_for_all() {
     with_members(&mut world, 300);
     ask_as(&mut world, 1, PING_ALL);
     world.run_for(TRYING_TIME_MAX);
-    let (told, over) = lines(&world, 1);
-    assert!(over && told.len() > 100, "{}", told.len());
-    let left = 300 - (told.len() - 2);
-    assert!(told[told.len() - 1].contains(&format!("{left} not finished")), "{:?}", told.last());
+    let (replies, over) = lines(&world, 1);
+    assert!(over && replies.len() > 100, "{}", replies.len());
+    let left = 300 - (replies.len() - 2);
+    assert!(replies[replies.len() - 1].contains(&format!("{left} not finished")), "{:?}", replies.last());
     assert!(world.agent.membership.may_try());
 }
 
@@ -188,11 +188,12 @@ fn a_join_is_answered_for_each_target() {
         r#"{"cmd":"join","targets":["192.0.2.9:7946","par1.example.net:7947","192.0.2.1:7946"]}"#,
     );
     world.run_for(JOIN_TIME_MAX);
-    let (told, over) = lines(&world, 1);
+    let (replies, over) = lines(&world, 1);
     assert!(over);
-    let mut told: Vec<Joined> = told[1..].iter().map(|line| serde_json::from_str(line).unwrap()).collect();
-    told.sort_by(|a, b| a.target.cmp(&b.target));
-    let shown: Vec<_> = told.iter().map(|tried| (tried.target.as_str(), tried.why.as_deref())).collect();
+    let mut replies: Vec<Joined> =
+        replies[1..].iter().map(|line| serde_json::from_str(line).unwrap()).collect();
+    replies.sort_by(|a, b| a.target.cmp(&b.target));
+    let shown: Vec<_> = replies.iter().map(|tried| (tried.target.as_str(), tried.why.as_deref())).collect();
     let late = Some("no answer in time");
     assert_eq!(
         shown,

@@ -175,8 +175,8 @@ fn who_was_never_seen_is_named_by_a_dry_sync_and_by_why() {
     assert_eq!(waits, unseen);
     let dry = synced(&mut world, r#"{"cmd":"sync","dry_run":true}"#).jobs.remove(0);
     assert_eq!((dry.here, dry.text), (true, format!("would run here despite this: {unseen}")));
-    let verdict = delivery::Unseen::CheckResult { node: "n2".into() }.to_string();
-    assert!(verdict.contains("`picored sync` to go ahead without it"), "{verdict}");
+    let decision = delivery::Unseen::CheckResult { node: "n2".into() }.to_string();
+    assert!(decision.contains("`picored sync` to go ahead without it"), "{decision}");
     assert_eq!(synced(&mut world, r#"{"cmd":"sync"}"#).jobs.remove(0).add, ["192.0.2.1"]);
     assert_eq!(world.runs(), 1);
 }
@@ -187,19 +187,19 @@ fn who_is_withdrawn_by_a_person_is_not_asked_whether_it_serves() {
     let mut cluster = Cluster::settled(2, |_, _| {});
     cluster.node(2).runs = false;
     cluster.run_for(secs(300));
-    assert!(cluster.told().is_empty() && cluster.waiting(1).contains("n2"), "{}", cluster.waiting(1));
-    let said = cluster.ask(1, r#"{"cmd":"maint","to":"on","node":"n2"}"#);
-    assert!(said.contains("in maintenance"), "{said}");
+    assert!(cluster.sync_runs().is_empty() && cluster.waiting(1).contains("n2"), "{}", cluster.waiting(1));
+    let reply = cluster.ask(1, r#"{"cmd":"maint","to":"on","node":"n2"}"#);
+    assert!(reply.contains("in maintenance"), "{reply}");
     cluster.run_for(secs(60));
-    assert_eq!(cluster.told().last().map(|ran| &ran.publish), Some(&cluster.addrs(&[1])));
+    assert_eq!(cluster.sync_runs().last().map(|ran| &ran.publish), Some(&cluster.addrs(&[1])));
 }
 
 /// The only one that can run the handler leaves.
 #[test]
 fn who_leaves_and_is_still_published_says_so() {
     let mut cluster = Cluster::settled(2, |node, config| config.handlers.retain(|_| node == 1));
-    let said = cluster.ask(1, r#"{"cmd":"leave"}"#);
-    assert!(!said.contains("error"), "{said}");
+    let reply = cluster.ask(1, r#"{"cmd":"leave"}"#);
+    assert!(!reply.contains("error"), "{reply}");
     cluster.run_for(secs(120));
     assert_eq!(cluster.log(1, "still published"), 1);
 

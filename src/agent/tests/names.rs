@@ -1,6 +1,6 @@
 //! Whose name and whose address it is.
 
-use super::super::*;
+use super::*;
 use crate::membership::Target as Place;
 use crate::wire::{Alive, Message, serf};
 
@@ -80,7 +80,7 @@ fn a_node_says_that_its_private_address_is_meant() {
 /// Method: looked at before the handler has ever run, when nobody knows what DNS has.
 #[test]
 fn a_private_address_is_not_in_the_first_set_either() {
-    let mut config = config(vec![super::super::cluster::dns()]);
+    let mut config = config(vec![cluster::dns()]);
     config.membership.advertise = "192.0.2.1:7946".parse().unwrap();
     let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
     world.run_for(secs(12));
@@ -116,8 +116,8 @@ fn two_members_whose_names_a_person_takes_for_one_are_told() {
         let mut world = fra1("192.0.2.1", &[]);
         meet(&mut world, "par1", [192, 0, 2, 2], None);
         meet(&mut world, other, [192, 0, 2, 3], None);
-        let told = |text: &str| text.contains("count as two members") && text.contains(other);
-        assert_eq!(world.status().problems.iter().any(|text| told(text)), is_told, "{other}");
+        let reported = |text: &str| text.contains("count as two members") && text.contains(other);
+        assert_eq!(world.status().problems.iter().any(|text| reported(text)), is_told, "{other}");
     }
 }
 

@@ -1,8 +1,9 @@
 //! The first run of a handler, where not all servers have picored yet (`interfaces`, 4.5, rule 7).
 
 use super::cluster::{Cluster, config_of, dns};
-use super::gates::sets;
+use super::safety_rules::sets;
 use super::*;
+use crate::wire::{Alive, Message, serf};
 
 fn balancer(_: usize, config: &mut Config) {
     config.handlers.push(delivery::Config { name: "lb".into(), place: Place::All, ..dns() });
@@ -48,6 +49,26 @@ fn a_server_that_is_never_seen_keeps_no_load_balancer_waiting_for_ever() {
     cluster.run_for(secs(540));
     assert_eq!(cluster.ran.len(), 0, "{:?}", cluster.ran);
     cluster.run_for(secs(120));
-    let told: Vec<&str> = cluster.ran.iter().map(|ran| &*ran.publish).collect();
-    assert_eq!(told, [&*cluster.addrs(&[1, 2]); 2]);
+    let sync_runs: Vec<&str> = cluster.ran.iter().map(|ran| &*ran.publish).collect();
+    assert_eq!(sync_runs, [&*cluster.addrs(&[1, 2]); 2]);
+}
+
+#[test]
+fn nothing_is_desired_while_nothing_is_published_and_a_running_instance_has_no_check_result() {
+    let mut world = World::new(vec![dns()]);
+    let meta = serf::encode_tags([("cluster", "tny"), ("a.web", "unknown")].into_iter());
+    let (addr, vsn) = (&[192, 0, 2, 2], &[1, 5, 2, 2, 5, 5]);
+    // par1 answers no pings, so it refutes every second to stay alive.
+    for incarnation in 1..60 {
+        let alive = Alive { node: "par1", addr, port: 7946, incarnation, meta: &meta, vsn };
+        pings::hear(&mut world, &Message::Alive(alive));
+        world.run_for(secs(1));
+    }
+    assert_eq!(world.runs(), 0);
+    let web = world.status().apps.remove(0);
+    assert_eq!((&*web.state, web.publish), ("up", None));
+    assert_eq!(web.guard, Some(safety::Reason::NoFirstResult { node: "par1".into() }.to_string()));
+
+    pings::hear_again(&mut world, "par1", 2, 60);
+    assert_eq!(world.status().apps[0].publish, Some(vec!["192.0.2.1".into(), "192.0.2.2".into()]));
 }

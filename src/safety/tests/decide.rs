@@ -15,7 +15,7 @@ fn up(node: u8) -> Instance {
     instance(node, State::Alive, AppState::Up)
 }
 
-fn verdict(instances: &[Instance], published: &[u8], policy: &AppPolicy, tried: Probe) -> Decision {
+fn decision(instances: &[Instance], published: &[u8], policy: &AppPolicy, tried: Probe) -> Decision {
     crate::safety::decide::decide(&case(instances, Some(&set(published)), policy, &|_| tried))
 }
 
@@ -35,12 +35,16 @@ fn a_failed_node_stays_as_it_is_until_it_was_tried_and_does_not_serve() {
         (Maint, 99, Probe::Answered, None),
     ] {
         let instances = [up(1), failed(2, since, app)];
-        let found = verdict(&instances, &[1, 2], &keep_one(), tried);
+        let found = decision(&instances, &[1, 2], &keep_one(), tried);
         let wanted = if held.is_some() { set(&[1, 2]) } else { set(&[1]) };
         assert_eq!(found.desired, Some(wanted), "{app:?} {since} {tried:?}");
         assert_eq!(found.held.into_iter().map(|held| held.1).next(), held);
-        let not_in_p = verdict(&instances, &[1], &keep_one(), tried);
-        assert_eq!((not_in_p.desired, not_in_p.held), (Some(set(&[1])), vec![]), "{app:?} {tried:?}");
+        let if_unpublished = decision(&instances, &[1], &keep_one(), tried);
+        assert_eq!(
+            (if_unpublished.desired, if_unpublished.held),
+            (Some(set(&[1])), vec![]),
+            "{app:?} {tried:?}"
+        );
     }
 }
 
@@ -48,30 +52,30 @@ fn a_failed_node_stays_as_it_is_until_it_was_tried_and_does_not_serve() {
 fn who_was_withdrawn_by_another_node_is_out_without_a_try() {
     for member in [State::Alive, State::Dead] {
         let withdrawn = Instance { withdrawn_by: Some("n1".into()), ..instance(2, member, AppState::Up) };
-        let found = verdict(&[up(1), withdrawn], &[1, 2], &keep_one(), Probe::Answered);
+        let found = decision(&[up(1), withdrawn], &[1, 2], &keep_one(), Probe::Answered);
         assert_eq!(found.desired, Some(set(&[1])), "{member:?}");
     }
 }
 
 #[test]
 fn what_still_serves_is_told_to_the_handler_and_a_hold_ends_by_itself() {
-    let serving = verdict(&[up(1), failed(2, 0, AppState::Up)], &[1, 2], &keep_one(), Probe::Answered);
+    let serving = decision(&[up(1), failed(2, 0, AppState::Up)], &[1, 2], &keep_one(), Probe::Answered);
     assert_eq!((serving.guard(), serving.until), ("verify", None));
-    let just = verdict(&[up(1), failed(2, 98, AppState::Up)], &[1, 2], &keep_one(), Probe::Failed);
+    let just = decision(&[up(1), failed(2, 98, AppState::Up)], &[1, 2], &keep_one(), Probe::Failed);
     assert_eq!((just.guard(), just.until), ("", Some(at(103))));
 }
 
 #[test]
 fn a_member_back_from_failed_is_added_after_hold_up_and_never_taken_away_by_it() {
     let policy = AppPolicy { hold_up: Duration::from_secs(15), ..keep_one() };
-    for (returned, in_p, shown) in
+    for (returned, if_published, shown) in
         [(90, false, false), (90, true, true), (85, false, true), (86, false, false)]
     {
         let back = Instance { returned: Some(at(returned)), ..up(2) };
-        let published: &[u8] = if in_p { &[1, 2] } else { &[1] };
-        let found = verdict(&[up(1), back], published, &policy, Probe::Failed);
+        let published: &[u8] = if if_published { &[1, 2] } else { &[1] };
+        let found = decision(&[up(1), back], published, &policy, Probe::Failed);
         let wanted = if shown { set(&[1, 2]) } else { set(&[1]) };
-        assert_eq!(found.desired, Some(wanted), "back at {returned}, in P {in_p}");
+        assert_eq!(found.desired, Some(wanted), "back at {returned}, in P {if_published}");
         assert_eq!(found.until, (!shown).then(|| at(returned + 15)));
     }
 }
@@ -89,10 +93,10 @@ fn who_does_not_know_what_is_published_holds_nobody_who_is_back() {
 fn failed_ones_that_answer_count_for_min_up_and_others_do_not() {
     let policy = policy(MinUp::Count(2), AllDown::Keep);
     let instances = [up(1), failed(2, 0, AppState::Up), instance(3, State::Alive, AppState::Down)];
-    let enough = verdict(&instances, &[1, 2, 3], &policy, Probe::Answered);
+    let enough = decision(&instances, &[1, 2, 3], &policy, Probe::Answered);
     assert_eq!(enough.desired, Some(set(&[1, 2])), "two serve: the one that is down goes");
     for tried in [Probe::Pending, Probe::Failed] {
-        let few = verdict(&instances, &[1, 2, 3], &policy, tried);
+        let few = decision(&instances, &[1, 2, 3], &policy, tried);
         assert_eq!((few.guard(), few.desired), ("keep-last", Some(set(&[1, 2, 3]))), "{tried:?}");
     }
 }
@@ -104,41 +108,41 @@ fn below_min_up_keep_keeps_what_left_or_is_down_too() {
         instance(2, State::Left, AppState::Up),
         instance(3, State::Alive, AppState::Maint),
     ];
-    let found = verdict(&instances, &[1, 2, 3], &keep_one(), Probe::Failed);
+    let found = decision(&instances, &[1, 2, 3], &keep_one(), Probe::Failed);
     assert_eq!(found.desired, Some(set(&[1, 2, 3])));
-    let found = verdict(&[&instances[..], &[up(5)]].concat(), &[1, 2, 3], &keep_one(), Probe::Failed);
+    let found = decision(&[&instances[..], &[up(5)]].concat(), &[1, 2, 3], &keep_one(), Probe::Failed);
     assert_eq!(found.desired, Some(set(&[5])), "one is good: what the table wants gone goes");
 }
 
 #[test]
 fn what_is_still_tried_or_just_failed_is_waited_for_before_empty_is_told() {
     let policy = policy(MinUp::Count(1), AllDown::Empty);
-    let told = |since, tried| {
+    let decided = |since, tried| {
         let instances = [instance(1, State::Alive, AppState::Down), failed(2, since, AppState::Up)];
-        verdict(&instances, &[1, 2], &policy, tried).desired
+        decision(&instances, &[1, 2], &policy, tried).desired
     };
-    assert_eq!(told(0, Probe::Pending), Some(set(&[1, 2])));
-    assert_eq!(told(98, Probe::Failed), Some(set(&[1, 2])));
-    assert_eq!(told(0, Probe::Failed), Some(set(&[])));
-    assert_eq!(told(0, Probe::Answered), Some(set(&[2])), "one serves");
+    assert_eq!(decided(0, Probe::Pending), Some(set(&[1, 2])));
+    assert_eq!(decided(98, Probe::Failed), Some(set(&[1, 2])));
+    assert_eq!(decided(0, Probe::Failed), Some(set(&[])));
+    assert_eq!(decided(0, Probe::Answered), Some(set(&[2])), "one serves");
 }
 
 #[test]
 fn a_person_s_word_lets_the_table_decide_though_one_has_no_verdict() {
     let policy = keep_one();
-    let told = |instances: &[Instance]| {
+    let decided = |instances: &[Instance]| {
         let case = case(instances, None, &policy, &|_| Probe::Failed);
         crate::safety::decide::decide(&case).desired
     };
     let silent = instance(2, State::Alive, AppState::Unknown);
-    assert_eq!(told(&[up(1), silent.clone()]), Some(set(&[1])));
-    assert_eq!(told(&[silent]), None, "nobody is up, and nothing is known that could be kept");
+    assert_eq!(decided(&[up(1), silent.clone()]), Some(set(&[1])));
+    assert_eq!(decided(&[silent]), None, "nobody is up, and nothing is known that could be kept");
 }
 
 #[test]
 fn an_old_address_of_a_member_that_moved_goes() {
     let moved = Instance { addrs: vec![ip(7)], ..up(2) };
-    let found = verdict(&[up(1), moved], &[1, 2], &keep_one(), Probe::Failed);
+    let found = decision(&[up(1), moved], &[1, 2], &keep_one(), Probe::Failed);
     let addrs: Vec<IpAddr> = found.desired.expect("a set").iter().map(|a| a.addr).collect();
     assert_eq!(addrs, [ip(1), ip(7)]);
 }
@@ -211,9 +215,9 @@ fn many_small_removals_add_up() {
 fn any_instance(node: u8) -> impl Strategy<Value = (Instance, Probe)> {
     let members = prop::sample::select(vec![State::Alive, State::Suspect, State::Dead, State::Left]);
     let apps = prop::sample::select(vec![AppState::Up, AppState::Down, AppState::Unknown, AppState::Maint]);
-    let tries = prop::sample::select(vec![Probe::Pending, Probe::Answered, Probe::Failed]);
+    let probes = prop::sample::select(vec![Probe::Pending, Probe::Answered, Probe::Failed]);
     let returned = prop::option::of(80_u64..100);
-    (members, apps, tries, 80_u64..100, returned, any::<bool>(), any::<bool>()).prop_map(
+    (members, apps, probes, 80_u64..100, returned, any::<bool>(), any::<bool>()).prop_map(
         move |(member, app, tried, since, returned, withdrawn, shared)| {
             let mut made = Instance { since: at(since), ..instance(node, member, app) };
             made.returned = returned.map(at);
@@ -251,9 +255,9 @@ fn may_go(addr: IpAddr, instances: &[(Instance, Probe)]) -> bool {
 }
 
 fn is_good((i, tried): &(Instance, Probe)) -> bool {
-    let said = i.app == AppState::Up || (i.member == State::Dead && i.app == AppState::Unknown);
+    let may_serve = i.app == AppState::Up || (i.member == State::Dead && i.app == AppState::Unknown);
     let serves = i.member.is_running() || (i.member == State::Dead && *tried == Probe::Answered);
-    said && serves && i.withdrawn_by.is_none()
+    may_serve && serves && i.withdrawn_by.is_none()
 }
 
 proptest! {

@@ -24,15 +24,16 @@ fn pair(place: Place) -> Cluster {
 
 #[test]
 fn the_survivor_of_two_tells_that_the_other_died_and_later_that_its_own_app_is_down() {
-    for (place, told) in [(Place::One, &[][..]), (Place::OnePerSide, &["n1 node-failed", "n1 app-down"][..])]
+    for (place, reported) in
+        [(Place::One, &[][..]), (Place::OnePerSide, &["n1 node-failed", "n1 app-down"][..])]
     {
         let mut cluster = pair(place);
         cluster.kill(2);
         cluster.run_for(secs(60));
         cluster.node(1).app_up = false;
         cluster.run_for(secs(60));
-        assert_eq!(alarms(&cluster), told, "{place:?}");
-        assert!(cluster.told().is_empty(), "records still take a quorum");
+        assert_eq!(alarms(&cluster), reported, "{place:?}");
+        assert!(cluster.sync_runs().is_empty(), "records still take a quorum");
     }
 }
 
@@ -41,9 +42,9 @@ fn both_sides_of_a_cut_tell_it_and_nothing_is_told_again_when_they_meet() {
     let mut cluster = pair(Place::OnePerSide);
     cluster.cut(&[1], &[2]);
     cluster.run_for(secs(60));
-    let mut told = alarms(&cluster);
-    told.sort_unstable();
-    assert_eq!(told, ["n1 node-failed", "n2 node-failed"]);
+    let mut reported = alarms(&cluster);
+    reported.sort_unstable();
+    assert_eq!(reported, ["n1 node-failed", "n2 node-failed"]);
     cluster.heal();
     cluster.run_for(secs(300));
     assert_eq!(alarms(&cluster).len(), 2);
@@ -85,7 +86,7 @@ fn without_a_handler_nobody_knows_what_is_shown() {
 }
 
 /// The last line that a client of `leave` gets.
-fn goodbye(world: &mut World) -> serde_json::Value {
+fn leave_reply(world: &mut World) -> serde_json::Value {
     world.ask(r#"{"cmd":"leave"}"#);
     world.run_for(secs(30));
     assert!(world.done.contains(&Action::Exit { code: 0 }), "the node does leave");
@@ -102,10 +103,10 @@ fn the_last_one_to_leave_names_the_address_that_stays_published() {
         let place = if mode == Mode::Sync { Place::One } else { Place::All };
         let mut world = World::new(vec![delivery::Config { mode, place, ..dns() }]);
         world.run_for(secs(60));
-        let said = goodbye(&mut world);
-        assert_eq!(said["published"], serde_json::json!(["192.0.2.1"]));
+        let reply = leave_reply(&mut world);
+        assert_eq!(reply["published"], serde_json::json!(["192.0.2.1"]));
         assert_eq!(
-            said["message"],
+            reply["message"],
             "left the cluster, but 192.0.2.1 is still published by dns for web, and no other node is left to \
              run the handler; remove it by hand"
         );
@@ -113,7 +114,7 @@ fn the_last_one_to_leave_names_the_address_that_stays_published() {
     }
     let mut world = World::new(vec![mail()]);
     world.run_for(secs(60));
-    assert_eq!(goodbye(&mut world), serde_json::json!({ "ok": true, "message": "left the cluster" }));
+    assert_eq!(leave_reply(&mut world), serde_json::json!({ "ok": true, "message": "left the cluster" }));
 }
 
 #[test]

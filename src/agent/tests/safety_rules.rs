@@ -1,7 +1,5 @@
 //! The gates at work in whole nodes: what is tried, told and held while members fail, come back, or only seem to.
 
-mod names;
-
 use super::cluster::{Cluster, Ran, addr, config_of, dns};
 use super::*;
 use crate::safety::OnNoQuorum;
@@ -19,7 +17,7 @@ fn no_witness(_: usize, config: &mut Config) {
 
 /// The sets that the `sync` handler was told, in order.
 pub fn sets(cluster: &Cluster) -> Vec<String> {
-    cluster.told().iter().map(|ran| ran.publish.clone()).collect()
+    cluster.sync_runs().iter().map(|ran| ran.publish.clone()).collect()
 }
 
 // Gate 5.
@@ -57,8 +55,8 @@ fn a_run_is_preceded_by_a_fresh_try_after_all_its_waits() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.kill(3);
     cluster.run_for(SEEN + ACTED);
-    let told = cluster.told();
-    let [ran] = told[..] else { panic!("{told:?}") };
+    let sync_runs = cluster.sync_runs();
+    let [ran] = sync_runs[..] else { panic!("{sync_runs:?}") };
     let by_runner: Vec<_> = cluster.tried.iter().filter(|tried| tried.by == ran.node).collect();
     assert_eq!(by_runner.len(), 2, "at once when it failed, and before the run: {by_runner:?}");
     assert_eq!(by_runner[1].at, ran.at);
@@ -114,9 +112,9 @@ fn who_is_back_from_failed_is_added_after_hold_up() {
     let start = cluster.now;
     assert!(cluster.ask(1, r#"{"cmd":"why"}"#).contains("n3 has just returned"));
     cluster.run_for(secs(60));
-    let told = cluster.told();
-    assert_eq!(told.len(), 2, "{told:?}");
-    let took = told[1].at.since(start).as_secs();
+    let sync_runs = cluster.sync_runs();
+    assert_eq!(sync_runs.len(), 2, "{sync_runs:?}");
+    let took = sync_runs[1].at.since(start).as_secs();
     assert!((16..=20).contains(&took), "hold_up 15 s, debounce 3 s: {took}");
 }
 
@@ -133,7 +131,7 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_the_missing_one_does_not()
     assert!(cluster.waiting(1).contains("must pass first"));
     cluster.run_for(secs(60));
     assert_eq!(sets(&cluster), [cluster.addrs(&[1])]);
-    let took = cluster.told()[0].at.since(failed);
+    let took = cluster.sync_runs()[0].at.since(failed);
     assert!((15..=20).contains(&took.as_secs()), "{took:?}");
     assert_eq!(cluster.log(1, "event=no-quorum"), 0, "while it is undecided it is no news");
     let quorum = cluster.status(1).quorum.expect("it is on");
@@ -213,9 +211,9 @@ fn servers_that_are_renamed_one_after_another_keep_quorum() {
 }
 
 /// Nobody but these nodes told anything.
-fn only_these_told(cluster: &Cluster, nodes: &[usize]) {
-    let told = cluster.told();
-    assert!(!told.is_empty() && told.iter().all(|ran| nodes.contains(&ran.node)), "{told:?}");
+fn assert_only_these_ran(cluster: &Cluster, nodes: &[usize]) {
+    let sync_runs = cluster.sync_runs();
+    assert!(!sync_runs.is_empty() && sync_runs.iter().all(|ran| nodes.contains(&ran.node)), "{sync_runs:?}");
 }
 
 #[test]
@@ -226,7 +224,7 @@ fn a_new_server_on_the_small_side_of_a_cut_takes_nobody_away() {
     cluster.run_for(secs(200));
     cluster.add(config_of(4, 1));
     cluster.run_for(secs(900));
-    only_these_told(&cluster, &[2, 3]);
+    assert_only_these_ran(&cluster, &[2, 3]);
 }
 
 /// The eighth one's file is a copy of the seventh's, with its address.
@@ -241,7 +239,7 @@ fn who_advertises_another_one_s_address_has_not_its_vote() {
     cluster.is_dark = true;
     cluster.cut(&[1, 2, 3, 8], &[4, 5, 6, 7]);
     cluster.run_for(secs(900));
-    only_these_told(&cluster, &[4, 5, 6, 7]);
+    assert_only_these_ran(&cluster, &[4, 5, 6, 7]);
 }
 
 #[test]
@@ -325,7 +323,7 @@ fn the_cut_off_one_of_three_freezes_and_says_so_once_and_the_two_carry_on() {
     cluster.node(2).app_up = false;
     cluster.run_for(secs(60));
     assert_eq!(sets(&cluster), [cluster.addrs(&[1, 3])], "n1 serves on, n2's app is down");
-    assert_ne!(cluster.told()[0].node, 1);
+    assert_ne!(cluster.sync_runs()[0].node, 1);
     cluster.heal();
     cluster.run_for(secs(120));
     let events = |cluster: &Cluster, node: usize| -> Vec<String> {
@@ -354,7 +352,7 @@ fn a_node_without_quorum_withdraws_itself_if_others_serve_and_only_then() {
         }
         cluster.run_for(SEEN + secs(40));
         let by_it: Vec<String> =
-            cluster.told().iter().filter(|ran| ran.node == 1).map(|ran| ran.publish.clone()).collect();
+            cluster.sync_runs().iter().filter(|ran| ran.node == 1).map(|ran| ran.publish.clone()).collect();
         assert_eq!(by_it, if serve { vec![cluster.addrs(&[2, 3])] } else { vec![] });
     }
 }
@@ -369,8 +367,8 @@ fn half_does_not_withdraw_itself_while_it_is_undecided() {
     cluster.run_for(SEEN + secs(60));
     assert_eq!(sets(&cluster), [""; 0]);
     cluster.run_for(secs(120));
-    let told: Vec<u32> = cluster.told().iter().map(|ran| ran.node as u32).collect();
-    assert_eq!(told, [2], "only the half without the smallest name: {:?}", cluster.told());
+    let sync_runs: Vec<u32> = cluster.sync_runs().iter().map(|ran| ran.node as u32).collect();
+    assert_eq!(sync_runs, [2], "only the half without the smallest name: {:?}", cluster.sync_runs());
 }
 
 /// Method: the fourth of `members` never comes; the event handler has its record, the set none.
@@ -449,7 +447,7 @@ fn no_more_than_max_remove_goes_until_a_person_says_so() {
     cluster.run_for(secs(60));
     let problems = cluster.status(1).problems.join("\n");
     assert!(problems.contains("2 of 5 addresses would be removed"), "{problems}");
-    assert_eq!(cluster.told().len(), 1);
+    assert_eq!(cluster.sync_runs().len(), 1);
     cluster.ask(1, r#"{"cmd":"sync"}"#);
     cluster.run_for(secs(30));
     assert_eq!(sets(&cluster).last(), Some(&cluster.addrs(&[1, 2, 3, 4])), "a sync goes through the gates");
@@ -478,7 +476,7 @@ fn what_is_forced_for_one_handler_lets_no_other_handler_s_app_go() {
     cluster.run_for(secs(60));
     let api: Vec<&Ran> = cluster.ran.iter().filter(|ran| ran.handler == "api").collect();
     assert_eq!(api.last().map(|ran| &ran.publish), Some(&cluster.addrs(&[1, 2, 3])));
-    assert_eq!(sets(&cluster).len(), before, "{:?}", cluster.told());
+    assert_eq!(sets(&cluster).len(), before, "{:?}", cluster.sync_runs());
 }
 
 /// Goal: what a person forced on the runner stays gone whoever is next.
@@ -490,16 +488,16 @@ fn what_was_forced_on_one_node_no_other_one_puts_back() {
     let down: Vec<usize> = (1..=5).filter(|&node| node != runner).take(2).collect();
     down.iter().for_each(|&node| cluster.node(node).app_up = false);
     cluster.run_for(secs(60));
-    assert_eq!(sets(&cluster).len(), usize::from(!sets(&cluster).is_empty()), "{:?}", cluster.told());
+    assert_eq!(sets(&cluster).len(), usize::from(!sets(&cluster).is_empty()), "{:?}", cluster.sync_runs());
     cluster.ask(runner, r#"{"cmd":"sync","force":true}"#);
     cluster.run_for(secs(60));
     let left: Vec<usize> = (1..=5).filter(|node| !down.contains(node)).collect();
     assert_eq!(sets(&cluster).last(), Some(&cluster.addrs(&left)));
-    let count = cluster.told().len();
+    let count = cluster.sync_runs().len();
     // Its own files, or a machine that is rebooted: another one takes over.
     cluster.node(runner).runs = false;
     cluster.run_for(secs(600));
-    assert_eq!(cluster.told().len(), count, "{:?}", cluster.told());
+    assert_eq!(cluster.sync_runs().len(), count, "{:?}", cluster.sync_runs());
     for &node in left.iter().filter(|&&node| node != runner) {
         assert!(!cluster.status(node).problems.join("\n").contains("would be removed"));
     }
@@ -522,7 +520,7 @@ fn with_all_apps_down_nothing_is_removed() {
     cluster.run_for(secs(120));
     // Their checks fail one after another.
     let before = sets(&cluster).len();
-    assert!(before < 3 && sets(&cluster).iter().all(|set| !set.is_empty()), "{:?}", cluster.told());
+    assert!(before < 3 && sets(&cluster).iter().all(|set| !set.is_empty()), "{:?}", cluster.sync_runs());
     cluster.run_for(secs(600));
     assert_eq!(sets(&cluster).len(), before);
     assert!(cluster.status(2).problems.iter().any(|text| text.contains("only 0 up, and min_up is 1")));

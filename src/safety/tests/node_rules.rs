@@ -4,10 +4,10 @@ use std::rc::Rc;
 
 use super::*;
 use crate::membership::Evidence;
-use crate::safety::quorum::{Proof, Quorum, may_withdraw};
+use crate::safety::quorum::{ProbeResults, Quorum, may_withdraw};
 use crate::safety::self_check::SelfCheck;
 use crate::safety::settle::Settle;
-use crate::safety::verify::Last;
+use crate::safety::verify::LastProbe;
 use crate::safety::voters::{Target as Entry, View, Voter, Voters, Votes};
 
 #[test]
@@ -55,15 +55,15 @@ fn each_evidence_against_oneself_closes_until_two_rounds_without_it() {
         (cannot, false, Reason::CannotSend { unsendable: 2, others: 4 }),
         (unwell, false, Reason::Unhealthy { score: 5 }),
     ] {
-        let mut doubt = SelfCheck::new(Duration::from_secs(3));
-        doubt.update(at(0), &against, late);
-        doubt.update(at(1), &evidence(8), false);
-        assert_eq!(doubt.check(), Err(reason.clone()), "one round had begun before");
-        doubt.update(at(2), &Evidence { rounds: 8, ..against }, late);
-        doubt.update(at(3), &evidence(9), false);
-        assert_eq!(doubt.check(), Err(reason), "new evidence begins it anew");
-        doubt.update(at(4), &evidence(10), false);
-        assert_eq!(doubt.check(), Ok(()));
+        let mut self_check = SelfCheck::new(Duration::from_secs(3));
+        self_check.update(at(0), &against, late);
+        self_check.update(at(1), &evidence(8), false);
+        assert_eq!(self_check.check(), Err(reason.clone()), "one round had begun before");
+        self_check.update(at(2), &Evidence { rounds: 8, ..against }, late);
+        self_check.update(at(3), &evidence(9), false);
+        assert_eq!(self_check.check(), Err(reason), "new evidence begins it anew");
+        self_check.update(at(4), &evidence(10), false);
+        assert_eq!(self_check.check(), Ok(()));
     }
 }
 
@@ -74,33 +74,33 @@ fn less_is_no_evidence() {
         Evidence { unsendable: 1, ..evidence(0) },
         Evidence { score: 7, others: 0, ..evidence(0) },
     ] {
-        let mut doubt = SelfCheck::new(Duration::from_secs(3));
-        doubt.update(at(0), &fine, false);
-        assert_eq!(doubt.check(), Ok(()), "{fine:?}");
+        let mut self_check = SelfCheck::new(Duration::from_secs(3));
+        self_check.update(at(0), &fine, false);
+        assert_eq!(self_check.check(), Ok(()), "{fine:?}");
     }
 }
 
 #[test]
 fn doubt_ends_even_if_there_is_nobody_to_probe() {
-    let mut doubt = SelfCheck::new(Duration::from_secs(3));
+    let mut self_check = SelfCheck::new(Duration::from_secs(3));
     let alone = Evidence::default();
-    doubt.update(at(0), &alone, true);
-    let until = doubt.next_deadline().expect("an end");
-    doubt.update(until - Duration::from_micros(1), &alone, false);
-    assert_eq!(doubt.check(), Err(Reason::Stalled));
-    doubt.update(until, &alone, false);
-    assert_eq!((doubt.check(), doubt.next_deadline()), (Ok(()), None));
+    self_check.update(at(0), &alone, true);
+    let until = self_check.next_deadline().expect("an end");
+    self_check.update(until - Duration::from_micros(1), &alone, false);
+    assert_eq!(self_check.check(), Err(Reason::Stalled));
+    self_check.update(until, &alone, false);
+    assert_eq!((self_check.check(), self_check.next_deadline()), (Ok(()), None));
 }
 
 /// What the node `a` sees of the electorate.
 #[derive(Default)]
 struct Scene {
-    electorate: Voters,
+    voters: Voters,
     expected: Vec<Box<str>>,
     targets: Vec<Entry>,
     no_record: bool,
     /// Who has whose address, and since when that one is failed.
-    heirs: Vec<(Rc<str>, Rc<str>, u64)>,
+    successors: Vec<(Rc<str>, Rc<str>, u64)>,
 }
 
 impl Scene {
@@ -125,13 +125,13 @@ impl Scene {
         let members: Vec<Voter<'_>> = named
             .iter()
             .map(|(name, alive, left)| {
-                let heir = self.heirs.iter().find(|(_, old, _)| old == name);
-                let heir = heir.map(|(heir, _, since)| (heir, at(*since)));
-                Voter { name, alive: *alive, suspect: false, left: *left, heir }
+                let successor = self.successors.iter().find(|(_, old, _)| old == name);
+                let successor = successor.map(|(successor, _, since)| (successor, at(*since)));
+                Voter { name, alive: *alive, suspect: false, left: *left, successor }
             })
             .collect();
-        let (expected, targets, has_record) = (&self.expected, &self.targets, !self.no_record);
-        self.electorate.update(at(now), &View { me, members: &members, expected, targets, has_record })
+        let (expected, targets, first_run_done) = (&self.expected, &self.targets, !self.no_record);
+        self.voters.update(at(now), &View { me, members: &members, expected, targets, first_run_done })
     }
 
     fn counts(&mut self, now: u64, members: &str) -> (usize, usize) {
@@ -147,7 +147,7 @@ fn servers_that_die_one_after_another_keep_quorum_and_those_that_vanish_at_once_
     slowly.sees(60, "ABCDE");
     assert_eq!(slowly.counts(1_000, "ABCDe"), (4, 5));
     assert_eq!(slowly.counts(1_059, "ABCDe"), (4, 5), "not before it was stable");
-    assert_eq!(slowly.electorate.next_deadline(), Some(at(1_060)));
+    assert_eq!(slowly.voters.next_deadline(), Some(at(1_060)));
     assert_eq!(slowly.counts(1_060, "ABCDe"), (4, 4));
     slowly.sees(2_000, "ABCde");
     assert_eq!(slowly.counts(2_060, "ABCde"), (3, 3));
@@ -167,7 +167,7 @@ fn who_comes_besides_all_that_vote_has_a_vote_soon() {
     scene.sees(100, "ABc");
     assert_eq!(scene.counts(160, "ABc"), (2, 2));
     assert_eq!(scene.counts(200, "ABC"), (2, 2));
-    assert_eq!(scene.electorate.next_deadline(), Some(at(230)));
+    assert_eq!(scene.voters.next_deadline(), Some(at(230)));
     assert_eq!(scene.counts(230, "ABC"), (3, 3));
     assert_eq!(scene.counts(240, "AbCD"), (2, 3));
     assert_eq!(scene.counts(260, "AbCD"), (2, 3), "that one's vote would be lost by it");
@@ -178,14 +178,14 @@ fn servers_that_are_renamed_one_after_another_keep_their_votes() {
     let mut scene = Scene::default();
     scene.sees(0, "AB");
     assert_eq!(scene.counts(60, "AB"), (2, 2));
-    scene.heirs.push(("c".into(), "b".into(), 100));
+    scene.successors.push(("c".into(), "b".into(), 100));
     assert_eq!(scene.counts(101, "AbC"), (1, 2), "it may come back");
-    assert_eq!(scene.electorate.next_deadline(), Some(at(160)));
+    assert_eq!(scene.voters.next_deadline(), Some(at(160)));
     assert_eq!(scene.counts(160, "AbC"), (2, 2));
     assert_eq!(scene.counts(200, "Abc"), (1, 2), "no vote is lost with the name");
     // Two that advertise one address by mistake.
     let mut scene = Scene {
-        heirs: vec![("a".into(), "b".into(), 100), ("c".into(), "b".into(), 100)],
+        successors: vec![("a".into(), "b".into(), 100), ("c".into(), "b".into(), 100)],
         ..Scene::default()
     };
     scene.sees(0, "ABC");
@@ -223,7 +223,7 @@ fn at_a_first_start_all_that_are_expected_or_heard_of_vote() {
 fn who_left_or_was_forgotten_has_no_vote_at_once() {
     let mut scene = Scene::default();
     assert_eq!(scene.counts(0, "AB-cd"), (2, 3));
-    scene.electorate.drop("d");
+    scene.voters.drop("d");
     assert_eq!(scene.counts(1, "AB-c"), (2, 2));
     scene.sees(100, "AB");
     assert_eq!(scene.counts(101, "Ab"), (1, 2));
@@ -240,7 +240,7 @@ fn nobody_loses_its_vote_before_the_first_record_and_all_must_have_been_seen() {
     assert_eq!(scene.sees(1_001, "ABC").unseen, None);
     assert_eq!(scene.sees(1_002, "ABc").unseen, None, "at some time");
     assert_eq!(scene.counts(2_000, "ABc"), (2, 3));
-    assert_eq!(scene.electorate.next_deadline(), None, "it would spin");
+    assert_eq!(scene.voters.next_deadline(), None, "it would spin");
     scene.no_record = false;
     assert_eq!(scene.counts(2_001, "ABc"), (2, 2));
 }
@@ -250,9 +250,9 @@ fn the_electorate_outlives_a_restart() {
     let mut scene = Scene::default();
     scene.sees(0, "ABC");
     scene.sees(60, "ABC");
-    let text = serde_json::to_string(&scene.electorate.saved()).expect("JSON");
+    let text = serde_json::to_string(&scene.voters.saved()).expect("JSON");
     let saved = serde_json::from_str(&text).expect("as it was written");
-    let mut again = Scene { electorate: Voters::restore(saved), ..Scene::default() };
+    let mut again = Scene { voters: Voters::restore(saved), ..Scene::default() };
     let votes = again.sees(0, "A");
     assert_eq!((votes.alive, votes.voters, votes.unseen), (1, 3, None));
     assert_eq!(serde_json::from_str::<Saved>("{}").expect("an older file"), Saved::default());
@@ -267,9 +267,9 @@ fn who_leaves_keeps_its_own_vote_for_its_next_life() {
     scene.sees(100, "AB-c");
     scene.sees(101, "A-b-c");
     assert_eq!(scene.counts(102, "-A-b-c"), (1, 1));
-    let saved = scene.electorate.saved();
+    let saved = scene.voters.saved();
     assert_eq!(saved.voters, Some(Rc::new(vec!["a".into()])));
-    let mut again = Scene { electorate: Voters::restore(saved), ..Scene::default() };
+    let mut again = Scene { voters: Voters::restore(saved), ..Scene::default() };
     assert!(again.sees(0, "A").has_majority());
 }
 
@@ -277,8 +277,8 @@ fn who_leaves_keeps_its_own_vote_for_its_next_life() {
 fn a_file_that_names_nobody_or_not_this_node_gives_it_a_vote_all_the_same() {
     let of = |names: &[&str]| {
         let voters = Some(Rc::new(names.iter().map(|&name| name.into()).collect()));
-        let electorate = Voters::restore(Saved { voters, seen: Rc::default() });
-        Scene { electorate, expected: vec!["b".into()], ..Scene::default() }
+        let voters = Voters::restore(Saved { voters, seen: Rc::default() });
+        Scene { voters, expected: vec!["b".into()], ..Scene::default() }
     };
     assert_eq!(of(&[]).counts(0, "A"), (1, 2), "as at a first start");
     assert_eq!(of(&["b", "c"]).counts(0, "A"), (1, 3));
@@ -286,20 +286,27 @@ fn a_file_that_names_nobody_or_not_this_node_gives_it_a_vote_all_the_same() {
 
 fn votes(alive: usize, missing: &[&str]) -> Votes {
     let missing: Vec<Rc<str>> = missing.iter().map(|&name| name.into()).collect();
-    Votes { alive, suspects: 0, voters: alive + missing.len(), missing, unseen: None, first_missing: false }
+    Votes {
+        alive,
+        suspects: 0,
+        voters: alive + missing.len(),
+        missing,
+        unseen: None,
+        lowest_name_missing: false,
+    }
 }
 
 #[test]
 fn of_two_halves_only_the_one_without_the_smallest_name_withdraws_and_only_when_it_is_decided() {
-    for (half, yields) in [("Ab", false), ("aB", true), ("Abc", true), ("aBc", true)] {
+    for (half, expected) in [("Ab", false), ("aB", true), ("Abc", true), ("aBc", true)] {
         let mut scene = Scene::default();
         let all = half.to_ascii_uppercase();
         scene.sees(0, &all);
         scene.sees(60, &all);
         let votes = scene.sees_as("b", 61, half);
-        assert_eq!(votes.yields(), yields, "{half}");
+        assert_eq!(votes.may_withdraw(), expected, "{half}");
         let serves = Err(Reason::MissingServes { node: "a".into() });
-        assert_eq!(may_withdraw(&serves, &votes), yields, "{half}");
+        assert_eq!(may_withdraw(&serves, &votes), expected, "{half}");
         let undecided = Err(Reason::MissingNotTried { node: "a".into() });
         let waiting = Err(Reason::Waiting { alive: 1, voters: 2, missing: "a".into() });
         for no in [Ok(()), undecided, waiting] {
@@ -308,7 +315,7 @@ fn of_two_halves_only_the_one_without_the_smallest_name_withdraws_and_only_when_
     }
     let mut scene = Scene { targets: vec![Entry::Never("192.0.2.1".into())], ..Scene::default() };
     let votes = scene.sees(0, "A");
-    assert!(votes.is_half() && !votes.yields(), "who was never reached is not known to be the first");
+    assert!(votes.is_half() && !votes.may_withdraw(), "who was never reached is not known to be the first");
 }
 
 fn config() -> Config {
@@ -316,10 +323,10 @@ fn config() -> Config {
     Config { witness, ..Config::default() }
 }
 
-type EndpointProbes = Option<Option<Last>>;
+type EndpointProbes = Option<Option<LastProbe>>;
 
 fn tried(answered: bool) -> EndpointProbes {
-    Some(Some(Last { began: at(0), ended: at(0), answered }))
+    Some(Some(LastProbe { began: at(0), ended: at(0), answered }))
 }
 
 /// The gate at `now`, the same case having begun at 0.
@@ -332,9 +339,9 @@ fn check(
 ) -> Result<(), Reason> {
     let mut quorum = Quorum::default();
     let tried = |_: &str| tried;
-    let proof = Proof { witnesses: &|_| witnesses, untried: 0, tried: &tried };
-    _ = quorum.check(at(0), config, votes, &proof);
-    let found = quorum.check(at(now), config, votes, &proof);
+    let results = ProbeResults { witnesses: &|_| witnesses, untried: 0, tried: &tried };
+    _ = quorum.check(at(0), config, votes, &results);
+    let found = quorum.check(at(now), config, votes, &results);
     assert!(quorum.next_deadline().is_none_or(|due| due > at(now)), "it would spin");
     found
 }
@@ -373,10 +380,11 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_nobody_missing_does() {
     assert!(matches!(silent, Err(Reason::NoWitness { alive: 1, voters: 2, .. })));
     let mut quorum = Quorum::default();
     let by_name = |node: &str| tried(node == "d");
-    let (four, proof) = (votes(2, &["c", "d"]), Proof { witnesses: &|_| 1, untried: 0, tried: &by_name });
-    _ = quorum.check(at(0), &config(), &four, &proof);
+    let (four, results) =
+        (votes(2, &["c", "d"]), ProbeResults { witnesses: &|_| 1, untried: 0, tried: &by_name });
+    _ = quorum.check(at(0), &config(), &four, &results);
     let serves = Err(Reason::MissingServes { node: "d".into() });
-    assert_eq!(quorum.check(at(15), &config(), &four, &proof), serves, "all that are missing are asked");
+    assert_eq!(quorum.check(at(15), &config(), &four, &results), serves, "all that are missing are asked");
 }
 
 /// A node whose Internet goes has an answer from before that is younger than it takes to find the others failed.
@@ -386,7 +394,12 @@ fn what_a_witness_answered_before_the_majority_was_lost_does_not_count() {
     let mut quorum = Quorum::default();
     let mut check = |now, answered: u64| {
         let answered = |since| usize::from(at(answered) >= since);
-        quorum.check(at(now), &config(), &half, &Proof { witnesses: &answered, untried: 0, tried: &nobody })
+        quorum.check(
+            at(now),
+            &config(),
+            &half,
+            &ProbeResults { witnesses: &answered, untried: 0, tried: &nobody },
+        )
     };
     assert!(matches!(check(10, 9), Err(Reason::Waiting { .. })));
     assert!(matches!(check(25, 9), Err(Reason::WitnessSilent { answered: 0, .. })));
@@ -407,14 +420,14 @@ fn less_than_half_freezes_but_for_a_minority_delay() {
 #[test]
 fn the_delay_begins_anew_when_the_majority_was_back_or_the_case_is_another() {
     let none = |_: &str| None;
-    let proof = Proof { witnesses: &|_| 1, untried: 0, tried: &none };
+    let results = ProbeResults { witnesses: &|_| 1, untried: 0, tried: &none };
     let half = votes(1, &["b"]);
     for between in [votes(1, &["b", "c"]), votes(2, &[])] {
         let mut quorum = Quorum::default();
-        _ = quorum.check(at(0), &config(), &half, &proof);
-        _ = quorum.check(at(10), &config(), &between, &proof);
-        assert!(quorum.check(at(16), &config(), &half, &proof).is_err());
-        assert_eq!(quorum.check(at(31), &config(), &half, &proof), Ok(()));
+        _ = quorum.check(at(0), &config(), &half, &results);
+        _ = quorum.check(at(10), &config(), &between, &results);
+        assert!(quorum.check(at(16), &config(), &half, &results).is_err());
+        assert_eq!(quorum.check(at(31), &config(), &half, &results), Ok(()));
     }
 }
 
@@ -426,7 +439,7 @@ fn names_that_come_and_go_before_the_first_record_are_not_remembered_but_expecte
     for (now, other) in ('B'..='W').enumerate() {
         scene.sees(now as u64, &format!("A{other}"));
     }
-    let seen = scene.electorate.saved().seen;
+    let seen = scene.voters.saved().seen;
     assert_eq!(seen.iter().map(|name| &**name).collect::<Vec<_>>(), ["a", "w", "x", "y"]);
     let votes = scene.sees(100, "A");
     assert_eq!(votes.unseen, None, "x and y were there");

@@ -1,0 +1,309 @@
+//! Tries of failed nodes and witnesses.
+
+use super::*;
+use crate::check::attempt::Outcome;
+use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, VERIFY_TRIES_MAX};
+use crate::safety::verify::{
+    EndpointProbes, Key, LastProbe, PROBE_TIMEOUT, ProbeId, Step, UNTRIED_RETRY, VERIFY_EVERY, Wanted,
+};
+
+fn key(node: &str) -> Key {
+    Key::Node { app: "web".into(), node: node.into() }
+}
+
+fn wanted(node: &str, since: u64, addrs: u8) -> Wanted {
+    let targets = (1..=addrs).map(|n| Verify::Tcp { port: 443 }.target(ip(n))).collect();
+    Wanted { key: key(node), since: at(since), targets, live: vec![], every: VERIFY_EVERY }
+}
+
+fn answer() -> Outcome {
+    Outcome::Pass("connected".into())
+}
+
+fn silence() -> Outcome {
+    Outcome::Fail("connection refused".into())
+}
+
+fn untried() -> Outcome {
+    Outcome::NotTried("too many open files".into())
+}
+
+/// Ids of what is started and aborted.
+fn steps(probes: &mut EndpointProbes) -> (Vec<ProbeId>, Vec<ProbeId>) {
+    let (mut started, mut aborted) = (Vec::new(), Vec::new());
+    while let Some(step) = probes.poll_step() {
+        match step {
+            Step::Start { id, .. } => started.push(id),
+            Step::Abort { id } => aborted.push(id),
+        }
+    }
+    (started, aborted)
+}
+
+#[test]
+fn all_addresses_are_tried_at_once_and_one_answer_is_enough() {
+    let mut probes = EndpointProbes::default();
+    probes.want(at(0), vec![wanted("b", 0, 3)]);
+    let (started, _) = steps(&mut probes);
+    assert_eq!(started.len(), 3);
+    assert!(!probes.handle_result(at(1), started[0], &silence()), "two are still open");
+    assert!(probes.handle_result(at(2), started[1], &answer()));
+    assert_eq!(probes.last(&key("b")), Some(LastProbe { began: at(0), ended: at(2), answered: true }));
+    assert_eq!(steps(&mut probes), (vec![], vec![started[2]]));
+    assert!(!probes.handle_result(at(3), started[2], &silence()), "too late to matter");
+    assert_eq!(probes.next_deadline(), Some(at(30)));
+}
+
+#[test]
+fn what_does_not_answer_in_time_has_failed_and_is_tried_again_at_its_pace() {
+    let mut probes = EndpointProbes::default();
+    probes.want(at(0), vec![wanted("b", 0, 1)]);
+    let (first, _) = steps(&mut probes);
+    assert_eq!(probes.next_deadline(), Some(at(0) + PROBE_TIMEOUT));
+    assert!(probes.handle_timeout(at(5)));
+    assert_eq!(probes.last(&key("b")).map(|last| last.answered), Some(false));
+    assert_eq!(steps(&mut probes), (vec![], first));
+    probes.handle_timeout(at(29));
+    assert_eq!(steps(&mut probes).0.len(), 0);
+    probes.handle_timeout(at(30));
+    assert_eq!(steps(&mut probes).0.len(), 1);
+    assert_eq!(
+        probes.last(&key("b")).map(|last| last.ended),
+        Some(at(5)),
+        "the last result stands meanwhile"
+    );
+}
+
+#[test]
+fn a_run_is_given_tries_begun_after_all_its_waits() {
+    let mut probes = EndpointProbes::default();
+    probes.want(at(0), vec![wanted("b", 0, 1)]);
+    let (old, _) = steps(&mut probes);
+    probes.refresh(at(3), "web", at(3));
+    let (new, aborted) = steps(&mut probes);
+    assert_eq!((new.len(), aborted), (1, old), "begun too early: given up for a new one");
+    probes.refresh(at(4), "web", at(3));
+    assert_eq!(steps(&mut probes), (vec![], vec![]), "one begun since is waited for");
+    probes.handle_result(at(4), new[0], &silence());
+    probes.refresh(at(5), "web", at(3));
+    assert_eq!(steps(&mut probes), (vec![], vec![]), "it is fresh");
+    probes.refresh(at(5), "db", at(5));
+    assert_eq!(steps(&mut probes), (vec![], vec![]), "another app's");
+    probes.refresh(at(20), "web", at(3));
+    assert_eq!(
+        steps(&mut probes),
+        (vec![], vec![]),
+        "it counts until its round is over, however long that takes"
+    );
+    probes.refresh(at(20), "web", at(20));
+    assert_eq!(steps(&mut probes).0.len(), 1, "the next round");
+}
+
+/// Goal: a round ends, and keeps to the limit, with many more addresses than can be tried at once; nor does another
+/// run that asks for newer tries all the time keep it from its end.
+#[test]
+fn a_round_ends_however_many_there_are_and_however_often_others_ask() {
+    const NODES: usize = 40;
+    let names: Vec<String> = (0..NODES).map(|n| format!("n{n:02}")).collect();
+    for ask_every in [1, 3, 7, 60] {
+        let mut probes = EndpointProbes::default();
+        probes.want(at(0), names.iter().map(|name| wanted(name, 0, 2)).collect());
+        let mut open: Vec<ProbeId> = Vec::new();
+        // What runs when the round begins may come to its end, then its own tries take this long at most, each.
+        let turns = (2 * NODES).div_ceil(VERIFY_TRIES_MAX) as u64;
+        let end = 2 + (1 + 2 * turns) * PROBE_TIMEOUT.as_secs();
+        for now in 2..=end {
+            probes.handle_timeout(at(now));
+            if now == 2 || now % 10 == 0 {
+                probes.refresh(at(now), "web", at(2));
+            }
+            if now % ask_every == 0 {
+                probes.refresh(at(now), "web", at(now));
+            }
+            let (started, aborted) = steps(&mut probes);
+            open.extend(started);
+            open.retain(|id| !aborted.contains(id));
+            assert!(open.len() <= VERIFY_TRIES_MAX, "{} at {now}", open.len());
+        }
+        let counts = |name: &&String| probes.last(&key(name)).is_some_and(|last| last.began >= at(2));
+        assert_eq!(names.iter().filter(counts).count(), NODES, "asked every {ask_every} s");
+    }
+}
+
+#[test]
+fn who_failed_anew_is_tried_anew_and_who_is_back_not_at_all() {
+    let mut probes = EndpointProbes::default();
+    probes.want(at(0), vec![wanted("b", 0, 1)]);
+    let id = steps(&mut probes).0[0];
+    probes.handle_result(at(1), id, &answer());
+    probes.want(at(2), vec![wanted("b", 2, 1)]);
+    assert_eq!(probes.last(&key("b")), None);
+    let (started, _) = steps(&mut probes);
+    probes.want(at(3), vec![]);
+    assert_eq!(steps(&mut probes), (vec![], started.clone()));
+    assert!(!probes.handle_result(at(4), started[0], &answer()));
+    assert_eq!((probes.last(&key("b")), probes.next_deadline()), (None, None));
+}
+
+#[test]
+fn never_more_than_the_limit_at_once_and_everybody_has_its_turn() {
+    let mut probes = EndpointProbes::default();
+    let names: Vec<String> = (0..40).map(|n| format!("n{n:02}")).collect();
+    probes.want(at(0), names.iter().map(|name| wanted(name, 0, ADDRESSES_PER_INSTANCE_MAX as u8)).collect());
+    let mut open: Vec<ProbeId> = Vec::new();
+    for now in 0..400 {
+        probes.handle_timeout(at(now));
+        let (started, aborted) = steps(&mut probes);
+        open.extend(started);
+        open.retain(|id| !aborted.contains(id));
+        assert!(open.len() <= VERIFY_TRIES_MAX);
+        assert!(probes.next_deadline().is_some_and(|deadline| deadline > at(now)), "it would spin");
+    }
+    assert!(names.iter().all(|name| probes.last(&key(name)).is_some()));
+}
+
+/// Goal: a try with more addresses than there is room for waits for a place, and nobody looks for it before.
+#[test]
+fn what_does_not_fit_beside_the_others_sets_no_deadline() {
+    let mut probes = EndpointProbes::default();
+    let most = VERIFY_TRIES_MAX as u8;
+    probes.want(at(0), vec![wanted("b", 0, most - 1), wanted("c", 0, 2)]);
+    assert_eq!(steps(&mut probes).0.len(), VERIFY_TRIES_MAX - 1);
+    assert_eq!(probes.next_deadline(), Some(at(0) + PROBE_TIMEOUT));
+    probes.handle_timeout(at(5));
+    assert_eq!(steps(&mut probes).0.len(), 2);
+}
+
+#[test]
+fn a_witness_counts_for_its_time_and_a_faster_pace_counts_from_the_last_try() {
+    let mut probes = EndpointProbes::default();
+    let witness = |every| {
+        let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))];
+        Wanted {
+            key: Key::Witness(0),
+            since: at(0),
+            targets,
+            live: vec![],
+            every: Duration::from_secs(every),
+        }
+    };
+    probes.want(at(0), vec![witness(60)]);
+    let id = steps(&mut probes).0[0];
+    probes.handle_result(at(1), id, &answer());
+    assert_eq!((probes.witnesses_since(at(1)), probes.witnesses_since(at(2))), (1, 0));
+    probes.want(at(4), vec![witness(10)]);
+    assert_eq!(probes.next_deadline(), Some(at(10)));
+    probes.want(at(30), vec![witness(10)]);
+    let id = steps(&mut probes).0[0];
+    probes.handle_result(at(31), id, &silence());
+    assert_eq!(probes.witnesses_since(at(1)), 1, "an older answer counts on for its time");
+}
+
+#[test]
+fn what_could_not_be_tried_says_nothing_and_is_tried_again_soon() {
+    let mut probes = EndpointProbes::default();
+    probes.want(at(0), vec![wanted("b", 0, 2)]);
+    let (ids, _) = steps(&mut probes);
+    assert!(!probes.handle_result(at(1), ids[0], &untried()));
+    assert!(probes.handle_result(at(1), ids[1], &untried()));
+    assert_eq!((probes.last(&key("b")), probes.next_deadline()), (None, Some(at(1) + UNTRIED_RETRY)));
+    assert_eq!(probes.untried(&key("b")), Some(at(0)));
+    probes.handle_timeout(at(3));
+    let (ids, _) = steps(&mut probes);
+    probes.handle_result(at(3), ids[0], &untried());
+    probes.handle_result(at(4), ids[1], &silence());
+    let failed = LastProbe { began: at(3), ended: at(4), answered: false };
+    assert_eq!(probes.untried(&key("b")), None);
+    assert_eq!(probes.last(&key("b")), Some(failed), "one address was within reach, and does not serve");
+    probes.handle_timeout(at(33));
+    let (ids, _) = steps(&mut probes);
+    ids.iter().for_each(|&id| _ = probes.handle_result(at(33), id, &untried()));
+    assert_eq!(probes.last(&key("b")), None, "that it did not answer once is not concluded for ever");
+    probes.handle_timeout(at(35));
+    let (ids, _) = steps(&mut probes);
+    probes.handle_result(at(35), ids[0], &answer());
+    probes.handle_timeout(at(65));
+    let (ids, _) = steps(&mut probes);
+    ids.iter().for_each(|&id| _ = probes.handle_result(at(65), id, &untried()));
+    assert_eq!(probes.last(&key("b")).map(|last| last.ended), Some(at(35)), "an answer stands");
+}
+
+#[test]
+fn a_witness_that_could_not_be_asked_is_not_silent() {
+    let mut probes = EndpointProbes::default();
+    let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))];
+    let every = Duration::from_secs(10);
+    probes.want(at(0), vec![Wanted { key: Key::Witness(0), since: at(0), targets, live: vec![], every }]);
+    assert_eq!(probes.witnesses_untried(), 1, "not yet");
+    for (now, outcome, count) in [(0, untried(), 1), (2, silence(), 0), (12, untried(), 1), (14, answer(), 0)]
+    {
+        probes.handle_timeout(at(now));
+        let id = steps(&mut probes).0[0];
+        probes.handle_result(at(now), id, &outcome);
+        assert_eq!(probes.witnesses_untried(), count, "at {now}");
+    }
+}
+
+#[test]
+fn an_endpoint_is_the_template_at_the_address() {
+    let host = |port, addr: &str| {
+        let body = Body::Contains("OK".into());
+        let http =
+            Verify::Http { port, host: None, path: "/health".into(), status: vec![204], body: body.clone() };
+        let Target::Http(target) = http.target(addr.parse().expect("an address")) else { panic!("not http") };
+        assert_eq!((&*target.path, &*target.status, target.body), ("/health", &[204][..], body));
+        target.host
+    };
+    assert_eq!(&*host(81, "2001:db8::1"), "[2001:db8::1]:81");
+    assert_eq!((&*host(80, "2001:db8::1"), &*host(80, "192.0.2.1")), ("[2001:db8::1]", "192.0.2.1"));
+}
+
+/// Goal: a server that answers others otherwise than its check stays, and a stranger at a dead one's address does not.
+/// Method: the one that is tried answers `its`; the two that are up answer one after the other.
+#[test]
+fn who_answers_as_those_do_that_are_up_serves_and_who_answers_otherwise_does_not() {
+    let wrong = |text: &str| Outcome::Wrong(text.into());
+    for (its, live, serves) in [
+        (wrong("http 403"), vec![wrong("http 403")], true), // forbidden to others
+        (wrong("http 404"), vec![answer(), wrong("http 403")], false),
+        (wrong("http 301"), vec![answer(), wrong("http 301")], true), // one of them is enough
+        (wrong("http 404"), vec![silence(), untried()], true),        // nobody to compare with
+        (wrong("http 404"), vec![silence(), answer()], false),
+        (wrong("http 502"), vec![silence(), untried()], false), // nothing serves behind it
+        (wrong("http 502"), vec![wrong("http 502")], true),     // no worse than the others
+        (silence(), vec![], false),
+        (answer(), vec![], true),
+    ] {
+        let mut probes = EndpointProbes::default();
+        let endpoint = wanted("b", 0, 1);
+        let up = wanted("c", 0, 2).targets;
+        probes.want(at(0), vec![Wanted { live: up, ..endpoint }]);
+        let id = steps(&mut probes).0[0];
+        let mut is_over = probes.handle_result(at(0), id, &its);
+        for (n, outcome) in live.iter().enumerate() {
+            assert!(!is_over, "{its:?} {live:?}");
+            let (started, _) = steps(&mut probes);
+            assert_eq!(started.len(), 1, "one after the other");
+            is_over = probes.handle_result(at(n as u64 + 1), started[0], outcome);
+        }
+        assert!(is_over, "{its:?} {live:?}");
+        assert_eq!(probes.last(&key("b")).map(|last| last.answered), Some(serves), "{its:?} {live:?}");
+    }
+}
+
+#[test]
+fn one_that_is_up_and_does_not_answer_in_time_is_not_waited_for() {
+    let mut probes = EndpointProbes::default();
+    probes.want(at(0), vec![Wanted { live: wanted("c", 0, 1).targets, ..wanted("b", 0, 2) }]);
+    let ids = steps(&mut probes).0;
+    assert!(
+        !probes.handle_result(at(1), ids[0], &Outcome::Wrong("http 404".into())),
+        "the other one may pass"
+    );
+    assert!(!probes.handle_timeout(at(5)));
+    let (started, aborted) = steps(&mut probes);
+    assert_eq!((started.len(), aborted), (1, vec![ids[1]]));
+    assert_eq!(probes.next_deadline(), Some(at(10)));
+    assert!(probes.handle_timeout(at(10)));
+    assert_eq!(probes.last(&key("b")), Some(LastProbe { began: at(0), ended: at(10), answered: true }));
+}
