@@ -8,15 +8,16 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
+use picored::agent::state::Saved;
 use picored::rng::Rng;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use play::{Play, REQUESTS, SETTINGS};
+use play::{Play, RECORDS_STEP, REQUESTS, SETTINGS};
 
 /// Mutations for each target.
 const RUNS: usize = 2_000;
 /// Bytes that mean something in one of the formats.
-const TELLING: &[u8] = b"\x00\x07\x09\x0a\x7f\x80\xc0\xda\xdb\xdd\xdf\xff\r\n\"\\{}[],:09-.";
+const SPECIAL: &[u8] = b"\x00\x07\x09\x0a\x7f\x80\xc0\xda\xdb\xdd\xdf\xff\r\n\"\\{}[],:09-.";
 
 fn folder() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests"))
@@ -50,7 +51,10 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
             let alone = std::mem::take(&mut node.stored);
             // Others come, and go.
             node.live(&(0..2_000_u32).map(|n| (n * n / 7) as u8).collect::<Vec<_>>());
-            texts(&[&alone, &node.stored])
+            let format1 =
+                [include_str!("../state/format1.json"), include_str!("../state/format1-running.json")];
+            let format2 = format1.map(converted);
+            texts(&[&alone, &node.stored, format1[0], format1[1], &format2[0], &format2[1]])
         }
         "request" => texts(&REQUESTS),
         "output" => {
@@ -58,9 +62,52 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
         }
         "agent" => {
             let mut rng = Rng::new(1);
-            (0..8).map(|_| (0..400).map(|_| rng.next_u64() as u8).collect()).collect()
+            let mut all: Vec<Vec<u8>> =
+                (0..8).map(|_| (0..400).map(|_| rng.next_u64() as u8).collect()).collect();
+            let answers = record_answers();
+            all.extend([
+                answers.concat(),
+                [&all[0][..], &answers[0]].concat(),
+                [&answers[1][..], &all[1]].concat(),
+            ]);
+            all.extend(answers);
+            all
         }
         _ => unreachable!("{target} has no seeds"),
+    }
+}
+
+/// Returns the state file that a node writes after it has read `format1`.
+fn converted(format1: &str) -> String {
+    let mut node =
+        Play::with_state(play::recorded_config(), Saved::parse(format1).expect("a released format"));
+    node.rest(std::time::Duration::from_secs(10));
+    assert!(node.stored.contains(r#""v":2"#), "{}", node.stored);
+    node.stored
+}
+
+/// Steps for the agent target in which a peer sends a record: after a successful run, and after overlapping runs.
+fn record_answers() -> [Vec<u8>; 2] {
+    let certain = json!({
+        "runs": { "b": { "number": 1, "hash": 1 }, "gone": { "number": 1, "hash": 1 } },
+        "published": [["127.0.0.1", "a"], ["127.0.0.2", "b"]], "generation": 1, "certain": true,
+    });
+    let doubtful = json!({
+        "runs": { "a": { "number": 7, "hash": 2 }, "b": { "number": 2, "hash": 1 }, "gone": { "number": 999_999 } },
+        "known_below": 2, "published": [["192.0.2.1", ""]], "generation": 7, "doubtful": [["2001:db8::1", "c"]],
+    });
+    [certain, doubtful].map(|record| {
+        let answer = json!([{ "handler": "dns", "kind": "sync one", "app": "web", "record": record }]);
+        [&[RECORDS_STEP], format!("{answer}\n").as_bytes()].concat()
+    })
+}
+
+#[test]
+fn the_record_seeds_are_merged_into_the_state_file() {
+    for answer in record_answers() {
+        let mut node = Play::new(play::config());
+        node.live(&answer);
+        assert!(node.stored.contains(r#""gone""#), "{}", node.stored);
     }
 }
 
@@ -97,10 +144,10 @@ fn mutated(rng: &mut Rng, all: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = all[rng.below(all.len())].clone();
     for _ in 0..=rng.below(6) {
         let at = rng.below(bytes.len() + 1);
-        let telling = TELLING[rng.below(TELLING.len())];
+        let special = SPECIAL[rng.below(SPECIAL.len())];
         match rng.below(7) {
             0 => bytes.truncate(at),
-            1 => bytes.insert(at, telling),
+            1 => bytes.insert(at, special),
             2 => {
                 let other = &all[rng.below(all.len())];
                 bytes.truncate(at);
@@ -115,7 +162,7 @@ fn mutated(rng: &mut Rng, all: &[Vec<u8>]) -> Vec<u8> {
                 let again = bytes[at..end].to_vec();
                 bytes.splice(at..at, again);
             }
-            5 => bytes.iter_mut().skip(at).take(1).for_each(|byte| *byte = telling),
+            5 => bytes.iter_mut().skip(at).take(1).for_each(|byte| *byte = special),
             _ => bytes.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 1 << rng.below(8)),
         }
     }
@@ -132,7 +179,7 @@ fn fuzz(name: &str) {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| target(input))) {
             let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("fuzz-{name}"));
             fs::write(&path, input).expect("the target folder can be written");
-            println!("{} breaks {name}; mended, it belongs in tests/fuzz/found/{name}/", path.display());
+            println!("{} breaks {name}; after the fix, add it to tests/fuzz/found/{name}/", path.display());
             std::panic::resume_unwind(panic);
         }
     }

@@ -13,7 +13,7 @@ use picored::rng::Seed;
 use picored::time::Instant;
 use picored::wire::packet::{Builder, Envelope};
 use picored::wire::serf::encode_tags;
-use picored::wire::stream::{NodeState, WireState, encode_push_pull};
+use picored::wire::stream::{NodeState, WireState, encode_push_pull, encode_records};
 use picored::wire::{Ack, Alive, Claim, IndirectPing, Message, Ping, Source};
 
 /// One of each: an app with checks, and handlers of all modes.
@@ -51,17 +51,24 @@ pub const REQUESTS: [&str; 14] = [
     r#"{"cmd":"maint","to":"off"}"#,
     r#"{"cmd":"sync","force":true}"#,
     r#"{"cmd":"sync","dry_run":true}"#,
-    r#"{"cmd":"test-handler","handler":"mail","event":"app-down"}"#,
+    r#"{"cmd":"test-handler","handler":"mail","event":"app-down","client_runs":true}"#,
     r#"{"cmd":"ping-members"}"#,
     r#"{"cmd":"forget","node":"b"}"#,
     r#"{"cmd":"leave"}"#,
 ];
 /// More actions, datagrams or due deadlines than any input can be worth.
-const RESTLESS: usize = 20_000;
+const OUTPUTS_MAX: usize = 20_000;
+/// A step that starts with this byte is an exchange of records. The rest of the line is the peer's answer.
+pub const RECORDS_STEP: u8 = 223;
 
 pub fn settings(text: &str) -> Result<agent::Config, Vec<config::Problem>> {
     let config = Config::parse(text, "a", Ok(()), &mut |_| Err("no such file".into()))?;
     Ok(config.agent)
+}
+
+/// The configuration of the node that wrote the files in `tests/state`.
+pub fn recorded_config() -> agent::Config {
+    settings(include_str!("../state/picored.json")).unwrap_or_else(|problems| panic!("{problems:?}"))
 }
 
 pub fn config() -> agent::Config {
@@ -80,6 +87,10 @@ impl<'a> Script<'a> {
         let (taken, rest) = self.0.split_at(len.min(self.0.len()));
         self.0 = rest;
         taken
+    }
+
+    fn line(&mut self) -> &'a [u8] {
+        self.take(self.0.iter().position(|&byte| byte == b'\n').map_or(usize::MAX, |at| at + 1))
     }
 
     fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
@@ -111,6 +122,8 @@ pub struct Play {
     runs: Vec<picored::delivery::RunId>,
     /// The state file.
     pub stored: String,
+    /// How many runs peer b has announced.
+    peer_runs: u32,
     has_ended: bool,
 }
 
@@ -134,6 +147,7 @@ impl Play {
             attempts: Vec::new(),
             runs: Vec::new(),
             stored: String::new(),
+            peer_runs: 0,
             has_ended: false,
         };
         play.settle();
@@ -142,7 +156,7 @@ impl Play {
 
     /// Does what it asks for until it asks for nothing.
     fn settle(&mut self) {
-        for _ in 0..RESTLESS {
+        for _ in 0..OUTPUTS_MAX {
             if self.agent.poll_transmit(self.now, &mut self.buffer).is_some() {
                 continue;
             }
@@ -251,9 +265,49 @@ impl Play {
         self.rest(Duration::from_secs(30));
     }
 
+    /// Peer b announces a new run, answers every open stream with `json`, and then asks for this node's records.
+    fn exchange_records(&mut self, json: &[u8]) {
+        self.peer_runs += 1;
+        let (from, tag) =
+            (SocketAddr::from(([127, 0, 0, 2], 7946)), format!("i:{}:00000001", self.peer_runs));
+        let meta = &encode_tags([("cluster", "default"), ("h.dns.web", &*tag), ("v", "0.2.0")].into_iter());
+        let (mut builder, mut packet) = (Builder::default(), Vec::new());
+        let alive = Alive {
+            node: "b",
+            addr: ADDRESSES[0],
+            port: 7946,
+            incarnation: self.peer_runs,
+            meta,
+            vsn: VSNS[0],
+        };
+        builder.push_message(&Message::Alive(alive));
+        builder.finish(&Envelope::default(), [0; 12], false, &mut packet);
+        self.agent.handle_packet(self.now, from, &mut packet);
+        self.settle();
+        self.pass(Duration::from_millis(300));
+        for id in std::mem::take(&mut self.streams) {
+            self.agent.handle_stream(self.now, id, StreamEvent::Connected);
+            self.send_records(id, json);
+        }
+        if let Some(id) = self.agent.accept_stream(self.now, from) {
+            self.send_records(id, b"");
+        }
+    }
+
+    fn send_records(&mut self, id: membership::StreamId, json: &[u8]) {
+        let mut message = Vec::new();
+        encode_records(json, &mut message);
+        self.agent.handle_stream(self.now, id, StreamEvent::Data(&message));
+        self.agent.handle_stream(self.now, id, StreamEvent::Closed(""));
+        self.settle();
+    }
+
     fn step(&mut self, script: &mut Script<'_>) {
         let now = self.now;
-        let from: SocketAddr = SocketAddr::from(([127, 0, 0, script.byte() % 4 + 1], 7946));
+        let from = match script.byte() {
+            RECORDS_STEP => return self.exchange_records(script.line()),
+            byte => SocketAddr::from(([127, 0, 0, byte % 4 + 1], 7946)),
+        };
         match script.byte() % 14 {
             0..=2 => {
                 let mut packet = datagram(script);

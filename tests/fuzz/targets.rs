@@ -13,7 +13,7 @@ use picored::wire::packet::{self, Envelope};
 use picored::wire::serf::{self, SerfMessage, UserState};
 use picored::wire::stream::Reader;
 
-use crate::play::{Play, config, settings};
+use crate::play::{Play, config, recorded_config, settings};
 
 pub type Target = fn(&[u8]);
 
@@ -112,8 +112,10 @@ fn configuration(bytes: &[u8]) {
 /// A state file: it is refused, or taken up by a node that then writes one that it can read.
 fn state(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
-    let Ok(saved) = picored::agent::state::Saved::parse(text) else { return };
-    Play::with_state(config(), saved).rest(Duration::from_secs(120));
+    for config in [config, recorded_config] {
+        let Ok(saved) = picored::agent::state::Saved::parse(text) else { return };
+        Play::with_state(config(), saved).rest(Duration::from_secs(120));
+    }
 }
 
 /// A line on the control socket.

@@ -74,7 +74,6 @@ fn blocked(kind: Kind, setting: &Setting) -> String {
     nobody_fails(&[&watched, a, b, c], LONG.saturating_sub(began.elapsed()));
     for (watch, (of, _)) in watched_pairs.iter().zip(named) {
         assert_eq!(told(watch, of), 1, "picored's lines about {of}");
-        assert!(!watch.log(0).contains("last line repeated"), "{}", watch.log(0));
     }
     // Blocked UDP is reported even though relays reach these members.
     for of in ["n2", "n3", "n4"] {

@@ -113,13 +113,14 @@ fn under_systemd() {
         return;
     }
     let handlers = json!({
-        "who": { "run": ["/usr/bin/id", "-un"], "mode": "event", "user": "nobody" },
-        "set-gid": { "run": ["/var/lib/set-gid", "-gn"], "mode": "event", "user": "nobody" },
-        "usual": { "run": ["/etc/usual"], "mode": "event" },
+        "who": { "run": ["/bin/sh", "-c", "id -un >/tmp/who"], "user": "nobody" },
+        "set-gid": { "run": ["/bin/sh", "-c", "/var/lib/set-gid -gn >/tmp/set-gid; true"], "user": "nobody" },
+        "usual": { "run": ["/bin/sh", "-c", "/etc/usual >/tmp/usual; true"] },
     });
     // A port below 1024 takes a capability.
-    let config =
-        config(json!({ "bind": "127.0.0.1:746", "handlers": handlers, "apps": { "web": { "checks": [] } } }));
+    let config = config(
+        json!({ "bind": "127.0.0.1:746", "handlers": handlers, "apps": { "web": { "checks": [{ "exec": ["/bin/true"] }], "rise": 1 } } }),
+    );
     let unit = shipped("etc/systemd/picored.service");
     let files = [
         ("etc/picored.json", config.as_str()),
@@ -132,18 +133,18 @@ fn under_systemd() {
     let status = || room.must("systemctl --no-pager status picored");
     wait_for("it to be ready", SOON, || room.run("systemctl is-active picored").status.success());
     assert!(status().contains("Status: \"serving at 127.0.0.1:746\""), "{}", status());
-    // What the unit allows suffices to run handlers as somebody else.
-    let said = room.must("picored test-handler who");
-    assert!(said.contains("nobody"), "{said}");
-    // As Postfix's postdrop, which every user's mail goes through.
     room.must("touch /tmp/of-another");
+    // Mail needs set-gid programs, such as Postfix's postdrop.
     room.must(
         "cp /usr/bin/id /var/lib/set-gid && chgrp mail /var/lib/set-gid && chmod 2755 /var/lib/set-gid",
     );
-    let said = room.must("picored test-handler set-gid");
-    assert!(said.lines().any(|line| line.trim().ends_with("mail")), "{said}");
-    let said = room.must("picored test-handler usual");
-    assert!(said.contains("all of it"), "{said}");
+    // These must be real runs, because `test-handler` runs a handler outside the unit's sandbox.
+    wait_for("sync to be accepted", SOON, || room.run("picored sync").status.success());
+    for (handler, end) in [("who", "nobody\n"), ("set-gid", "mail\n"), ("usual", "all of it\n")] {
+        wait_for(&format!("{handler} to print {end}"), SOON, || {
+            room.read(&format!("tmp/{handler}")).ends_with(end)
+        });
+    }
     room.must("systemctl reload picored");
     room.must("picored restart");
     wait_for("it to be there again", SOON, || room.status().is_some());
