@@ -19,7 +19,7 @@ class Used(NamedTuple):
 
 
 def stat(pid: int | str) -> list[str]:
-    """The fields of /proc/PID/stat from the state on; the name before may hold anything."""
+    """Returns the fields of /proc/PID/stat after the name, which may contain any character."""
     return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
 
 
@@ -38,7 +38,7 @@ def family(pid: int) -> list[int]:
 
 
 def memory(pid: int) -> tuple[int, int, int]:
-    """(resident, its share of that, anonymous) in KiB, of a process with its descendants."""
+    """Returns (resident, proportional, anonymous) memory in KiB for a process and its descendants."""
     sums: collections.Counter[str] = collections.Counter()
     for one in family(pid):
         for line in pathlib.Path(f"/proc/{one}/smaps_rollup").read_text().splitlines()[1:]:
@@ -63,7 +63,7 @@ def used(pid: int) -> Used:
 
 
 def rates(before: Sequence[Used], after: Sequence[Used], seconds: float) -> tuple[float, float, float, float]:
-    """Per process: (ms a minute, of it user, of it system, wake-ups a second); lists of `Used`."""
+    """Returns (total, user and system ms a minute, wake-ups a second) per process."""
     total = [sum(used[i] for used in after) - sum(used[i] for used in before) for i in range(4)]
     cpu, user, system, woken = (figure / len(after) / seconds for figure in total)
     share = user / (user + system) if user + system else 0.5
@@ -71,7 +71,7 @@ def rates(before: Sequence[Used], after: Sequence[Used], seconds: float) -> tupl
 
 
 def calls(pids: Sequence[int], seconds: float) -> tuple[float | None, str]:
-    """(system calls a second per process, the program that counted them), or (None, what it takes)."""
+    """Returns (system calls a second per process, the tool used), or (None, the missing tool)."""
     listed = ",".join(map(str, pids))
     for program, count in (("perf", perf), ("strace", strace)):
         try:

@@ -57,7 +57,7 @@ class Daemon:
         return [self.program, "-c", self.config, *words]
 
     def ask(self, *words: str) -> tuple[int, str]:
-        """(exit code, what it printed). A command that hangs is a failure like any other."""
+        """Returns (exit code, output). A timeout counts as a failure."""
         try:
             done = subprocess.run(self.argv(*words), capture_output=True, text=True, timeout=5)
         except subprocess.TimeoutExpired:

@@ -14,7 +14,7 @@ import record
 BEGIN, END = "<!-- bench -->", "<!-- /bench -->"
 OWN = "picored"
 
-# Name in the file, words in the table, digits after the point. In the table's order.
+# (JSON key, table label, decimal places), in table order.
 ROWS = [
     ("program_kb", "Binary size, KB", 0),
     ("rss_kib", "Resident memory, KiB", 0),
@@ -81,7 +81,7 @@ def of_samples(samples: Sequence[float | None], limit: int | None = None) -> Fig
     if not samples:
         return None
     values = sorted(math.inf if sample is None else sample for sample in samples)
-    # The mean of a number and never is never.
+    # The mean is infinite if either sample is.
     median = statistics.median(values)
     middle, high = (None if math.isinf(value) else value for value in (median, percentile(values, 95)))
     return {"value": middle, "p95": high, "repeats": len(values), "limit": limit, "samples": samples}

@@ -365,7 +365,7 @@ class Node:
         return [(at, name) for at, name, what in self.said if at >= since and what == state]
 
     def runs(self) -> list[tuple[float, str, str]]:
-        """(time of day, handler, about whom) of each run."""
+        """Returns (time of day, handler, subject) for each run."""
         path = self.folder / "told"
         lines = path.read_text().splitlines() if path.exists() else []
         return [(float(at), handler, about) for at, handler, about in (f"{line} ".split(" ", 2) for line in lines)]

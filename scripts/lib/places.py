@@ -15,7 +15,7 @@ PREFIX = "picored-demo-"
 
 
 class Namespaces:
-    """Each site a network namespace with its own /24, all joined by one more that routes: "internet"."""
+    """Gives each site a network namespace with a /24. The namespace "internet" routes between them."""
 
     title = "in network namespaces"
     addresses = {"fra1": "203.0.113.10", "par1": "198.51.100.7", "nyc1": "192.0.2.5", "dns": "198.18.0.53"}
@@ -46,7 +46,7 @@ class Namespaces:
         self._ip("-n", space, "route", "add", "default", "via", gateway)
 
     def command(self, site: str, argv: list[str]) -> list[str]:
-        """`argv` as it must be called to run at `site`; "internet" is a stranger's place."""
+        """Wraps `argv` to run at `site`. The site "internet" is outside the cluster."""
         return ["ip", "netns", "exec", self._name(site), *argv]
 
     def pids(self, site: str) -> list[int]:
@@ -85,8 +85,8 @@ class Loopback:
     addresses = {"fra1": "127.0.0.11", "par1": "127.0.0.12", "nyc1": "127.0.0.13", "dns": "127.0.0.1"}
 
     def __init__(self) -> None:
-        # Free now at all of the addresses, as 7946 and 8080 often are not, and below those that the kernel gives
-        # to outgoing connections.
+        # Choose ports that are free on all addresses, which 7946 and 8080 often are not.
+        # They are below the kernel's ephemeral range.
         ports = filter(self._is_free, random.sample(range(10_000, 32_768), 1000))
         self.gossip_port, self.web_port, self.dns_port = itertools.islice(ports, 3)
 

@@ -13,14 +13,14 @@ Lines = Sequence[tuple[str, Sequence[float]]]
 
 
 def steps(most: float) -> list[float]:
-    """Round marks from 0 to at least `most`, four to six of them."""
+    """Returns four to six round tick values from 0 to at least `most`."""
     size = 10 ** math.floor(math.log10(most / 4))
     step = next(size * times for times in (1, 2, 5, 10) if most / (size * times) <= 5)
     return [step * i for i in range(math.ceil(most / step) + 1)]
 
 
 def panel(left: int, title: str, unit: str, xs: Sequence[int], lines: Lines) -> list[str]:
-    """`lines`: (name, values), as many as `xs`."""
+    """Draws one panel. Each of `lines` is (name, values), with one value for each of `xs`."""
     marks = steps(max(max(values) for _, values in lines))
     low, high = math.log10(xs[0]), math.log10(xs[-1])
 
@@ -56,7 +56,7 @@ def panel(left: int, title: str, unit: str, xs: Sequence[int], lines: Lines) -> 
 
 
 def write(path: pathlib.Path, panels: Sequence[tuple[str, str, Sequence[int], Lines]]) -> None:
-    """`panels`: what `panel` takes, from the title on."""
+    """Each of `panels` holds the arguments of `panel`, starting with the title."""
     width = WIDTH * len(panels)
     out = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{HEIGHT}" viewBox="0 0 {width} {HEIGHT}" '

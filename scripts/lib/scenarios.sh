@@ -16,10 +16,10 @@ run_tests() { # TARGET VARIABLE ARGUMENTS
     shift 2
     : >"$results"
     export "$variable=$results"
-    # They wait most of the time: far more of them at once than there are processors.
+    # The tests mostly wait, so run many more of them than there are cores.
     cargo test --locked --test "$target" -- --test-threads="${THREADS:-8}" "$@"
     code=$?
-    # Every test has a row, if it began at all.
+    # Every test that started has a row.
     cargo test --quiet --locked --test "$target" -- --list --format terse "$@" 2>/dev/null |
         sed -n 's/: test$//p' >"$listed"
     sort -o "$results" "$results"

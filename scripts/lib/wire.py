@@ -113,7 +113,7 @@ class Wire:
         ip(f"link set v{self.number}-{i} up\n")
 
     def reaches(self, one: int, other: int, port: int) -> bool:
-        """Whether TCP connects; a link that was set up may drop what is sent for a second."""
+        """Whether TCP connects. A new link may drop packets for a second."""
         for _ in range(20):
             with self.within(one), contextlib.suppress(OSError):
                 socket.create_connection((self.address(other), port), 0.5).close()
@@ -152,7 +152,7 @@ class Wire:
 
 
 class Web:
-    """The application that is checked: one answer to everything, at 127.0.0.1:80 of each node."""
+    """The checked application. It answers every request at 127.0.0.1:80 of each node."""
 
     ANSWER = b"HTTP/1.0 200 OK\r\nContent-Length: 3\r\n\r\nOK\n"
 

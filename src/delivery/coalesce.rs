@@ -1,18 +1,16 @@
-//! What happened to members, collected for `serf` handlers the way a Serf agent does it: changes that come close
-//! together are told at once, one call for each kind.
+//! Batches member events for `serf` handlers. Changes within one time window become one call per event kind.
 //!
-//! As in Serf (coalesce.go, coalesce_member.go; the agent's periods): of a member only its last change within a window
-//! counts, and one that it was told of last is not told again, unless it is an update. So a member that fails and is
-//! back within one window is not mentioned. Where picored differs from Serf 0.9.4, on purpose:
+//! As in Serf (coalesce.go, coalesce_member.go), only a member's last change in a window counts. It is skipped if it
+//! repeats the last delivered event, unless it is an update. So a member that fails and returns within one window is
+//! not reported. picored differs from Serf 0.9.4 on purpose in these cases:
 //!
-//! - A join and an update in one window are a join, with the new tags. Serf tells the update alone; a script that does
-//!   something for every joined member would never hear of this one, and picored's own tags change just after a start.
-//! - An update is told once. Serf repeats it with every later window until something else happens to the member.
-//! - A member that has another address now is told of as failed at the old one, and as joined. Serf would not take the new
-//!   address before the old one has failed, so its scripts hear the same.
-//! - The goodbye of a memberlist program without Serf's intents is `member-leave`, for that is what it is. Serf calls
-//!   each end without an intent `member-failed`.
-//! - Calls, and members within a call, are in the order of what happened. In Serf the order is by chance.
+//! - A join and an update in one window become a join with the new tags. Serf delivers only the update. Scripts would
+//!   then miss most joins, because picored changes its tags right after it starts.
+//! - An update is delivered once. Serf repeats it in every window until the member has another event.
+//! - A member that moves fails at its old address and joins at the new one. Serf's scripts see the same events,
+//!   because Serf accepts a new address only after the old one has failed.
+//! - A plain memberlist program that leaves causes `member-leave`. Serf reports `member-failed` without a leave intent.
+//! - Calls, and the members in a call, are in event order. Serf's order is random.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -22,30 +20,30 @@ use super::config::MemberEvent;
 use crate::limits::SERF_KNOWN_MAX;
 use crate::time::{Instant, earliest};
 
-/// A window is over at the latest this long after its first change (Serf's agent: `CoalescePeriod`).
+/// The longest time from a window's first change to its end (Serf's `CoalescePeriod`).
 const WINDOW_MAX: Duration = Duration::from_secs(3);
-/// And as soon as nothing happened for so long (Serf's agent: `QuiescentPeriod`).
+/// A window also ends after this time without a change (Serf's `QuiescentPeriod`).
 const QUIET: Duration = Duration::from_secs(1);
 
-/// Members of one window to whom the same happened: one call of a handler.
+/// One handler call: the members that had the same event in one window.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
     pub event: MemberEvent,
     pub members: Vec<Line>,
 }
 
-/// A member, and its line on stdin. Shared by all handlers that tell it.
+/// A member and its line on stdin. All handlers share it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     pub node: Rc<str>,
     pub text: Rc<[u8]>,
 }
 
-/// What a window amounts to.
+/// The result of one window.
 #[derive(Default)]
 pub struct Flushed {
     pub calls: Vec<Call>,
-    /// Changes of members for whom there was no room.
+    /// The number of changes that were dropped because the table was full.
     pub dropped: usize,
 }
 
@@ -61,25 +59,25 @@ pub struct Coalescer {
 }
 
 struct Known {
-    /// As it is now; of one that is forgotten, as it was.
+    /// The member's latest line.
     text: Rc<[u8]>,
-    /// What was told of it last.
-    told: Option<MemberEvent>,
-    /// Its last change in this window, and that one's number.
+    /// The last event that was delivered for it.
+    delivered: Option<MemberEvent>,
+    /// The number and kind of its last change in this window.
     pending: Option<(u64, MemberEvent)>,
-    /// It was told of as there, at an address that it has not any more: the line with that one.
-    left_behind: Option<Rc<[u8]>>,
+    /// The line with its old address, if it moved after handlers saw it alive.
+    old_line: Option<Rc<[u8]>>,
 }
 
 impl Coalescer {
-    /// Something happened to `node`, whose line now is `text`; `None`: it is no longer a member, and its last line counts.
+    /// Records an event. `text` is the member's new line, or `None` to keep the last line of a removed member.
     pub fn push(&mut self, now: Instant, event: MemberEvent, node: &str, text: Option<Rc<[u8]>>) {
         let number = self.next;
         if let Some(known) = self.known.get_mut(node) {
             if let Some(text) = text {
-                let is_told_there = matches!(known.told, Some(MemberEvent::Join | MemberEvent::Update));
-                if is_told_there && known.left_behind.is_none() && address(&text) != address(&known.text) {
-                    known.left_behind = Some(known.text.clone());
+                let is_told_there = matches!(known.delivered, Some(MemberEvent::Join | MemberEvent::Update));
+                if is_told_there && known.old_line.is_none() && address(&text) != address(&known.text) {
+                    known.old_line = Some(known.text.clone());
                 }
                 known.text = text;
             }
@@ -91,20 +89,20 @@ impl Coalescer {
                 return;
             }
             let pending = Some((number, event));
-            self.known.insert(node.into(), Known { text, told: None, pending, left_behind: None });
+            self.known.insert(node.into(), Known { text, delivered: None, pending, old_line: None });
         }
         self.next += 1;
         let first = self.window.map_or(now, |(first, _)| first);
         self.window = Some((first, now));
     }
 
-    /// When the window is over; `None`: none is open.
+    /// Returns the end of the open window, if any.
     pub fn deadline(&self) -> Option<Instant> {
         let (first, last) = self.window?;
         earliest([Some(first + WINDOW_MAX), Some(last + QUIET)])
     }
 
-    /// What the window amounts to, if it is over.
+    /// Returns the window's calls once it has ended.
     pub fn flush(&mut self, now: Instant) -> Flushed {
         if self.deadline().is_none_or(|at| at > now) {
             return Flushed::default();
@@ -113,21 +111,21 @@ impl Coalescer {
         let (mut changes, mut moved): (Vec<(u64, MemberEvent, Line)>, Vec<Line>) = Default::default();
         for (node, known) in &mut self.known {
             let Some((number, mut event)) = known.pending.take() else { continue };
-            if let Some(text) = known.left_behind.take() {
+            if let Some(text) = known.old_line.take() {
                 moved.push(Line { node: node.clone(), text });
-                known.told = Some(MemberEvent::Failed);
+                known.delivered = Some(MemberEvent::Failed);
                 if event == MemberEvent::Update {
                     event = MemberEvent::Join;
                 }
             }
-            if known.told.replace(event) != Some(event) || event == MemberEvent::Update {
+            if known.delivered.replace(event) != Some(event) || event == MemberEvent::Update {
                 changes.push((number, event, Line { node: node.clone(), text: known.text.clone() }));
             }
         }
-        self.known.retain(|_, known| known.told != Some(MemberEvent::Reap));
+        self.known.retain(|_, known| known.delivered != Some(MemberEvent::Reap));
         changes.sort_unstable_by_key(|&(number, ..)| number);
         let mut calls: Vec<Call> = Vec::new();
-        // First, whatever else happened: to a script that goes by names, who failed after it joined is gone.
+        // Report the old addresses first. A script that tracks names would drop a member that fails after its join.
         if !moved.is_empty() {
             calls.push(Call { event: MemberEvent::Failed, members: moved });
         }
@@ -148,7 +146,7 @@ fn address(line: &[u8]) -> Option<&[u8]> {
 
 impl Known {
     fn push(&mut self, number: u64, event: MemberEvent) {
-        let is_told_there = matches!(self.told, Some(MemberEvent::Join | MemberEvent::Update));
+        let is_told_there = matches!(self.delivered, Some(MemberEvent::Join | MemberEvent::Update));
         let keeps_join = event == MemberEvent::Update
             && !is_told_there
             && matches!(self.pending, Some((_, MemberEvent::Join)));

@@ -1,4 +1,4 @@
-//! Values of `env_file`: they are masked in what a run printed before anything is kept of it or shown.
+//! Masks the values of `env_file` in a run's output before it is stored or shown.
 
 pub mod file;
 
@@ -8,15 +8,15 @@ use file::Variables;
 
 /// Shown instead of a value.
 pub const MASK: &str = "********";
-/// Shorter values are not looked for in what was printed: they would be found everywhere.
+/// Shorter values are not masked, because they would match ordinary text.
 const SECRET_MIN: usize = 6;
 
-/// What a run was given and must not be seen.
+/// The secret values of one run.
 #[derive(Clone, Default)]
 pub struct Secrets(Vec<Box<str>>);
 
-/// Puts the variables of the file as it is now in the place of those that were read there before. What else is told has
-/// names of its own.
+/// Replaces the variables that were read from the file earlier with its current ones. No other variable has these
+/// names.
 pub fn replace(env: &mut Variables, before: &[Box<str>], now: &Variables) {
     let before = file::set(&mut before.iter().map(|name| &**name));
     env.retain(|(name, _)| !before.contains(&**name));
@@ -31,23 +31,24 @@ impl Secrets {
         Self::new(config.env.iter().filter(|(name, _)| names.contains(&**name)).map(|(_, value)| &**value))
     }
 
-    /// The values, and what stands after a value's last colon, since programs show that alone (`user:password`, a TSIG
-    /// key with its name).
+    /// Also masks the part after a value's last colon, because programs print it alone (`user:password`, a named TSIG
+    /// key).
     pub fn new<'a>(values: impl Iterator<Item = &'a str>) -> Self {
         let parts = values.flat_map(|value| [Some(value), value.rsplit_once(':').map(|(_, last)| last)]);
         Self(parts.flatten().filter(|part| part.len() >= SECRET_MIN).map(Into::into).collect())
     }
 
-    /// `output` without them. Where it is the end of more, it may begin with the end of a value: that is masked, too.
+    /// Masks all secrets in `output`. Truncated output may start in the middle of a secret, and that part is masked
+    /// too.
     ///
-    /// Found first and replaced then, so that values that are parts of others, or overlap, hide nothing from each other.
+    /// All matches are found before any is replaced, so overlapping secrets are masked completely.
     pub fn mask(&self, output: &[u8]) -> Vec<u8> {
         let is_cut = output.len() >= OUTPUT_MAX;
         let mut is_hidden = vec![false; output.len()];
         let mut hide = |from: usize, len: usize| {
             is_hidden.iter_mut().skip(from).take(len).for_each(|hidden| *hidden = true);
         };
-        // There may be thousands: only those are compared whose starts have the same sum.
+        // There may be thousands of secrets, so compare only those whose prefix has the same checksum.
         let sum = |text: &[u8]| text.iter().take(SECRET_MIN).fold(0u8, |sum, byte| sum.wrapping_add(*byte));
         let mut by_sum = vec![Vec::new(); 256];
         for secret in self.0.iter().map(|secret| secret.as_bytes()) {
@@ -85,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn every_value_is_masked_whole_wherever_it_stands() {
+    fn every_value_is_masked_completely() {
         let values = ["token-1", "token-1-long", "long-tail"];
         assert_eq!(
             masked(&values, "token-1-long, token-1! xtoken-1-long-tail"),
@@ -96,9 +97,9 @@ mod tests {
         assert_eq!(masked(&values, ""), "");
     }
 
-    /// Goal: no part of a value that the cut runs through is seen; where nothing was cut nothing is guessed.
+    /// A partial match counts only if the output was truncated.
     #[test]
-    fn the_rest_of_a_value_at_the_cut_is_masked() {
+    fn a_truncated_value_is_masked() {
         let full = |start: &str| format!("{start}{}", "x".repeat(OUTPUT_MAX - start.len()));
         for rest in ["2345", "12345", "5", "12345 and 012345"] {
             let shown = masked(&["012345"], &full(rest));

@@ -1,4 +1,4 @@
-//! The claims of `interfaces` section 4 that hold today, in virtual time.
+//! Tests delivery in virtual time. src/README.md describes its rules.
 
 mod cluster;
 mod ends;
@@ -59,22 +59,22 @@ fn meta(tags: &[(String, String)]) -> Box<[u8]> {
     bytes.into()
 }
 
-/// One node's delivery, the others' tags, and the set G that it sees.
+/// One node's delivery, its peers' tags and its desired set.
 struct Scene {
     delivery: Delivery,
     now: Instant,
     members: Vec<Member>,
     goal: Option<Vec<u8>>,
-    /// All with the same goal.
+    /// All apps have the same desired set.
     apps: Vec<Box<str>>,
-    /// The gate that made it, where one did.
+    /// The safety rule that changed the desired set, if any.
     guard: Option<Reason>,
     may_act: Result<(), Reason>,
-    /// What `withdraw_self` would tell.
+    /// The set that `withdraw_self` would publish.
     withdraw: Option<Vec<u8>>,
-    /// Of the electorate, never seen alive.
+    /// A voter that was never seen alive.
     unseen: Option<&'static str>,
-    /// Nodes that failed, that have no verdict, that the gates hold, and what was tried of the failed ones.
+    /// The nodes that have failed.
     failed: Vec<u8>,
     silent: Vec<u8>,
     held: Vec<u8>,
@@ -186,7 +186,7 @@ impl Scene {
         assert!(self.delivery.next_deadline().is_none_or(|at| at > self.now), "it would spin");
     }
 
-    /// Goes on for `time`, waking only at deadlines.
+    /// Advances by `time`, waking only at deadlines.
     fn run_for(&mut self, time: Duration) {
         let end = self.now + time;
         self.look();
@@ -280,7 +280,7 @@ fn sync_one() -> Config {
     config(Mode::Sync, Place::One)
 }
 
-/// A handler name under which `OWN`, or `par1`, is the runner of the two before the first run.
+/// Renames the handler so that `first` (`OWN` or `par1`) is the initial runner.
 fn with_runner(first: &str, mut config: Config) -> Config {
     let able = Tag { state: Availability::Idle, number: 0, hash: Hash::Nothing };
     let both = [(OWN, able), ("par1", able)];

@@ -1,4 +1,4 @@
-//! What survives a crash, a bad disk and an upgrade: the state file and restart in place, for real.
+//! Tests the state file and restarts in place, under crashes, disk failures and upgrades.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -43,8 +43,8 @@ fn problems(node: &Daemon) -> String {
     node.status()["problems"].to_string()
 }
 
-/// The program `command` in a mount namespace of its own, in which `script` was run before. `None`, and said: that is
-/// not possible here.
+/// Returns a command that runs in a new mount namespace after `script`. If that is impossible here, reports the test
+/// as skipped and returns `None`.
 fn with_own_mounts(script: &str) -> Option<Command> {
     let mut command = Command::new("unshare");
     command.args(["-m", "--propagation", "private", "sh", "-ec"]);
@@ -68,7 +68,7 @@ fn seen_by(node: &Daemon, path: &Path) -> PathBuf {
 }
 
 #[test]
-fn what_a_person_said_is_on_the_disk_when_it_is_acknowledged() {
+fn a_command_is_saved_before_it_is_acknowledged() {
     let mut a = Daemon::new("a", json!({}));
     let mut b = Daemon::new("b", json!({ "join": [a.addr.to_string()] }));
     a.start();
@@ -102,7 +102,7 @@ fn members_are_known_again_after_a_crash() {
     assert!(["alive", "suspect"].contains(&&*known) && a.tag("b", "dc") == "par", "{known}");
     assert!(a.status()["incarnation"].as_u64().expect("a number") > before);
     wait_for("b to fail", SOON, || a.member_state("b") == "failed");
-    // b joins nobody by itself now: a remembers it, and finds it.
+    // b has no `join` list now, so a must find it from its state file.
     b.start();
     wait_for("b to be back", SOON, || a.member_state("b") == "alive");
 }
@@ -119,7 +119,7 @@ fn a_forced_state_survives_a_crash() {
 }
 
 #[test]
-fn a_full_disk_costs_nothing_that_was_acknowledged() {
+fn a_full_disk_loses_no_acknowledged_command() {
     let web = Web::start();
     let mut node = Daemon::new("a", json!({ "apps": web_app(&web) }));
     let folder = node.folder.file("state");
@@ -147,7 +147,7 @@ fn a_full_disk_costs_nothing_that_was_acknowledged() {
 }
 
 #[test]
-fn a_read_only_disk_keeps_no_daemon_from_starting_and_no_second_one_in() {
+fn a_read_only_disk_allows_one_daemon_but_not_two() {
     let mut node = Daemon::new("a", json!({}));
     let folder = node.folder.file("state");
     fs::create_dir(&folder).expect("own folder");
@@ -157,7 +157,7 @@ fn a_read_only_disk_keeps_no_daemon_from_starting_and_no_second_one_in() {
     node.start_as(command);
     wait_for("it to say that nothing is stored", SOON, || problems(&node).contains("cannot save the state"));
     assert!(node.log().contains("event=lock "), "{}", node.log());
-    // Another one with all its own but the state.
+    // A second daemon that shares only the state file.
     let second = node.folder.file("second.json");
     let config = json!({
         "node": "a", "bind": free_addr().to_string(), "profile": "local",
@@ -174,9 +174,9 @@ fn a_read_only_disk_keeps_no_daemon_from_starting_and_no_second_one_in() {
     assert_eq!(output.status.code(), Some(75), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// At a reboot, or when its service is ended, all processes are told to end at once.
+/// At shutdown, or when the service stops, all processes get TERM at once.
 #[test]
-fn the_state_is_written_though_its_writer_is_told_to_end() {
+fn the_state_writer_finishes_despite_term() {
     let folder = Folder::new();
     let (state, text) = (folder.file("state.json"), "{\"version\":1}");
     let mut writer = Command::new(picored())
@@ -186,7 +186,7 @@ fn the_state_is_written_though_its_writer_is_told_to_end() {
         .stdout(Stdio::piped())
         .spawn()
         .expect("it starts");
-    // Bit 14 of the signals that it catches, in hexadecimal.
+    // TERM is bit 14 of the hexadecimal mask of caught signals.
     wait_for("it to catch TERM", SOON, || {
         let status =
             fs::read_to_string(format!("/proc/{}/status", writer.id())).expect("it waits for the state");
@@ -197,17 +197,17 @@ fn the_state_is_written_though_its_writer_is_told_to_end() {
     signal(writer.id(), Signal::TERM);
     writer.stdin.take().expect("a pipe").write_all(text.as_bytes()).expect("it reads on");
     let output = writer.wait_with_output().expect("a child");
-    // The line says that it was replaced.
+    // The output confirms that the file was replaced.
     assert_eq!((output.status.code(), &*output.stdout), (Some(0), &b"\n"[..]));
     assert_eq!(fs::read_to_string(&state).expect("it is there"), text);
 }
 
 #[test]
-fn a_state_of_no_use_costs_no_start() {
+fn an_unusable_state_file_does_not_prevent_a_start() {
     let good = r#"{"v":1,"node":"a","membership":{"incarnation":41}}"#;
     let foreign = r#"{"v":1,"node":"z","membership":{"incarnation":90}}"#;
     let future = r#"{"v":7,"node":"a"}"#;
-    // (the state, the previous one, the own incarnation that follows is at least, and is less than, in the log)
+    // (state file, previous state file, lower and upper bound of the new incarnation, expected log text)
     let cases = [
         ("", good, 42, 90, "it is empty"),
         ("{\"v\":1,\"nod", good, 42, 90, "it is damaged"),
@@ -228,14 +228,14 @@ fn a_state_of_no_use_costs_no_start() {
         assert!(node.log().contains(logged), "{state:?}: {}", node.log());
         let is_aside = node.folder.read("state/state.json.damaged") == state;
         assert_eq!(is_aside, state != good && state != foreign, "{state:?}");
-        // Its own, and not the one that was there.
+        // The daemon replaces the file with a private one.
         let mode = || fs::metadata(state_path(&node)).expect("a file").mode() & 0o777;
         wait_for("a good state", SOON, || read_state(&state_path(&node))["node"] == "a" && mode() == 0o600);
     }
 }
 
 #[test]
-fn with_64_descriptors_the_state_is_stored_and_persons_are_answered() {
+fn with_64_descriptors_the_state_is_stored_and_commands_are_answered() {
     let web = Web::start();
     let mut node = Daemon::new("a", json!({ "apps": web_app(&web) }));
     let mut command = Command::new("sh");
@@ -289,7 +289,7 @@ impl Pair {
         wait_for(&format!("the records {expected}"), SOON, || {
             self.outside.read("records").trim() == expected
         });
-        // And the end of the run was heard by both.
+        // Both nodes must have seen the end of the run.
         wait_for("all to be idle", SOON, || {
             self.nodes.iter().all(|node| node.status()["handlers"][0]["phase"] == "idle")
         });
@@ -299,16 +299,16 @@ impl Pair {
         self.outside.read("runs").lines().count()
     }
 
-    /// 0 or 1.
+    /// Returns the runner's index.
     fn runner(&self) -> usize {
         usize::from(self.nodes[0].status()["handlers"][0]["runner"] == "b")
     }
 }
 
-/// A program file of the test's own; an upgrade replaces it.
+/// Installs a copy of the program, replacing any earlier copy as an upgrade does.
 fn install(folder: &Folder) -> PathBuf {
     let (program, new) = (folder.file("picored"), folder.file("picored.new"));
-    // By another process: what this one has open for writing, the children of other tests have open for a moment, too.
+    // Copy in another process. Children of other tests would briefly inherit our write descriptor, causing ETXTBSY.
     let copied = Command::new("cp").arg(picored()).arg(&new).status();
     assert!(copied.is_ok_and(|status| status.success()), "the target folder can be written to");
     fs::rename(&new, &program).expect("own file");
@@ -394,7 +394,7 @@ fn a_restart_waits_for_the_run_that_is_under_way() {
 }
 
 #[test]
-fn a_program_that_cannot_be_started_is_not_the_end() {
+fn the_daemon_survives_a_restart_into_a_broken_program() {
     let mut node = Daemon::new("a", json!({}));
     let program = install(&node.folder);
     node.start_as(Command::new(&program));
@@ -407,7 +407,7 @@ fn a_program_that_cannot_be_started_is_not_the_end() {
         node.ask("status").is_some_and(|status| status["incarnation"].as_u64() > incarnation)
     });
     assert!(node.is_running() && node.log().contains("event=restart-failed"), "{}", node.log());
-    // Put right, the next restart takes it.
+    // After a repair, the next restart uses the new program.
     let new = inode(&install(&node.folder));
     ask(&node, &json!({ "cmd": "restart" }));
     wait_for("the new program to run", SOON, || {
@@ -421,7 +421,7 @@ fn a_restart_with_a_file_that_would_not_start_is_refused() {
     node.start();
     let incarnation = node.status()["incarnation"].as_u64();
     let good = node.folder.read("picored.json");
-    // With the socket named: what the broken file says of it is not asked.
+    // Name the socket, because the command cannot read it from the broken file.
     let socket = node.folder.file("picored.sock");
     let restart = |node: &Daemon| node.run(&["--socket", socket.to_str().expect("UTF-8"), "restart"]);
     fs::write(node.config_path(), good.replacen('{', "{ \"nod\": 1,", 1)).expect("own file");
@@ -442,7 +442,7 @@ fn a_restart_with_a_file_that_would_not_start_is_refused() {
 }
 
 #[test]
-fn who_leaves_waits_until_the_others_took_its_address_away() {
+fn leave_waits_until_peers_have_removed_the_address() {
     for leaves_as_runner in [true, false] {
         let mut pair = Pair::new();
         pair.nodes.iter_mut().for_each(Daemon::start);

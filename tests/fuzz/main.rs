@@ -1,5 +1,5 @@
-//! Fuzzing without a fuzzer: each target gets its seeds, what was ever found (`found/TARGET/`), and some thousand
-//! mutations of both, the same ones each time. `scripts/fuzz` searches further, guided by coverage, from the same seeds.
+//! Deterministic fuzzing. Each target runs on its seeds, on past failures (`found/TARGET/`) and on mutations of both.
+//! `scripts/fuzz` uses the same seeds for a coverage-guided search.
 
 mod play;
 mod targets;
@@ -23,7 +23,7 @@ fn folder() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests"))
 }
 
-/// Good inputs of each target.
+/// Returns valid inputs for a target.
 fn seeds(target: &str) -> Vec<Vec<u8>> {
     let texts = |all: &[&str]| all.iter().map(|text| text.as_bytes().to_vec()).collect();
     match target {
@@ -49,7 +49,7 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
             let mut node = Play::new(play::config());
             node.rest(std::time::Duration::from_secs(60));
             let alone = std::mem::take(&mut node.stored);
-            // Others come, and go.
+            // Add members that join and fail.
             node.live(&(0..2_000_u32).map(|n| (n * n / 7) as u8).collect::<Vec<_>>());
             let format1 =
                 [include_str!("../state/format1.json"), include_str!("../state/format1-running.json")];
@@ -111,7 +111,7 @@ fn the_record_seeds_are_merged_into_the_state_file() {
     }
 }
 
-/// Everything in golden vectors that is written in hexadecimal digits.
+/// Decodes all hexadecimal strings in these test vectors.
 fn golden(files: &[&str]) -> Vec<Vec<u8>> {
     fn collect(value: &Value, found: &mut Vec<Vec<u8>>) {
         match value {
@@ -134,7 +134,7 @@ fn golden(files: &[&str]) -> Vec<Vec<u8>> {
     found
 }
 
-/// What broke a target once.
+/// Returns the inputs that once broke this target.
 fn found(target: &str) -> Vec<Vec<u8>> {
     let files = fs::read_dir(folder().join("fuzz/found").join(target)).into_iter().flatten();
     files.map(|file| fs::read(file.expect("it can be listed").path()).expect("it can be read")).collect()
@@ -203,7 +203,7 @@ tests!(packet stream msgpack http config state request output agent);
 
 /// For `scripts/fuzz`: with FUZZ_SEEDS=FOLDER each target's seeds are written into FOLDER/TARGET.
 #[test]
-fn seeds_are_there_for_a_fuzzer() {
+fn every_target_has_seeds() {
     let into = std::env::var_os("FUZZ_SEEDS");
     for (target, _) in targets::ALL {
         let inputs: Vec<_> = seeds(target).into_iter().chain(found(target)).collect();

@@ -1,5 +1,5 @@
-//! A node that lives through whatever the bytes say, with everything that must hold of any node at any time: it comes to
-//! rest after each input, its deadlines lie ahead, what it logs is one harmless line, what it stores can be read again.
+//! Drives one agent from fuzz input and checks its invariants. Each input causes a finite number of actions,
+//! deadlines advance, log lines have no control characters, and the state file can be read back.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use picored::wire::serf::encode_tags;
 use picored::wire::stream::{NodeState, WireState, encode_push_pull, encode_records};
 use picored::wire::{Ack, Alive, Claim, IndirectPing, Message, Ping, Source};
 
-/// One of each: an app with checks, and handlers of all modes.
+/// One app, and a handler of each mode.
 pub const SETTINGS: &str = r#"{
     "node": "a", "bind": "127.0.0.1:7946", "profile": "local", "join": ["127.0.0.2:7946", "c.example:7946"],
     "apps": { "web": { "interval": "1s", "rise": 1, "grace": 0, "checks": [{ "tcp": "127.0.0.1:80" }] } },
@@ -28,7 +28,7 @@ pub const SETTINGS: &str = r#"{
     },
     "safety": { "quorum": "off", "settle": "1s", "node_down_after": 0 }
 }"#;
-/// The node itself, others, one whose name must reach no terminal as it is, and no name.
+/// Includes the node's own name, a name with control characters, and an empty name.
 const NAMES: [&str; 6] = ["a", "b", "c", "d\u{1b}[2J\n", "", "web"];
 const TAGS: [(&str, &str); 8] = [
     ("a.web", "up"),
@@ -56,7 +56,7 @@ pub const REQUESTS: [&str; 14] = [
     r#"{"cmd":"forget","node":"b"}"#,
     r#"{"cmd":"leave"}"#,
 ];
-/// More actions, datagrams or due deadlines than any input can be worth.
+/// No input may cause this many actions and datagrams.
 const OUTPUTS_MAX: usize = 20_000;
 /// A step that starts with this byte is an exchange of records. The rest of the line is the peer's answer.
 pub const RECORDS_STEP: u8 = 223;
@@ -75,7 +75,7 @@ pub fn config() -> agent::Config {
     settings(SETTINGS).unwrap_or_else(|problems| panic!("{problems:?}"))
 }
 
-/// Bytes that decide; after the last one all are 0.
+/// The fuzz input, read as a series of choices. It returns zeros after its end.
 struct Script<'a>(&'a [u8]);
 
 impl<'a> Script<'a> {
@@ -97,7 +97,7 @@ impl<'a> Script<'a> {
         all[usize::from(self.byte()) % all.len()]
     }
 
-    /// All magnitudes.
+    /// Returns a number of any magnitude.
     fn number(&mut self) -> u32 {
         let byte = self.byte();
         u32::from(byte & 7) << (byte >> 3)
@@ -154,7 +154,7 @@ impl Play {
         play
     }
 
-    /// Does what it asks for until it asks for nothing.
+    /// Performs the agent's actions until there are none.
     fn settle(&mut self) {
         for _ in 0..OUTPUTS_MAX {
             if self.agent.poll_transmit(self.now, &mut self.buffer).is_some() {
@@ -197,7 +197,7 @@ impl Play {
         }
     }
 
-    /// Lets time pass; nothing may be due for ever.
+    /// Advances time. Panics if a deadline stays in the past.
     fn pass(&mut self, time: Duration) {
         let end = self.now + time;
         let mut due = 0;
@@ -213,7 +213,7 @@ impl Play {
         self.now = end;
     }
 
-    /// `time` in which all that it tries works.
+    /// Advances time while all checks and runs succeed.
     pub fn rest(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end && !self.has_ended {
@@ -223,7 +223,7 @@ impl Play {
         }
     }
 
-    /// All is well until a handler is started.
+    /// Passes all checks until a handler starts.
     pub fn until_it_runs(&mut self) {
         for _ in 0..120 {
             if !self.runs.is_empty() {
@@ -242,7 +242,7 @@ impl Play {
         }
     }
 
-    /// All runs end so; one is waited for.
+    /// Ends all current runs with this result.
     pub fn run_ends(&mut self, exit: &Exit, output: &[u8]) {
         for id in std::mem::take(&mut self.runs) {
             self.agent.handle_exit(self.now, id, exit.clone(), output);
@@ -255,7 +255,7 @@ impl Play {
         self.settle();
     }
 
-    /// One thing after the other, as long as the bytes last; then it must still work.
+    /// Plays all steps in `bytes`, and then runs for 30 s without faults.
     pub fn live(&mut self, bytes: &[u8]) {
         let mut script = Script(bytes);
         while !script.0.is_empty() && !self.has_ended {
@@ -318,7 +318,7 @@ impl Play {
                 self.agent.handle_packet(now, from, &mut script.take(len).to_vec());
             }
             4 => self.pass(Duration::from_millis(u64::from(script.byte()).pow(2))),
-            // Nothing ran: a suspended machine.
+            // Time jumps, as on a suspended machine.
             5 => self.now += Duration::from_millis(u64::from(script.byte()).pow(2)),
             6 => {
                 if let Some(id) = self.agent.accept_stream(now, from) {
@@ -371,7 +371,7 @@ impl Play {
     }
 }
 
-/// A datagram of well-formed messages, with news that may be lies.
+/// Builds a datagram of well-formed messages with arbitrary contents.
 fn datagram(script: &mut Script<'_>) -> Vec<u8> {
     let (mut builder, mut packet) = (Builder::default(), Vec::new());
     for _ in 0..=script.byte() % 3 {

@@ -1,5 +1,5 @@
-//! What is fuzzed: each target takes any bytes and panics where a promise is broken. Run by `main.rs` in every test run
-//! and, guided by coverage, by `scripts/fuzz`.
+//! The fuzz targets, used by `main.rs` and `scripts/fuzz`. Each takes arbitrary bytes and panics if an invariant is
+//! broken.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ fn envelopes() -> [Envelope; 3] {
     ]
 }
 
-/// A datagram: what is made of it is bounded, whatever it says of itself.
+/// Decoding a datagram takes bounded work and memory.
 fn packet(bytes: &[u8]) {
     for envelope in envelopes() {
         let (mut scratch, mut calls) = (Vec::new(), 0);
@@ -48,7 +48,7 @@ fn packet(bytes: &[u8]) {
     }
 }
 
-/// One side of a stream: the same comes out however it is cut.
+/// A stream decodes the same way however it is split.
 fn stream(bytes: &[u8]) {
     let Some((&how, bytes)) = bytes.split_first() else { return };
     let envelope = &envelopes()[usize::from(how >> 1) % 3];
@@ -70,7 +70,7 @@ fn stream(bytes: &[u8]) {
     }
 }
 
-/// Values within messages, and what Serf puts into them.
+/// MessagePack values and Serf's payloads decode without a panic.
 fn msgpack(bytes: &[u8]) {
     let mut reader = msgpack::Reader::new(bytes);
     while reader.skip().is_ok() && !reader.rest().is_empty() {}
@@ -81,7 +81,7 @@ fn msgpack(bytes: &[u8]) {
     let _ = UserState::decode(bytes).map(|state| format!("{state:?}"));
 }
 
-/// A web server's answer: the verdict is the same however it is cut.
+/// An HTTP response has the same check result however it is split.
 fn http(bytes: &[u8]) {
     let Some((&how, bytes)) = bytes.split_first() else { return };
     let body =
@@ -96,7 +96,7 @@ fn http(bytes: &[u8]) {
     assert_eq!(verdict(1 + usize::from(how >> 4)), verdict(bytes.len().max(1)));
 }
 
-/// A configuration: all its problems are named with a place in the file, or a node can run by it.
+/// A configuration either runs, or is rejected with valid line numbers.
 fn configuration(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     match settings(text) {
@@ -109,7 +109,7 @@ fn configuration(bytes: &[u8]) {
     }
 }
 
-/// A state file: it is refused, or taken up by a node that then writes one that it can read.
+/// A state file is either rejected, or loaded by a node that then writes a readable one.
 fn state(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     for config in [config, recorded_config] {
@@ -129,7 +129,7 @@ fn request(bytes: &[u8]) {
     play.rest(Duration::from_secs(60));
 }
 
-/// What a program printed: it reaches logs and terminals as one harmless line.
+/// A program's output reaches logs and terminals without control characters.
 fn output(bytes: &[u8]) {
     let Some((&code, bytes)) = bytes.split_first() else { return };
     let target = ExecTarget { argv: vec!["x".into()], warn_ok: code & 1 == 0 };
@@ -143,7 +143,7 @@ fn output(bytes: &[u8]) {
     play.rest(Duration::from_secs(60));
 }
 
-/// A node's life: the bytes say what happens to it.
+/// The bytes choose a series of inputs for an agent, including peers' records.
 fn agent(bytes: &[u8]) {
     Play::new(config()).live(bytes);
 }

@@ -1,5 +1,5 @@
-//! What the cluster does, in numbers, as a table that is kept: all is deterministic, so each difference is a
-//! change of behaviour that a commit must mean. `UPDATE=1 cargo test --test sim behaviour` writes it anew.
+//! Measures the cluster's behaviour and compares it with `table.txt`. The simulator is deterministic, so every
+//! difference is a real change. `UPDATE=1 cargo test --test sim behaviour` rewrites the table.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::{mins, secs};
 
 const KILLS: usize = 12;
 
-/// Tenths of a second, so that the last digit of a logarithm is nobody's business.
+/// Formats tenths of a second, so that floating-point differences between platforms do not show.
 fn tenths(time: Duration) -> String {
     let tenths = (time.as_millis() + 50) / 100;
     format!("{}.{}", tenths / 10, tenths % 10)
@@ -58,7 +58,7 @@ fn runs(table: &mut String) {
     world.run_for(mins(1));
     let since = world.now;
     for change in 0..CHANGES {
-        // Apart by more than a flap's memory.
+        // The changes are too far apart to count as flapping.
         world.set_health("n2", "web", if change % 2 == 0 { Health::Down } else { Health::Up });
         world.run_for(mins(11) + secs(7));
     }

@@ -1,4 +1,4 @@
-//! Runs of handlers: children of a picored that may outlive it, and that reach the records over the network.
+//! Simulates handler processes. They can outlive picored, and they need the network to update DNS.
 
 use picored::check::attempt::Exit;
 use picored::delivery::{Run, RunId, Signal};
@@ -48,7 +48,7 @@ impl World {
         self.push(at, What::Exit { node: index, life, id, exit });
     }
 
-    /// A child ends by itself or by a signal, whether its parent is still there or not.
+    /// Ends a handler process, whether or not its parent still runs.
     pub fn child_ends(&mut self, index: usize, life: u32, id: RunId, exit: Exit) {
         let node = &mut self.nodes[index];
         if node.suspended {
@@ -69,7 +69,7 @@ impl World {
         }
     }
 
-    /// What becomes of the outside; a success turns into a failure where the network is in the way.
+    /// Applies the run to DNS. The run fails if the network is cut.
     fn do_its_work(&mut self, index: usize, running: &Running, exit: Exit) -> Exit {
         let works = exit == Exit::Code(0)
             || matches!((running.behaviour, &exit), (Behaviour::FailAfter(_), Exit::Code(_)));
@@ -98,14 +98,14 @@ impl World {
         all.iter().find(is_it).is_some_and(|config| config.place == picored::delivery::Place::All)
     }
 
-    /// What the machine's children would have done while it was suspended, they do now.
+    /// Finishes the handlers that would have ended while the machine was suspended.
     pub fn resume_children(&mut self, index: usize) {
         for entry in std::mem::take(&mut self.nodes[index].stalled) {
             self.push(self.now, entry.what);
         }
     }
 
-    /// When a run of this handler, begun long ago, counts no longer (its `timeout`, and 10 s).
+    /// How long nodes wait for an unfinished run of this handler: its `timeout` plus 10 s.
     pub fn patience(&self, handler: &str) -> std::time::Duration {
         let all = self.settings.all_handlers();
         let timeout = all.iter().find(|config| *config.name == *handler).map(|config| config.timeout);

@@ -1,10 +1,10 @@
-//! A machine's disk, as far as the state file goes, and how it may fail.
+//! Simulates the state file and disk failures.
 
 use std::collections::VecDeque;
 
 use picored::agent::state::Saved;
 
-/// Older contents that a restore from a backup may bring back.
+/// How many old state files are kept as backups.
 const OLDER_MAX: usize = 8;
 
 /// What a restarted process finds.
@@ -28,7 +28,7 @@ pub struct Disk {
     older: VecDeque<String>,
     /// Full, or mounted read-only.
     pub broken: bool,
-    /// It was, at some time.
+    /// The disk was broken at some time.
     pub failed: bool,
     pub writes: u64,
 }
@@ -48,7 +48,7 @@ impl Disk {
         Ok(())
     }
 
-    /// What the driver makes of the files at a start.
+    /// Reads the state file as the driver does at startup.
     pub fn read(&mut self, memory: Memory) -> Option<Saved> {
         match memory {
             Memory::Kept => {}
@@ -66,13 +66,12 @@ impl Disk {
         Some(saved.expect("what was written whole can be read"))
     }
 
-    /// Whether the state file holds what the handler of the common records told of `app` last. What another one told,
-    /// which keeps a table of this node's own, says nothing of them.
+    /// Whether the state file holds the published set of `app`. Handlers that keep a table per node do not count.
     pub fn knows_outside(&self, app: &str) -> bool {
         self.knows_write(app, 0)
     }
 
-    /// The same, of the run with this number or a later one.
+    /// Like [`Disk::knows_outside`], but the set must come from run `lc` or a later one.
     pub fn knows_write(&self, app: &str, lc: u32) -> bool {
         let saved = self.text().and_then(|text| serde_json::from_str::<serde_json::Value>(text).ok());
         let handlers = saved.as_ref().and_then(|saved| saved["delivery"]["handlers"].as_array());

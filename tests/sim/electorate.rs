@@ -1,5 +1,4 @@
-//! What a node's electorate must be by the rules (`interfaces`, section 5, gate 4), worked out beside the
-//! agent from what it shows of its members every few seconds.
+//! An independent model of a node's voters under the quorum rule. It samples the node's members every few seconds.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,17 +8,17 @@ use picored::time::Instant;
 use crate::observe::{Seen, names_of};
 use crate::secs;
 
-/// A view that was stable for so long, with a majority, is the electorate.
+/// The live members become the voters after they have been a stable majority for this long.
 const STABLE: Duration = secs(60);
-/// Where all of it are alive and it only grows.
+/// The shorter wait that applies if all voters are alive and members were only added.
 const GROWN: Duration = secs(30);
-/// By so much the samples, and the moment at which the agent notices, may be off.
+/// Tolerance for the sampling interval and for the agent's own delay.
 const SLACK: Duration = secs(25);
 const CANDIDATES_MAX: usize = 8;
 
 type Names = BTreeSet<String>;
 
-/// How many of the electorate are alive; the best first.
+/// The share of the voters that is alive, best first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Share {
     Majority,
@@ -28,10 +27,10 @@ pub enum Share {
     Minority,
 }
 
-/// What a node said of its members.
+/// The membership changes that a node logged.
 #[derive(Debug, Default)]
 pub struct Changes {
-    /// When somebody came, failed or left last.
+    /// When a member last joined, failed or left.
     pub last: Option<Instant>,
     /// Who left, and when.
     pub left: Vec<(Instant, String)>,
@@ -45,31 +44,30 @@ impl Changes {
 
 #[derive(Debug, Default)]
 pub struct Shadow {
-    /// No view was stable yet: everybody named, or heard of, counts.
+    /// Until the first stable view, every configured or known node votes.
     first: Option<Names>,
-    /// Around a change the agent may have taken up the new one or not yet.
+    /// The voter sets that the agent may have. Around a change there are several.
     candidates: Vec<Names>,
     alive: Names,
-    /// Since when at the earliest `alive` is what it is.
+    /// The earliest time at which `alive` may have got its current value.
     since: Instant,
-    /// And at the latest.
+    /// The latest such time.
     surely_since: Instant,
     sampled: Instant,
-    /// When it doubted itself last, or may have.
+    /// When the self-check may last have failed.
     doubted: Instant,
-    /// All electorates that a state file of this node, or a backup of one, may hold.
+    /// Every voter set that this node's state file or a backup may hold.
     past: Vec<Names>,
-    /// Whose it is: who leaves keeps its own vote for its next life.
+    /// This node's name. A node that leaves still counts itself as a voter after a restart.
     own: String,
-    /// Whom a person said to forget, and who has not been alive since: the configuration may still name them.
+    /// Nodes that an operator forgot and that have not returned. The configuration may still name them.
     forgotten: Names,
-    /// Who has left, as nobody but the simulator surely knows: whoever speaks to one of them then hears it, and does not
-    /// list whom it never knew.
+    /// Nodes that have really left. An agent may learn this without ever listing them as members.
     pub gone: Names,
 }
 
 impl Shadow {
-    /// The process starts. `named`: by the configuration, itself left out. `is_intact`: with what it wrote last.
+    /// The process starts. `named` are its configured peers. `is_intact` means that it has its latest state file.
     pub fn start(&mut self, now: Instant, own: &str, named: Names, found: bool, is_intact: bool) {
         if found {
             self.slept(now);
@@ -86,7 +84,7 @@ impl Shadow {
             if !is_intact {
                 self.candidates.clone_from(&self.past);
             }
-            // What was not stable yet is not in the file.
+            // The state file holds only voters from a stable view.
             if self.first.is_none() && is_intact {
                 return;
             }
@@ -96,7 +94,7 @@ impl Shadow {
         self.first = Some(named.into_iter().chain([own.to_string()]).collect());
     }
 
-    /// The process ended. Who left between the last sample and then may have lost its vote already.
+    /// The process ended. A member that left since the last sample may already have lost its vote.
     pub fn ended(&mut self, changes: &Changes) {
         let left: Names = changes.left_since(self.sampled).filter(|name| *name != self.own).collect();
         let without = |names: &Names| names.difference(&left).cloned().collect::<Names>();
@@ -119,14 +117,14 @@ impl Shadow {
         self.past.drain(..over);
     }
 
-    /// What the node shows now. `changes`: what it said of who came, failed and left, which may have been between two
-    /// samples. `has_none`: as its state file has it, no view was taken up yet, for it may not know whom it misses.
+    /// Takes a sample of the node's view. `changes` covers the time between samples. `has_none` means that the state
+    /// file has no voters yet.
     pub fn sample(&mut self, now: Instant, view: &[Seen], changes: &Changes, has_none: bool) {
         let (alive, mut left) = (names_of(view, Seen::is_alive), names_of(view, |seen| seen.is(&["left"])));
         left.extend(changes.left_since(self.sampled));
         self.forgotten.retain(|name| !alive.contains(name));
         if alive != self.alive {
-            // Up to now the view may have been what it was.
+            // The previous view may have lasted until now.
             self.take_up(now);
             (self.alive, self.since, self.surely_since) = (alive, self.sampled, now);
         }
@@ -139,9 +137,9 @@ impl Shadow {
             first.extend(names_of(view, |seen| !seen.is(&["left"])));
         }
         self.take_up(now);
-        // A doubt may have come and gone between two samples.
+        // The self-check may have failed briefly between two samples.
         let stable = now.since(self.surely_since.max(self.doubted)) >= 2 * STABLE + SLACK;
-        // Of those that the agent may have, one may give this view no majority: then it has that one still.
+        // If this view is no majority of some candidate, the agent may still have that candidate.
         let surely = self.shares(&self.alive, &self.alive).iter().all(|share| *share == Share::Majority);
         if stable && surely && self.candidates.contains(&self.alive) {
             self.candidates = vec![self.alive.clone()];
@@ -150,7 +148,7 @@ impl Shadow {
         self.remember();
     }
 
-    /// The view may have become the electorate.
+    /// Adds the current view to the candidates, if the agent may have adopted it.
     fn take_up(&mut self, now: Instant) {
         let stable = now.since(self.since);
         let grows = self.candidates.iter().any(|candidate| candidate.is_subset(&self.alive));
@@ -161,25 +159,25 @@ impl Shadow {
         }
     }
 
-    /// The process stood still for less than it must notice: being stable may begin anew.
+    /// The process paused so briefly that it may or may not restart the wait for a stable view.
     pub fn dozed(&mut self, now: Instant) {
         self.surely_since = now;
     }
 
-    /// The process stood still: being stable begins anew.
+    /// The process paused, which restarts the wait for a stable view.
     pub fn slept(&mut self, now: Instant) {
-        // It may have been, between the last sample and then.
+        // The view may have become stable since the last sample.
         self.take_up(now);
         self.remember();
         (self.since, self.surely_since, self.sampled) = (now, now, now);
     }
 
-    /// It is not sure of itself, or of the others: what it sees does not become its electorate until that is over.
+    /// The node is unsure of itself or its peers, so its voters do not change for now.
     pub fn doubts(&mut self, now: Instant) {
         self.doubted = now;
     }
 
-    /// A person said `forget`.
+    /// An operator ran `forget`.
     pub fn forget(&mut self, name: &str) {
         for names in self.candidates.iter_mut().chain(&mut self.first).chain(&mut self.past) {
             names.remove(name);
@@ -187,8 +185,8 @@ impl Shadow {
         self.forgotten.insert(name.to_string());
     }
 
-    /// What each electorate grants which the agent may have. A majority that only those hold up who are suspected (not
-    /// `sure`) is no help, and is no half either.
+    /// Returns the live share of each candidate. A majority that depends on suspected members (those not in `sure`)
+    /// counts neither as a majority nor as half.
     pub fn shares(&self, alive: &Names, sure: &Names) -> Vec<Share> {
         let granted = |names: &Names| match share_of(names, alive) {
             Share::Majority if share_of(names, sure) != Share::Majority => Share::Minority,
@@ -239,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_of_one_electorate_does_not_hide_the_half_of_another() {
+    fn a_majority_of_one_candidate_does_not_hide_half_of_another() {
         let shadow = Shadow {
             first: Some(names(&["n1", "n2", "n3", "n4", "n5"])),
             candidates: vec![names(&["n1", "n2", "n4", "n5"])],
@@ -250,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_only_remembered_is_not_alive() {
+    fn a_member_known_only_from_the_state_file_is_not_alive() {
         let mut shadow = Shadow::default();
         let at = |s: u64| Instant::ZERO + secs(s);
         shadow.start(at(0), "n1", names(&["n2", "n3"]), false, true);
@@ -263,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_that_die_one_after_another_keep_the_majority_and_those_that_vanish_at_once_do_not() {
+    fn gradual_failures_keep_the_majority_and_simultaneous_ones_lose_it() {
         let mut shadow = Shadow::default();
         let at = |s: u64| Instant::ZERO + secs(s);
         shadow.start(at(0), "n1", names(&["n2", "n3"]), false, true);

@@ -1,5 +1,5 @@
-//! The simulator's loop, which stands where the driver's loop stands in the daemon: takes the nearest of
-//! deadlines and arrivals, gives it to an agent, drains that agent, performs its actions.
+//! The simulator's replacement for the driver's loop. It passes the next deadline or arrival to an agent and performs
+//! the agent's actions.
 
 use std::cmp::{Ordering, Reverse};
 use std::net::{IpAddr, SocketAddr};
@@ -17,10 +17,10 @@ use crate::node::{Input, SOCKET_BUFFER};
 use crate::world::World;
 use crate::{invariants, millis, rules, secs};
 
-/// An attempt at a public address failed if it was given up after so long.
+/// A probe of a public address counts as failed if it is aborted after at least this time.
 pub const TRY_TIMEOUT: std::time::Duration = secs(5);
 
-/// Something on its way.
+/// A scheduled event.
 pub struct Entry {
     pub at: Instant,
     pub sequence: u64,
@@ -39,7 +39,7 @@ pub enum What {
         towards: usize,
         segment: Segment,
     },
-    /// For one life of one process.
+    /// An input for one process. It is dropped if the node has restarted.
     Input {
         node: usize,
         life: u32,
@@ -53,14 +53,14 @@ pub enum What {
         to: SocketAddr,
         times: u32,
     },
-    /// Of a handler's run that this life of the process started.
+    /// A handler that this process started exits.
     Exit {
         node: usize,
         life: u32,
         id: RunId,
         exit: Exit,
     },
-    /// The process that took another's place.
+    /// The new process of a restart in place starts.
     Start {
         node: usize,
     },
@@ -78,7 +78,7 @@ impl PartialOrd for Entry {
     }
 }
 impl Ord for Entry {
-    // The heap gives its greatest first: the earliest entry is the greatest.
+    // Reversed, so that the max-heap returns the earliest entry first.
     fn cmp(&self, other: &Self) -> Ordering {
         Reverse((self.at, self.sequence)).cmp(&Reverse((other.at, other.sequence)))
     }
@@ -90,7 +90,7 @@ impl World {
         self.queue.push(Entry { at, sequence: self.sequence, what });
     }
 
-    /// One arrival or one deadline, if there is one before `end`; else it is `end`, and false.
+    /// Handles the next arrival or deadline. If there is none before `end`, advances to `end` and returns false.
     pub fn step(&mut self, end: Instant) -> bool {
         let arrival = self.queue.peek().map(|entry| entry.at);
         let timer = self.next_timer();
@@ -119,7 +119,7 @@ impl World {
         true
     }
 
-    /// The earliest that is still wanted. One that is frozen is armed again when it goes on.
+    /// Returns the earliest valid timer. A frozen node's timer is set again when it resumes.
     fn next_timer(&mut self) -> Option<(Instant, usize)> {
         while let Some(&Reverse((at, index))) = self.timers.peek() {
             let node = &self.nodes[index];
@@ -174,7 +174,7 @@ impl World {
         }
     }
 
-    /// To the process, or to the kernel's queues if it is frozen.
+    /// Passes the input to the process, or queues it if the process is frozen.
     pub fn deliver(&mut self, index: usize, input: Input) {
         let node = &mut self.nodes[index];
         if !node.frozen {
@@ -230,7 +230,7 @@ impl World {
         self.drain(index);
     }
 
-    /// Everything the agent wants done, done. Results come back as entries of the queue, never at once.
+    /// Performs all of the agent's actions. Their results always return through the queue.
     pub fn drain(&mut self, index: usize) {
         let now = self.now;
         let Some(mut agent) = self.nodes[index].agent.take() else { return };
@@ -306,13 +306,13 @@ impl World {
             }
             Action::Attempt { id, target } => self.start_attempt(index, id, &target),
             Action::AttemptAbort { id } => {
-                // A connection is closed and nothing is answered; a child is, when it has ended.
+                // An aborted connection has no result. An aborted child has one when it exits.
                 match self.nodes[index].attempts.get(&id) {
                     Some(attempt) if attempt.is_child => {
                         let outcome = Outcome::Fail("killed by signal 15".into());
                         self.later(index, 5, 50, Input::Attempt { id, outcome });
                     }
-                    // One that was not waited for says nothing.
+                    // A probe that was aborted early proves nothing.
                     Some(attempt) if self.now.since(attempt.began) < TRY_TIMEOUT => {
                         self.nodes[index].attempts.remove(&id);
                     }
@@ -349,7 +349,7 @@ impl World {
         }
     }
 
-    /// Back to the same process, between `from` and `to` milliseconds later.
+    /// Schedules an input for the same process, between `from` and `to` milliseconds from now.
     pub fn later(&mut self, node: usize, from: u64, to: u64, input: Input) {
         let delay = millis(from) + self.rng.duration_below(millis(to - from));
         let life = self.nodes[node].life;
@@ -363,7 +363,7 @@ mod tests {
     use std::collections::BinaryHeap;
 
     #[test]
-    fn the_queue_gives_the_earliest_first_and_of_one_moment_the_oldest() {
+    fn the_queue_is_ordered_by_time_and_then_by_insertion() {
         let entry = |at, sequence| Entry {
             at: Instant::from_micros(at),
             sequence,

@@ -1,4 +1,4 @@
-//! What the swarm does to a cluster: each class of faults as one small step, taken at random.
+//! The random faults that the swarm injects.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::{millis, secs};
 
 type Step = fn(&mut World);
 
-/// The classes, and how often a step is taken of each where it is on at all.
+/// The fault classes with their weights.
 const CLASSES: [(u32, Step); 16] = [
     (6, crash_or_start),
     (2, restart_with_other_memory),
@@ -31,7 +31,7 @@ const CLASSES: [(u32, Step); 16] = [
     (1, go_for_good),
 ];
 
-/// The classes of faults that this seed plays with.
+/// The fault classes that are enabled for this seed.
 pub struct Faults {
     steps: Vec<Step>,
 }
@@ -41,7 +41,7 @@ impl Faults {
         Self::of(world, &CLASSES)
     }
 
-    /// Without those that nothing mends.
+    /// Draws only faults that can be undone.
     pub fn draw_mendable(world: &mut World) -> Self {
         let [mendable @ .., (_, last)] = &CLASSES;
         assert!(std::ptr::fn_addr_eq(*last, go_for_good as Step), "the last class is not the one that stays");
@@ -241,7 +241,7 @@ fn sync(world: &mut World) {
     }
 }
 
-/// One whom nobody needs to find the others, and never so many that the rest is no majority.
+/// Removes a node permanently, unless others need it to join or to keep a majority.
 fn go_for_good(world: &mut World) {
     let index = any(world);
     let named = match world.settings.joins {
@@ -256,8 +256,8 @@ fn go_for_good(world: &mut World) {
     world.nodes[index].gone_for_good = true;
 }
 
-/// The network is whole, everybody runs who is still there, checks are stable (some apps stay down, one of each is
-/// up), handlers work, disks too, and nothing is in maintenance any more.
+/// Repairs the network, handlers and disks, starts the remaining nodes and ends all maintenance. Some instances stay
+/// down, but each app has one that is up.
 pub fn stop_faults(world: &mut World) {
     world.heal();
     world.net.link = Default::default();
@@ -280,10 +280,10 @@ pub fn stop_faults(world: &mut World) {
             }
         }
     }
-    // Who is about to leave ends first.
+    // Let leaving nodes exit first.
     world.run_for(secs(90));
     world.start_all();
-    // Exit 78 gives up until the configuration is read anew, or the process starts anew.
+    // Exit code 78 disables a handler until a reload or restart.
     for index in 0..world.nodes.len() {
         if world.nodes[index].is_running() && world.nodes[index].has_said_never {
             world.crash_index(index, Down::Process);
@@ -294,7 +294,7 @@ pub fn stop_faults(world: &mut World) {
     end_maintenance(world);
 }
 
-/// Everywhere, of everybody: an older state file may have brought back what had been ended.
+/// Ends all maintenance on every node, because a restored state file may have brought some back.
 fn end_maintenance(world: &mut World) {
     let (names, apps) = (world.names(), world.settings.apps.clone());
     for by in names.iter().filter(|by| world.node(by).is_running()).cloned().collect::<Vec<_>>() {
@@ -302,7 +302,7 @@ fn end_maintenance(world: &mut World) {
             world.maint(&by, node, app, false);
         }
     }
-    // What one that is gone for good said of itself last holds.
+    // Maintenance that a permanently removed node set on itself cannot be ended.
     let gone: Vec<String> = world.nodes.iter().filter(|n| n.gone_for_good).map(|n| n.name.clone()).collect();
     world.maint.retain(|(node, _, by)| node == by && gone.contains(by));
 }

@@ -1,5 +1,4 @@
-//! Named stories of the handlers that are not `sync` for `one`: events, `picored1`, two for one app; and of
-//! checks that are programs.
+//! Scenarios for `event`, `serf` and `picored1` handlers, for two handlers on one app, and for `exec` checks.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,7 +10,7 @@ use crate::node::{Behaviour, Health};
 use crate::world::{Down, World};
 use crate::{for_seeds, mins, secs};
 
-/// Three nodes at rest that have this handler besides `dns`.
+/// Three settled nodes that have this handler besides `dns`.
 fn cluster(seed: u64, name: &str, mode: Mode, place: Place) -> World {
     let mut world = World::new(seed).nodes(3).app("web");
     let base = world.settings.handler();
@@ -21,7 +20,7 @@ fn cluster(seed: u64, name: &str, mode: Mode, place: Place) -> World {
     world
 }
 
-/// How often each (event, node) was told since then, by whom does not matter.
+/// Counts the deliveries of each (event, node) in the whole cluster.
 fn told(world: &World, since: Instant) -> BTreeMap<(String, String), usize> {
     let mut counts = BTreeMap::new();
     let is_told = |mode: &str| mode == "event" || mode == "serf";
@@ -38,7 +37,7 @@ fn is(counts: &BTreeMap<(String, String), usize>, expected: &[(&str, usize)]) ->
 }
 
 #[test]
-fn each_event_is_told_once_in_the_cluster() {
+fn each_event_is_delivered_once_in_the_cluster() {
     for_seeds(5, |seed| {
         let mut world = cluster(seed, "mail", Mode::Event, Place::One);
         let since = world.now;
@@ -52,7 +51,6 @@ fn each_event_is_told_once_in_the_cluster() {
         world.crash("n2", Down::Machine);
         world.run_for(mins(3));
         let counts = told(&world, since);
-        // A runner that fails has told nobody what it was about to tell.
         assert!(is(&counts, &[("node-failed", 1)]), "{}", world.blame(&format!("{counts:?}")));
         let since = world.now;
         world.start("n2");
@@ -62,9 +60,8 @@ fn each_event_is_told_once_in_the_cluster() {
     });
 }
 
-/// Goal: what the runner of an `event` handler left undone is done by the next one.
 #[test]
-fn an_event_that_a_dead_runner_left_undone_is_told_by_the_next() {
+fn the_next_runner_delivers_a_dead_runners_pending_event() {
     for_seeds(5, |seed| {
         let mut world = cluster(seed, "mail", Mode::Event, Place::One);
         let tell = |world: &mut World, health| {
@@ -92,7 +89,7 @@ fn an_event_that_a_dead_runner_left_undone_is_told_by_the_next() {
 }
 
 #[test]
-fn with_where_all_each_node_tells_what_it_saw_and_a_newcomer_nothing_old() {
+fn with_where_all_each_node_delivers_only_the_events_it_saw() {
     for_seeds(5, |seed| {
         let mut world = cluster(seed, "mail", Mode::Event, Place::All);
         let since = world.now;
@@ -112,7 +109,7 @@ fn with_where_all_each_node_tells_what_it_saw_and_a_newcomer_nothing_old() {
 }
 
 #[test]
-fn serf_handlers_are_told_of_members_by_all_or_by_one_and_their_runs_are_no_news() {
+fn serf_handlers_get_member_events_and_their_runs_cause_none() {
     for (place, count) in [(Place::All, 2), (Place::One, 1)] {
         for_seeds(5, |seed| {
             let mut world = cluster(seed, "script", Mode::Serf, place);
@@ -120,12 +117,12 @@ fn serf_handlers_are_told_of_members_by_all_or_by_one_and_their_runs_are_no_news
             world.crash("n2", Down::Machine);
             world.run_for(mins(3));
             let mut counts = told(&world, since);
-            // Of the others the `dns` handler's tags change when the set does.
+            // The `dns` handler's tags change with the set, which causes updates.
             counts.retain(|(event, _), _| event != "member-update");
             assert!(is(&counts, &[("member-failed", count)]), "{}", world.blame(&format!("{counts:?}")));
             let since = world.now;
             world.run_for(mins(60));
-            // At each resync, every 10 min, the tag of the runner says so and then that it is over.
+            // The runner's tag changes at the start and the end of each resync, every 10 min.
             let updates: usize = told(&world, since).values().sum();
             assert!(updates <= 6 * 2 * count, "{}", world.blame(&format!("{updates} in an hour")));
         });
@@ -133,7 +130,7 @@ fn serf_handlers_are_told_of_members_by_all_or_by_one_and_their_runs_are_no_news
 }
 
 #[test]
-fn picored1_calls_keep_each_node_s_own_table_right() {
+fn picored1_calls_keep_each_nodes_table_correct() {
     for_seeds(5, |seed| {
         let mut world = cluster(seed, "hosts", Mode::Picored1, Place::All);
         let addrs = |world: &World, names: &[&str]| -> Vec<IpAddr> {
@@ -168,9 +165,8 @@ fn picored1_calls_keep_each_node_s_own_table_right() {
     });
 }
 
-/// Goal: when two sides meet of which each called the other down, all is called up in the end.
-/// Method: without quorum both sides of a cut may act. Whoever goes on calls every address again, for it is not known
-/// what the outside shows, and those back from failed are held at first.
+/// Goal: all addresses end up published after two sides of a partition have removed each other. Method: quorum is
+/// off, so that both sides act. After the partition heals, the returning nodes are held at first.
 #[test]
 fn picored1_for_one_calls_all_up_after_two_sides_met() {
     for_seeds(5, |seed| {
@@ -194,10 +190,10 @@ fn picored1_for_one_calls_all_up_after_two_sides_met() {
     });
 }
 
-/// Goal: a handler that never works does not make another one tell what only its own outside still shows.
-/// Method: it worked once, then never; n3, down since, is restarted, and is `unknown` for a while.
+/// Goal: the stale published set of a failing handler does not affect another handler. Method: the handler succeeds
+/// only once. Then n3 goes down, restarts, and is `unknown` for a while.
 #[test]
-fn a_handler_that_always_fails_adds_no_address_to_another_s_records() {
+fn a_failing_handler_adds_no_address_to_another_handlers_records() {
     for_seeds(5, |seed| {
         let mut world = cluster(seed, "api", Mode::Sync, Place::One);
         for node in &mut world.nodes {
@@ -217,7 +213,7 @@ fn a_handler_that_always_fails_adds_no_address_to_another_s_records() {
 }
 
 #[test]
-fn programs_as_checks_decide_as_connections_do() {
+fn exec_checks_work_like_tcp_checks() {
     for_seeds(5, |seed| {
         let world = World::new(seed).nodes(3).with(|settings| settings.exec = true);
         let mut world = world.app("web").settled();
@@ -232,9 +228,9 @@ fn programs_as_checks_decide_as_connections_do() {
     });
 }
 
-/// Goal: who takes over tells nothing that the runner before it has told: nobody wants last hour's mails once more.
+/// Goal: a new runner does not send the last hour's mails again.
 #[test]
-fn a_takeover_tells_no_event_a_second_time() {
+fn a_takeover_repeats_no_event() {
     for_seeds(5, |seed| {
         let mut world = cluster(seed, "mail", Mode::Event, Place::One);
         let since = world.now;

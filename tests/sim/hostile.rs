@@ -1,5 +1,5 @@
-//! Attackers: one who hears and repeats what is encrypted, and one who has the key and lies. What they can do and what not
-//! is a table in etc/docs/safety.md; each line of it that is about the cluster's behaviour is shown here.
+//! Simulates two attackers: one replays encrypted packets, and one has the key and forges messages. These tests back
+//! the table in etc/docs/safety.md.
 
 use std::net::SocketAddr;
 
@@ -26,7 +26,7 @@ fn arrives(world: &mut World, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>) 
     world.push(world.now, What::Packet { from, to, bytes });
 }
 
-/// What the holder of the key says to `told` in the name of "n1". No nonce twice.
+/// Sends a forged message from "n1" to the node `told`. Each call needs a new nonce.
 fn says(world: &mut World, told: &str, nonce: u8, message: &Message<'_>) {
     let keys = KeyRing { keys: vec![Key::new(&KEY).expect("16 bytes")] };
     let envelope = Envelope { keys, compress_from: usize::MAX, ..Envelope::default() };
@@ -44,11 +44,10 @@ fn said_failed(world: &World, since: Instant) -> usize {
     notes.filter(|note| note.event == "node-failed" && note.at >= since).count()
 }
 
-/// Goal: who repeats packets of other times changes nothing, though each is authentic.
-/// Method: all datagrams of a time with a crash, a return, a flap and a goodbye are recorded; later they come again, 20 a
-/// second in any order, from where they came or from elsewhere, to whom they were meant or to others.
+/// Method: record all datagrams during a crash, a return, a flap and a leave. Then replay 20 a second in random
+/// order, with the original or other senders and receivers.
 #[test]
-fn authentic_packets_that_come_again_later_change_nothing() {
+fn replayed_packets_change_nothing() {
     for_seeds(10, |seed| {
         let mut world = encrypted(seed);
         world.overheard = Some(Vec::new());
@@ -77,9 +76,8 @@ fn authentic_packets_that_come_again_later_change_nothing() {
     });
 }
 
-/// Goal: news of a server that is gone for good do not bring it back when they are repeated.
 #[test]
-fn a_dead_server_is_not_revived_by_what_it_once_said() {
+fn replayed_packets_do_not_revive_a_dead_server() {
     for_seeds(10, |seed| {
         let mut world = encrypted(seed);
         world.overheard = Some(Vec::new());
@@ -97,9 +95,8 @@ fn a_dead_server_is_not_revived_by_what_it_once_said() {
     });
 }
 
-/// Goal: a member that lies about the others' deaths takes no address away.
-/// Method: for five minutes every five seconds one of the nodes is told by "n1" that another is dead, with its present
-/// incarnation. It may be believed until the other one hears of it; its address stays, since it answers there.
+/// Method: every five seconds for five minutes, "n1" reports a node as dead with its current incarnation. Others may
+/// believe this until the node refutes it, but the verify rule keeps its address.
 #[test]
 fn a_liar_with_the_key_cannot_take_a_healthy_server_out_of_the_records() {
     for_seeds(10, |seed| {
@@ -120,11 +117,10 @@ fn a_liar_with_the_key_cannot_take_a_healthy_server_out_of_the_records() {
     });
 }
 
-/// Goal: who speaks in a server's name, and says that its application is down or that it is elsewhere, is contradicted before a
-/// handler runs.
-/// Method: for five minutes every five seconds one of the nodes is told so of another one, with a greater incarnation.
+/// Method: every five seconds for five minutes, a forged message with a greater incarnation claims that a server's
+/// app is down or that the server has moved.
 #[test]
-fn a_liar_who_speaks_in_a_servers_name_is_contradicted_before_a_handler_runs() {
+fn a_forged_alive_message_is_refuted_before_a_handler_runs() {
     for_seeds(10, |seed| {
         let mut world = encrypted(seed);
         world.always("all stay published", |world| world.records("web").len() == 3);
@@ -153,12 +149,11 @@ fn a_liar_who_speaks_in_a_servers_name_is_contradicted_before_a_handler_runs() {
     });
 }
 
-/// Goal: the worst lie, with the greatest incarnation that is believed, which nothing outbids, takes no address away either,
-/// and a person can undo it.
-/// Method: "n2" is called dead so, after a lie with a greater one, which nobody believes. It stays published as long as it answers, and no longer; then it starts anew without its
-/// state, and the others are told to forget it.
+/// Goal: a forged death with the greatest accepted incarnation cannot be refuted, but it removes no address and an
+/// operator can undo it. Method: first send an even greater incarnation, which is ignored. "n2" stays published
+/// exactly as long as it serves. Then it restarts without state, and the operator runs `forget` on the others.
 #[test]
-fn who_was_called_dead_with_the_last_incarnation_stays_published_and_can_be_brought_back() {
+fn a_node_declared_dead_at_the_greatest_incarnation_stays_published_and_can_recover() {
     for_seeds(10, |seed| {
         let mut world = encrypted(seed);
         never_empty(&mut world);

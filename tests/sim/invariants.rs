@@ -1,5 +1,5 @@
-//! What must always hold, whatever the network and the operators do: looked at at every drain, packet and
-//! run, and, where nodes have to be asked, every few seconds ([`World::inspect_every`]).
+//! Invariants that hold under all faults. Most are checked at every drain, packet and run. Those that query the nodes
+//! are checked every few seconds ([`World::inspect_every`]).
 
 use std::net::SocketAddr;
 
@@ -14,27 +14,27 @@ use crate::secs;
 use crate::told::Told;
 use crate::world::World;
 
-/// Wake-ups at one moment; more is spinning. One may be due for each of a handful of timers.
+/// More wake-ups than this at one instant mean a busy loop.
 const WAKES_MAX: u32 = 64;
 /// Packets and actions of one drain; a join of a large cluster makes a few hundred.
 const DRAIN_MAX: u32 = 10_000;
 
 /// In a minute a node has some 60 s / 400 ms gossip rounds, 20 probes with their deadlines, and checks.
 const WAKES_A_MINUTE: u32 = 1_500;
-/// Every 5 s, if anything changed all the time; others come at once before a run or at a person's word.
+/// Allows one write every 5 s. Writes for runs and commands are counted separately.
 const PERSISTS_A_MINUTE: u32 = 14;
 const MINUTE: std::time::Duration = secs(60);
-/// Of a handful of nodes, in bytes.
+/// The size limit of a small cluster's state file, in bytes.
 const STATE_MAX: usize = 64 << 10;
 
-/// So many looks at what a node knows for one at what it answers.
+/// One in this many inspections also checks the control socket's replies.
 const ANSWERS_EVERY: u64 = 16;
 
-/// Type bytes of the wrappers (protocol page, 3.1).
+/// Type bytes of the packet wrappers; see src/wire/README.md.
 const TYPE_COMPRESS: u8 = 9;
 const TYPE_CRC: u8 = 12;
 
-/// After a drain the next deadline is in the future, or nearly always so.
+/// Fails if the node keeps waking up at the same instant.
 pub fn count_wake(world: &mut World, index: usize) {
     let now = world.now;
     let (last, times) = world.nodes[index].woken;
@@ -52,14 +52,14 @@ pub fn check_state(world: &mut World, index: usize, text: &str) {
     world.nodes[index].minute.persists += 1;
 }
 
-/// Once a minute: what was counted since is no more than there is reason for.
+/// Compares the counters with their limits once a minute.
 fn check_minute(world: &mut World, index: usize) {
     let (now, minute) = (world.now, world.nodes[index].minute);
     if now.since(minute.began) < MINUTE {
         return;
     }
     world.nodes[index].minute = Minute { began: now, ..Minute::default() };
-    // It may have stood still.
+    // The process may have been frozen for several minutes.
     let minutes = (now.since(minute.began).as_secs() / MINUTE.as_secs()) as u32 + 1;
     let name = &world.nodes[index].name;
     let wakes = minute.wakes <= WAKES_A_MINUTE * minutes;
@@ -68,13 +68,13 @@ fn check_minute(world: &mut World, index: usize) {
     assert!(persists, "{}", world.blame(&format!("{name} wrote its state {} times", minute.persists)));
 }
 
-/// A drain ends.
+/// Fails if the agent produces actions without end.
 pub fn check_drain(world: &World, index: usize, actions: u32) {
     assert!(actions <= DRAIN_MAX, "{}", world.blame(&format!("{} never drains", world.nodes[index].name)));
 }
 
-/// Datagrams are of the promised size and go somewhere; what a node says of itself in them fits the
-/// metadata limit, and its own incarnation never falls.
+/// Checks a datagram's size and destination. The sender's metadata must fit the limit, and its incarnation must never
+/// decrease.
 pub fn check_packet(world: &mut World, index: usize, to: SocketAddr, bytes: &[u8]) {
     let name = &world.nodes[index].name;
     assert!(!bytes.is_empty(), "{}", world.blame(&format!("{name} sends an empty datagram")));
@@ -90,10 +90,10 @@ pub fn check_packet(world: &mut World, index: usize, to: SocketAddr, bytes: &[u8
     assert!(meta_len <= META_MAX, "{}", world.blame(&format!("{name} has {meta_len} bytes of tags")));
 }
 
-/// Incarnation and length of the metadata of an alive message that a node sends about itself.
+/// Returns the incarnation and metadata length of the sender's own alive message.
 ///
-/// Most datagrams hold none, and opening each would double the cost of a simulated day: the key of a
-/// field that only this message has is looked for first, unless compression hides it.
+/// Decoding every datagram would double the simulation time. Uncompressed ones are therefore first searched for a
+/// field name that only alive messages have.
 fn own_alive(world: &World, index: usize, bytes: &[u8]) -> Option<(u64, usize)> {
     let node = &world.nodes[index];
     if world.settings.key.is_some() {
@@ -109,7 +109,7 @@ fn own_alive(world: &World, index: usize, bytes: &[u8]) -> Option<(u64, usize)> 
     let mut found = None;
     let mut broken: Option<Error> = None;
     let result = open(&Envelope::default(), &mut copy, &mut Vec::new(), &mut |message| match message {
-        // One of the same name at another address is somebody else.
+        // The same name at another address is another node.
         Ok(Message::Alive(alive)) if alive.node == node.name && alive.port == port => {
             let own = match ip {
                 std::net::IpAddr::V4(ip) => {
@@ -129,8 +129,7 @@ fn own_alive(world: &World, index: usize, bytes: &[u8]) -> Option<(u64, usize)> 
     found
 }
 
-/// A run is started: one at a time for each handler of a node, and never with nothing to publish unless
-/// the operator said so.
+/// Checks a new run. A node runs each handler once at a time, and publishes an empty set only if configured to.
 pub fn check_run(world: &World, index: usize, told: &Told) {
     let node = &world.nodes[index];
     let another = node.runs.values().any(|running| running.told.handler == told.handler);
@@ -149,15 +148,15 @@ pub fn check_run(world: &World, index: usize, told: &Told) {
     assert!(sorted.len() == told.addrs.len(), "{}", world.blame(&format!("doubled addresses: {told:?}")));
 }
 
-/// What is seen by asking: tables are bounded and without doubles, everybody lists itself, tags fit, and no
-/// news of a member gives way to older.
+/// Checks each member table: it is bounded, has no duplicates and lists the node itself. Tags fit their limit, and
+/// incarnations never decrease.
 pub fn inspect(world: &mut World) {
     world.inspected += 1;
     for index in 0..world.nodes.len() {
         if !world.nodes[index].is_running() || world.nodes[index].frozen {
             continue;
         }
-        // Seldom, for it takes longer than all the rest.
+        // This costs more than all the other checks together.
         if world.inspected.is_multiple_of(ANSWERS_EVERY) {
             world.check_answers(index);
         }
@@ -190,13 +189,13 @@ pub fn inspect(world: &mut World) {
             );
             news_stay(world, index, seen);
         }
-        // After its leave it is shown as left; never as anything that others could have made of it.
+        // A node never shows itself as suspect or failed.
         let fine = ["alive", "left"].contains(&itself.state);
         assert!(fine, "{}", world.blame(&format!("{name} shows itself as {}", itself.state)));
     }
 }
 
-/// Whom this node shows as running.
+/// Returns the members that this node shows as running.
 pub fn alive_in_view(world: &mut World, index: usize) -> Vec<String> {
     let running = |seen: &Seen| seen.state == "alive" || seen.state == "suspect";
     let mut alive: Vec<String> =
@@ -205,8 +204,7 @@ pub fn alive_in_view(world: &mut World, index: usize) -> Vec<String> {
     alive
 }
 
-/// A member's incarnation never falls in the eyes of a process, as long as it stays at its address (a
-/// takeover of the name by another address may begin anew).
+/// Checks that a member's incarnation never decreases, unless its address has changed.
 fn news_stay(world: &mut World, index: usize, seen: &Seen) {
     let news = (seen.address, seen.incarnation);
     let Some((address, before)) = world.nodes[index].known.insert(seen.name.clone(), news) else { return };

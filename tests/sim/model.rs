@@ -1,8 +1,7 @@
-//! SWIM with Lifeguard reduced to what one dead member causes: who probes it, who suspects it since when, who was told.
+//! A reduced model of SWIM with Lifeguard that tracks only the detection of one dead member.
 //!
-//! The state machines hold a table of all members each, which for 10,000 of them no machine can keep and picored refuses.
-//! This model holds a few words per member, so it says what the protocol does in clusters of that size, and a test holds it
-//! against the real thing in smaller ones. Left out is what hardly matters for it: loss, health scores, push/pull.
+//! Real nodes each hold a full member table, so 10,000 of them do not fit in memory. This model needs a few words per
+//! member. A test compares it with the real code in smaller clusters. It omits loss, health scores and push/pull.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -17,7 +16,7 @@ use crate::table::{Detection, kill_and_watch, suspicion_max, suspicion_min};
 use crate::world::World;
 use crate::{mins, say};
 
-/// What is passed on of the dead member. Newer news take the place of older ones.
+/// The gossip about the dead member. A newer message replaces an older one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum News {
     SuspectedBy(usize),
@@ -30,7 +29,7 @@ enum What {
     ProbeFailed,
     Gossip,
     Told(News),
-    /// A ping came, which is answered with what there is to tell.
+    /// A ping arrived. Its ack carries pending gossip.
     Asked {
         by: usize,
     },
@@ -39,15 +38,15 @@ enum What {
 
 #[derive(Default)]
 struct Node {
-    /// Members until the dead one's turn, and those left in this ring.
+    /// Probes until the dead member's turn. The next field counts the rest of the round.
     turn: usize,
     left: usize,
-    /// Since when it suspects, and who accused.
+    /// The start of the suspicion, and the nodes that raised it.
     suspects: Option<(Duration, Vec<usize>)>,
-    /// When it said that the member failed.
+    /// When this node declared the member failed.
     knows: Option<Duration>,
     news: Option<News>,
-    /// How often these news were sent.
+    /// How often the current message was sent.
     sent: u32,
     gossips: bool,
 }
@@ -62,14 +61,14 @@ struct Model {
 }
 
 impl Model {
-    /// The survivors of a cluster, at the kill of one more.
+    /// Creates the survivors at the moment when one member is killed.
     fn new(members: usize, seed: u64) -> Self {
         let nodes = (1..members).map(|_| Node::default()).collect();
         let (timing, rng) = (picored_timing(), Rng::new(seed));
         let mut model = Self { timing, rng, now: Duration::ZERO, nodes, queue: BinaryHeap::new(), pushed: 0 };
         for node in 0..members - 1 {
             model.shuffle(node);
-            // Somewhere in its ring, somewhere in its interval.
+            // Start at a random point of the round and of the probe interval.
             let passed = model.rng.below(members - 1);
             let ring = &mut model.nodes[node];
             (ring.left, ring.turn) = (ring.left - passed, ring.turn.wrapping_sub(passed));
@@ -100,7 +99,7 @@ impl Model {
         other + usize::from(other >= node)
     }
 
-    /// Protocol page, 7.9: each piece of news is sent so often.
+    /// Returns the pending message until it reaches memberlist's `retransmitLimit`.
     fn news_of(&mut self, node: usize) -> Option<News> {
         let members = self.nodes.len() + 1;
         let limit = self.timing.retransmit_mult * ((members + 1) as f64).log10().ceil() as u32;
@@ -135,7 +134,7 @@ impl Model {
         self.push(self.timing.probe_interval, node, What::Probe);
     }
 
-    /// What `node` hears or finds itself.
+    /// Applies a message that `node` received or raised itself.
     fn learn(&mut self, node: usize, news: News) {
         let now = self.now;
         let knower = &mut self.nodes[node];
@@ -160,7 +159,7 @@ impl Model {
         }
     }
 
-    /// Protocol page, 7.5.1: the more confirm, the sooner.
+    /// Each confirmation shortens the suspicion (memberlist suspicion.go).
     fn suspicion_ends(&self, node: usize) -> Duration {
         let members = self.nodes.len() + 1;
         let (min, max) = (suspicion_min(members, &self.timing), suspicion_max(members, &self.timing));
@@ -198,13 +197,13 @@ impl Model {
     }
 }
 
-/// So many kills in clusters of so many members.
+/// Simulates `count` kills in a cluster of this size.
 pub fn kills(members: usize, count: u64) -> Vec<Detection> {
     (1..=count).map(|seed| Model::new(members, seed).run()).collect()
 }
 
 #[test]
-fn the_model_finds_the_dead_as_soon_as_the_state_machines_do() {
+fn the_model_matches_the_real_detection_times() {
     for (members, count) in [(10, 120), (50, 40)] {
         let mut world = World::new(1).nodes(members).settled();
         world.inspect_every = mins(1);

@@ -1,5 +1,5 @@
-//! The network: which datagrams arrive, when and how often; streams that carry bytes in order, late or
-//! not at all. Nodes are known here by their index.
+//! The simulated network. Datagrams can be lost, delayed or duplicated. Streams keep their order, but can stall.
+//! Nodes are identified by index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ pub const DATAGRAM_MAX: usize = 65_507;
 /// A TCP segment's retransmissions end here; later ones would come after every timeout anyway.
 const RETRANSMISSIONS_MAX: u32 = 5;
 
-/// What the public and the witnesses are to a link: everybody else.
+/// The index that stands for all hosts outside the cluster, including witnesses.
 pub const INTERNET: usize = usize::MAX - 1;
 
 /// How all links behave.
@@ -26,11 +26,11 @@ pub struct Link {
     pub delay: Duration,
     /// Added at random.
     pub jitter: Duration,
-    /// Part of the datagrams that is lost, 0 to 1. Streams get slower by it, as TCP does.
+    /// The fraction of datagrams that is lost. Loss only delays streams.
     pub loss: f64,
-    /// Part of the datagrams that comes twice.
+    /// The fraction of datagrams that arrives twice.
     pub duplicates: f64,
-    /// Part of the datagrams that is held up by as much as [`Link::held_up`], so that later ones overtake.
+    /// The fraction of datagrams that is delayed by up to [`Link::held_up`].
     pub reordered: f64,
     pub held_up: Duration,
 }
@@ -51,16 +51,16 @@ impl Default for Link {
 /// What travels on a stream.
 #[derive(Clone, Debug)]
 pub enum Segment {
-    /// The opener asks; handled by the other machine's kernel.
+    /// A connection request, which the other machine's kernel handles.
     Syn,
     /// That kernel's answer.
     Established,
     Data(Vec<u8>),
-    /// The end, with the reason; empty: the other side closed its direction.
+    /// The stream ended for this reason. An empty reason means an orderly close.
     End(&'static str),
 }
 
-/// One end of a stream: a process (`life` tells a restarted one apart) and its number for the stream.
+/// One end of a stream. `life` distinguishes the processes of a node across restarts.
 #[derive(Clone, Debug)]
 pub struct End {
     pub node: usize,
@@ -74,9 +74,9 @@ pub struct Stream {
     /// The opener, then the acceptor.
     pub ends: [End; 2],
     pub to: SocketAddr,
-    /// When the last segment towards each end arrives: none overtakes it.
+    /// The arrival time of the last segment to each end. Later segments cannot overtake it.
     last: [Instant; 2],
-    /// A segment met a cut: nothing arrives any more, and nobody is told.
+    /// A segment hit a cut link, so the stream silently stalls.
     broken: bool,
 }
 
@@ -84,14 +84,14 @@ pub struct Net {
     pub link: Link,
     /// Directed: datagrams from the first to the second vanish.
     cuts: BTreeSet<(usize, usize)>,
-    /// As cuts, but of gossip alone: a firewall in front of its port.
+    /// Like `cuts`, but only for the gossip port.
     blocked: BTreeSet<(usize, usize)>,
     pub streams: BTreeMap<u64, Stream>,
     streams_made: u64,
     rng: Rng,
     pub datagrams: u64,
     pub bytes: u64,
-    /// The same of streams.
+    /// Bytes sent on streams.
     pub stream_bytes: u64,
 }
 
@@ -127,12 +127,12 @@ impl Net {
         self.blocked.insert((from, to));
     }
 
-    /// For everything.
+    /// Whether all traffic is dropped.
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
         self.cuts.contains(&(from, to))
     }
 
-    /// For gossip.
+    /// Whether gossip is dropped.
     fn is_shut(&self, from: usize, to: usize) -> bool {
         self.is_cut(from, to) || self.blocked.contains(&(from, to))
     }
@@ -142,7 +142,7 @@ impl Net {
         self.cuts.is_empty() && self.blocked.is_empty() && self.link.loss < 0.1
     }
 
-    /// When copies of a datagram that is sent now arrive: none, one or two times.
+    /// Returns the arrival times of a datagram: none if it is lost, two if it is duplicated.
     pub fn datagram(&mut self, now: Instant, from: usize, to: usize, len: usize) -> [Option<Instant>; 2] {
         self.datagrams += 1;
         self.bytes += len as u64;
@@ -161,7 +161,7 @@ impl Net {
         delay
     }
 
-    /// Draws nothing where there is nothing to decide: a quiet network is cheap and its trace stable.
+    /// Draws no random number for probability 0, which keeps quiet networks fast and their traces stable.
     fn chance(&mut self, probability: f64) -> bool {
         probability > 0.0 && self.rng.chance(probability)
     }
@@ -221,7 +221,7 @@ impl Net {
         Some(at)
     }
 
-    /// Bytes in the pieces in which they arrive.
+    /// Splits bytes into the chunks in which they arrive.
     pub fn chunks(&mut self, bytes: Vec<u8>) -> Vec<Vec<u8>> {
         if bytes.len() < 2 || self.rng.chance(0.5) {
             return vec![bytes];
@@ -230,11 +230,11 @@ impl Net {
         vec![head.to_vec(), tail.to_vec()]
     }
 
-    /// This end sends and hears no more. When both are gone the stream is forgotten.
+    /// Closes one end. The stream is removed when both are closed.
     pub fn close_end(&mut self, number: u64, end: usize) {
         let Some(stream) = self.streams.get_mut(&number) else { return };
         stream.ends[end].gone = true;
-        // An acceptor that is still to come (its SYN is under way) has no node yet.
+        // While the SYN is in flight, the accepting end has no node yet.
         if stream.ends.iter().all(|end| end.gone) {
             self.streams.remove(&number);
         }
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_link_delivers_once_and_a_cut_one_never() {
+    fn a_healthy_link_delivers_once_and_a_cut_link_never() {
         let mut net = Net::new(1);
         net.cut_one_way(0, 1);
         for _ in 0..100 {
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_and_duplication_are_as_often_as_asked_for() {
+    fn loss_and_duplication_match_their_rates() {
         let mut net = Net::new(1);
         (net.link.loss, net.link.duplicates) = (0.25, 0.5);
         let sent: Vec<_> = (0..10_000).map(|_| net.datagram(Instant::ZERO, 0, 1, 100)).collect();
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn on_a_stream_nothing_overtakes_and_nothing_passes_after_a_cut() {
+    fn a_stream_keeps_its_order_and_stalls_after_a_cut() {
         let mut net = Net::new(1);
         net.link.loss = 0.3;
         let number = stream(&mut net);

@@ -1,5 +1,4 @@
-//! One server: the agent and its configuration, its applications with scripted health, its handler with
-//! scripted behaviour, and the ways in which a server can be away.
+//! One simulated server: its agent, its scripted apps and handlers, and its faults.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -24,7 +23,7 @@ use crate::told::Told;
 pub enum Health {
     Up,
     Down,
-    /// Accepts nothing and refuses nothing: the check's own deadline ends it.
+    /// Never answers, so the check times out.
     Hang,
 }
 
@@ -34,28 +33,28 @@ pub enum Behaviour {
     Succeed,
     /// Succeeds after some seconds.
     Slow,
-    /// Succeeds after so long.
+    /// Succeeds after this time.
     Takes(Duration),
-    /// Ends with this code and changes nothing outside.
+    /// Exits with this code without changing DNS.
     Fail(i32),
-    /// Does its work, and ends with this code all the same.
+    /// Changes DNS, and then exits with this code.
     FailAfter(i32),
-    /// Until it gets TERM.
+    /// Hangs until TERM.
     Hang,
-    /// Until it gets KILL.
+    /// Hangs until KILL.
     IgnoreTerm,
-    /// As long as the machine is up: it waits for a disk that does not answer.
+    /// Hangs until the machine goes down, like a process that waits for a dead disk.
     IgnoreKill,
 }
 
-/// What reaches the process, and waits while it is frozen.
+/// An input for the process. It is queued while the process is frozen.
 #[derive(Clone, Debug)]
 pub enum Input {
     Packet {
         from: SocketAddr,
         bytes: Vec<u8>,
     },
-    /// The kernel made the connection; the process is asked now.
+    /// The kernel has established a connection, which the process may accept.
     Accept {
         stream: u64,
         from: SocketAddr,
@@ -80,7 +79,7 @@ pub enum Input {
     },
 }
 
-/// A line of the log, as far as tests look at it.
+/// The fields of a log line that tests use.
 #[derive(Clone, Debug)]
 pub struct Note {
     pub at: Instant,
@@ -100,28 +99,28 @@ pub struct Running {
 #[derive(Clone, Copy, Debug)]
 pub struct Underway {
     pub is_child: bool,
-    /// Somewhere else than on the own machine.
+    /// The target, unless it is on this machine.
     pub public: Option<SocketAddr>,
     pub began: Instant,
 }
 
-/// The last attempt at a public address that ended.
+/// The last finished probe of a public address.
 #[derive(Clone, Copy, Debug)]
 pub struct Tried {
     pub ended: Instant,
     pub answered: bool,
-    /// When one was answered last.
+    /// When a probe last succeeded.
     pub answered_at: Option<Instant>,
 }
 
-/// Notes that are looked through for what happened since a node was inspected last.
+/// How many recent log lines an inspection searches.
 const LATELY: usize = 200;
 
 /// Datagrams that a socket holds for a process that does not read (212,992 bytes on Linux, small ones
 /// cost about 800 each).
 pub const SOCKET_BUFFER: usize = 256;
 
-/// When this world began, since 1970.
+/// The Unix time at which the simulation starts.
 const FIRST_DAY: Duration = secs(1_800_000_000);
 
 pub struct Node {
@@ -134,11 +133,11 @@ pub struct Node {
     /// Counts the starts of the process.
     pub life: u32,
     pub started: Instant,
-    /// The machine; without it not even its kernel answers.
+    /// The machine is on. Otherwise not even its kernel answers.
     pub powered: bool,
     /// The process is stopped; the machine, its applications and handlers go on.
     pub frozen: bool,
-    /// With the whole machine.
+    /// The whole machine is suspended.
     pub suspended: bool,
     /// Its only route is gone: the system refuses to send, and nothing arrives.
     pub no_uplink: bool,
@@ -147,27 +146,26 @@ pub struct Node {
     /// It never comes back.
     pub gone_for_good: bool,
     pub disk: Disk,
-    /// Its date is so many seconds off.
+    /// The offset of its wall clock, in seconds.
     pub clock_off: i64,
     pub inbox: Vec<Input>,
     /// Children that would have ended while the machine was suspended.
     pub stalled: Vec<Entry>,
     /// When `handle_timeout` is due.
     pub wake: Option<Instant>,
-    /// As much later than asked for as the process may be woken.
+    /// The longest delay of a wake-up.
     pub lateness: Duration,
-    /// When it was woken last, and how often at that one moment.
+    /// The time of the last wake-up, and the number of wake-ups at that instant.
     pub woken: (Instant, u32),
-    /// Since the beginning of a minute: when that was, wake-ups, writes of the state file, runs.
     pub minute: Minute,
     pub attempts: BTreeMap<AttemptId, Underway>,
-    /// Of this life.
+    /// The probes of the current process.
     pub tried: BTreeMap<SocketAddr, Tried>,
     pub runs: BTreeMap<RunId, Running>,
-    /// Children of processes that are gone, by those lives.
+    /// Handlers that outlived their picored process.
     pub orphans: BTreeMap<(u32, RunId), Running>,
     pub health: Vec<Health>,
-    /// For the next runs, in this order; then [`Node::behaviour`].
+    /// The behaviour of the next runs. After them [`Node::behaviour`] applies.
     pub script: VecDeque<Behaviour>,
     pub behaviour: Behaviour,
     /// The handler of this name always fails here.
@@ -175,40 +173,40 @@ pub struct Node {
     /// Its own settings, where they differ from the others'.
     pub settings: Option<Settings>,
     pub notes: Vec<Note>,
-    /// When it said last that a node joined.
+    /// When it last logged each node's join.
     pub joined: BTreeMap<String, Instant>,
     /// The process ended by itself, with this code.
     pub exited: Option<u8>,
     /// It asked to be replaced by the program that is on disk now.
     pub restarting: bool,
-    /// Answers of the control socket by client: lines, and whether the last one was among them.
+    /// The reply lines for each control client, and whether the reply is complete.
     pub replies: BTreeMap<u32, (Vec<String>, bool)>,
-    /// The greatest incarnation seen of itself in this life.
+    /// The greatest incarnation that the current process has announced.
     pub incarnation: u64,
-    /// Address and incarnation of each member when it was asked last, in this life.
+    /// Each member's address and incarnation at the last inspection of the current process.
     pub known: BTreeMap<String, (SocketAddr, u64)>,
-    /// A life of it began without what an earlier one knew.
+    /// It has started without its state file at some time.
     pub forgot_all: bool,
-    /// A person told it to run, whatever it knows.
+    /// An operator ran `sync` here.
     pub synced: bool,
     pub has_left: bool,
-    /// A life of it began with what was outdated.
+    /// It has started with an outdated state file at some time.
     pub restored: bool,
-    /// A handler of this life ended with a code that means "never on this node".
+    /// A handler of the current process exited with a code that means "never on this node".
     pub has_said_never: bool,
-    /// All that it ever had.
+    /// Every address that it ever had.
     pub addresses: Vec<IpAddr>,
-    /// What its electorate must be.
+    /// The model of its voters.
     pub shadow: Shadow,
 }
 
-/// What is counted by the minute.
+/// Counters that are reset every minute.
 #[derive(Clone, Copy, Default)]
 pub struct Minute {
     pub began: Instant,
     pub wakes: u32,
     pub persists: u32,
-    /// Whatever may want the state file written at once: runs, commands, stops.
+    /// Events that justify an immediate write of the state file: runs, commands and stops.
     pub reasons: u32,
 }
 
@@ -276,7 +274,7 @@ impl Node {
         self.is_running() && !self.frozen
     }
 
-    /// The date there, since 1970.
+    /// The Unix time on this machine.
     pub fn date(&self, now: Instant) -> Duration {
         let date = (FIRST_DAY + now.since(Instant::ZERO)).as_secs();
         Duration::from_secs(date.saturating_add_signed(self.clock_off))
@@ -319,7 +317,7 @@ impl Node {
         self.tried.clear();
     }
 
-    /// The process is gone; the children of its handlers live on.
+    /// Ends the process. Its running handlers continue.
     pub fn clear(&mut self) {
         self.agent = None;
         self.frozen = false;
@@ -333,7 +331,7 @@ impl Node {
         self.replies.clear();
     }
 
-    /// Nothing on this machine lives on.
+    /// Ends every process on this machine.
     pub fn cut_power(&mut self) {
         self.clear();
         self.orphans.clear();
@@ -341,7 +339,7 @@ impl Node {
         self.powered = false;
     }
 
-    /// Keeps what is of interest of a line of the log: `event=node-failed node=n3 …`.
+    /// Records a log line such as `event=node-failed node=n3 …`.
     pub fn note(&mut self, at: Instant, line: &str) {
         let Some(event) = log_field(line, "event") else { return };
         let node = log_field(line, "node").unwrap_or("");
@@ -351,23 +349,23 @@ impl Node {
         self.notes.push(Note { at, event: event.to_string(), node: node.to_string() });
     }
 
-    /// When this node said `event` about `node` first, `since` then.
+    /// When this node first logged `event` about `node`, from `since` on.
     pub fn noted(&self, event: &str, node: &str, since: Instant) -> Option<Instant> {
         let is_it = |note: &&Note| note.at >= since && note.event == event && note.node == node;
         self.notes.iter().find(is_it).map(|note| note.at)
     }
 
-    /// Its address, or the second one that it has where all are dual-stack.
+    /// Whether `addr` is this node's IPv4 or IPv6 address.
     pub fn publishes(&self, addr: IpAddr) -> bool {
         addr == self.addr.ip() || addr == second_address(self.index)
     }
 
-    /// When this node said `event` about `node` last.
+    /// When this node last logged `event` about `node`.
     pub fn last_noted(&self, event: &str, node: &str) -> Option<Instant> {
         self.notes.iter().rev().find(|note| note.event == event && note.node == node).map(|note| note.at)
     }
 
-    /// What it shows of its members, for the account of its electorate. `gone`: who has left.
+    /// Passes the node's view to the model of its voters. `gone` are the nodes that have left.
     pub fn sample_electorate(&mut self, now: Instant, view: &[Seen], gone: BTreeSet<String>) {
         let has_none = self.disk.text().is_some_and(|text| text.contains(r#""voters":null"#));
         let changes = self.changes();
@@ -375,7 +373,7 @@ impl Node {
         self.shadow.sample(now, view, &changes, has_none);
     }
 
-    /// What it said lately of its members.
+    /// Returns the membership changes that it logged recently.
     pub fn changes(&self) -> Changes {
         let is_change = |event: &str| ["node-joined", "node-failed", "node-left"].contains(&event);
         let left = self.notes.iter().rev().take(LATELY).filter(|note| note.event == "node-left");

@@ -1,5 +1,4 @@
-//! What can be seen of the cluster: each node's members through its control socket, the records, and the
-//! conditions that scenarios wait for.
+//! Observes the cluster: each node's members, the DNS records, and the conditions that scenarios wait for.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -17,12 +16,12 @@ use crate::world::World;
 pub struct Seen {
     pub name: String,
     pub address: SocketAddr,
-    /// As people see it.
+    /// The state as `members` prints it.
     pub state: &'static str,
-    /// Not only remembered from the state file: it has a vote.
+    /// False if the member is known only from the state file.
     pub heard: bool,
     pub incarnation: u64,
-    /// As many bytes as names and values of its tags have.
+    /// The total length of its tag names and values.
     pub tags_len: usize,
 }
 
@@ -41,13 +40,13 @@ impl Seen {
     pub fn is(&self, states: &[&str]) -> bool {
         states.contains(&self.state)
     }
-    /// Of those suspected, too; who is only remembered is not alive for gate 4.
+    /// Whether the quorum rule counts it as alive. Suspects count, but members known only from the state file do not.
     pub fn is_alive(&self) -> bool {
         self.heard && self.is(&["alive", "suspect"])
     }
 }
 
-/// The names of those that fit.
+/// Returns the names of the matching members.
 pub fn names_of(view: &[Seen], fits: impl Fn(&Seen) -> bool) -> BTreeSet<String> {
     view.iter().filter(|seen| fits(seen)).map(|seen| seen.name.clone()).collect()
 }
@@ -74,7 +73,7 @@ impl World {
         Some(serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error} in {text}")))
     }
 
-    /// As [`World::say`], where the answer comes at once.
+    /// Like [`World::say`], for requests that are answered at once.
     pub fn ask(&mut self, index: usize, request: &str) -> Value {
         let client = self.say(index, request);
         let answer = self.answer(index, client);
@@ -99,13 +98,13 @@ impl World {
         members.collect()
     }
 
-    /// What a running node answers to people is what it knows.
+    /// Checks that a node's replies match its internal state.
     pub fn check_answers(&mut self, index: usize) {
         let text = |seen: Seen| (seen.name, seen.address.to_string(), seen.state.into(), seen.incarnation);
         let known = |world: &Self| world.view(index).into_iter().map(text).collect::<Vec<_>>();
         let before = known(self);
         let answer = members_of(&self.ask(index, r#"{"cmd":"members"}"#));
-        // To be asked is an input like others: it may find that it was late, and contradict somebody.
+        // The request itself can change the state, for example if the node notices that it is late.
         let is_known = answer == before || answer == known(self);
         assert!(
             is_known,
@@ -117,12 +116,12 @@ impl World {
         assert_eq!(waiting, waits, "{}", self.blame(&format!("{} waits?", self.nodes[index].name)));
     }
 
-    /// Who said goodbye in its last life.
+    /// Returns the nodes whose last process left the cluster.
     pub fn have_left(&self) -> BTreeSet<String> {
         self.nodes.iter().filter(|node| node.has_left).map(|node| node.name.clone()).collect()
     }
 
-    /// The state in which `who` sees `whom`; `None`: it does not know it (or cannot be asked).
+    /// Returns how `who` sees `whom`, or `None` if `who` does not know it or is not running.
     pub fn sees(&mut self, who: &str, whom: &str) -> Option<Seen> {
         let index = self.index(who);
         if !self.nodes[index].is_running() || self.nodes[index].frozen {
@@ -136,7 +135,7 @@ impl World {
         awake.map(|node| node.index).collect()
     }
 
-    /// Every running node shows `whom` in one of `states`, itself left out.
+    /// Whether all other running nodes show `whom` in one of `states`.
     pub fn all_see(&mut self, whom: &str, states: &[&str]) -> bool {
         let others: Vec<usize> =
             self.can_be_asked().into_iter().filter(|&i| self.nodes[i].name != whom).collect();
@@ -158,8 +157,7 @@ impl World {
         })
     }
 
-    /// The records of `app`, each address as the name of the node that has it now, in the nodes' order;
-    /// an address that nobody has stands as itself.
+    /// Returns the records of `app` as node names, in node order. An address without a node is returned as it is.
     pub fn records(&self, app: &str) -> Vec<String> {
         self.names_of(self.outside.records(app))
     }
@@ -179,8 +177,8 @@ impl World {
         found
     }
 
-    /// The nodes whose instance of `app` is good, as an all-knowing observer sees it: its picored runs, it is up, and
-    /// nobody withdrew it. Where only its picored is dead and it serves, it stays if it is published.
+    /// Returns the nodes that should be published for `app`: picored runs, the app is up, and it is not in
+    /// maintenance. A published server that still serves also counts if its picored is dead.
     pub fn good(&self, app: &str) -> Vec<String> {
         let published = self.records(app);
         let app_index = self.settings.apps.iter().position(|known| known == app).expect("the app is known");
@@ -195,12 +193,12 @@ impl World {
         self.nodes.iter().filter(is_good).map(|node| node.name.clone()).collect()
     }
 
-    /// The records of all apps are what the good nodes and the settings make of them.
+    /// Whether the records of all apps match the healthy nodes and the settings.
     pub fn records_are_right(&self) -> bool {
         self.settings.apps.iter().all(|app| self.record_is_right(app))
     }
 
-    /// Where each node tells itself, too: its own table holds the good ones, if there are enough.
+    /// Whether each node's own table (`where: all`) holds the healthy nodes, provided that there are enough.
     pub fn own_records_are_right(&self) -> bool {
         let running = |by: &String| self.nodes.iter().any(|node| node.name == *by && node.is_running());
         self.outside.own.iter().filter(|((by, ..), _)| running(by)).all(|((_, _, app), addrs)| {
@@ -210,8 +208,8 @@ impl World {
         })
     }
 
-    /// Whom only hearsay knows to have died nobody tells a newcomer of (deviations.rs): whether such a one counts is up to
-    /// who runs the handler. What one that is gone said last may have reached nobody.
+    /// Accepts several results. A newcomer does not learn of deaths that its peers know only second-hand (see
+    /// src/wire/README.md), so such a node counts for some runners only. A removed node's last tags may also be lost.
     fn record_is_right(&self, app: &str) -> bool {
         let knows = |by: &Node, whom: &Node| {
             by.agent.as_ref().is_none_or(|agent| agent.membership().member(&whom.name).is_some())
@@ -223,7 +221,7 @@ impl World {
         right_if(true) || right_if(false)
     }
 
-    /// Where these nodes are known, and those that are gone were `heard`.
+    /// Checks one case. `heard` means that the last tags of removed nodes arrived.
     fn record_is_right_if(&self, app: &str, heard: bool, is_known: impl Fn(&Node) -> bool) -> bool {
         let (records, good) = (self.records(app), self.good(app));
         let is_forgotten = |node: &Node| {
@@ -238,7 +236,7 @@ impl World {
             return records == good;
         }
         match &self.settings.all_down {
-            // Where nothing was ever published, or nobody knows any more what was, nothing can be kept.
+            // Nothing can be kept if nothing was published, or if no node remembers it.
             AllDown::Keep => {
                 records.is_empty()
                     || good.iter().all(|name| records.contains(name))
@@ -259,12 +257,12 @@ impl World {
         self.nodes.iter().map(|node| node.count(event)).sum()
     }
 
-    /// Nodes that somebody declared failed although they ran; false alarms, if nothing was cut or frozen.
+    /// Counts the logged node failures. They are false alarms if no fault was injected.
     pub fn failures(&self) -> usize {
         self.count("node-failed")
     }
 
-    /// The world in a few lines, for a failed test; with `TRACE=1` all that was noted.
+    /// Summarises the world for a failed test. `TRACE=1` adds all recorded log lines.
     pub fn picture(&self) -> String {
         let mut lines = Vec::new();
         for node in &self.nodes {
@@ -307,7 +305,7 @@ impl World {
         lines.join("\n")
     }
 
-    /// As [`World::picture`], with what every node says of its members.
+    /// Like [`World::picture`], with each node's members.
     pub fn full_picture(&mut self) -> String {
         let mut lines = vec![self.picture()];
         for index in self.can_be_asked() {

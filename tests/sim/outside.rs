@@ -1,4 +1,4 @@
-//! The records as the public sees them: what the handlers of the whole cluster wrote last, and when.
+//! The simulated DNS records, and the history of the runs that wrote them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -31,9 +31,9 @@ pub struct Write {
 #[derive(Default)]
 pub struct Outside {
     records: BTreeMap<String, Vec<IpAddr>>,
-    /// Of handlers that every node runs for itself: by node, handler and app.
+    /// The sets of `where: all` handlers, by node, handler and app.
     pub own: BTreeMap<(String, String, String), Vec<IpAddr>>,
-    /// What each node's `picored1` calls have made of its own table.
+    /// Each node's table, as built by its `picored1` calls.
     pub called: BTreeMap<String, BTreeSet<IpAddr>>,
     pub starts: Vec<Start>,
     pub writes: Vec<Write>,
@@ -44,7 +44,7 @@ impl Outside {
         self.starts.push(Start { at, by: by.to_string(), told: told.clone(), record: Record::default() });
     }
 
-    /// A `sync` handler of which one node runs it did its work.
+    /// Applies a `sync` run with `where: one`.
     pub fn write(&mut self, at: Instant, by: &str, told: &Told) {
         let mut addrs = told.addrs.clone();
         addrs.sort_unstable();
@@ -52,14 +52,14 @@ impl Outside {
         self.writes.push(Write { at, by: by.to_string(), app: told.app.clone(), lc: told.lc, addrs });
     }
 
-    /// A `sync` handler that each node runs did its work.
+    /// Applies a `sync` run with `where: all`.
     pub fn write_own(&mut self, by: &str, told: &Told) {
         let mut addrs = told.addrs.clone();
         addrs.sort_unstable();
         self.own.insert((by.to_string(), told.handler.clone(), told.app.clone()), addrs);
     }
 
-    /// A `picored1` call did its work.
+    /// Applies a `picored1` call.
     pub fn call(&mut self, by: &str, addr: IpAddr, state: &str) {
         let table = self.called.entry(by.to_string()).or_default();
         match state {
@@ -69,7 +69,7 @@ impl Outside {
         };
     }
 
-    /// The history of the records of `app`, for people.
+    /// Formats the history of the records of `app`.
     pub fn history(&self, app: &str) -> Vec<String> {
         let of_app = self.writes.iter().filter(|write| write.app == app);
         of_app

@@ -1,4 +1,4 @@
-//! What persons say, through a node's control socket.
+//! Operator commands, sent through a node's control socket.
 
 use serde_json::{Value, json};
 
@@ -12,14 +12,14 @@ impl World {
         self.command(index, &json!({"cmd": "sync"}));
     }
 
-    /// `picored sync --force`: past `max_remove`.
+    /// `picored sync --force`, which overrides `max_remove`.
     pub fn force(&mut self, name: &str) {
         let index = self.index(name);
         self.nodes[index].synced = true;
         self.command(index, &json!({"cmd": "sync", "force": true}));
     }
 
-    /// `picored maint on|off`, said on `by` about `node`.
+    /// Runs `picored maint on|off` for `node` on the node `by`.
     pub fn maint(&mut self, by: &str, node: &str, app: &str, on: bool) -> Said {
         let index = self.index(by);
         let to = if on { "on" } else { "off" };
@@ -33,7 +33,7 @@ impl World {
         self.command(index, &json!({"cmd": "maint", "to": to, "app": app, "node": about}))
     }
 
-    /// `picored forget`, said on every node that runs.
+    /// Runs `picored forget` on every running node.
     pub fn forget_everywhere(&mut self, whom: &str) {
         let known = self.node(whom).addresses.clone();
         self.forgotten.extend(known);
@@ -60,7 +60,7 @@ impl World {
     }
 }
 
-/// A command that was given.
+/// A command that was sent.
 #[derive(Clone, Copy, Debug)]
 pub struct Said {
     pub index: usize,

@@ -1,7 +1,6 @@
-//! What an attempt reaches: the own machine's applications, another machine's public address, a witness.
+//! Simulates checks of local apps, and probes of public addresses and witnesses.
 //!
-//! Web servers live apart from picored: one answers as long as its machine is on and its link is whole,
-//! whatever became of the picored beside it.
+//! A web server answers as long as its machine and its link are up, even if picored is dead.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use crate::settings::{APP_PORT, witness_at};
 use crate::world::World;
 use crate::{millis, secs};
 
-/// A connection whose SYN was lost so often is answered after every timeout.
+/// After this many lost SYNs every probe has timed out.
 const SYN_LOSSES_MAX: u32 = 3;
 
 impl World {
@@ -38,7 +37,7 @@ impl World {
         }
     }
 
-    /// RFC 6298: a SYN that nobody answers is sent again after 1 s, then 2 s, 4 s. What was cut may be whole by then.
+    /// RFC 6298: an unanswered SYN is sent again after 1 s, 2 s and 4 s. The link may have healed by then.
     pub fn send_syn(&mut self, node: usize, id: AttemptId, to: SocketAddr, times: u32) {
         if let Some((delay, outcome)) = self.reach(node, to) {
             let delay = delay.as_millis() as u64;
@@ -50,7 +49,7 @@ impl World {
         }
     }
 
-    /// What is heard from a public address, and after how long; `None`: nothing, ever.
+    /// Returns the delay and the result of a probe, or `None` if there is no answer.
     fn reach(&mut self, from: usize, addr: SocketAddr) -> Option<(Duration, Outcome)> {
         if self.nodes[from].no_uplink {
             return Some((millis(1), Outcome::Fail("network is unreachable".into())));
@@ -89,7 +88,7 @@ impl World {
         Some(delay)
     }
 
-    /// An attempt ended, or was given up: what this node knows by it.
+    /// Records the result of a finished or aborted attempt.
     pub fn end_attempt(&mut self, index: usize, id: AttemptId, answered: bool) -> Option<Underway> {
         let now = self.now;
         let node = &mut self.nodes[index];
@@ -104,7 +103,7 @@ impl World {
 }
 
 impl crate::node::Node {
-    /// How a try of the own machine's app ends; `None`: it does not by itself.
+    /// Returns the result of a local check, or `None` if it hangs.
     fn probe(&self, target: &Target) -> Option<Outcome> {
         match target {
             Target::Tcp(addr) => self.answer(usize::from(addr.port().checked_sub(APP_PORT)?)),
@@ -114,7 +113,7 @@ impl crate::node::Node {
         }
     }
 
-    /// How the app with this index answers whoever reaches the machine.
+    /// Returns the answer of the app with this index.
     fn answer(&self, app: usize) -> Option<Outcome> {
         match self.health.get(app) {
             Some(Health::Up) => Some(Outcome::Pass("connected".into())),

@@ -1,7 +1,7 @@
-//! Named stories of the records: applications and nodes come and go, and what the public sees follows.
+//! Scenarios in which the DNS records follow apps and nodes that come and go.
 //!
-//! Times that are promised here, with the default settings: a check every 10 s that may hang for 5 s,
-//! `fall` 3, `rise` 2, `hold_up` 15 s; a handler with `debounce` 3 s, whose run takes up to 1.5 s.
+//! The time limits assume the defaults: a check every 10 s with a 5 s timeout, `fall` 3, `rise` 2, `hold_up` 15 s and
+//! `debounce` 3 s. A run takes up to 1.5 s.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const DOWN_WITHIN: Duration = secs(3 * 10 + 5 + 2 + 3 + 2);
 /// One that comes back: two passed checks, `hold_up` (doubled by the flap), gossip, debounce and run.
 const UP_WITHIN: Duration = secs(2 * 10 + 30 + 2 + 3 + 2);
 
-/// A cluster at rest: all up and published, and `grace`, during which failed checks do not count, over.
+/// A settled cluster: all nodes are up and published, and `grace` is over.
 fn web(seed: u64, nodes: usize) -> World {
     let mut world = World::new(seed).nodes(nodes).app("web").settled();
     world.run_for(mins(1));
@@ -29,7 +29,7 @@ fn the_records_hold_all_servers_within_a_minute_of_a_first_start() {
         let mut world = World::new(seed).nodes(3).app("web").app("mail").started();
         world.expect_within(mins(1), "the records hold all", |world| world.records_are_right());
         world.run_for(mins(5));
-        // Each app may need a second run, if the verdicts came far apart.
+        // Each app may need a second run if the first check results are far apart.
         assert!(world.outside.writes.len() <= 6, "{}", world.blame("more runs than changes"));
     });
 }
@@ -121,7 +121,7 @@ fn when_the_runner_dies_during_its_run_the_next_one_finishes() {
         world.set_health(&other, "web", Health::Down);
         world.expect_within(DOWN_WITHIN, "the run has begun", |world| !world.node(&runner).runs.is_empty());
         world.crash(&runner, Down::Machine);
-        // Its tag says that it is at it: `timeout` and 10 s are given to it.
+        // Its tag shows a run, so the others wait for `timeout` plus 10 s.
         world.expect_within(NODE_DOWN_WITHIN + secs(50), "both are gone", |world| world.records_are_right());
     });
 }
@@ -156,7 +156,7 @@ fn a_handler_that_fails_is_retried() {
 }
 
 #[test]
-fn a_handler_that_says_later_is_retried() {
+fn a_temporary_handler_failure_is_retried() {
     is_retried([Behaviour::Fail(75), Behaviour::Fail(75)], secs(60));
 }
 
@@ -165,17 +165,17 @@ fn a_handler_that_hangs_is_ended_and_retried() {
     is_retried([Behaviour::Hang, Behaviour::IgnoreTerm], secs(60 + 30 + 35 + 10));
 }
 
-/// Goal: a node whose run not even KILL can end holds up neither the records nor its own leaving.
-/// Method: the runner's run begins and never ends; one of the others must tell it, and what comes after.
+/// Goal: a run that survives KILL blocks neither updates nor its node's leave. Another node must publish this change
+/// and later ones.
 #[test]
-fn a_run_that_kill_does_not_end_is_left_behind() {
+fn a_run_that_survives_kill_is_abandoned() {
     for_seeds(5, |seed| {
         let mut world = web(seed, 3);
         let runner = world.outside.last_writer("web").expect("somebody wrote").to_string();
         let other = world.names().into_iter().find(|name| *name != runner).expect("there are three");
         world.script(&runner, [Behaviour::IgnoreKill]);
         world.set_health(&other, "web", Health::Down);
-        // TERM after 30 s, KILL 5 s and the end of all patience 10 s later.
+        // TERM comes after 30 s and KILL after 35 s. The others stop waiting after 40 s.
         world.expect_within(DOWN_WITHIN + secs(30 + 10 + 5), "another took over", |world| {
             world.records_are_right()
         });
@@ -189,7 +189,7 @@ fn a_run_that_kill_does_not_end_is_left_behind() {
 }
 
 #[test]
-fn what_changes_during_a_run_of_some_seconds_is_told_by_the_next_one() {
+fn a_change_during_a_run_is_published_by_the_next_run() {
     for_seeds(5, |seed| {
         // Quick checks, so that the second change comes during the run for the first.
         let quick = World::new(seed).nodes(3).with(|settings| settings.check_interval = millis(500));
@@ -211,7 +211,7 @@ fn what_changes_during_a_run_of_some_seconds_is_told_by_the_next_one() {
 }
 
 #[test]
-fn a_handler_that_never_works_is_not_run_without_end() {
+fn a_handler_that_always_fails_is_rate_limited() {
     for_seeds(5, |seed| {
         let mut world = web(seed, 3);
         let since = world.now;
@@ -220,8 +220,7 @@ fn a_handler_that_never_works_is_not_run_without_end() {
         }
         world.set_health("n2", "web", Health::Down);
         world.run_for(mins(60));
-        // Three quick ones on each node, then every 5 min: with backoff of 5, 10, 20 … 300 s a node that
-        // goes on alone runs about 18 times in an hour.
+        // Each node fails three times. Then one continues with a backoff of 5, 10, 20 … 300 s, about 18 runs an hour.
         let runs = world.outside.starts_since(since).count();
         assert!((3..=60).contains(&runs), "{}", world.blame(&format!("{runs} runs in an hour of failures")));
         for node in &mut world.nodes {
@@ -246,8 +245,7 @@ fn when_all_apps_go_down_the_records_are_kept() {
     });
 }
 
-/// Goal: one cause that stops all web servers takes nothing away, not even down to the last one.
-/// Method: all go down within the handler's debounce, so that no run has told of the first ones yet.
+/// Method: all apps go down within the debounce, so that no run removes the first ones.
 #[test]
 fn when_all_apps_go_down_at_once_all_addresses_stay() {
     for_seeds(10, |seed| {
@@ -288,7 +286,7 @@ fn a_restart_of_the_whole_cluster_never_empties_the_records() {
 }
 
 #[test]
-fn a_partition_never_empties_the_records_and_healing_makes_them_whole() {
+fn a_partition_never_empties_the_records_and_healing_restores_them() {
     for_seeds(5, |seed| {
         let mut world = web(seed, 5);
         world.partition(&["n1", "n2"]);
@@ -330,7 +328,7 @@ fn the_records_hold_the_new_address_of_a_node_that_moved() {
         world.run_for(mins(1));
         world.move_to_new_address("n2");
         world.start("n2");
-        // Names stand for the addresses that the nodes have now; an old one would stand as itself.
+        // The old address would appear as an address instead of a name.
         world.expect_within(UP_WITHIN + secs(60), "the new address, not the old", |world| {
             world.records_are_right()
         });
@@ -338,7 +336,7 @@ fn the_records_hold_the_new_address_of_a_node_that_moved() {
 }
 
 #[test]
-fn a_resync_repairs_what_others_did_to_the_records() {
+fn a_resync_repairs_external_changes() {
     for_seeds(3, |seed| {
         let mut world = web(seed, 3);
         let started = world.outside.starts.len();

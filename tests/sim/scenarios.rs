@@ -1,12 +1,10 @@
-//! Named stories of the cluster itself: who sees whom, and when. Those of the records are in
-//! [`crate::records`].
+//! Membership scenarios. Those about DNS records are in [`crate::records`].
 
 use crate::settings::{first_address, picored_timing};
 use crate::world::{Down, World};
 use crate::{for_seeds, hours, mins, say, secs};
 
-/// Goal: a cluster that starts at once comes together on its own.
-/// Method: everybody starts within 2 s and joins the first three; when does everybody see everybody?
+/// Starts all nodes within 2 s, each joining the first three. They must all see each other within `limit`.
 fn joins_within(nodes: usize, limit: std::time::Duration) {
     for_seeds(5, |seed| {
         let mut world = World::new(seed).nodes(nodes);
@@ -20,17 +18,17 @@ fn joins_within(nodes: usize, limit: std::time::Duration) {
 }
 
 #[test]
-fn three_nodes_come_together_within_ten_seconds() {
+fn three_nodes_converge_within_ten_seconds() {
     joins_within(3, secs(10));
 }
 
 #[test]
-fn ten_nodes_come_together_within_ten_seconds() {
+fn ten_nodes_converge_within_ten_seconds() {
     joins_within(10, secs(10));
 }
 
 #[test]
-fn fifty_nodes_come_together_within_thirty_seconds() {
+fn fifty_nodes_converge_within_thirty_seconds() {
     joins_within(50, secs(30));
 }
 
@@ -42,7 +40,6 @@ fn nodes_join_while_every_tenth_packet_is_lost() {
     });
 }
 
-/// Goal: who starts long before the others finds them later.
 #[test]
 fn a_node_that_was_alone_for_an_hour_is_found_within_ninety_seconds() {
     for_seeds(3, |seed| {
@@ -56,7 +53,7 @@ fn a_node_that_was_alone_for_an_hour_is_found_within_ninety_seconds() {
 }
 
 #[test]
-fn an_encrypted_cluster_comes_together_and_one_with_another_key_stays_outside() {
+fn an_encrypted_cluster_converges_and_rejects_another_key() {
     for_seeds(3, |seed| {
         let mut world = World::new(seed).nodes(3).with(|settings| settings.key = Some([7; 16])).settled();
         world = world.nodes(1).with(|settings| settings.key = Some([8; 16]));
@@ -87,9 +84,8 @@ fn there_is_no_false_alarm_in_a_day_of_ten_nodes() {
     });
 }
 
-/// Goal: loss makes nobody disappear for good.
-/// Method: half an hour under loss; false alarms are counted, and at its end, the loss still there,
-/// everybody must at some moment see everybody.
+/// Runs for half an hour under loss and counts false alarms. Then all nodes must see each other at some moment, while
+/// the loss continues.
 fn survives_loss(part: f64, alarms_max_per_hour: usize) {
     let counted = std::sync::Mutex::new((0, 0));
     for_seeds(4, |seed| {
@@ -120,11 +116,11 @@ fn ten_percent_loss_makes_nobody_disappear() {
 
 #[test]
 fn thirty_percent_loss_makes_nobody_disappear_for_good() {
-    // An alarm counts once for each of the nine others that says so.
+    // Each of the nine other nodes logs the same false alarm.
     survives_loss(0.3, 90);
 }
 
-/// A node that goes and comes ten times is seen right in the end, and nobody else is said to have failed.
+/// One node fails and returns ten times. It must end up alive, and no other node may be declared failed.
 fn survives_flapping(seed: u64, nodes: usize) {
     let mut world = World::new(seed).nodes(nodes).settled();
     for round in 0..10 {
@@ -145,7 +141,7 @@ fn survives_flapping(seed: u64, nodes: usize) {
 }
 
 #[test]
-fn a_flapping_node_is_seen_right_at_the_end() {
+fn a_flapping_node_ends_up_alive() {
     for_seeds(5, |seed| {
         for nodes in [3, 5, 10] {
             survives_flapping(seed, nodes);
@@ -154,11 +150,11 @@ fn a_flapping_node_is_seen_right_at_the_end() {
 }
 
 #[test]
-fn a_flapping_node_among_fifty_is_seen_right_at_the_end() {
+fn a_flapping_node_among_fifty_ends_up_alive() {
     for_seeds(2, |seed| survives_flapping(seed, 50));
 }
 
-/// A cut of ten minutes, two fifths of the nodes on one side, is noticed on both, and forgotten when it is healed.
+/// Cuts off two fifths of the nodes for ten minutes. Both sides must notice, and must merge again afterwards.
 fn heals(seed: u64, nodes: usize) {
     let mut world = World::new(seed).nodes(nodes).settled();
     let names = world.names();
@@ -201,7 +197,7 @@ fn a_node_that_hears_but_is_not_heard_comes_back_after_healing() {
     });
 }
 
-/// Goal: one broken link among five is worked round (SWIM 3.1: that is what indirect probes are for).
+/// Goal: indirect probes work around one broken link (SWIM 3.1).
 #[test]
 fn a_cut_between_two_of_five_makes_nobody_fail() {
     for_seeds(5, |seed| {
@@ -214,13 +210,12 @@ fn a_cut_between_two_of_five_makes_nobody_fail() {
             "{}",
             world.blame("a node that three others reach was said to have failed")
         );
-        // Not even suspected: the others' pings, and their answers, come through.
+        // The indirect probes succeed, so no node is even suspected.
         assert_eq!(world.count("node-suspect"), 0, "{}", world.blame("indirect probes did not help"));
     });
 }
 
-/// Goal: a machine that cannot send (its route is gone) does not take that for the others' failure, and is
-/// welcome again.
+/// Goal: a node without a route does not blame its peers, and rejoins afterwards.
 #[test]
 fn a_node_whose_uplink_is_gone_declares_nobody_failed() {
     for_seeds(5, |seed| {
@@ -264,8 +259,8 @@ fn a_failed_node_is_accepted_at_a_new_address() {
     });
 }
 
-/// Method: it comes back before anybody noticed, so that its name is still taken; whoever is told of two
-/// addresses finds that the old one does not answer.
+/// Method: the node returns before its failure is detected, so its name is still taken. Peers that see both addresses
+/// find that the old one does not answer.
 #[test]
 fn a_node_that_moves_at_once_is_accepted_at_its_new_address() {
     for_seeds(5, |seed| {
@@ -291,7 +286,7 @@ fn a_node_that_restarts_without_its_state_is_accepted() {
             world.expect_within(secs(30), "all see all", World::all_see_all);
             world.run_for(secs(30));
             assert!(world.all_see_all(), "{}", world.full_picture());
-            // It began at 1 and with other tags, which is old news: it must have answered with a greater one.
+            // It restarted with incarnation 1, which peers ignore, so it must have refuted with a greater one.
             let after = world.sees("n1", "n2").map(|seen| seen.incarnation);
             assert!(after > before, "{}", world.blame(&format!("incarnation {before:?}, then {after:?}")));
         }
@@ -300,7 +295,7 @@ fn a_node_that_restarts_without_its_state_is_accepted() {
 }
 
 #[test]
-fn two_nodes_of_one_name_do_not_end_each_other() {
+fn two_nodes_with_the_same_name_both_keep_running() {
     for_seeds(5, |seed| {
         let mut world = World::new(seed).nodes(4);
         for name in ["n1", "n2", "n3"] {
@@ -351,7 +346,7 @@ fn a_node_frozen_for_long_fails_and_comes_back_without_accusing_others() {
 }
 
 #[test]
-fn nodes_with_other_timing_are_no_reason_for_alarms() {
+fn mixed_timing_profiles_cause_no_false_alarms() {
     for_seeds(3, |seed| {
         // memberlist's LAN profile beside ours.
         let world = World::new(seed).nodes(6).timing_of("n1", |timing| {

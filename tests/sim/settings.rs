@@ -1,4 +1,4 @@
-//! What the cluster's nodes have in common, and what configuration a node makes of it.
+//! Cluster-wide settings, and the node configurations that are derived from them.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -14,28 +14,28 @@ use picored::wire::crypt::{Key, KeyRing};
 
 use crate::{hours, mins, secs};
 
-/// The port of the first app, on every machine's own address and on its public one.
+/// The port of the first app, on both the local and the public address.
 pub const APP_PORT: u16 = 8_000;
 /// Where witnesses answer.
 const WITNESS_PORT: u16 = 53;
 
-/// Who is in whose `join`.
+/// Which nodes each `join` list names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Joins {
-    /// Everybody names the first so many nodes.
+    /// Every node names the first N nodes.
     First(usize),
-    /// Each names the one before it only; the first one nobody.
+    /// Each node names only its predecessor.
     Chain,
 }
 
-/// What the cluster's nodes have in common; [`Settings::config`] makes a node's configuration of it.
+/// Settings that all nodes share. [`Settings::config`] builds one node's configuration.
 #[derive(Clone)]
 pub struct Settings {
     pub timing: Timing,
     pub apps: Vec<String>,
     pub min_up: MinUp,
     pub all_down: AllDown,
-    /// Others make sure at a failed node's public address before they remove it.
+    /// Enables the verify rule.
     pub verify: bool,
     /// Each node publishes an IPv6 address, too.
     pub dual_stack: bool,
@@ -48,11 +48,11 @@ pub struct Settings {
     pub resync: Duration,
     pub check_interval: Duration,
     pub joins: Joins,
-    /// Everybody's `members` names all.
+    /// Every node lists all nodes in `members`.
     pub members: bool,
     pub quorum: bool,
     pub on_no_quorum: OnNoQuorum,
-    /// Endpoints that everybody asks, and how many of them must answer.
+    /// The number of witnesses.
     pub witnesses: usize,
     pub witness_min: usize,
     /// In percent.
@@ -96,7 +96,7 @@ pub fn app_target(index: usize) -> SocketAddr {
     SocketAddr::new(Ipv4Addr::LOCALHOST.into(), app_port(index))
 }
 
-/// Where the public finds the app with this index, on each machine's address.
+/// The public port of the app with this index.
 pub fn app_port(index: usize) -> u16 {
     APP_PORT + index as u16
 }
@@ -106,7 +106,7 @@ pub fn first_address(index: usize) -> SocketAddr {
     SocketAddr::new(Ipv4Addr::new(10, 0, (index / 200) as u8, (index % 200) as u8 + 1).into(), 7_946)
 }
 
-/// The index that an address was given for at first.
+/// The inverse of [`first_address`].
 pub fn place(addr: SocketAddr) -> usize {
     match addr.ip() {
         IpAddr::V4(ip) => usize::from(ip.octets()[2]) * 200 + usize::from(ip.octets()[3]).wrapping_sub(1),
@@ -114,7 +114,7 @@ pub fn place(addr: SocketAddr) -> usize {
     }
 }
 
-/// What the node with this index publishes besides, if all are dual-stack.
+/// The IPv6 address of a node in a dual-stack cluster.
 pub fn second_address(index: usize) -> IpAddr {
     Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, index as u16 + 1).into()
 }
@@ -138,7 +138,7 @@ impl Settings {
         named.into_iter().map(first_address).filter(|&addr| addr != advertise).collect()
     }
 
-    /// Whom the configuration of the node with this index lets it expect, of these names.
+    /// Returns the nodes that this node's configuration names.
     pub fn expected_by(&self, index: usize, advertise: SocketAddr, names: &[String]) -> BTreeSet<String> {
         let join = self.join_of(index, advertise, names.len());
         let is_expected =
@@ -146,7 +146,7 @@ impl Settings {
         names.iter().enumerate().filter(is_expected).map(|(_, name)| name.clone()).collect()
     }
 
-    /// For the node with this index among `names`.
+    /// Builds the configuration of the node with this index.
     pub fn config(
         &self,
         index: usize,
@@ -254,7 +254,7 @@ impl Settings {
         }
     }
 
-    /// As many good instances are needed among `known` ones that are not in maintenance.
+    /// Returns how many healthy instances `min_up` requires, out of `known` that are not in maintenance.
     pub fn needed(&self, known: usize) -> usize {
         match self.min_up {
             MinUp::Count(count) => count as usize,
@@ -262,7 +262,7 @@ impl Settings {
         }
     }
 
-    /// A list that stands in for the servers, where `all_down` gives one.
+    /// The fallback addresses of `all_down`, if any.
     pub fn fallback(&self) -> &[IpAddr] {
         match &self.all_down {
             AllDown::Fallback(list) => list,

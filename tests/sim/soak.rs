@@ -1,6 +1,6 @@
-//! One cluster that lives through weeks of all faults: whatever each of them leaves behind would add up.
+//! Runs one cluster through weeks of faults to find memory leaks.
 //!
-//! `SOAK_HOURS=1000 cargo test --profile sim --test sim soak -- --nocapture` is the long one, of twenty nodes.
+//! `SOAK_HOURS=1000 cargo test --profile sim --test sim soak -- --nocapture` runs the long version with twenty nodes.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use crate::world::World;
 use crate::{hours, mins, number_from_environment, say};
 
 const FAULTS_FOR: Duration = mins(20);
-/// So much may be a node's share in the difference of the halves: who is down, and what was told last, is kept in words.
+/// The allowed growth per node, in bytes. The texts about failures and the last runs vary in length.
 const NOISE: i64 = 16 << 10;
 
-/// Faults, and rest; then the records are right, and nothing runs.
+/// Injects faults, and then waits until the records are correct and no handler runs.
 fn cycle(world: &mut World) {
     let mut faults = Faults::draw_mendable(world);
     play(world, &mut faults, FAULTS_FOR);
@@ -31,7 +31,7 @@ fn cycle(world: &mut World) {
 
 /// Goal: memory in use at quiet moments is the same in the second half as in the first.
 #[test]
-fn weeks_of_faults_leave_nothing_behind() {
+fn weeks_of_faults_leak_no_memory() {
     let wanted = number_from_environment("SOAK_HOURS");
     let (nodes, time) = (if wanted.is_some() { 20 } else { 4 }, hours(wanted.unwrap_or(24)));
     let mut world = World::new(1).nodes(nodes).app("web").settled();

@@ -1,4 +1,4 @@
-//! Stories of processes that have just started: what they do not know yet must not reach the records.
+//! Startup scenarios: a new process must not publish its incomplete view.
 
 use crate::node::Health;
 use crate::world::{Down, World};
@@ -14,9 +14,8 @@ fn web(seed: u64, seeds: usize) -> World {
     world
 }
 
-/// Goal: a restart of any one process takes away no other node's address, whoever is in whose join list.
-/// Method: quick checks, so that the restarted node is as early as it can be; away for less and for more than
-/// the others need to notice.
+/// Method: try each shape of join list, with downtimes shorter and longer than failure detection. Fast checks let the
+/// restarted node act as early as possible.
 #[test]
 fn a_restart_of_one_process_takes_no_other_address_away() {
     for_seeds(6, |seed| {
@@ -41,9 +40,9 @@ fn a_restart_of_one_process_takes_no_other_address_away() {
     });
 }
 
-/// Goal: `settle` is waited for while configured peers are not reached.
+/// Goal: a node waits for `settle` while it cannot reach its configured peers.
 #[test]
-fn a_node_that_reaches_its_peers_late_tells_nothing_before() {
+fn a_node_that_reaches_its_peers_late_publishes_nothing_before() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 3);
         for name in world.names() {
@@ -51,7 +50,7 @@ fn a_node_that_reaches_its_peers_late_tells_nothing_before() {
             world.partition(&[&name]);
             world.run_for(secs(2));
             world.start(&name);
-            // Its checks have verdicts after some 2 s; `settle` is 20 s.
+            // Its checks have results after about 2 s, and `settle` is 20 s.
             let started = world.now;
             world.run_for(secs(15));
             let by_it = world.outside.writes.iter().filter(|write| write.by == name && write.at > started);
@@ -63,9 +62,9 @@ fn a_node_that_reaches_its_peers_late_tells_nothing_before() {
     });
 }
 
-/// Goal: gate 1 waits for all local checks, those of other apps, too.
+/// Goal: the settle rule also waits for the checks of other apps.
 #[test]
-fn nothing_runs_before_all_local_checks_have_verdicts() {
+fn nothing_runs_before_all_local_checks_have_results() {
     for_seeds(5, |seed| {
         let world = World::new(seed).nodes(1).with(|settings| settings.check_interval = secs(2));
         let mut world = world.app("web").app("mail");

@@ -1,5 +1,4 @@
-//! Named stories of `one` (`interfaces`, 4.5): who acts, once, and what remains when that one is gone. Each broke a
-//! draft of the rules.
+//! Scenarios for `where: one`: which node runs the handler, and what happens when that node fails.
 
 use std::time::Duration;
 
@@ -8,17 +7,17 @@ use crate::node::{Behaviour, Health};
 use crate::world::{Down, World};
 use crate::{for_seeds, millis, mins, secs};
 
-/// A node that dies among three is known to all within 34 s ([`crate::table`]); then `node_down_after`, debounce, a
-/// try of its public address that nobody answers (5 s), and the run.
+/// Detection among three nodes takes up to 34 s ([`crate::table`]). Then come `node_down_after`, the debounce, an
+/// unanswered probe (5 s) and the run.
 pub const NODE_DOWN_WITHIN: Duration = secs(34 + 5 + 3 + 5 + 2);
 /// An app that goes down: three failed checks, gossip, debounce and run.
 pub const DOWN_WITHIN: Duration = secs(3 * 10 + 5 + 2 + 3 + 2);
-/// A run that was interrupted: `timeout` and 10 s are given to it.
+/// How long nodes wait for an interrupted run: `timeout` plus 10 s.
 pub const PATIENCE: Duration = secs(40);
-/// The default `resync`, which repairs what nobody can know.
+/// The default `resync`, which repairs changes that no node knows about.
 pub const RESYNC: Duration = mins(10);
 
-/// A cluster at rest, all up and published, `grace` over, and its electorate known.
+/// A settled cluster: all nodes are up and published, `grace` is over, and the voters are known.
 pub fn web(seed: u64, nodes: usize) -> World {
     with(seed, nodes, |_| {})
 }
@@ -41,7 +40,7 @@ pub fn others(world: &World, but: &str) -> Vec<String> {
     world.names().into_iter().filter(|name| name != but).collect()
 }
 
-/// Runs since then, resync left out.
+/// Counts the runs from `since` on, without resyncs.
 pub fn runs(world: &World, since: picored::time::Instant) -> usize {
     world.outside.starts_since(since).count()
 }
@@ -68,10 +67,9 @@ fn a_first_run_with_staggered_starts_takes_nobody_away() {
     });
 }
 
-/// The first runner's child may have written or not: whoever is next finds out by running again, and takes nobody
-/// away whose app serves.
+/// The interrupted run may or may not have written. The next runner repeats it and removes no server that serves.
 #[test]
-fn the_first_runner_s_picored_crashes_in_mid_run_while_its_app_serves() {
+fn the_first_runner_crashes_during_its_run_while_its_app_serves() {
     for_seeds(10, |seed| {
         let mut world = World::new(seed).nodes(3).app("web");
         for node in &mut world.nodes {
@@ -95,7 +93,7 @@ fn the_first_runner_s_picored_crashes_in_mid_run_while_its_app_serves() {
     });
 }
 
-/// Goal: a runner that cannot reach the records passes the job on, and does not take it back while it cannot.
+/// Goal: a runner that cannot reach DNS hands the job over and does not take it back.
 #[test]
 fn a_runner_with_broken_egress_passes_the_job_on() {
     for_seeds(10, |seed| {
@@ -116,11 +114,11 @@ fn a_runner_with_broken_egress_passes_the_job_on() {
     });
 }
 
-/// Two nodes notice the same failure `apart`: whoever acts, the records are right in the end, without `resync`.
+/// Two nodes notice the same failure at different times. The records must become correct without `resync`.
 fn noticed_apart(seed: u64, apart: Duration, first_slow: bool, differs: bool) {
     let mut world = web(seed, 4);
     never_empty(&mut world);
-    // The two sides learn of it separately: n1, n2 | n3, with n4 dead. n3's side is deaf for a while.
+    // The nodes learn of the failure separately, because one is cut off for a while.
     let (early, late) = (runner(&world), others(&world, &runner(&world))[0].clone());
     let victim = others(&world, &early).into_iter().find(|name| *name != late).expect("there are four");
     let slow = if first_slow { early.clone() } else { late.clone() };
@@ -151,9 +149,9 @@ fn two_nodes_notice_the_same_failure_some_seconds_apart() {
     });
 }
 
-/// Goal: a runner that dies before its `r` got round is succeeded, although nobody knows that it had begun.
+/// Goal: another node takes over even if the dead runner's tag never showed it the run.
 #[test]
-fn an_r_that_others_never_saw() {
+fn a_runner_dies_before_peers_see_its_run() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 3);
         never_empty(&mut world);
@@ -161,7 +159,7 @@ fn an_r_that_others_never_saw() {
         let other = others(&world, &first)[0].clone();
         world.script(&first, [Behaviour::Takes(secs(3))]);
         world.set_health(&other, "web", Health::Down);
-        // The moment it is cut off it has already seen the change, and runs alone.
+        // It sees the change just before it is cut off, and runs alone.
         world.expect_within(DOWN_WITHIN, "its app is down", |world| world.count("app-down") >= 2);
         world.partition(&[&first]);
         world.run_for(secs(8));
@@ -171,14 +169,14 @@ fn an_r_that_others_never_saw() {
             !world.records("web").contains(&other)
         });
         world.run_for(mins(1));
-        // The dead one's goes, too; and its return is seen although nobody knew its last number.
+        // The dead runner is removed too. Its return must work although no peer knows its last run number.
         is_right(&mut world, mins(2), "both are gone");
         world.start(&first);
         is_right(&mut world, mins(3), "it is back");
     });
 }
 
-/// The child ends long after another node's, and overwrites it with what was wanted before.
+/// An orphaned handler ends long after another node's run and overwrites it with an outdated set.
 fn child_lives_on(seed: u64, memory: Memory) {
     let mut world = web(seed, 3);
     never_empty(&mut world);
@@ -189,7 +187,7 @@ fn child_lives_on(seed: u64, memory: Memory) {
     world.expect_within(DOWN_WITHIN, "the run has begun", |world| !world.node(&first).runs.is_empty());
     world.crash(&first, Down::Process);
     world.run_for(secs(2));
-    // What the child tells is outdated before it is written.
+    // Make the orphan's set outdated before it is written.
     world.set_health(&other, "web", Health::Up);
     world.start_with(&first, memory);
     world.expect_within(mins(2), "the child wrote", |world| world.node(&first).orphans.is_empty());
@@ -197,17 +195,17 @@ fn child_lives_on(seed: u64, memory: Memory) {
 }
 
 #[test]
-fn a_crashed_runner_s_child_lives_on_and_it_restarts_with_its_state() {
+fn a_runner_restarts_with_state_beside_its_orphaned_handler() {
     for_seeds(10, |seed| child_lives_on(seed, Memory::Kept));
 }
 
 #[test]
-fn a_crashed_runner_s_child_lives_on_and_it_restarts_without_state() {
+fn a_runner_restarts_without_state_beside_its_orphaned_handler() {
     for_seeds(10, |seed| child_lives_on(seed, Memory::Lost));
 }
 
-/// Goal: after two that did not know of each other wrote, the records are made right when both sides meet, also if
-/// one writer is gone then. Method: without the quorum gate, which else forbids it.
+/// Goal: the records are repaired after both sides of a partition wrote, even if one writer is gone. Method: quorum
+/// is off, so that both sides act.
 #[test]
 fn two_nodes_both_acted_while_apart_and_one_is_gone_for_good() {
     for_seeds(10, |seed| {
@@ -232,9 +230,9 @@ fn two_nodes_both_acted_while_apart_and_one_is_gone_for_good() {
     });
 }
 
-/// Fails three times on the first node, then on the next, then on the last: one of them goes on alone.
+/// The handler fails three times on each node in turn.
 #[test]
-fn three_fast_failures_on_one_node_then_on_the_next_then_all_stood_back() {
+fn one_node_keeps_retrying_after_all_have_paused() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 3);
         never_empty(&mut world);
@@ -260,7 +258,7 @@ fn three_fast_failures_on_one_node_then_on_the_next_then_all_stood_back() {
 }
 
 #[test]
-fn exit_77_stands_back_at_once_and_for_good() {
+fn exit_77_hands_the_job_over_permanently() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 3);
         never_empty(&mut world);
@@ -306,7 +304,7 @@ fn a_member_is_killed_for_good() {
         let since = world.now;
         world.run_for(mins(60));
         assert_eq!(runs(&world, since), 0, "{}", world.blame("a run without a change"));
-        // The electorate has shrunk: of the two that are left, none may be missed without a witness.
+        // Only two voters remain, so losing another one would require a witness.
         world.set_health("n3", "web", Health::Down);
         is_right(&mut world, DOWN_WITHIN, "the two go on");
         assert!(world.records_are_right(), "{}", world.full_picture());

@@ -1,4 +1,4 @@
-//! How often handlers run: once for a change as the rule, at least once in all cases, never for a restart.
+//! Counts handler runs. A change causes at least one run and usually exactly one. A restart causes none.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use crate::world::{Down, World};
 use crate::{for_seeds, mins, say, secs};
 
 const CHANGES: usize = 200;
-/// After each change: the longest that a return may take (`hold_up` is doubled by flaps within 10 min).
+/// The pause after each change. It covers `hold_up`, which doubles with each flap within 10 min.
 const PAUSE: Duration = mins(4);
 
-/// One change, drawn at random, and how many runs it must cause.
+/// Makes a random change. Returns its kind and the expected number of runs.
 fn change(world: &mut World) -> (&'static str, usize) {
     let index = world.rng.below(world.nodes.len());
     let name = world.nodes[index].name.clone();
@@ -45,7 +45,7 @@ fn change(world: &mut World) -> (&'static str, usize) {
     }
 }
 
-/// Goal: of 200 kills, flaps and restarts among five nodes 99 % cause one run, each at least one.
+/// Goal: each of 200 random changes among five nodes is published, and 99 % need only one run.
 #[test]
 fn a_change_causes_one_run() {
     for_seeds(1, |seed| {
@@ -59,13 +59,13 @@ fn a_change_causes_one_run() {
             assert!(was_right, "{}", world.full_picture());
             let before = world.now;
             let (mut kind, mut expected) = change(&mut world);
-            // Who is started with its app down changes nothing.
+            // Starting a node whose app is down changes nothing.
             if kind == "start" && world.records_are_right() {
                 (kind, expected) = ("start, down", 0);
             }
             world.run_for(PAUSE);
             if !world.records_are_right() {
-                // A flap's longer `hold_up`.
+                // Flapping lengthens `hold_up`.
                 world.expect_within(mins(8), "the change is told", |world| world.records_are_right());
                 world.run_for(secs(30));
             }
@@ -80,9 +80,9 @@ fn a_change_causes_one_run() {
     });
 }
 
-/// Goal: a runner that dies in mid-run is succeeded within the detection time, or its timeout and 15 s.
+/// Goal: another node takes over within the detection time, or within the handler's timeout plus 15 s.
 #[test]
-fn a_runner_killed_in_mid_run_is_succeeded_in_time() {
+fn a_runner_killed_during_a_run_is_replaced_in_time() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 5);
         never_empty(&mut world);
@@ -93,7 +93,7 @@ fn a_runner_killed_in_mid_run_is_succeeded_in_time() {
         world.expect_within(DOWN_WITHIN, "the run has begun", |world| !world.node(&first).runs.is_empty());
         let begun = world.now;
         world.crash(&first, Down::Machine);
-        // `timeout` is 30 s; the survivors then know of the crash, too, or soon.
+        // `timeout` is 30 s.
         let limit = NODE_DOWN_WITHIN.max(secs(30 + 15));
         world.expect_within(limit, "another one began", |world| {
             world.outside.starts.iter().any(|start| start.at > begun && start.by != first)

@@ -1,4 +1,4 @@
-//! Named stories of the gates (`interfaces`, section 5): what must not reach the records.
+//! Scenarios for the safety rules, which src/README.md describes.
 
 use picored::safety::{AllDown, MinUp, OnNoQuorum};
 use picored::time::Instant;
@@ -10,7 +10,7 @@ use crate::stories::{
 use crate::world::{Down, World};
 use crate::{for_seeds, millis, mins, secs};
 
-/// No run but `resync` may begin while `disturbance` lasts and for a while after it; the records stay.
+/// Asserts that only resyncs run, and the records stay the same, during and shortly after `disturbance`.
 fn changes_nothing(
     mut world: World,
     lasts: std::time::Duration,
@@ -29,7 +29,6 @@ fn changes_nothing(
 fn two_healthy_servers_whose_link_is_cut_change_nothing() {
     for_seeds(10, |seed| {
         for witnesses in [0, 2] {
-            // With witnesses both sides may act, and find that the other one... cannot be reached: see below.
             let world = with(seed, 2, |settings| settings.witnesses = witnesses);
             let mut world = match witnesses {
                 0 => changes_nothing(world, mins(5), |world| world.cut("n1", "n2")),
@@ -61,9 +60,8 @@ fn with_the_gossip_port_blocked_only_nothing_changes() {
     });
 }
 
-/// The one that was cut off freezes; the others carry on, and nobody's healthy address goes for long.
 #[test]
-fn of_three_the_one_that_is_cut_off_freezes_and_two_carry_on() {
+fn an_isolated_node_freezes_and_the_other_two_continue() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 3);
         never_empty(&mut world);
@@ -86,7 +84,7 @@ fn is_right_on_the_side(world: &mut World, side: &[&str]) {
 }
 
 #[test]
-fn a_node_whose_internet_is_gone_does_nothing_and_goes() {
+fn a_node_without_internet_does_nothing_and_is_removed() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 3, |settings| settings.witnesses = 2);
         never_empty(&mut world);
@@ -112,7 +110,7 @@ fn with_the_witness_down_as_well_half_a_cluster_freezes() {
 }
 
 #[test]
-fn of_two_servers_the_dead_one_goes_where_a_witness_answers() {
+fn one_of_two_servers_removes_the_dead_one_if_a_witness_answers() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 2, |settings| settings.witnesses = 2);
         never_empty(&mut world);
@@ -137,7 +135,7 @@ fn a_server_whose_picored_is_killed_stays_published_while_it_serves() {
         let mut world = web(seed, 3);
         world.crash("n2", Down::Process);
         world.run_for(mins(5));
-        // Tried again every 30 s.
+        // The address is probed every 30 s.
         world.set_health("n2", "web", Health::Down);
         world.expect_within(secs(30 + 5 + 3 + 5 + 2), "its address is gone", |world| {
             world.records("web") == ["n1", "n3"]
@@ -164,7 +162,7 @@ fn with_all_apps_down_the_last_set_is_kept() {
 }
 
 #[test]
-fn a_whole_cluster_s_reboot_in_any_order_changes_nothing() {
+fn rebooting_the_cluster_in_any_order_changes_nothing() {
     for_seeds(10, |seed| {
         for nodes in [2, 3, 5] {
             let world = web(seed, nodes);
@@ -178,7 +176,7 @@ fn a_whole_cluster_s_reboot_in_any_order_changes_nothing() {
                 world.rng.shuffle(&mut order);
                 for name in order {
                     world.start(&name);
-                    // Who is away for longer is dead, and goes.
+                    // A node that stays down longer would rightly be removed.
                     let pause = world.rng.duration_below(secs(3));
                     world.run_for(pause);
                 }
@@ -188,7 +186,7 @@ fn a_whole_cluster_s_reboot_in_any_order_changes_nothing() {
 }
 
 #[test]
-fn a_node_that_stood_still_for_a_minute_does_nothing_rash() {
+fn pausing_a_node_for_a_minute_causes_no_wrong_change() {
     for_seeds(10, |seed| {
         for whole_machine in [false, true] {
             let mut world = web(seed, 3);
@@ -211,11 +209,10 @@ fn a_node_that_stood_still_for_a_minute_does_nothing_rash() {
     });
 }
 
-/// Goal: what a node sees while it doubts itself (gate 2) does not become its electorate.
-/// Method: n1 reaches n2 by way of n3 only, for the system refuses to send there; when n4 and n5 are gone, that is one
-/// of two. It sees a majority all the time, as n2 does, whose electorate follows.
+/// Method: n1 has no route to n2 and reaches it only through n3. When n4 and n5 are gone, half of its peers are
+/// unreachable, so its self-check fails. Both n1 and n2 see a majority throughout, but only n2 updates its voters.
 #[test]
-fn a_node_that_doubts_itself_keeps_its_electorate() {
+fn a_node_that_fails_its_self_check_keeps_its_voters() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 5);
         never_empty(&mut world);
@@ -241,9 +238,9 @@ fn electorate(world: &mut World, name: &str) -> u64 {
     world.ask(index, r#"{"cmd":"status"}"#)["quorum"]["electorate"].as_u64().expect("the gate is on")
 }
 
-/// All nodes but one stand still, as virtual machines on one host that swaps: the one left alone is a minority.
+/// All nodes but one pause, like virtual machines on a swapping host. The remaining node is a minority.
 #[test]
-fn one_left_alone_does_not_take_the_others_away() {
+fn the_only_unpaused_node_does_not_remove_the_others() {
     for_seeds(10, |seed| {
         for (nodes, on_no_quorum) in
             [(3, OnNoQuorum::Freeze), (5, OnNoQuorum::Freeze), (3, OnNoQuorum::WithdrawSelf)]
@@ -266,11 +263,11 @@ fn one_left_alone_does_not_take_the_others_away() {
 }
 
 #[test]
-fn a_node_without_quorum_withdraws_itself_where_it_is_told_to() {
+fn a_node_without_quorum_withdraws_itself_if_configured() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 3, |settings| settings.on_no_quorum = OnNoQuorum::WithdrawSelf);
         never_empty(&mut world);
-        // It reaches the records, and others still reach it: the two see it failed but serving.
+        // Only gossip is blocked. It still reaches DNS, and the others see it as failed but serving.
         world.block_gossip("n1");
         world.expect_within(mins(2), "it has gone", |world| world.records("web") == ["n2", "n3"]);
         world.heal();
@@ -278,13 +275,12 @@ fn a_node_without_quorum_withdraws_itself_where_it_is_told_to() {
     });
 }
 
-/// Goal: two of five that are without quorum each take themselves away, and neither puts the other one back.
 #[test]
 fn two_without_quorum_that_withdraw_themselves_do_not_put_each_other_back() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 5, |settings| settings.on_no_quorum = OnNoQuorum::WithdrawSelf);
         never_empty(&mut world);
-        // They reach the records, and the three find that they serve.
+        // The two still reach DNS, and they answer the probes of the other three.
         for (a, b) in [(0, 2), (0, 3), (0, 4), (1, 2), (1, 3), (1, 4)] {
             world.net.block_gossip(a, b);
             world.net.block_gossip(b, a);
@@ -298,7 +294,6 @@ fn two_without_quorum_that_withdraw_themselves_do_not_put_each_other_back() {
     });
 }
 
-/// The tries fail while the link is cut; it heals before the run that they were for.
 #[test]
 fn verify_failed_during_a_cut_that_heals_before_the_run() {
     for_seeds(20, |seed| {
@@ -328,9 +323,9 @@ fn verify_failed_during_a_cut_that_heals_before_the_run() {
     });
 }
 
-/// Three nodes whose files differ: nobody quarrels, the runner's file counts.
+/// The nodes have different configurations, and the runner's applies.
 #[test]
-fn nodes_with_different_all_down_and_min_up_do_not_quarrel() {
+fn nodes_with_different_all_down_and_min_up_do_not_undo_each_other() {
     for_seeds(10, |seed| {
         let mut world = World::new(seed).nodes(3).app("web");
         let base = world.settings.clone();
@@ -364,7 +359,7 @@ fn nodes_with_different_all_down_and_min_up_do_not_quarrel() {
     });
 }
 
-/// Goal: what a run that failed in the middle left behind is repaired, by whoever is next.
+/// Goal: the next run repairs a partial update.
 #[test]
 fn a_run_that_wrote_and_failed_is_followed_by_another() {
     for_seeds(10, |seed| {
@@ -381,8 +376,7 @@ fn a_run_that_wrote_and_failed_is_followed_by_another() {
     });
 }
 
-/// Goal: a bad update that stops most of the web servers within minutes takes half of them away at most, until a
-/// person says so.
+/// Goal: if a bad update stops most web servers within minutes, at most half are removed until an operator forces it.
 #[test]
 fn no_more_than_max_remove_goes_within_five_minutes() {
     for_seeds(10, |seed| {
@@ -401,7 +395,7 @@ fn no_more_than_max_remove_goes_within_five_minutes() {
     });
 }
 
-/// A member that was failed is back for `hold_up` before it is published, and one that flaps for longer.
+/// A returning member waits for `hold_up`, and longer if it flaps.
 #[test]
 fn a_machine_that_comes_back_is_published_after_hold_up() {
     for_seeds(10, |seed| {
@@ -415,7 +409,7 @@ fn a_machine_that_comes_back_is_published_after_hold_up() {
     });
 }
 
-/// Goal: with `empty`, one that is up and only just back counts before the last ones are taken away.
+/// Goal: with `all_down: empty`, a healthy node that is still held prevents emptying the records.
 #[test]
 fn a_member_just_back_is_waited_for_before_the_records_are_emptied() {
     for_seeds(10, |seed| {
@@ -434,11 +428,11 @@ fn a_member_just_back_is_waited_for_before_the_records_are_emptied() {
     });
 }
 
-/// Goal: a node that misses its electorate, but sees one that may act, leaves it to that one.
-/// Method: n2 and n3 know of each other only, and one of them is gone for good; n1, which was away, remembers all
-/// three. Without n2 it is n3 that may withdraw itself: of two halves the one without the smallest name does.
+/// Goal: a node without quorum does not withdraw itself if it sees a node that may act. Method: the voters of n2 and
+/// n3 are only these two, while n1 was away and remembers all three. Then n2 is removed. n3 could withdraw, because
+/// it is the half without the smallest name.
 #[test]
-fn a_node_without_quorum_does_not_quarrel_with_one_that_has_it() {
+fn a_node_without_quorum_defers_to_one_with_quorum() {
     for_seeds(10, |seed| {
         for (stays, gone) in [("n2", "n3"), ("n3", "n2")] {
             let mut world = with(seed, 3, |settings| settings.on_no_quorum = OnNoQuorum::WithdrawSelf);
@@ -458,8 +452,7 @@ fn a_node_without_quorum_does_not_quarrel_with_one_that_has_it() {
     });
 }
 
-/// Goal: of two servers without a witness the one that is left changes nothing when the other dies: it cannot know
-/// whether it is itself cut off.
+/// The survivor cannot know whether its peer died or it is cut off itself.
 #[test]
 fn of_two_servers_without_a_witness_the_one_that_is_left_changes_nothing() {
     for_seeds(10, |seed| {
@@ -469,15 +462,15 @@ fn of_two_servers_without_a_witness_the_one_that_is_left_changes_nothing() {
     });
 }
 
-/// When this node said so last.
+/// When this node last logged `event`.
 fn said(world: &World, name: &str, event: &str) -> Option<Instant> {
     world.node(name).notes.iter().rev().find(|note| note.event == event).map(|note| note.at)
 }
 
-/// Goal: a node that has its majority back does not go by what it saw while it was alone, but waits for news from a
-/// peer (gate 1, again); who mended the network and says `join` brings them, and sees it act at once.
+/// Goal: after regaining a majority, the settle rule waits for a push/pull, because the node's view is stale. An
+/// operator's `join` causes one at once.
 #[test]
-fn who_has_its_majority_back_waits_for_news_which_a_join_brings() {
+fn join_ends_the_wait_after_a_majority_is_regained() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 3);
         for name in ["n2", "n3"] {
@@ -498,9 +491,9 @@ fn who_has_its_majority_back_waits_for_news_which_a_join_brings() {
         assert!(said(&world, "n1", "may-act") != Some(back), "{}", world.blame("it waits for nothing"));
         let target = world.node("n2").addr;
         world.say(0, &format!(r#"{{"cmd":"join","targets":["{target}"]}}"#));
-        // Without, it is 5 s.
+        // Without `join` the wait is 5 s.
         world.run_for(secs(2));
-        // Its own bad health, after so many probes that nobody answered, may stop it for longer.
+        // After so many failed probes, its health score may block it for longer.
         let status = world.ask(0, r#"{"cmd":"status"}"#).to_string();
         assert!(
             acts || !status.contains("waiting for its latest state"),
@@ -510,10 +503,10 @@ fn who_has_its_majority_back_waits_for_news_which_a_join_brings() {
     });
 }
 
-/// Goal: a virtual machine that slept takes its view from before for nothing: it was not stable for a minute (gate 4).
-/// Method: n3 is dead, n1 sees that and is suspended, and wakes up cut off from n2, which serves.
+/// Goal: time spent suspended does not count towards the stable minute that changes the voters. Method: n1 sees n3
+/// die and is suspended. It wakes up cut off from n2, which serves.
 #[test]
-fn what_was_seen_before_a_sleep_is_no_stable_view() {
+fn a_suspended_nodes_view_does_not_count_as_stable() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 3, |settings| (settings.witnesses, settings.verify) = (1, false));
         world.always("n2 stays", |world| world.records("web").contains(&"n2".to_string()));
@@ -530,9 +523,8 @@ fn what_was_seen_before_a_sleep_is_no_stable_view() {
     });
 }
 
-/// Goal: who withdraws itself leaves somebody who serves: the last server stays, though it has no quorum.
 #[test]
-fn the_last_one_that_serves_does_not_withdraw_itself() {
+fn the_last_healthy_server_does_not_withdraw_itself() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 3, |settings| settings.on_no_quorum = OnNoQuorum::WithdrawSelf);
         world.always("n1 stays", |world| world.records("web").contains(&"n1".to_string()));
@@ -547,7 +539,7 @@ fn the_last_one_that_serves_does_not_withdraw_itself() {
     });
 }
 
-/// Goal: with all apps down the records hold what `all_down` says, whatever that is, and the first one back alone.
+/// Goal: each value of `all_down` is applied, and the first server to recover then replaces that set.
 #[test]
 fn with_all_apps_down_the_records_hold_what_all_down_says() {
     for_seeds(10, |seed| {
@@ -566,7 +558,6 @@ fn with_all_apps_down_the_records_hold_what_all_down_says() {
     });
 }
 
-/// Goal: `hold_up` of a machine that came back counts on though the runner's picored is upgraded meanwhile.
 #[test]
 fn a_restart_of_the_runner_does_not_shorten_hold_up() {
     for_seeds(10, |seed| {
@@ -575,7 +566,7 @@ fn a_restart_of_the_runner_does_not_shorten_hold_up() {
         let victim = others(&world, &first)[0].clone();
         world.crash(&victim, Down::Machine);
         is_right(&mut world, NODE_DOWN_WITHIN, "it is gone");
-        // The state file knows it, too.
+        // Wait until the state file has the return.
         world.run_for(secs(10));
         world.start(&victim);
         world.expect_within(secs(20), "it is alive", |world| world.all_see(&victim, &["alive"]));

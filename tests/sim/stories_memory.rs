@@ -1,4 +1,4 @@
-//! Named stories of what survives a restart, and of what does not (`interfaces`, section 6; 4.5, rules 6 and 7).
+//! Scenarios about restarts and the state file.
 
 use picored::safety::MinUp;
 use serde_json::Value;
@@ -12,8 +12,8 @@ use crate::stories::{
 use crate::world::{Down, World};
 use crate::{for_seeds, hours, mins, secs};
 
-/// All nodes lose their state and one is gone for good: the rest wait, for they cannot know whom they would take away;
-/// a person's `sync` releases them.
+/// All nodes lose their state, and one never returns. The rest cannot know what they would remove, so they wait for
+/// an operator's `sync`.
 fn amnesia(seed: u64, nodes: usize) {
     let mut world = web(seed, nodes);
     never_empty(&mut world);
@@ -47,7 +47,7 @@ fn all_nodes_lose_their_state_and_one_of_three_is_gone_for_good() {
     for_seeds(10, |seed| amnesia(seed, 3));
 }
 
-/// Of two, the one that is left is half of its electorate; without a witness not even `sync` makes it act.
+/// The survivor is only half of the voters. Without a witness not even `sync` makes it act.
 #[test]
 fn all_nodes_lose_their_state_and_one_of_two_is_gone_for_good() {
     for_seeds(10, |seed| amnesia(seed, 2));
@@ -57,7 +57,7 @@ fn all_nodes_lose_their_state_and_one_of_two_is_gone_for_good() {
 fn all_nodes_lose_their_state_and_all_come_back() {
     for_seeds(10, |seed| {
         for nodes in [2, 3, 5] {
-            // They must be expected: who is named nowhere cannot be missed.
+            // Nodes wait only for peers that their configuration names.
             let mut world = with(seed, nodes, |settings| settings.members = true);
             let before = world.records("web");
             world.always("the records stay", move |world| world.records("web") == before);
@@ -75,9 +75,10 @@ fn all_nodes_lose_their_state_and_all_come_back() {
     });
 }
 
-/// The greatest record is the lost one's: it returns with an older file while the others have gone on, or begun anew.
+/// The node with the greatest run number returns with an old state file, after the others have continued or lost
+/// their state.
 #[test]
-fn a_stale_record_returns_after_amnesia() {
+fn a_stale_record_returns_after_the_others_lost_their_state() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 3);
         never_empty(&mut world);
@@ -110,7 +111,7 @@ fn a_stale_record_returns_after_amnesia() {
     });
 }
 
-/// With its state, without, with an older one, with a damaged one: it runs nothing, and nothing is run for it.
+/// Covers an intact, a missing, an old and a damaged state file.
 #[test]
 fn a_restart_without_a_change_runs_nothing() {
     for_seeds(10, |seed| {
@@ -161,7 +162,6 @@ fn a_restart_in_place_is_noticed_by_nobody() {
     });
 }
 
-/// Goal: what a person was told is done survives whatever comes after.
 #[test]
 fn an_acknowledged_maintenance_is_not_lost() {
     for_seeds(10, |seed| {
@@ -218,7 +218,7 @@ fn maintenance_of_a_failed_node_takes_it_away_although_it_serves() {
         world.maint("n1", "n2", "web", true);
         is_right(&mut world, secs(30), "it is withdrawn");
         world.maint("n1", "n2", "web", false);
-        // Not published, failed: only its return brings it back.
+        // A failed node that is not published is added only when it rejoins.
         world.run_for(mins(1));
         world.start("n2");
         is_right(&mut world, mins(2), "and back");
@@ -271,7 +271,7 @@ fn a_jump_of_the_date_changes_nothing() {
     });
 }
 
-/// A forgotten node is gone from the records, though it was serving, and does not come back from peers.
+/// A forgotten node is removed even if it serves, and peers' gossip does not bring it back.
 #[test]
 fn a_forgotten_node_is_gone_and_comes_back_only_alive() {
     for_seeds(10, |seed| {
@@ -289,7 +289,7 @@ fn a_forgotten_node_is_gone_and_comes_back_only_alive() {
     });
 }
 
-/// Goal: who was forgotten is gone also where `keep` keeps all others: a person's word goes before it.
+/// Goal: `forget` overrides `all_down: keep`.
 #[test]
 fn with_too_few_up_a_forgotten_node_is_not_kept() {
     for_seeds(10, |seed| {
@@ -307,10 +307,10 @@ fn with_too_few_up_a_forgotten_node_is_not_kept() {
     });
 }
 
-/// Goal: two of four planned servers are cancelled before the cluster was ever at rest: once forgotten they have no vote,
-/// not after a restart either, though the files still name them.
+/// Two of four planned servers are forgotten before the cluster has ever been stable. The configuration still names
+/// them.
 #[test]
-fn who_was_forgotten_before_the_first_rest_has_no_vote_after_a_restart() {
+fn a_node_forgotten_before_the_first_stable_view_has_no_vote_after_a_restart() {
     for_seeds(10, |seed| {
         let mut world = World::new(seed).nodes(4).app("web").with(|settings| {
             (settings.members, settings.joins) = (true, Joins::First(2));
@@ -339,10 +339,10 @@ fn who_was_forgotten_before_the_first_rest_has_no_vote_after_a_restart() {
     });
 }
 
-/// Goal: a newcomer knows who is published and failed, also if that was in a power cut of all, so that nobody saw it
-/// fail. Method: n3's picored does not come back and its web server does.
+/// Goal: a newcomer learns of a published, failed node even if no peer saw it fail. Method: all nodes lose power. On
+/// n3 the web server returns, but picored does not.
 #[test]
-fn a_newcomer_knows_who_did_not_come_back_after_a_power_cut_of_all() {
+fn a_newcomer_learns_of_a_node_that_did_not_return_after_a_power_cut() {
     for_seeds(10, |seed| {
         let mut world = World::new(seed).nodes(4).app("web");
         for name in ["n1", "n2", "n3"] {
@@ -372,11 +372,10 @@ fn a_newcomer_knows_who_did_not_come_back_after_a_power_cut_of_all() {
     });
 }
 
-/// Goal: below `min_up`, where what is published is kept, one that was away learns what the others took away meanwhile,
-/// and does not put it back when it has to go on alone.
-/// Method: n1 goes down while n4 is away, and n2 stays published for `min_up`. No app comes up again.
+/// Goal: a returning node learns the current published set, so `min_up` does not keep its outdated one. Method: n1
+/// goes down while n4 is away, and n2 stays published for `min_up`. No app recovers.
 #[test]
-fn who_was_away_below_min_up_does_not_put_back_what_was_taken_away_meanwhile() {
+fn a_returning_node_below_min_up_does_not_restore_removed_addresses() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 4, |settings| {
             (settings.min_up, settings.quorum) = (MinUp::Count(2), false);
@@ -396,7 +395,7 @@ fn who_was_away_below_min_up_does_not_put_back_what_was_taken_away_meanwhile() {
         for name in ["n1", "n2", "n3"] {
             world.crash(name, Down::Process);
         }
-        // It tells the set anew after `resync`.
+        // It publishes the set again after `resync`.
         world.run_for(RESYNC + mins(5));
         assert_eq!(world.records("web"), ["n2", "n3"], "{}", world.full_picture());
         assert!(runs(&world, since) <= 2, "{}", world.blame("n4 tells what is told already"));

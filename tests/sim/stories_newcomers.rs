@@ -1,4 +1,4 @@
-//! Named stories of nodes that come to a cluster in trouble, and of many that go at once.
+//! Scenarios in which a node joins a degraded cluster, or many nodes fail at once.
 
 use crate::disk::Memory;
 use crate::node::Health;
@@ -33,7 +33,7 @@ fn a_fourth_node_joins_during_a_2_1_split() {
     });
 }
 
-/// A newcomer knows one node only. It must know whom it would remove, and not be the one that acts for half a cluster.
+/// The newcomer is configured with one peer. It must learn the published set, and must not act for half a cluster.
 #[test]
 fn a_newcomer_with_one_join_entry_while_a_failed_node_is_still_published() {
     for_seeds(10, |seed| {
@@ -44,7 +44,7 @@ fn a_newcomer_with_one_join_entry_while_a_failed_node_is_still_published() {
         world.run_for(mins(5));
         never_empty(&mut world);
         world.let_join_first_only("n4");
-        // Its picored is dead and it serves.
+        // Its picored dies, but its app keeps serving.
         world.crash("n3", Down::Process);
         world.run_for(mins(2));
         world.start("n4");
@@ -58,10 +58,9 @@ fn a_newcomer_with_one_join_entry_while_a_failed_node_is_still_published() {
     });
 }
 
-/// It never published, so what the others did is not in its own P. When it has to act alone it must not take those
-/// away whose picored is dead, though it never tried them before.
+/// The newcomer has never run the handler. When it takes over, it must keep servers that serve without picored.
 #[test]
-fn a_newcomer_that_becomes_the_runner_knows_who_is_published() {
+fn a_newcomer_that_becomes_the_runner_knows_the_published_set() {
     for_seeds(10, |seed| {
         let mut world = World::new(seed).nodes(4).app("web").with(|settings| settings.quorum = false);
         for name in ["n1", "n2", "n3"] {
@@ -92,8 +91,7 @@ fn a_newcomer_that_becomes_the_runner_knows_who_is_published() {
     });
 }
 
-/// A reinstalled server finds two others dead, whose hosts refuse connections, each at its own moment. What it found of
-/// one must not be forgotten when it finds the other: it would try them in turn for ever and never know P.
+/// The hosts of the two dead nodes refuse connections, so their probes end at different times.
 #[test]
 fn a_reinstalled_node_learns_what_is_published_though_two_others_are_dead() {
     for_seeds(10, |seed| {
@@ -110,7 +108,7 @@ fn a_reinstalled_node_learns_what_is_published_though_two_others_are_dead() {
         world.run_for(mins(10));
         let more = world.node("n2").count("publish") - published;
         assert!(more <= 1, "{}", world.blame(&format!("n2 changed its mind {more} times")));
-        // It carries on with it.
+        // It takes over with that set.
         world.crash("n1", Down::Machine);
         world.expect_within(mins(2), "n2 takes n1 away", |world| world.records("web") == ["n2"]);
     });
@@ -126,7 +124,7 @@ fn a_newcomer_with_one_join_entry_while_a_partition_lasts() {
         world.run_for(mins(5));
         never_empty(&mut world);
         world.let_join_first_only("n5");
-        // Half and half, without witnesses: nobody acts, and the newcomer is no majority.
+        // An even split without witnesses blocks both sides. The newcomer must not create a majority.
         world.partition(&["n1", "n2", "n5"]);
         world.run_for(mins(1));
         let since = world.now;
@@ -140,9 +138,8 @@ fn a_newcomer_with_one_join_entry_while_a_partition_lasts() {
     });
 }
 
-/// Goal: many more failed nodes than can be tried within the time that a failed try counts go in the end, and the
-/// connections of the one that tries them keep to their limit.
-/// Method: 30 of 40 machines, each with two addresses, lose their power at once, and nobody refuses a connection.
+/// Goal: failed nodes are removed even if probing them all takes longer than a probe result stays fresh. The runner
+/// must stay within its connection limit. Method: 30 of 40 dual-stack machines lose power, so all probes time out.
 #[test]
 fn thirty_of_forty_dual_stack_nodes_that_fail_at_once_go_in_the_end() {
     for_seeds(1, |seed| {

@@ -1,5 +1,4 @@
-//! Named stories of single rules of 4.5 and gates of section 5, each of which goes wrong without its rule and is right
-//! with it: what `scripts/mutants` takes away, one after the other.
+//! Scenarios that each depend on one delivery or safety rule. `scripts/mutants` disables the rules to check this.
 
 use std::time::Duration;
 
@@ -12,9 +11,9 @@ use crate::stories::{DOWN_WITHIN, NODE_DOWN_WITHIN, is_right, never_empty, other
 use crate::world::{Down, World};
 use crate::{for_seeds, hours, millis, mins, secs};
 
-/// Goal: an unstable node does not attract the job: who took it over keeps it.
+/// Goal: an unstable node does not get the job back.
 #[test]
-fn who_took_over_stays_the_runner_when_the_first_one_is_back() {
+fn the_new_runner_stays_when_the_old_one_returns() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 3);
         never_empty(&mut world);
@@ -31,7 +30,7 @@ fn who_took_over_stays_the_runner_when_the_first_one_is_back() {
     });
 }
 
-/// Goal: who takes over without a change runs nothing. Method: the runner's picored ends, its app serves on.
+/// Method: the runner's picored ends while its app keeps serving.
 #[test]
 fn a_takeover_alone_runs_nothing() {
     for_seeds(10, |seed| {
@@ -44,7 +43,7 @@ fn a_takeover_alone_runs_nothing() {
     });
 }
 
-/// A cluster at rest with another handler than usual.
+/// A settled cluster with a modified handler.
 fn with_handler(world: World, change: impl FnOnce(&mut Config)) -> World {
     let world = world.with(|settings| {
         let mut handler = settings.handler();
@@ -57,12 +56,12 @@ fn with_handler(world: World, change: impl FnOnce(&mut Config)) -> World {
     world
 }
 
-/// A handler that may take three minutes, more than anything else takes.
+/// A cluster whose handler has a timeout of three minutes, longer than every other wait.
 fn patient(seed: u64) -> World {
     with_handler(World::new(seed).nodes(3).app("web"), |handler| handler.timeout = mins(3))
 }
 
-/// Goal: a child that outlived its picored is waited for: by the others, and by its own node's next life (rule 2).
+/// The Patience rule: peers and the restarted process both wait for a handler that outlived its picored.
 fn child_is_waited_for(seed: u64, comes_back: bool) {
     let mut world = patient(seed);
     never_empty(&mut world);
@@ -72,7 +71,7 @@ fn child_is_waited_for(seed: u64, comes_back: bool) {
     world.set_health(&other, "web", Health::Down);
     world.expect_within(DOWN_WITHIN, "the run has begun", |world| !world.node(&first).runs.is_empty());
     let begun = world.now;
-    // The others hear of it.
+    // Let the others see the run.
     world.run_for(secs(3));
     world.crash(&first, Down::Process);
     world.run_for(secs(1));
@@ -86,18 +85,18 @@ fn child_is_waited_for(seed: u64, comes_back: bool) {
 }
 
 #[test]
-fn the_child_of_a_picored_that_died_is_waited_for_by_the_others() {
+fn peers_wait_for_an_orphaned_handler() {
     for_seeds(10, |seed| child_is_waited_for(seed, false));
 }
 
 #[test]
-fn the_child_of_its_last_life_is_waited_for_by_its_own_node() {
+fn a_restarted_node_waits_for_its_orphaned_handler() {
     for_seeds(10, |seed| child_is_waited_for(seed, true));
 }
 
-/// Goal: P is remembered: a whole cluster that restarts takes nobody away that it does not see, and goes on.
+/// Goal: the published set survives a restart of the whole cluster.
 #[test]
-fn after_a_reboot_who_serves_without_picored_stays_and_changes_are_told() {
+fn after_a_reboot_a_server_without_picored_stays_and_changes_are_published() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 5);
         never_empty(&mut world);
@@ -115,9 +114,9 @@ fn after_a_reboot_who_serves_without_picored_stays_and_changes_are_told() {
     });
 }
 
-/// Goal: the greatest record outlives its writer, and nothing is told anew because that one is forgotten.
+/// Goal: the record outlives the node that wrote it.
 #[test]
-fn to_forget_the_last_writer_runs_nothing() {
+fn forgetting_the_last_runner_runs_nothing() {
     for_seeds(10, |seed| {
         let mut world = web(seed, 4);
         never_empty(&mut world);
@@ -125,7 +124,7 @@ fn to_forget_the_last_writer_runs_nothing() {
         world.set_health(&first, "web", Health::Down);
         is_right(&mut world, DOWN_WITHIN, "it told that its own app is down");
         assert_eq!(runner(&world), first);
-        // All know how its run ended.
+        // Let all nodes see the end of its run.
         world.run_for(secs(5));
         let since = world.now;
         world.crash(&first, Down::Machine);
@@ -136,7 +135,7 @@ fn to_forget_the_last_writer_runs_nothing() {
     });
 }
 
-/// Goal: who cannot send doubts itself, and starts nothing (gate 2), though it sees all the others and its own app go.
+/// Goal: a node that cannot send fails its self-check, so it runs nothing even when its own app goes down.
 #[test]
 fn a_runner_whose_uplink_is_gone_starts_nothing() {
     for_seeds(10, |seed| {
@@ -158,8 +157,7 @@ fn a_runner_whose_uplink_is_gone_starts_nothing() {
     });
 }
 
-/// Goal: who failed just now stays for `node_down_after`, also where nobody makes sure at its address. The judge of each
-/// run says so.
+/// The assertion that it is not removed earlier is in [`crate::rules`], which checks every run.
 #[test]
 fn without_verify_a_failed_node_goes_after_node_down_after() {
     for_seeds(10, |seed| {
@@ -170,8 +168,7 @@ fn without_verify_a_failed_node_goes_after_node_down_after() {
     });
 }
 
-/// Goal: a server that is alone knows after a crash that it had begun a run: it starts no other beside the child that
-/// outlived it, and repairs what that one does to the records. No peer could tell it.
+/// Goal: the state file alone makes a restarted node wait for its orphaned handler and then repair the records.
 #[test]
 fn a_lone_server_that_crashes_in_its_run_remembers_that_it_had_begun() {
     for_seeds(10, |seed| {
@@ -194,10 +191,9 @@ fn a_lone_server_that_crashes_in_its_run_remembers_that_it_had_begun() {
     });
 }
 
-/// Goal: a machine that is reinstalled after a run that nobody heard of knows that it cannot know what it told last, and
-/// one more run makes sure (rule 6). Method: the runner alone sees that its own app is down, tells it, and loses its disk.
+/// The Forgotten run rule. Method: only the runner sees its app go down. It publishes that and then loses its disk.
 #[test]
-fn what_a_reinstalled_runner_told_unheard_is_repaired() {
+fn an_unseen_run_of_a_reinstalled_runner_is_repaired() {
     for_seeds(10, |seed| {
         let world = World::new(seed).nodes(7).app("web").with(|settings| {
             settings.check_interval = secs(1);
@@ -223,16 +219,16 @@ fn what_a_reinstalled_runner_told_unheard_is_repaired() {
     });
 }
 
-/// Goal: after two sides both wrote, the records are repaired even if what is wanted then is just what the greater record
-/// says (rule 5): the lesser one was written later. Method: without the quorum gate; n1, alone, ends last.
+/// The Merge rule: concurrent runs need a repair even if the one with the greater number published the desired set.
+/// Method: quorum is off, and the run of the isolated n1 ends last.
 #[test]
-fn the_side_that_wrote_last_with_the_lesser_record_is_written_over() {
+fn a_concurrent_run_with_a_smaller_number_is_repaired() {
     for_seeds(10, |seed| {
         let world = World::new(seed).nodes(4).app("web").with(|settings| {
             (settings.quorum, settings.verify) = (false, false);
             settings.resync = hours(2);
         });
-        // One run on each side, whenever they notice whom.
+        // Each side makes one run, in whatever order it detects the failures.
         let mut world =
             with_handler(world, |handler| (handler.timeout, handler.debounce) = (mins(3), mins(1)));
         never_empty(&mut world);
@@ -248,8 +244,8 @@ fn the_side_that_wrote_last_with_the_lesser_record_is_written_over() {
     });
 }
 
-/// Goal: run numbers never fall while one node remembers them, though the last writer is forgotten and all others are
-/// reinstalled one after another: a handler may go by them. Method: n4, which no configuration names, wrote it all.
+/// Goal: handlers can rely on increasing run numbers as long as one node remembers them. Method: n4, which no
+/// configuration names, makes all runs and is forgotten. The others are reinstalled one by one.
 #[test]
 fn run_numbers_do_not_fall_when_all_are_replaced_one_by_one() {
     for_seeds(10, |seed| {
@@ -282,8 +278,8 @@ fn run_numbers_do_not_fall_when_all_are_replaced_one_by_one() {
     });
 }
 
-/// Goal: the greatest record is in the state file though no tag shows it any more.
-/// Method: of two servers the last writer is forgotten, and the other's picored restarts before it may act.
+/// Goal: the state file keeps a run that no tag shows any more. Method: the runner is forgotten, and the other node
+/// restarts before it may act.
 #[test]
 fn the_last_of_two_restarts_after_the_other_was_forgotten_and_runs_nothing() {
     for_seeds(10, |seed| {
@@ -308,8 +304,8 @@ fn the_last_of_two_restarts_after_the_other_was_forgotten_and_runs_nothing() {
     });
 }
 
-/// Two of five failed: one refuses connections, the other says nothing, so that a fresh try of it takes 5 s. Gives the
-/// runner, which waits for just that, the one that refuses, and another node.
+/// Fails two of five nodes. One refuses connections, and the other is silent, so its probe takes 5 s. Returns the
+/// runner, which is waiting for that probe, the refusing node, and another node.
 fn waits_for_a_try(seed: u64) -> (World, String, String, String) {
     let world = World::new(seed).nodes(5).app("web").app("mail");
     let mut world = with_handler(world, |handler| handler.debounce = mins(1));
@@ -317,7 +313,7 @@ fn waits_for_a_try(seed: u64) -> (World, String, String, String) {
     let first = runner(&world);
     let rest = others(&world, &first);
     let [refuses, silent, other] = [&rest[0], &rest[1], &rest[2]].map(String::clone);
-    // Of mail nothing is to be tried.
+    // The app `mail` must need no probes.
     for name in [&refuses, &silent] {
         world.set_health(name, "mail", Health::Down);
     }
@@ -338,9 +334,9 @@ fn waits_for_a_try(seed: u64) -> (World, String, String, String) {
     panic!("{}", world.blame("the runner never waited for its tries"));
 }
 
-/// Goal: a server that serves again while the run that was to remove it waits for another stays (gate 5).
+/// Goal: the verify rule probes again after a wait for another run.
 #[test]
-fn one_that_serves_again_while_its_removal_waits_for_another_run_stays() {
+fn a_server_that_recovers_while_its_removal_waits_stays_published() {
     for_seeds(10, |seed| {
         let (mut world, first, refuses, _) = waits_for_a_try(seed);
         let published = refuses.clone();
@@ -356,10 +352,10 @@ fn one_that_serves_again_while_its_removal_waits_for_another_run_stays() {
     });
 }
 
-/// Goal: a run that another node starts while this one makes its fresh tries is waited for (rule 3: 2 again).
-/// Method: a person says `sync` on that other node, which need not wait for anything.
+/// Goal: the Patience rule is checked again after the probes. Method: an operator runs `sync` on another node, which
+/// starts at once.
 #[test]
-fn a_run_that_begins_elsewhere_during_the_tries_is_waited_for() {
+fn a_peer_run_that_starts_during_the_probes_is_waited_for() {
     for_seeds(10, |seed| {
         let (mut world, first, _, other) = waits_for_a_try(seed);
         world.script(&other, [Behaviour::Takes(secs(20))]);

@@ -1,5 +1,4 @@
-//! Streams as the kernels of both machines handle them: connecting, refusing, carrying, closing, resetting.
-//! When and whether a segment arrives is [`crate::net`]'s.
+//! Simulates the kernels' handling of TCP streams. [`crate::net`] decides whether and when a segment arrives.
 
 use std::net::SocketAddr;
 
@@ -45,7 +44,7 @@ impl World {
         self.net.close_end(stream, end);
     }
 
-    /// A process ended: its kernel resets its streams, if it is still there to do so.
+    /// Resets the streams of a process that ended, if its machine is still on.
     pub fn drop_streams(&mut self, index: usize, life: u32) {
         for (stream, end) in self.net.ends_of(index, life) {
             if self.nodes[index].powered {
@@ -64,7 +63,7 @@ impl World {
         }
         let end = &known.ends[towards];
         let (node, there) = (end.node, !end.gone && self.nodes[end.node].life == end.life);
-        // An acceptor that was not asked yet (it is frozen) hears of it in order, after the question.
+        // If the acceptor is frozen, queue the segment behind the pending accept.
         let waits = towards == 1 && node != usize::MAX && self.nodes[node].frozen;
         if there || waits {
             self.deliver(node, Input::Stream { stream, end: towards, segment });
@@ -106,7 +105,7 @@ impl World {
         if gone {
             return;
         }
-        // The driver drops its side of a broken stream before it says so.
+        // The driver closes a broken stream before it reports the error.
         if matches!(segment, Segment::End(reason) if !reason.is_empty()) {
             self.net.close_end(stream, end);
         }

@@ -1,5 +1,5 @@
-//! How long it takes until a dead node is known to be dead, measured and held against the protocol's own
-//! bounds (protocol page, 7.4, 7.5.1 and 7.9; SWIM sections 3.2 and 4; Lifeguard, LHA-Suspicion).
+//! Measures failure detection times and compares them with the protocol's bounds (the SWIM paper, 3.2 and 4;
+//! Lifeguard, LHA-Suspicion).
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::{for_seeds, millis, mins, say, secs};
 
 const KILLS: usize = 20;
 
-/// When the first and the last of the others said that a killed node failed, counted from the kill.
+/// The times from a kill until the first and the last survivor declared the node failed.
 #[derive(Clone, Copy, Debug)]
 pub struct Detection {
     pub first: Duration,
@@ -22,21 +22,22 @@ pub struct Detection {
 /// What the protocol promises for a cluster of `n`, all of whose survivors are healthy at the kill.
 #[derive(Debug)]
 struct Bounds {
-    /// Nobody can know earlier.
+    /// No node can detect the failure earlier.
     first_min: Duration,
     /// Half of the kills are known to all by then.
     median_max: Duration,
-    /// Everybody always knows by then.
+    /// All nodes detect every failure by this time.
     last_max: Duration,
 }
 
-/// 7.5.1: `s = max(1, log10 n)` cut to three decimals; `min = SuspicionMult * s * ProbeInterval`.
+/// memberlist's `suspicionTimeout`: `SuspicionMult * max(1, log10 n) * ProbeInterval`, with the logarithm truncated
+/// to three decimals.
 pub fn suspicion_min(n: usize, timing: &Timing) -> Duration {
     let scale = ((n as f64).log10().max(1.0) * 1_000.0).floor() / 1_000.0;
     timing.probe_interval.mul_f64(f64::from(timing.suspicion_mult) * scale)
 }
 
-/// 7.5.1: `max = 6 * min`, but where fewer than k others could confirm (k = 0) the timer starts at `min`.
+/// Six times the minimum, unless the cluster is too small for confirmations.
 pub fn suspicion_max(n: usize, timing: &Timing) -> Duration {
     let confirmations = (timing.suspicion_mult as usize).saturating_sub(2);
     let can_confirm = confirmations >= 1 && n >= 2 + confirmations;
@@ -46,22 +47,20 @@ pub fn suspicion_max(n: usize, timing: &Timing) -> Duration {
 impl Bounds {
     fn of(n: usize, timing: &Timing) -> Self {
         let (probe, min, max) = (timing.probe_interval, suspicion_min(n, timing), suspicion_max(n, timing));
-        // A ping that was on its way when the node died may have begun a little before: link delays.
+        // A ping may already be in flight when the node dies.
         let under_way = millis(50);
         // A probe fails one interval after it began, at health score 0; then the shortest suspicion.
         let first_min = probe + min - under_way;
-        // SWIM 4.3: round robin over a shuffled ring probes a given member again after 2(n - 1) - 1
-        // intervals at the latest. That many for one prober alone, were the others to have no luck.
+        // SWIM 4.3: each node probes a given member at least once in 2(n - 1) - 1 intervals.
         let until_probed = probe * (2 * (n as u32 - 1) - 1);
         // Survivors may still carry a health score of 1 from the kill before: the probe that fails may
         // take twice as long (Lifeguard, LHA-Probe), and one more round is skipped meanwhile.
         let failing_probe = probe * 3;
-        // Gossip reaches all in some log rounds; ten are ample for 50 with four targets each.
+        // Gossip needs O(log n) rounds. Ten are ample for 50 nodes with four targets each.
         let dissemination = timing.gossip_interval * 10;
         let last_max = until_probed + failing_probe + max + dissemination;
-        // As a rule: each interval, one of the n - 1 others probes the dead one with probability
-        // 1 - 1/e (SWIM 3.1), so that within four intervals somebody began and as many as k confirm
-        // before the shortest suspicion ends.
+        // In each interval some node probes the dead one with probability 1 - 1/e (SWIM 3.1). So a probe usually
+        // starts within four intervals, and enough nodes confirm before the shortest suspicion ends.
         let median_max = probe * 4 + probe + min + dissemination;
         Self { first_min, median_max, last_max }
     }
@@ -70,7 +69,7 @@ impl Bounds {
 pub fn kill_and_watch(world: &mut World) -> Detection {
     let victim = world.rng.below(world.nodes.len());
     let name = world.nodes[victim].name.clone();
-    // Not in step with anybody's ticker.
+    // Kill at a random point of the probe interval.
     let pause = world.rng.duration_below(secs(10));
     world.run_for(pause);
     let killed = world.now;
@@ -93,7 +92,7 @@ pub fn quantile(sorted: &[Duration], part: f64) -> Duration {
     sorted[((sorted.len() - 1) as f64 * part).round() as usize]
 }
 
-/// Of the times until the first, or the last, knew.
+/// Returns the median of the time that `pick` selects.
 pub fn median(kills: &[Detection], pick: fn(&Detection) -> Duration) -> Duration {
     let mut times: Vec<Duration> = kills.iter().map(pick).collect();
     times.sort_unstable();
@@ -144,10 +143,10 @@ fn detects_within_bounds(n: usize) {
     });
 }
 
-/// No survivor was ever said to have failed: the only failures are `KILLS` times each of the others.
+/// Asserts that no survivor was declared failed.
 fn only_the_killed_were_accused(world: &World) {
     let expected = KILLS * (world.nodes.len() - 1);
-    // A node that was killed loses nothing of what it noted before.
+    // A killed node keeps its earlier log lines.
     assert_eq!(world.failures(), expected, "{}", world.blame("somebody else was said to have failed"));
 }
 
@@ -167,7 +166,7 @@ fn among_fifty_nodes_a_dead_one_is_detected_within_the_bounds() {
 }
 
 #[test]
-fn the_suspicion_times_are_those_of_the_protocol_page() {
+fn the_suspicion_times_match_memberlist() {
     let timing = picored_timing();
     assert_eq!(suspicion_min(3, &timing), secs(12));
     assert_eq!(suspicion_max(3, &timing), secs(12));

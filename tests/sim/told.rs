@@ -1,4 +1,4 @@
-//! What one run of a handler was told, taken from its environment and its input as a script would.
+//! Parses a run's environment and standard input, as a handler script would.
 
 use std::net::IpAddr;
 
@@ -33,9 +33,9 @@ pub struct Told {
     pub reason: String,
     pub guard: String,
     pub attempt: u32,
-    /// PICORED_GENERATION: the record's number.
+    /// The run number, from `PICORED_GENERATION`.
     pub lc: u32,
-    /// The node and the event that it is about; empty for `sync`. Of several nodes (`serf`) the first.
+    /// The node that the event is about. It is empty for `sync`, and the first of the nodes for `serf`.
     pub node: String,
     pub event: String,
     /// `picored1`: the last two arguments.
@@ -44,14 +44,14 @@ pub struct Told {
     pub addrs: Vec<IpAddr>,
     pub add: Vec<IpAddr>,
     pub remove: Vec<IpAddr>,
-    /// There was a P.
+    /// The input had a previous published set.
     pub has_previous: bool,
     pub quorum: bool,
     pub members: Vec<Shown>,
 }
 
 impl Told {
-    /// Panics where the handler contract is broken: a missing variable, or an address that is none.
+    /// Panics if a variable is missing or an address is invalid.
     pub fn read(run: &Run) -> Self {
         let found = |name: &str| {
             let found = run.env.iter().find(|(key, _)| &**key == name);
@@ -60,7 +60,7 @@ impl Told {
         let value = |name: &str| found(name).unwrap_or_else(|| panic!("a run without {name}: {run:?}"));
         let optional = |name: &str| found(name).unwrap_or_default();
         let mode = value("PICORED_MODE");
-        // A `serf` run is about members, and about no app's set.
+        // A `serf` run has no app variables.
         let of_app = |name: &str| if mode == "serf" { optional(name) } else { value(name) };
         let node = match &*mode {
             "serf" => String::from_utf8_lossy(&run.stdin).split('\t').next().unwrap_or_default().to_owned(),

@@ -1,7 +1,6 @@
-//! The world that scenarios speak to: building a cluster, doing things to it, letting time pass.
+//! The API for scenarios: build a cluster, inject faults and advance time.
 //!
-//! How an input reaches an agent and what becomes of its actions is in [`crate::engine`], what can be
-//! seen of the cluster in [`crate::observe`].
+//! [`crate::engine`] drives the agents, and [`crate::observe`] inspects them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -21,10 +20,10 @@ use crate::settings::{Joins, Settings, first_address, picored_timing, place};
 use crate::told::Told;
 use crate::{millis, mins, secs};
 
-/// What must hold after every step, with what to say if it does not.
+/// A condition that must hold after every step, with its failure message.
 type Always = (&'static str, Box<dyn Fn(&World) -> bool>);
 
-/// How a node goes away without a word.
+/// How a node crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Down {
     /// Power cut: its packets and its kernel are gone too.
@@ -43,13 +42,13 @@ pub struct World {
     pub outside: Outside,
     /// By (time, sequence).
     pub queue: BinaryHeap<Entry>,
-    /// When to wake whom, as [`Node::wake`] says, and what it said before.
+    /// Wake-up times by node. Entries that differ from [`Node::wake`] are stale.
     pub timers: BinaryHeap<Reverse<(Instant, usize)>>,
     pub sequence: u64,
     pub steps: u64,
     /// The one packet buffer.
     pub buffer: Vec<u8>,
-    /// How often the costly invariants are looked at, those that ask every node.
+    /// How often the invariants that query every node are checked.
     pub inspect_every: Duration,
     pub inspect_at: Instant,
     pub inspected: u64,
@@ -57,17 +56,16 @@ pub struct World {
     pub witness_off: BTreeSet<usize>,
     /// Runs that were started in this drain.
     pub to_judge: Vec<(usize, Told)>,
-    /// Since then nothing was cut, healed, started, ended, stopped or resumed.
+    /// The time of the last change to the network or to a process.
     pub disturbed_at: Instant,
-    /// Addresses of those that a person told somebody to forget.
+    /// The addresses of nodes that an operator forgot.
     pub forgotten: BTreeSet<IpAddr>,
-    /// Apps that persons withdrew on nodes, by the node where it was said (as those said last, and no answer has
-    /// to have come): node, app, by.
+    /// Requested maintenance, acknowledged or not: (node, app, node on which the command ran).
     pub maint: BTreeSet<(String, String, String)>,
     /// Each node and app that was ever withdrawn.
     pub ever_withdrawn: BTreeSet<(String, String)>,
     always: Vec<Always>,
-    /// What an eavesdropper has of all datagrams: from, to, bytes.
+    /// The datagrams that an eavesdropper recorded: (from, to, bytes).
     pub overheard: Option<Vec<(SocketAddr, SocketAddr, Vec<u8>)>>,
 }
 
@@ -135,13 +133,13 @@ impl World {
         self
     }
 
-    /// Started within two seconds of each other.
+    /// Starts all nodes within two seconds.
     pub fn started(mut self) -> Self {
         self.start_all();
         self
     }
 
-    /// Started, and run until everybody sees everybody and the records are right.
+    /// Starts all nodes, and runs until they see each other and the records are correct.
     pub fn settled(self) -> Self {
         let mut world = self.started();
         let joined = world.run_until(mins(3), Self::all_see_all);
@@ -164,14 +162,14 @@ impl World {
         }
     }
 
-    // Finding.
+    // Lookups.
 
     pub fn index(&self, name: &str) -> usize {
         let found = self.nodes.iter().position(|node| node.name == name);
         found.unwrap_or_else(|| panic!("no node {name} in this world"))
     }
 
-    /// Whose address this is now.
+    /// Returns the node that has this address now.
     pub fn owner(&self, addr: SocketAddr) -> Option<usize> {
         let place = place(addr);
         // Hardly any node ever moves.
@@ -194,19 +192,19 @@ impl World {
         self.nodes.iter().map(|node| node.name.clone()).collect()
     }
 
-    /// The place of a failure: what, when, and which seed shows it again.
+    /// Adds the time and the seed to a failure message.
     pub fn blame(&self, what: &str) -> String {
         format!("at {:?} with seed {}: {what}\n{}", self.now, self.seed, self.picture())
     }
 
-    // Doing.
+    // Actions.
 
-    /// Something happened that not all know of yet.
+    /// Records a change that the nodes need time to notice.
     pub fn disturb(&mut self) {
         self.disturbed_at = self.now;
     }
 
-    /// A process that finds the state file of the one before it.
+    /// Starts a process with the state file of the previous process.
     pub fn start(&mut self, name: &str) {
         self.start_with(name, Memory::Kept);
     }
@@ -265,21 +263,21 @@ impl World {
         self.drop_streams(index, life);
     }
 
-    /// The process is stopped (SIGSTOP); what comes waits in the kernel. Its machine goes on.
+    /// Stops the process, like SIGSTOP. Its machine keeps running and queues its inputs.
     pub fn freeze(&mut self, name: &str) {
         self.disturb();
         let node = self.node_mut(name);
         node.frozen = node.is_running();
     }
 
-    /// The whole machine stands still.
+    /// Suspends the whole machine.
     pub fn suspend(&mut self, name: &str) {
         self.freeze(name);
         let node = self.node_mut(name);
         node.suspended = node.frozen;
     }
 
-    /// It goes on: a burst of all that has waited, then its deadlines.
+    /// Resumes the node. It handles all queued inputs first, and then its deadlines.
     pub fn thaw(&mut self, name: &str) {
         let index = self.index(name);
         self.thaw_index(index);
@@ -297,7 +295,7 @@ impl World {
         }
     }
 
-    /// It says goodbye and ends by itself.
+    /// Makes the node leave the cluster and exit.
     pub fn leave(&mut self, name: &str) {
         let index = self.index(name);
         let now = self.now;
@@ -312,7 +310,7 @@ impl World {
         }
     }
 
-    /// It ends without a goodbye, when its handlers have ended.
+    /// Makes the node exit without leaving, once its handlers have ended.
     pub fn stop(&mut self, name: &str) {
         let index = self.index(name);
         let now = self.now;
@@ -346,7 +344,7 @@ impl World {
         self.net.cut_one_way(from, to);
     }
 
-    /// Between this node and everybody who is not one of the nodes: the public, the records, the witnesses.
+    /// Cuts this node off from all hosts outside the cluster, including DNS and the witnesses.
     pub fn cut_from_internet(&mut self, name: &str) {
         self.disturb();
         let index = self.index(name);
@@ -354,7 +352,7 @@ impl World {
         self.net.cut_one_way(INTERNET, index);
     }
 
-    /// The others' gossip does not reach this node and its own reaches nobody; all else does.
+    /// Blocks only this node's gossip, in both directions.
     pub fn block_gossip(&mut self, name: &str) {
         self.disturb();
         let index = self.index(name);
@@ -382,12 +380,12 @@ impl World {
         self.net.heal();
     }
 
-    /// Whether a person withdrew the app there, as far as any node may know.
+    /// Whether an operator has put the app into maintenance on this node.
     pub fn is_withdrawn(&self, node: &str, app: &str) -> bool {
         self.maint.iter().any(|(whom, what, _)| whom == node && what == app)
     }
 
-    /// Its `join` holds nobody but the first node.
+    /// Reduces its `join` list to the first node.
     pub fn let_join_first_only(&mut self, name: &str) {
         let own = Settings { joins: Joins::First(1), ..self.settings.clone() };
         self.node_mut(name).settings = Some(own);
@@ -402,12 +400,12 @@ impl World {
         self.node_mut(name).health[app] = health;
     }
 
-    /// The next runs on this node go so; then as before.
+    /// Sets the behaviour of this node's next runs.
     pub fn script(&mut self, name: &str, runs: impl IntoIterator<Item = Behaviour>) {
         self.node_mut(name).script.extend(runs);
     }
 
-    /// What happened until now is no longer of interest: the nodes' logs, what was told and written.
+    /// Clears the recorded log lines, runs and writes.
     pub fn forget_history(&mut self) {
         self.nodes.iter_mut().for_each(|node| node.notes = Vec::new());
         let last = self.outside.writes.len().saturating_sub(self.nodes.len());
@@ -421,7 +419,7 @@ impl World {
         while self.step(end) {}
     }
 
-    /// Until `done`, looked at twice a second, says so: how long it took. `None`: not within `limit`.
+    /// Runs until `done`, which is checked twice a second. Returns the time taken, or `None` after `limit`.
     pub fn run_until(
         &mut self,
         limit: Duration,
@@ -439,7 +437,7 @@ impl World {
         }
     }
 
-    /// As [`World::run_until`], but it must happen.
+    /// Like [`World::run_until`], but panics after `limit`.
     pub fn expect_within(
         &mut self,
         limit: Duration,

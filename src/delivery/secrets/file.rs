@@ -1,24 +1,24 @@
-//! The file of secrets that `env_file` names.
+//! Parses the file of secrets that `env_file` names.
 //!
-//! - Each line is `NAME=value`. Lines that begin with `#` or `;` and blank ones say nothing.
-//! - `export` before the name, blanks round name and value, CRLF and a byte order mark do not count.
-//! - One pair of quotes round the whole value, single or double, goes; blanks within it count.
-//! - All else is the value's, to the end of the line: `$`, `#`, `\` and quotes within it are not interpreted.
+//! - Each line is `NAME=value`. Blank lines and lines that start with `#` or `;` are ignored.
+//! - A leading `export`, blanks around the name and the value, CRLF and a byte order mark are ignored.
+//! - One pair of single or double quotes around the value is removed. Blanks inside the quotes are kept.
+//! - The rest of the line is literal, including `$`, `#`, `\` and inner quotes, because secrets can hold any character.
 //!
-//! That is docker's `--env-file`, with the quotes that a shell and systemd's `EnvironmentFile` take away, since secrets
-//! hold any character. Where those two would read another value than this, a note names the line.
+//! This is Docker's `--env-file` format, plus the outer quotes of a shell or systemd's `EnvironmentFile`. A line gets
+//! a warning if those two would read a different value.
 
 use std::collections::BTreeSet;
 
 pub type Variables = Vec<(Box<str>, Box<str>)>;
 
-/// What stands in a file. What is said of it names lines, and never a value.
+/// A parsed file. Its messages contain line numbers, but never values.
 #[derive(Debug, Default, PartialEq)]
 pub struct Contents {
     pub variables: Variables,
-    /// What makes it of no use.
+    /// Errors that make the file unusable.
     pub wrong: Vec<String>,
-    /// What may be meant otherwise.
+    /// Warnings about ambiguous lines.
     pub notes: Vec<String>,
 }
 
@@ -45,14 +45,14 @@ pub fn read(text: &str) -> Contents {
             contents.wrong.push(at("must not contain a NUL character"));
         } else {
             let whole = ['"', '\''].iter().find_map(|&quote| value.strip_prefix(quote)?.strip_suffix(quote));
-            contents.notes.extend(doubt(value, whole.is_some()).map(|why| at(&format!("{name} {why}"))));
+            contents.notes.extend(ambiguity(value, whole.is_some()).map(|why| at(&format!("{name} {why}"))));
             contents.variables.push((name.into(), whole.unwrap_or(value).into()));
         }
     }
     contents
 }
 
-/// To look names up in: there may be thousands.
+/// Collects names for fast lookup, because there may be thousands.
 pub fn set<'a>(names: &mut dyn Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
     let mut set = BTreeSet::new();
     for name in names {
@@ -61,14 +61,14 @@ pub fn set<'a>(names: &mut dyn Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
     set
 }
 
-/// As a shell wants it where programs are to have the variable.
+/// Strips a shell's `export` prefix.
 fn without_export(name: &str) -> &str {
     let rest = name.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t']));
     rest.map_or(name, str::trim_start)
 }
 
-/// Why others would read another value.
-fn doubt(value: &str, is_quoted: bool) -> Option<&'static str> {
+/// Returns why a shell or systemd would read a different value.
+fn ambiguity(value: &str, is_quoted: bool) -> Option<&'static str> {
     if !is_quoted && (value.contains(" #") || value.contains("\t#")) {
         return Some(
             "has a # in its value, which does not start a comment here; put the comment on its own line, \
@@ -81,7 +81,7 @@ fn doubt(value: &str, is_quoted: bool) -> Option<&'static str> {
              the same line, or put the other kind of quotes around the whole value",
         );
     }
-    // Within single quotes nothing means anything to anybody.
+    // Single-quoted text is literal for all of them.
     if is_quoted && value.starts_with('\'') {
         return None;
     }
@@ -97,7 +97,7 @@ fn doubt(value: &str, is_quoted: bool) -> Option<&'static str> {
     )
 }
 
-/// Whether a handler can have a variable of this name.
+/// Checks that a handler may have a variable with this name.
 pub fn check_name(name: &str) -> Result<(), String> {
     let good = |b: u8| b.is_ascii_alphanumeric() || b == b'_';
     if name.is_empty() || !name.bytes().all(good) || name.starts_with(|c: char| c.is_ascii_digit()) {
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_older_picored_read_is_read_as_it_was() {
+    fn files_for_older_versions_keep_their_values() {
         let text = "# secret\n\nA=1\r\n B = \"two words\" \nC=a=b#c\nD=\"\nE=\nF=a\"b\"\nG=\"a\"b\"\nH=\"x\" #y\nI=$A\\n\n";
         let expected = [
             ("A", "1"),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_for_a_shell_or_a_service_gives_the_same_values() {
+    fn shell_and_systemd_syntax_yields_the_same_values() {
         for line in [
             "TOKEN=s3cr#t",
             "export TOKEN=s3cr#t",
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_or_may_be_meant_otherwise_is_named_with_its_line_and_never_its_value() {
+    fn errors_and_warnings_name_the_line_but_never_the_value() {
         let contents = read("A=1\nA\n1A=2\nPICORED_X=hunter2\nA=hunter2\nexport\nB=hunter2\0\n");
         let lines: Vec<_> =
             contents.wrong.iter().map(|why| why.split(' ').nth(1).unwrap_or_default()).collect();

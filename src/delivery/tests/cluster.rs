@@ -1,4 +1,4 @@
-//! Several nodes that see each other's tags a second late: do they come to rest, with the outside right?
+//! Tests that several nodes converge on the correct published set when they see each other's tags a second late.
 
 use super::*;
 use crate::rng::Rng;
@@ -18,7 +18,7 @@ struct Cluster {
 struct Node {
     delivery: Delivery,
     alive: bool,
-    /// Oldest first: what was shown one and two ticks ago.
+    /// The tags of the last two ticks, oldest first.
     shown: Vec<Box<[u8]>>,
     run: Option<(RunId, Run, Instant)>,
 }
@@ -36,7 +36,7 @@ impl Cluster {
         Self { rng, now, nodes, goal: vec![1, 2, 3], outside: vec![], started: 0 }
     }
 
-    /// One tick: runs that are over end (`fail`: with this probability badly), everybody looks.
+    /// Ends the finished runs, each failing with probability `fail`, and updates every node.
     fn tick(&mut self, fail: f64) {
         self.now += TICK;
         for index in 0..NODES.len() {
@@ -94,10 +94,10 @@ impl Cluster {
     }
 }
 
-/// Goal: with one view, runs of one handler never overlap, the outside ends right, and runs then stop.
-/// Method: sets change, runs fail, nodes die and come back without their state; then all that stops.
+/// Method: sets change, runs fail, and nodes die and return without state. After the faults stop, the published set
+/// must become correct and the runs must stop.
 #[test]
-fn nodes_with_one_view_come_to_rest_with_the_outside_right_and_never_run_at_once() {
+fn nodes_with_the_same_view_converge_without_overlapping_runs() {
     for seed in 0..60 {
         let mut cluster = Cluster::new(seed);
         for tick in 0..1_000 {
@@ -111,7 +111,7 @@ fn nodes_with_one_view_come_to_rest_with_the_outside_right_and_never_run_at_once
                 && (alive > 2 || !node.alive)
             {
                 let was_alive = core::mem::replace(&mut node.alive, false);
-                // Whoever comes back has waited for a run that it left behind.
+                // A node returns only after its orphaned run has ended.
                 if !was_alive && node.run.is_none() {
                     node.alive = true;
                     node.delivery = Delivery::new(NODES[victim].into(), &[sync_one()], seed, cluster.now);

@@ -1,4 +1,4 @@
-//! Runs that end badly, or not at all, and the end of the program.
+//! Tests timeouts, stuck runs and shutdown.
 
 use super::*;
 
@@ -64,14 +64,14 @@ fn a_run_under_way_is_shown_even_if_there_is_nothing_to_publish_any_more() {
     assert_eq!(scene.status(|status| status.phase), "running");
 }
 
-/// How often it was said that a run takes too long.
+/// Counts the warnings about runs that take too long.
 fn warnings(scene: &Scene) -> usize {
     let is = |a: &&Action| matches!(a, Action::Report(Report { what: ReportKind::TimedOut { .. }, .. }));
     scene.actions.iter().filter(is).count()
 }
 
 #[test]
-fn a_run_that_kill_does_not_end_holds_up_neither_others_nor_the_end_of_the_program() {
+fn a_run_that_survives_kill_blocks_neither_peers_nor_shutdown() {
     let config = with_runner(OWN, Config { apps: vec!["mail".into(), "web".into()], ..sync_one() });
     let key = format!("h.{}.mail", config.name);
     let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
@@ -83,13 +83,13 @@ fn a_run_that_kill_does_not_end_holds_up_neither_others_nor_the_end_of_the_progr
     assert_eq!(scene.tag_shown(), "n:1:?");
     assert_eq!(warnings(&scene), 2, "at the timeout, and now");
     assert!(!scene.delivery.is_running());
-    // The handler's one run at a time is still that one, for its other app, too.
+    // The stuck run still blocks all apps of the handler on this node.
     assert!(scene.delivery.tags().iter().all(|(_, value)| value.starts_with("n:")));
     assert_eq!(scene.status(|status| status.phase), "stuck");
     scene.run_for(secs(3_600));
     assert_eq!(scene.runs(), []);
     assert!(scene.delivery.next_deadline().is_none());
-    // The disk is back.
+    // The stuck process finally exits.
     scene.delivery.handle_exit(scene.now, id, Exit::Signal(9), b"");
     scene.run_for(secs(30));
     assert_eq!(scene.runs().len(), 1);
@@ -97,7 +97,7 @@ fn a_run_that_kill_does_not_end_holds_up_neither_others_nor_the_end_of_the_progr
 }
 
 #[test]
-fn who_sees_that_a_run_is_stuck_elsewhere_takes_over() {
+fn a_node_takes_over_from_a_stuck_peer() {
     let config = with_runner("par1", sync_one());
     let key = job_key(&config);
     let mut scene = Scene::new(config).other("par1", &[(&key, "r:7:?")]);

@@ -1,4 +1,4 @@
-//! `event` handlers: the queue, who tells it, and what is dropped.
+//! Tests `event` handlers: the queue, the runner and dropped events.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn occurrence(kind: EventKind, node: &str) -> Occurrence {
     Occurrence { kind, app, node: node.into(), addrs: vec![ip(7)], state: AppState::Down, incarnation: 3 }
 }
 
-/// Without `min_interval`, as the configuration has it where it says nothing.
+/// An event handler with the default of no `min_interval`.
 fn event(place: Place) -> Config {
     Config { min_interval: secs(0), ..config(Mode::Event, place) }
 }
@@ -19,7 +19,7 @@ fn tell(scene: &mut Scene, nodes: &[&str]) {
     scene.look();
 }
 
-/// The nodes of the events told, each run ending with `code`.
+/// Ends each run with `code`, and returns the nodes that the events were about.
 fn told(scene: &mut Scene, code: i32) -> Vec<String> {
     let mut nodes = Vec::new();
     while let Some((id, run)) = scene.runs().pop() {
@@ -30,14 +30,14 @@ fn told(scene: &mut Scene, code: i32) -> Vec<String> {
 }
 
 #[test]
-fn events_are_told_one_at_a_time_in_order() {
+fn events_are_delivered_one_at_a_time_in_order() {
     let mut scene = Scene::new(event(Place::All));
     tell(&mut scene, &["n1", "n2", "n3"]);
     assert_eq!(told(&mut scene, 0), ["n1", "n2", "n3"]);
 }
 
 #[test]
-fn an_event_that_failed_is_told_again_before_the_later_ones() {
+fn a_failed_event_is_retried_before_later_ones() {
     let mut scene = Scene::new(event(Place::All));
     tell(&mut scene, &["n1", "n2"]);
     let (id, _) = scene.only_run();
@@ -47,7 +47,7 @@ fn an_event_that_failed_is_told_again_before_the_later_ones() {
 }
 
 #[test]
-fn only_events_of_the_wanted_kinds_and_apps_are_told() {
+fn only_events_of_the_configured_kinds_and_apps_are_delivered() {
     let mut wanted = event(Place::All);
     wanted.events = vec![EventKind::AppDown];
     let mut scene = Scene::new(wanted);
@@ -59,7 +59,7 @@ fn only_events_of_the_wanted_kinds_and_apps_are_told() {
 }
 
 #[test]
-fn where_self_tells_the_own_node_s_events_only() {
+fn where_self_delivers_only_this_nodes_events() {
     let mut scene = Scene::new(event(Place::SelfOnly));
     tell(&mut scene, &["n1", OWN, "n2"]);
     assert_eq!(told(&mut scene, 0), [OWN]);
@@ -79,7 +79,7 @@ fn an_event_is_retried_until_it_is_an_hour_old() {
 }
 
 #[test]
-fn a_mail_server_that_is_away_for_ten_minutes_costs_no_mail() {
+fn a_ten_minute_outage_loses_no_event() {
     for seed in 0..20 {
         let mut scene = Scene::seeded(event(Place::One), seed);
         scene.look();
@@ -98,7 +98,7 @@ fn a_mail_server_that_is_away_for_ten_minutes_costs_no_mail() {
 }
 
 #[test]
-fn a_full_queue_drops_the_oldest_and_says_so() {
+fn a_full_queue_drops_the_oldest_event_and_reports_it() {
     let mut scene = Scene::new(event(Place::All));
     for n in 0..300 {
         scene.delivery.handle_occurrence(scene.now, &occurrence(EventKind::AppDown, &format!("n{n}")));
@@ -111,7 +111,7 @@ fn a_full_queue_drops_the_oldest_and_says_so() {
     assert_eq!((nodes.len(), nodes.first().map(String::as_str)), (256, Some("n44")));
 }
 
-/// What `h.HANDLER` of another node shows when it told the event about `node`.
+/// Returns a peer's `h.HANDLER` tag after it has delivered the event about `node`.
 fn done_by_other(config: &Config, node: &str) -> String {
     let mut other = Scene::new(Config { place: Place::One, ..config.clone() });
     tell(&mut other, &[node]);
@@ -120,7 +120,7 @@ fn done_by_other(config: &Config, node: &str) -> String {
 }
 
 #[test]
-fn others_drop_what_the_runner_told_and_a_new_runner_tells_the_rest() {
+fn peers_drop_delivered_events_and_a_new_runner_delivers_the_rest() {
     let config = with_runner("par1", event(Place::One));
     let key = format!("h.{}", config.name);
     let done = done_by_other(&config, "n2");
@@ -138,9 +138,9 @@ fn others_drop_what_the_runner_told_and_a_new_runner_tells_the_rest() {
     assert_eq!(scene.runs(), []);
 }
 
-/// Goal: a restart of the runner makes no mail about a server that was up all the time.
+/// Goal: restarting the runner sends no mail about a server that stayed up.
 #[test]
-fn a_first_verdict_that_the_runner_does_not_tell_is_told_by_nobody_later() {
+fn a_first_check_result_that_the_runner_skips_is_never_delivered() {
     let config = with_runner("par1", event(Place::One));
     let key = format!("h.{}", config.name);
     let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
@@ -156,9 +156,9 @@ fn a_first_verdict_that_the_runner_does_not_tell_is_told_by_nobody_later() {
     assert_eq!(told(&mut scene, 0), ["par1"], "now it is the runner");
 }
 
-/// What becomes of its own app and the run that tells it are one turn's news, with two incarnations.
+/// The change of the runner's app and the start of its run happen in one turn, but have different incarnations.
 #[test]
-fn what_the_runner_told_of_itself_is_not_told_again_by_the_next_one() {
+fn the_next_runner_does_not_repeat_an_event_about_the_previous_one() {
     let config = with_runner("par1", event(Place::One));
     let key = format!("h.{}", config.name);
     let done = done_by_other(&config, "par1");
@@ -173,7 +173,7 @@ fn what_the_runner_told_of_itself_is_not_told_again_by_the_next_one() {
 }
 
 #[test]
-fn who_could_not_tell_an_event_is_well_again_when_another_has() {
+fn a_failure_is_cleared_when_a_peer_delivers_the_event() {
     let config = with_runner(OWN, event(Place::One));
     let key = format!("h.{}", config.name);
     let done = done_by_other(&config, "n1");
@@ -191,7 +191,7 @@ fn who_could_not_tell_an_event_is_well_again_when_another_has() {
 }
 
 #[test]
-fn the_guard_an_event_comes_with_belongs_to_the_set_it_comes_with() {
+fn an_events_guard_belongs_to_its_set() {
     let mail = Config { name: "mail".into(), ..event(Place::All) };
     let of_mail = |scene: &mut Scene| {
         scene.guard = Some(Reason::KeepLast { good: 1, needed: 2 });
@@ -207,7 +207,7 @@ fn the_guard_an_event_comes_with_belongs_to_the_set_it_comes_with() {
 }
 
 #[test]
-fn events_about_the_own_quorum_are_told_here_whoever_the_runner_is() {
+fn quorum_events_are_delivered_locally_even_by_a_non_runner() {
     let config = with_runner("par1", event(Place::One));
     let key = format!("h.{}", config.name);
     let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
@@ -223,7 +223,7 @@ fn lost() -> Reason {
 }
 
 #[test]
-fn what_only_tells_people_takes_no_quorum_and_what_else_nobody_tells_is_said() {
+fn notifications_need_no_quorum_and_other_undelivered_events_are_reported() {
     for (place, runs) in [(Place::One, 0), (Place::OnePerSide, 1)] {
         let mut scene = Scene::new(event(place));
         scene.run_for(secs(1));
@@ -239,9 +239,9 @@ fn what_only_tells_people_takes_no_quorum_and_what_else_nobody_tells_is_said() {
     }
 }
 
-/// Gate 2 may stay closed for good, say for another server with this node's name.
+/// The self-check may fail permanently, for example if another server has this node's name.
 #[test]
-fn who_doubts_itself_tells_after_a_minute_what_no_other_node_can_tell() {
+fn local_events_are_delivered_after_a_minute_despite_a_failed_self_check() {
     for (other, runs) in [("i:0:-", 0), ("n:0:-", 2)] {
         let config = event(Place::OnePerSide);
         let key = format!("h.{}", config.name);

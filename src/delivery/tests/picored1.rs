@@ -37,7 +37,7 @@ fn picored1_calls_that_fail_are_retried_and_do_not_hold_up_the_others() {
 }
 
 #[test]
-fn picored1_for_one_calls_everything_again_when_another_s_calls_were_interrupted() {
+fn picored1_for_one_repeats_all_calls_after_a_peer_was_interrupted() {
     let config = with_runner(OWN, config(Mode::Picored1, Place::One));
     let key = job_key(&config);
     let mut scene = Scene::new(config).other("par1", &[(&key, "f:4:?")]);
@@ -48,7 +48,7 @@ fn picored1_for_one_calls_everything_again_when_another_s_calls_were_interrupted
     assert!(scene.tag_shown().ends_with(&goal_hash(&[1, 2])));
 }
 
-/// Another node's calls were interrupted, and then this one's picored was restarted.
+/// A peer's calls are interrupted, and then this node restarts.
 #[test]
 fn picored1_for_one_goes_on_with_the_round_after_a_restart() {
     let config = with_runner(OWN, config(Mode::Picored1, Place::One));
@@ -65,7 +65,7 @@ fn picored1_for_one_goes_on_with_the_round_after_a_restart() {
 }
 
 #[test]
-fn picored1_for_one_is_about_differences_only_and_knows_no_resync() {
+fn picored1_for_one_calls_only_for_differences_and_never_resyncs() {
     let mut scene = Scene::new(config(Mode::Picored1, Place::One));
     scene.run_for(secs(3));
     assert_eq!(calls(&mut scene, 0).len(), 2);
@@ -83,7 +83,6 @@ fn picored1_for_self_calls_for_the_own_addresses_only() {
             scene.now += secs(1);
             scene.look();
         }
-        // The calls end as seen by the same node.
         let runs = scene.runs();
         for (id, _) in &runs {
             scene.delivery.handle_exit(scene.now, *id, Exit::Code(0), b"");
@@ -122,7 +121,7 @@ fn a_new_call_that_fails_when_the_retry_of_another_is_due_begins_a_backoff() {
     scene.goal = Some(vec![1]);
     scene.run_for(secs(3));
     assert_eq!(calls(&mut scene, 1), ["/bin/dns web 192.0.2.1 up"]);
-    // The backoff is over, and before anybody looks there is one more to call.
+    // The backoff ends, and another address becomes due in the same turn.
     scene.now += secs(7);
     scene.goal = Some(vec![1, 2]);
     scene.look();
@@ -146,10 +145,10 @@ fn picored1_withdraws_nobody_without_quorum() {
     }
 }
 
-/// Goal: what the gates keep does not depend on how far a round has come, and who takes over begins it anew.
-/// Method: a person wants all called again; meanwhile one more is to be published.
+/// Goal: the safety rules see the same published set throughout a round of calls. Method: an operator runs `sync`,
+/// and another address is added during the round.
 #[test]
-fn a_round_over_all_addresses_leaves_what_is_published_alone_and_counts_when_it_is_over() {
+fn a_full_round_of_calls_counts_only_when_it_ends() {
     let mut scene = Scene::new(Config { min_interval: secs(0), ..config(Mode::Picored1, Place::One) });
     scene.run_for(secs(3));
     assert_eq!(calls(&mut scene, 0).len(), 2);
@@ -165,7 +164,7 @@ fn a_round_over_all_addresses_leaves_what_is_published_alone_and_counts_when_it_
         assert!(published(&scene).starts_with(&[ip(1), ip(2)]), "{made:?}: {:?}", published(&scene));
         made.push(run.argv.last_chunk::<2>().expect("the address and the state").join(" "));
         if made.len() == 2 {
-            // It was to be called down.
+            // The round would have removed the new address.
             scene.goal = Some(vec![1, 2, 3]);
         }
         scene.end(id, 0);
@@ -176,7 +175,7 @@ fn a_round_over_all_addresses_leaves_what_is_published_alone_and_counts_when_it_
 }
 
 #[test]
-fn who_is_held_outside_of_the_set_is_not_called_down_before_that_is_decided() {
+fn a_held_address_is_not_called_down() {
     for comes_in in [true, false] {
         let mut scene = Scene::new(Config { min_interval: secs(0), ..config(Mode::Picored1, Place::One) });
         scene.run_for(secs(3));
@@ -199,10 +198,10 @@ fn who_is_held_outside_of_the_set_is_not_called_down_before_that_is_decided() {
     }
 }
 
-/// Goal: a script that came when a server was down already learns of that, too, by a person's word.
+/// Goal: `sync` informs a newly installed script of servers that were already down.
 #[test]
-fn a_person_s_word_calls_each_address_again() {
-    // Who failed and was not told to be up here may serve on: its address is left as it is.
+fn sync_repeats_the_call_for_each_address() {
+    // A failed node that this handler never added may still serve, so its address is left alone.
     for (place, fails, down) in
         [(Place::All, false, true), (Place::All, true, false), (Place::SelfOnly, false, false)]
     {

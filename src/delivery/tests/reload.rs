@@ -1,4 +1,4 @@
-//! A configuration that is read anew.
+//! Tests reloading the configuration.
 
 use super::*;
 
@@ -23,9 +23,9 @@ fn a_reload_starts_nothing_and_keeps_records_and_what_is_published() {
     assert_eq!(&*scene.only_run().1.argv[0], "/bin/other");
 }
 
-/// Goal: `why` says that an address is shown only where the handler writes it now. The name in DNS may be another one.
+/// Goal: `why` does not claim that an address is published when the handler may now write another DNS name.
 #[test]
-fn what_was_told_with_other_settings_is_not_shown_before_the_next_run_and_neither_after_a_restart() {
+fn a_set_published_with_other_settings_is_hidden_until_the_next_run_even_after_a_restart() {
     let name = |name: &str| Config { env: vec![("DNS_NAME".into(), name.into())], ..sync_one() };
     let is_shown = |scene: &Scene| scene.delivery.jobs().any(|(config, job)| !job.has_new_settings(config));
     let mut scene = Scene::new(name("www")).settled();
@@ -44,9 +44,9 @@ fn what_was_told_with_other_settings_is_not_shown_before_the_next_run_and_neithe
     assert!(is_shown(&scene));
 }
 
-/// With P of all nodes each one would call all others' addresses down, and nobody would call them up again.
+/// If each node kept the shared published set, it would remove its peers' addresses permanently.
 #[test]
-fn calls_that_become_each_node_s_own_take_nobody_away() {
+fn changing_to_where_self_removes_no_address() {
     let before = config(Mode::Picored1, Place::All);
     let after = Config { place: Place::SelfOnly, ..before.clone() };
     let mut scene = Scene::new(before);
@@ -63,7 +63,7 @@ fn calls_that_become_each_node_s_own_take_nobody_away() {
 }
 
 #[test]
-fn what_an_exit_said_is_never_to_be_tried_here_is_tried_after_a_reload() {
+fn a_reload_retries_a_permanent_failure() {
     let mut scene = Scene::new(sync_one());
     scene.run_for(secs(3));
     let (id, _) = scene.only_run();
@@ -88,7 +88,7 @@ fn the_run_of_a_handler_that_changed_goes_on_and_counts() {
 }
 
 #[test]
-fn the_run_of_what_is_gone_ends_by_itself_or_by_its_timeout_and_is_dropped() {
+fn a_removed_handlers_run_ends_or_times_out_and_is_dropped() {
     for config in [
         Config { apps: vec!["mail".into()], ..sync_one() },
         Config { mode: Mode::Event, ..sync_one() },
@@ -122,7 +122,7 @@ fn a_handler_of_the_same_name_waits_for_the_run_of_the_one_before() {
 }
 
 #[test]
-fn who_is_held_by_a_stuck_run_from_before_the_reload_says_that_it_is_not_able() {
+fn a_stuck_run_from_before_a_reload_makes_the_node_unable() {
     let mut scene = Scene::new(sync_one());
     scene.run_for(secs(3));
     let (id, _) = scene.only_run();
@@ -136,10 +136,9 @@ fn who_is_held_by_a_stuck_run_from_before_the_reload_says_that_it_is_not_able() 
     assert_eq!(scene.tag_shown(), "r:1:?");
 }
 
-/// Goal: neither the log nor `status` shows a secret that a run printed, and a reload in mid-run that takes the secret
-/// out of the configuration changes nothing of that.
+/// Goal: the log and `status` mask a secret even if a reload removes it during the run.
 #[test]
-fn what_a_run_printed_is_kept_without_the_secrets_that_it_was_given() {
+fn output_is_masked_with_the_secrets_that_the_run_started_with() {
     let mut config = sync_one();
     config.env.extend([("TOKEN".into(), "hunter22".into()), ("TSIG".into(), "sha:name:c2VjcmV0".into())]);
     config.secrets = vec!["TOKEN".into(), "TSIG".into()];

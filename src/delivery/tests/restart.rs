@@ -1,4 +1,4 @@
-//! What a restart keeps, and what peers say of a life before it.
+//! Tests what a node learns about its previous process from the state file and from peers.
 
 use super::*;
 
@@ -11,7 +11,7 @@ fn saved(scene: &Scene) -> Saved {
     saved
 }
 
-/// A new life with what the old one saved, `later`.
+/// Returns a new process that starts `later` seconds on with the saved state.
 pub fn restarted(scene: &Scene, config: Config, later: u64) -> Scene {
     let mut new = Scene::new(config.clone());
     new.now = scene.now;
@@ -51,7 +51,7 @@ fn the_greatest_record_is_kept_though_its_writer_is_gone_after_the_restart() {
 }
 
 #[test]
-fn what_is_saved_is_the_same_as_long_as_nothing_happens() {
+fn the_saved_state_does_not_change_while_idle() {
     let mut scene = Scene::new(sync_one()).settled();
     let before = saved(&scene);
     scene.run_for(secs(100));
@@ -62,7 +62,7 @@ fn what_is_saved_is_the_same_as_long_as_nothing_happens() {
 }
 
 #[test]
-fn a_run_that_the_file_saw_begin_may_still_go_on_and_has_told_nobody_knows_what() {
+fn an_unfinished_run_in_the_state_file_is_waited_for_and_has_an_unknown_result() {
     let mut scene = Scene::new(sync_one());
     scene.run_for(secs(3));
     scene.only_run();
@@ -75,9 +75,9 @@ fn a_run_that_the_file_saw_begin_may_still_go_on_and_has_told_nobody_knows_what(
     assert_eq!((env(&run, "PICORED_REASON"), env(&run, "PICORED_GENERATION")), ("retry", "2"));
 }
 
-/// Goal: who restarts again and again does not put off for ever what the handler has to tell.
+/// Goal: repeated restarts do not delay the handler indefinitely.
 #[test]
-fn a_second_restart_makes_the_run_of_the_life_before_the_last_no_younger() {
+fn a_second_restart_does_not_extend_the_wait_for_an_orphaned_run() {
     let mut scene = Scene::new(sync_one());
     scene.run_for(secs(3));
     scene.only_run();
@@ -89,7 +89,7 @@ fn a_second_restart_makes_the_run_of_the_life_before_the_last_no_younger() {
 }
 
 #[test]
-fn peers_that_saw_how_that_run_ended_save_a_run() {
+fn no_run_is_repeated_if_peers_saw_it_succeed() {
     let mut scene = Scene::new(sync_one());
     scene.run_for(secs(3));
     scene.only_run();
@@ -100,11 +100,11 @@ fn peers_that_saw_how_that_run_ended_save_a_run() {
 }
 
 #[test]
-fn a_record_that_only_peers_know_is_taken_as_unknown_and_stays_so() {
+fn a_forgotten_run_keeps_an_unknown_result() {
     let mut scene = Scene::new(sync_one());
     scene.look();
     let held = format!("i:41:{}", goal_hash(&[1, 2]));
-    // Two push/pulls, and an older one.
+    // Peers report the same tag twice, and then an older one.
     for value in [&*held, &held, "i:40:00000000"] {
         own_meta(&mut scene, &sync_one(), value);
         assert_eq!(scene.tag_shown(), "i:42:?");
@@ -113,10 +113,9 @@ fn a_record_that_only_peers_know_is_taken_as_unknown_and_stays_so() {
     assert_eq!(env(&scene.only_run().1, "PICORED_GENERATION"), "43");
 }
 
-/// Found by the simulator: it took what a peer had told before that for what was outside, and took away a server that it had
-/// never heard of.
+/// Otherwise the node would rely on a peer's older set, and could remove a server that it has never heard of.
 #[test]
-fn who_forgot_what_it_told_last_leaves_it_for_a_while_to_those_who_may_know() {
+fn a_node_with_a_forgotten_run_defers_to_its_peers_for_a_while() {
     let before = format!("i:4:{}", goal_hash(&[1, 2]));
     let mut scene = Scene::new(sync_one()).other("par1", &[("h.dns.web", &before)]);
     scene.look();
@@ -141,7 +140,7 @@ fn an_overlap_is_remembered() {
 }
 
 #[test]
-fn the_state_of_another_node_gives_no_own_record_and_no_events() {
+fn another_nodes_state_file_restores_no_own_run_and_no_events() {
     let mut scene = Scene::new(sync_one()).settled();
     let mut foreign = saved(&scene);
     foreign.drop_own();
@@ -160,7 +159,7 @@ fn failed(node: &str) -> Occurrence {
     Occurrence { kind, app: None, node: node.into(), addrs: vec![ip(7)], state, incarnation: 3 }
 }
 
-/// n1 is told, n2 under way, n3 waits.
+/// The event for n1 is delivered, n2's is running and n3's is queued.
 fn in_the_middle() -> Scene {
     let mut scene = Scene::new(mail());
     scene.look();
@@ -175,7 +174,7 @@ fn in_the_middle() -> Scene {
 }
 
 #[test]
-fn events_that_were_not_told_are_told_after_the_restart_in_order_with_growing_numbers() {
+fn pending_events_are_delivered_after_a_restart_in_order_with_growing_numbers() {
     let mut scene = restarted(&in_the_middle(), mail(), 100);
     scene.run_for(secs(1));
     for (node, generation) in [("n2", "3"), ("n3", "4")] {
@@ -187,14 +186,14 @@ fn events_that_were_not_told_are_told_after_the_restart_in_order_with_growing_nu
 }
 
 #[test]
-fn events_do_not_get_younger_by_a_restart() {
+fn events_keep_their_age_across_a_restart() {
     let mut scene = restarted(&in_the_middle(), mail(), 3_600);
     scene.run_for(secs(60));
     assert_eq!(scene.runs(), []);
 }
 
 #[test]
-fn an_event_whose_end_only_peers_saw_is_not_told_again() {
+fn an_event_whose_delivery_only_peers_saw_is_not_repeated() {
     let mut scene = in_the_middle();
     let before = saved(&scene);
     let id = scene.delivery.out.next_id - 1;

@@ -1,4 +1,4 @@
-//! The rules of 4.5 one by one, as one node follows them.
+//! Tests each delivery rule on a single node.
 
 use super::*;
 
@@ -11,13 +11,13 @@ fn set_tag(scene: &mut Scene, node: &str, value: &str) {
     scene.run_for(secs(0));
 }
 
-/// Settled on [1, 2] with LC 1, and `par1` beside it.
+/// A node that has published [1, 2] in run 1, with the peer `par1`.
 fn settled_beside(value: &str) -> Scene {
     Scene::new(sync_one()).settled().other("par1", &[("h.dns.web", value)])
 }
 
 #[test]
-fn the_incumbent_stays_the_runner_and_a_greater_record_makes_another_one() {
+fn the_runner_stays_until_a_peer_has_a_greater_run_number() {
     let mut scene = settled_beside("i:0:-");
     scene.goal = Some(vec![1]);
     scene.run_for(secs(3));
@@ -31,7 +31,7 @@ fn the_incumbent_stays_the_runner_and_a_greater_record_makes_another_one() {
 }
 
 #[test]
-fn before_any_record_nothing_runs_until_everybody_was_seen_or_a_person_says_so() {
+fn the_first_run_waits_for_all_voters_or_for_sync() {
     for by_person in [false, true] {
         let mut scene = Scene::new(sync_one());
         scene.unseen = Some("nyc1");
@@ -50,7 +50,7 @@ fn before_any_record_nothing_runs_until_everybody_was_seen_or_a_person_says_so()
 }
 
 #[test]
-fn a_person_s_word_to_go_on_without_everybody_lapses_after_ten_minutes() {
+fn a_sync_that_allows_the_first_run_expires_after_ten_minutes() {
     let mut scene = Scene::new(sync_one());
     (scene.unseen, scene.may_act) = (Some("nyc1"), Err(Reason::Settling));
     scene.run_for(secs(60));
@@ -68,7 +68,7 @@ fn a_person_s_word_to_go_on_without_everybody_lapses_after_ten_minutes() {
 }
 
 #[test]
-fn before_any_record_every_running_instance_needs_a_verdict() {
+fn the_first_run_needs_a_check_result_from_every_running_instance() {
     let mut scene = Scene::new(sync_one());
     scene.silent = vec![3];
     scene.run_for(secs(60));
@@ -80,7 +80,7 @@ fn before_any_record_every_running_instance_needs_a_verdict() {
 }
 
 #[test]
-fn who_does_not_know_what_is_published_is_not_able_until_the_record_has_its_set() {
+fn a_node_is_unable_until_it_knows_the_published_set() {
     let shown = format!("n:5:{}", goal_hash(&[1]));
     let mut scene = Scene::new(sync_one()).other("par1", &[("h.dns.web", &shown)]);
     scene.unseen = Some("nyc1");
@@ -95,7 +95,7 @@ fn who_does_not_know_what_is_published_is_not_able_until_the_record_has_its_set(
     assert_eq!(env(&scene.only_run().1, "PICORED_REMOVE"), "");
 }
 
-/// How often fresh tries were asked for since the last call, and since when the last ones count.
+/// Returns the number of probe requests since the last call, and the earliest start that the last one accepts.
 fn asked(scene: &mut Scene) -> (usize, Instant) {
     let mut since = Vec::new();
     scene.actions.retain(|action| match action {
@@ -113,7 +113,7 @@ fn tried(last: Option<(Instant, Instant)>, answered: bool) -> Vec<Verified> {
 }
 
 #[test]
-fn a_run_waits_for_a_try_of_the_failed_node_that_began_after_all_waits_and_is_fresh() {
+fn a_removal_needs_a_fresh_probe_that_started_after_all_waits() {
     let mut scene = Scene::new(sync_one()).settled();
     (scene.failed, scene.goal) = (vec![2], Some(vec![1]));
     scene.verified = tried(Some((scene.now, scene.now + secs(1))), false);
@@ -132,7 +132,7 @@ fn a_run_waits_for_a_try_of_the_failed_node_that_began_after_all_waits_and_is_fr
 }
 
 #[test]
-fn a_try_that_is_late_is_asked_for_again_and_one_that_is_too_old_made_anew() {
+fn late_and_stale_probes_are_requested_again() {
     let mut scene = Scene::new(sync_one()).settled();
     (scene.failed, scene.goal) = (vec![2], Some(vec![1]));
     scene.verified = tried(None, false);
@@ -141,7 +141,7 @@ fn a_try_that_is_late_is_asked_for_again_and_one_that_is_too_old_made_anew() {
     scene.run_for(secs(10));
     assert_eq!(asked(&mut scene), (1, since));
     scene.verified = tried(Some((since + secs(10), scene.now)), false);
-    // Another node is at it meanwhile, and after that all is tried anew.
+    // A peer runs in the meantime, so the probes are repeated afterwards.
     scene = scene.other("par1", &[("h.dns.web", "r:1:?")]);
     scene.run_for(secs(20));
     assert_eq!(scene.runs(), []);
@@ -151,10 +151,9 @@ fn a_try_that_is_late_is_asked_for_again_and_one_that_is_too_old_made_anew() {
     assert_eq!(scene.runs(), []);
 }
 
-/// Goal: with more failed nodes than can be tried within the time that a failed try counts, the run starts when the
-/// last one was tried, and not before.
+/// Goal: the run starts right after the last probe, even if the round takes longer than a result stays fresh.
 #[test]
-fn all_tries_of_a_round_count_until_it_is_over() {
+fn all_probes_of_a_round_count_until_it_ends() {
     let mut scene = Scene::new(sync_one());
     scene.goal = Some(vec![1, 2, 3]);
     let mut scene = scene.settled();
@@ -176,9 +175,9 @@ fn all_tries_of_a_round_count_until_it_is_over() {
     assert_eq!(env(&scene.only_run().1, "PICORED_REMOVE"), "192.0.2.2 192.0.2.3");
 }
 
-/// Goal: one node that this machine has no way to, and so stays as it is, is not in the way of all others.
+/// Goal: a node to which there is no route stays published, but does not block other changes.
 #[test]
-fn who_cannot_be_tried_is_not_waited_for() {
+fn a_node_that_cannot_be_probed_is_not_waited_for() {
     let mut scene = Scene::new(sync_one());
     scene.goal = Some(vec![1, 2, 3]);
     let mut scene = scene.settled();
@@ -195,9 +194,9 @@ fn who_cannot_be_tried_is_not_waited_for() {
     assert_eq!(env(&scene.only_run().1, "PICORED_REMOVE"), "192.0.2.2");
 }
 
-/// The machine was suspended between the end of the try and the run.
+/// The machine is suspended between the probe and the run.
 #[test]
-fn a_try_that_ended_long_before_the_run_is_made_anew() {
+fn a_probe_that_ended_long_before_the_run_is_repeated() {
     let mut scene = Scene::new(sync_one()).settled();
     (scene.failed, scene.goal) = (vec![2], Some(vec![1]));
     scene.verified = tried(None, false);
@@ -238,11 +237,11 @@ fn a_run_whose_node_forgot_it_is_waited_for_all_the_same() {
 }
 
 #[test]
-fn a_record_written_without_knowing_the_greatest_makes_one_more_run_that_clears_it() {
+fn a_concurrent_run_causes_one_repair_run() {
     let mut scene = settled_beside("i:0:-");
     set_tag(&mut scene, "par1", "f:1:00000000");
     scene.run_for(secs(13));
-    // par1 is the greater name: its record is the greatest now, and has another set.
+    // par1's concurrent run published another set.
     let (id, run) = scene.only_run();
     assert_eq!(env(&run, "PICORED_GENERATION"), "2");
     scene.end(id, 0);
@@ -254,7 +253,7 @@ fn a_record_written_without_knowing_the_greatest_makes_one_more_run_that_clears_
     let (id, run) = scene.only_run();
     assert_eq!(env(&run, "PICORED_GENERATION"), "3");
     scene.end(id, 0);
-    // A late one that is not the greatest.
+    // A concurrent run with a smaller number arrives late.
     scene.run_for(secs(60));
     scene = scene.other("aaa", &[("h.dns.web", "i:0:-")]);
     scene.run_for(secs(1));
@@ -299,7 +298,7 @@ fn without_quorum_each_node_may_take_its_own_addresses_away_and_nothing_else() {
 }
 
 #[test]
-fn a_person_s_word_runs_at_once_and_here_but_not_beside_another_run() {
+fn sync_runs_locally_at_once_but_waits_for_a_peers_run() {
     let mut scene = settled_beside(&format!("i:9:{}", goal_hash(&[1, 2])));
     scene.run_for(secs(5));
     scene.delivery.sync(scene.now, Some("dns"), false);
@@ -317,7 +316,7 @@ fn a_person_s_word_runs_at_once_and_here_but_not_beside_another_run() {
 }
 
 #[test]
-fn a_person_s_word_overrides_no_gate_and_lapses() {
+fn sync_overrides_no_safety_rule_and_expires() {
     let mut scene = Scene::new(sync_one()).settled();
     scene.may_act = Err(Reason::Settling);
     scene.delivery.sync(scene.now, None, false);
@@ -338,10 +337,10 @@ fn a_person_s_word_overrides_no_gate_and_lapses() {
 }
 
 #[test]
-fn a_run_that_overlapped_and_never_ends_is_judged_when_its_window_does() {
+fn an_unfinished_concurrent_run_is_repaired_when_patience_ends() {
     let mut scene = settled_beside("i:0:-").other("aaa", &[("h.dns.web", "i:0:-")]);
     scene.run_for(secs(1));
-    // It ran without knowing of the own run, and died at it.
+    // The peer started without knowing of this node's run, and died during its own.
     set_tag(&mut scene, "aaa", "r:1:?");
     scene.member("aaa").state = MemberState::Dead;
     scene.run_for(secs(39));
@@ -352,10 +351,10 @@ fn a_run_that_overlapped_and_never_ends_is_judged_when_its_window_does() {
 }
 
 #[test]
-fn a_record_that_is_only_carried_on_does_not_stand_for_the_one_more_run() {
+fn a_relayed_tag_does_not_count_as_the_repair_run() {
     let mut scene = settled_beside("n:0:-").other("aaa", &[("h.dns.web", "i:0:-")]);
     scene.run_for(secs(1));
-    // One more run must follow, but may not yet.
+    // A repair run is due, but the settle rule blocks it.
     scene.may_act = Err(Reason::Settling);
     set_tag(&mut scene, "aaa", "n:1:00000000");
     set_tag(&mut scene, "par1", &format!("n:1:{}", goal_hash(&[1, 2])));
@@ -384,9 +383,9 @@ fn sync_starts_the_first_run_without_every_check_result() {
     assert!(!is_manual(&scene));
 }
 
-/// An app that is new, or has another name, on one node first: it would put its own address in the place of all.
+/// Otherwise the first node with a new or renamed app would replace all addresses with its own.
 #[test]
-fn what_is_new_waits_until_all_that_have_the_handler_have_it() {
+fn a_new_app_waits_until_every_node_with_the_handler_has_it() {
     let mut scene =
         Scene::new(sync_one()).other("par1", &[("h.dns.www", "i:7:12345678"), ("h.mail", "i:0:-")]);
     scene.run_for(secs(600));
@@ -399,7 +398,7 @@ fn what_is_new_waits_until_all_that_have_the_handler_have_it() {
     scene.tag("par1", &[("h.dns.web", "n:0:-")]);
     scene.run_for(secs(10));
     scene.only_run();
-    // Another handler is none of its business; who has fewer apps may be meant to.
+    // A peer with another handler does not count. A peer may have fewer apps on purpose, so the wait is limited.
     for (tag, waits) in [("h.dns2.www", 0), ("h.dns.db", 590)] {
         let apps = vec!["db".into(), "web".into()];
         let mut scene = Scene::new(Config { apps, ..sync_one() }).other("par1", &[(tag, "i:7:12345678")]);
@@ -411,7 +410,7 @@ fn what_is_new_waits_until_all_that_have_the_handler_have_it() {
 }
 
 #[test]
-fn who_stood_back_is_well_again_when_another_has_done_it() {
+fn a_pause_ends_when_a_peer_publishes_the_set() {
     let mut scene = settled_beside("i:0:-");
     scene.goal = Some(vec![1]);
     for _ in 0..3 {

@@ -1,4 +1,4 @@
-//! `serf` handlers: Serf's windows, Serf's data, and what becomes of runs that fail, hang or come too late.
+//! Tests `serf` handlers: coalescing, input format, and runs that fail or hang.
 
 use super::MemberEvent::{Failed, Join, Leave, Reap, Update};
 use super::*;
@@ -12,7 +12,7 @@ fn scene() -> Scene {
     Scene::new(script(Place::All))
 }
 
-/// It happened to a member with these tags.
+/// Reports an event about a member with these tags.
 fn happened(scene: &mut Scene, event: MemberEvent, name: &str, tags: &[(&str, &str)]) {
     let mut member = member(name);
     member.meta = encoded(tags);
@@ -31,7 +31,7 @@ fn encoded(tags: &[(&str, &str)]) -> Box<[u8]> {
     crate::wire::serf::encode_tags(tags.iter().copied()).into()
 }
 
-/// All calls of the next minute, each run ending with `code`: the event and the members' names.
+/// Runs for a minute, ending each run with `code`. Returns each call's event and member names.
 fn calls_ending(scene: &mut Scene, code: i32) -> Vec<String> {
     let end = scene.now + secs(60);
     let mut calls = Vec::new();
@@ -58,7 +58,7 @@ fn stdin(run: &Run) -> &str {
 // Windows.
 
 #[test]
-fn a_call_comes_when_nothing_happened_for_a_second_and_tells_all_at_once() {
+fn one_call_delivers_all_changes_after_a_quiet_second() {
     let mut scene = scene();
     happen(&mut scene, &[(Join, "b")]);
     scene.run_for(Duration::from_millis(900));
@@ -82,7 +82,7 @@ fn a_window_is_three_seconds_long_at_most() {
 }
 
 #[test]
-fn what_happened_to_different_members_is_one_call_for_each_kind_in_the_order_of_events() {
+fn each_event_kind_gets_one_call_in_event_order() {
     let mut scene = scene();
     happen(&mut scene, &[(Join, "a"), (Join, "b"), (Join, "c"), (Join, "d")]);
     assert_eq!(calls(&mut scene), ["member-join a b c d"]);
@@ -91,7 +91,7 @@ fn what_happened_to_different_members_is_one_call_for_each_kind_in_the_order_of_
 }
 
 #[test]
-fn of_a_member_the_last_change_counts() {
+fn only_a_members_last_change_counts() {
     let mut scene = scene();
     happen(&mut scene, &[(Join, "a")]);
     assert_eq!(calls(&mut scene), ["member-join a"]);
@@ -101,9 +101,9 @@ fn of_a_member_the_last_change_counts() {
     assert_eq!(calls(&mut scene), ["member-failed a"]);
 }
 
-/// A script that keeps addresses would else keep the old one.
+/// Otherwise a script that tracks addresses would keep the old one.
 #[test]
-fn one_that_moves_has_failed_where_it_was_and_joined_where_it_is() {
+fn a_moved_member_fails_at_its_old_address_and_joins_at_the_new_one() {
     for moves in [&[Update][..], &[Failed, Update, Join]] {
         let mut scene = scene();
         happen(&mut scene, &[(Join, "a")]);
@@ -125,7 +125,7 @@ fn one_that_moves_has_failed_where_it_was_and_joined_where_it_is() {
 }
 
 #[test]
-fn one_that_fails_and_is_back_within_a_window_is_not_mentioned() {
+fn a_member_that_fails_and_returns_within_a_window_is_not_reported() {
     let mut scene = scene();
     happen(&mut scene, &[(Join, "a")]);
     assert_eq!(calls(&mut scene), ["member-join a"]);
@@ -136,7 +136,7 @@ fn one_that_fails_and_is_back_within_a_window_is_not_mentioned() {
 }
 
 #[test]
-fn each_update_is_told_once_with_the_last_tags() {
+fn each_update_is_delivered_once_with_the_last_tags() {
     let mut scene = scene();
     happen(&mut scene, &[(Join, "a")]);
     assert_eq!(calls(&mut scene), ["member-join a"]);
@@ -153,7 +153,7 @@ fn each_update_is_told_once_with_the_last_tags() {
 }
 
 #[test]
-fn an_update_does_not_hide_that_a_member_joined_but_is_told_of_one_that_is_known() {
+fn an_update_merges_into_a_pending_join_and_is_otherwise_delivered() {
     let mut scene = scene();
     happened(&mut scene, Join, "a", &[]);
     happened(&mut scene, Update, "a", &[("k", "1")]);
@@ -166,7 +166,7 @@ fn an_update_does_not_hide_that_a_member_joined_but_is_told_of_one_that_is_known
 }
 
 #[test]
-fn a_forgotten_member_is_reaped_with_what_was_last_known_of_it() {
+fn a_forgotten_member_is_reaped_with_its_last_line() {
     let mut scene = scene();
     happened(&mut scene, Join, "a", &[("role", "web")]);
     happened(&mut scene, Failed, "a", &[("role", "db")]);
@@ -183,7 +183,7 @@ fn a_forgotten_member_is_reaped_with_what_was_last_known_of_it() {
 // Data.
 
 #[test]
-fn lines_are_serf_s() {
+fn input_lines_match_serf() {
     let line = |tags: &[(&str, &str)], addr: &str| {
         let mut member = member("web-1");
         (member.meta, member.addr) = (encoded(tags), addr.parse().expect("an address"));
@@ -197,11 +197,11 @@ fn lines_are_serf_s() {
     assert_eq!(line(&[("b", "1"), ("a", "2"), ("b", "3")], v4), "web-1\t192.0.2.7\t\ta=2,b=3\n");
     assert_eq!(line(&[], "[2001:db8::7]:7946"), "web-1\t2001:db8::7\t\t\n");
     assert_eq!(line(&[], "[::ffff:192.0.2.7]:7946"), "web-1\t192.0.2.7\t\t\n");
-    // Metadata of old: all of it is the role.
+    // In Serf's old format the whole metadata is the role.
     let mut old = member("old");
     old.meta = (*b"db").into();
     assert_eq!(&*super::super::serf::line(&old), b"old\t192.0.2.1\tdb\trole=db\n");
-    // Any bytes: Go's texts need not be UTF-8.
+    // Go strings need not be UTF-8.
     old.meta = (*b"\xFE\tb").into();
     assert_eq!(&*super::super::serf::line(&old), b"old\t192.0.2.1\t\xFE\\tb\trole=\xFE\\tb\n");
     old.meta = (*b"\xFF\x83\xA4role\xA1\xFE\xA1k\xA11\xA1\xFD\xA0").into();
@@ -209,7 +209,7 @@ fn lines_are_serf_s() {
 }
 
 #[test]
-fn the_environment_is_serf_s_with_picored_s_own_variables_and_the_configured_ones() {
+fn the_environment_has_serf_picored_and_configured_variables() {
     let mut config = script(Place::All);
     config.env = ["SERF_RPC_ADDR", "SERF_EVENT", "SERF_TAG_DC", "PICORED_SELF", "ZONE"]
         .map(|name| (name.into(), "configured".into()))
@@ -253,7 +253,7 @@ fn the_environment_is_serf_s_with_picored_s_own_variables_and_the_configured_one
 }
 
 #[test]
-fn only_wanted_events_and_with_self_only_the_own_node_s_are_told() {
+fn events_are_filtered_by_kind_and_by_where_self() {
     let mut wanted = script(Place::All);
     wanted.member_events = vec![Failed, Leave];
     let mut scene = Scene::new(wanted);
@@ -266,10 +266,10 @@ fn only_wanted_events_and_with_self_only_the_own_node_s_are_told() {
     assert_eq!(calls(&mut scene), ["member-join fra1"]);
 }
 
-// Who tells it, and when not.
+// Which node runs the handler.
 
 #[test]
-fn it_tells_before_the_gates_are_open_unless_one_node_tells_for_all() {
+fn only_where_one_waits_for_the_safety_rules() {
     for (place, count) in [(Place::All, 1), (Place::SelfOnly, 1), (Place::One, 0)] {
         let mut scene = Scene::new(script(place));
         scene.may_act = Err(Reason::Settling);
@@ -279,7 +279,7 @@ fn it_tells_before_the_gates_are_open_unless_one_node_tells_for_all() {
 }
 
 #[test]
-fn with_one_the_runner_of_the_moment_tells_it() {
+fn with_where_one_the_current_runner_delivers() {
     let config = with_runner("par1", script(Place::One));
     let key = format!("h.{}", config.name);
     let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
@@ -295,7 +295,7 @@ fn with_one_the_runner_of_the_moment_tells_it() {
     scene.end(id, 0);
 }
 
-// Runs that fail or hang, and too much of everything.
+// Failures and limits.
 
 #[test]
 fn a_run_that_fails_is_logged_and_counted_but_not_repeated_and_never_given_up() {
@@ -324,7 +324,7 @@ fn a_run_that_fails_is_logged_and_counted_but_not_repeated_and_never_given_up() 
 }
 
 #[test]
-fn one_run_at_a_time_and_what_happens_meanwhile_is_told_in_order() {
+fn changes_during_a_run_are_delivered_afterwards_in_order() {
     let mut scene = scene();
     let phase = |scene: &Scene| scene.status(|status| status.phase);
     assert_eq!(phase(&scene), "idle");
@@ -368,7 +368,7 @@ fn dropped(scene: &Scene) -> usize {
 }
 
 #[test]
-fn behind_a_run_that_hangs_the_oldest_calls_are_dropped_and_it_is_said() {
+fn a_hanging_run_makes_the_queue_drop_and_report_its_oldest_calls() {
     let mut config = script(Place::All);
     config.timeout = secs(86_400);
     let mut scene = Scene::new(config);
@@ -398,7 +398,7 @@ fn behind_a_run_that_hangs_the_oldest_calls_are_dropped_and_it_is_said() {
 }
 
 #[test]
-fn a_flood_of_new_names_is_bounded_and_said() {
+fn a_flood_of_new_names_is_bounded_and_reported() {
     let mut scene = scene();
     for n in 0..SERF_KNOWN_MAX + 7 {
         scene.delivery.handle_member(scene.now, Join, &format!("n{n}"), Some(&member("x")));
@@ -407,10 +407,10 @@ fn a_flood_of_new_names_is_bounded_and_said() {
     assert_eq!(dropped(&scene), 7 + SERF_KNOWN_MAX, "7, and a call with more than all members is too long");
 }
 
-// The end.
+// Shutdown.
 
 #[test]
-fn the_own_leave_is_told_and_waited_for_but_not_where_one_node_tells_for_all() {
+fn a_node_delivers_its_own_leave_before_exiting_except_with_where_one() {
     for place in [Place::All, Place::SelfOnly, Place::One] {
         let mut scene = Scene::new(script(place));
         scene.run_for(secs(10));
@@ -429,7 +429,7 @@ fn the_own_leave_is_told_and_waited_for_but_not_where_one_node_tells_for_all() {
 }
 
 #[test]
-fn nothing_is_told_after_stop() {
+fn nothing_is_delivered_after_stop() {
     let mut scene = scene();
     happen(&mut scene, &[(Join, "a")]);
     scene.delivery.leave();

@@ -1,25 +1,25 @@
-//! Stories that broke earlier drafts of the rules, with nodes that see each other differently and a little late.
+//! Scenarios with three nodes whose views differ and lag.
 
 use super::*;
 
 const TICK: Duration = Duration::from_millis(250);
-/// So old is what others see of a node's tags.
+/// How many ticks a node's tags take to reach its peers.
 const LATE: usize = 3;
-/// The date that [`Scene`] says, always.
+/// The fixed Unix time of a [`Scene`].
 const UNIX: u64 = 1_000_000;
 const NODES: [&str; 3] = ["fra1", "nyc1", "par1"];
 
-/// Three nodes, their one handler, and the outside that it writes.
+/// Three nodes with one handler, and the set that it has published.
 struct Net {
     now: Instant,
     nodes: Vec<Node>,
     outside: Vec<IpAddr>,
-    /// Who started a run, and why.
+    /// The node and the cause of each run.
     started: Vec<(usize, String)>,
     /// Pairs that hear nothing of each other.
     cut: Vec<(usize, usize)>,
     takes: Duration,
-    /// The most runs at once.
+    /// The greatest number of simultaneous runs.
     at_once: usize,
 }
 
@@ -65,7 +65,7 @@ impl Net {
         net
     }
 
-    /// Who ran first, and so is the runner; then the others by name.
+    /// Returns the runner, and then the other nodes by name.
     fn by_role(&mut self) -> [usize; 3] {
         let runner = self.started.first().expect("a run").0;
         self.started.clear();
@@ -73,7 +73,7 @@ impl Net {
         [runner, others.next().expect("one"), others.next().expect("another")]
     }
 
-    /// Of the two, who acts once the runner is gone.
+    /// Sorts the two nodes so that the next runner is first.
     fn heir(others: [usize; 2]) -> [usize; 2] {
         let blank = Tag { state: Availability::Idle, number: 0, hash: Hash::Nothing };
         let [a, b] = others;
@@ -165,18 +165,18 @@ impl Net {
         self.nodes.iter_mut().for_each(|node| node.goal = goal.into());
     }
 
-    /// From now on `viewer` takes `other` for failed, or for running.
+    /// Makes `viewer` see `other` as running or failed.
     fn see(&mut self, viewer: usize, other: usize, runs: bool) {
         self.nodes[viewer].sees[other].0 = runs;
     }
 
-    /// The daemon is gone, and its child goes on.
+    /// Kills the daemon. Its handler keeps running.
     fn crash(&mut self, index: usize) {
         self.nodes[index].delivery = None;
         self.nodes[index].runs.iter_mut().for_each(|run| run.0 = None);
     }
 
-    /// It is back. What peers hold of it comes with the first push/pull, a second later.
+    /// Restarts the daemon. It learns its previous tags from the first push/pull, a second later.
     fn restart(&mut self, index: usize, with_state: bool) {
         let mut delivery = Delivery::new(NODES[index].into(), &[sync_one()], 9, self.now);
         if with_state {
@@ -204,7 +204,7 @@ impl Net {
 }
 
 #[test]
-fn two_that_notice_the_same_failure_seconds_apart_run_once() {
+fn two_nodes_that_notice_a_failure_seconds_apart_run_once() {
     for apart in 5..=8 {
         for late in [0, 1] {
             let mut net = Net::new();
@@ -226,7 +226,7 @@ fn two_that_notice_the_same_failure_seconds_apart_run_once() {
 }
 
 #[test]
-fn two_that_notice_a_failure_with_different_sets_end_with_the_set_that_all_see_in_the_end() {
+fn two_nodes_with_different_desired_sets_converge() {
     for apart in 5..=8 {
         let mut net = Net::new();
         let [runner, a, b] = net.by_role();
@@ -244,8 +244,7 @@ fn two_that_notice_a_failure_with_different_sets_end_with_the_set_that_all_see_i
     }
 }
 
-/// Cut from each other, both take over and run at once. `first` is whose run ends first: the later one's set is what the
-/// outside shows then.
+/// Two partitioned nodes take over at once. The run of `first` ends first, so the other node's set stays published.
 fn both_take_over(goals: [&[u8]; 2], first: usize) -> (Net, [usize; 3]) {
     let mut net = Net::new();
     let roles @ [runner, a, b] = net.by_role();
@@ -273,7 +272,7 @@ fn after_an_overlap_with_different_sets_one_more_run_follows_whoever_ended_last(
         for (viewer, other) in [(a, b), (b, a)] {
             net.see(viewer, other, true);
         }
-        // The greatest record has just this set, though the other one's run may have come last.
+        // Desire the set of the run that sorts last. The other run may still have written last.
         let greatest = a.max(b);
         let goal: &[u8] = if greatest == a { &[1] } else { &[2] };
         net.set_goal(goal);
@@ -298,7 +297,7 @@ fn after_an_overlap_with_the_same_set_nothing_follows() {
 }
 
 #[test]
-fn an_r_that_the_others_never_saw_is_repaired_when_they_meet() {
+fn an_unseen_run_is_repaired_when_the_nodes_meet() {
     for goal in [&[1, 2][..], &[2][..]] {
         let mut net = Net::new();
         let [runner, a, b] = net.by_role();
@@ -326,7 +325,7 @@ fn an_r_that_the_others_never_saw_is_repaired_when_they_meet() {
 }
 
 #[test]
-fn a_crashed_runner_whose_child_lives_on_is_waited_for_when_it_is_back() {
+fn a_restarted_runners_orphaned_handler_is_waited_for() {
     for with_state in [true, false] {
         for away in [1, 10] {
             let mut net = Net::new();
@@ -350,7 +349,7 @@ fn a_crashed_runner_whose_child_lives_on_is_waited_for_when_it_is_back() {
 }
 
 #[test]
-fn after_three_fast_failures_on_one_node_the_next_one_acts_and_if_all_stood_back_one_goes_on() {
+fn three_failures_hand_the_job_over_and_one_node_continues_if_all_are_paused() {
     let mut net = Net::new();
     let [runner, a, b] = net.by_role();
     net.takes = secs(0);
@@ -371,7 +370,7 @@ fn after_three_fast_failures_on_one_node_the_next_one_acts_and_if_all_stood_back
 }
 
 #[test]
-fn an_exit_that_means_never_hands_the_job_to_the_next_at_once() {
+fn a_permanent_failure_hands_the_job_over_at_once() {
     let mut net = Net::new();
     let [runner, ..] = net.by_role();
     net.nodes[runner].exit = 77;
@@ -381,14 +380,14 @@ fn an_exit_that_means_never_hands_the_job_to_the_next_at_once() {
     let who: Vec<usize> = net.started.iter().map(|(node, _)| *node).collect();
     assert!(who.len() == 2 && who[0] == runner && who[1] != runner, "{who:?}");
     assert!(net.is_right(&[1]));
-    // And stays there.
+    // The job stays with the new runner.
     net.set_goal(&[1, 2]);
     net.run_for(30);
     assert_eq!(net.started.last().map(|(node, _)| *node), Some(who[1]));
 }
 
 #[test]
-fn a_runner_that_leaves_hands_over_before_its_goodbye() {
+fn a_runner_hands_over_before_it_leaves() {
     let mut net = Net::new();
     let [runner, ..] = net.by_role();
     net.nodes[runner].delivery.as_mut().expect("running").leave();
@@ -417,7 +416,7 @@ fn a_restart_with_its_state_runs_nothing_and_the_incumbent_stays() {
 }
 
 #[test]
-fn a_runner_that_lost_its_state_runs_once_for_nobody_knows_what_it_told_last() {
+fn a_runner_that_lost_its_state_runs_once() {
     let mut net = Net::new();
     let [runner, ..] = net.by_role();
     net.crash(runner);
