@@ -47,8 +47,8 @@ def memory(pid: int) -> tuple[int, int, int]:
 
 
 def used(pid: int) -> Used:
-    """Since its start, of a process with its descendants, those that ended as well. The sum is the scheduler's, all
-    threads added; how it splits into user and system the kernel finds by samples, one each tick."""
+    """Returns the usage of a process and its descendants, including those that exited. The total is exact, but the
+    kernel samples the split into user and system time."""
     cpu = user = system = woken = 0.0
     for one in family(pid):
         fields = stat(one)

@@ -15,8 +15,8 @@ Members = dict[str, tuple[str, str]]
 
 
 def configuration(node: str, place: Place, files: pathlib.Path, handler: Mapping[str, object]) -> dict[str, object]:
-    """A node's configuration. Faster than the defaults, so that a person can watch: the app is checked
-    every second and memberlist's profile for local networks finds a dead node within a few seconds."""
+    """Returns a configuration that is fast enough to watch: a check every second, and memberlist's timing for local
+    networks."""
     address, port = place.addresses[node], place.gossip_port
     others = [name for name in ("fra1", "par1", "nyc1") if name != node]
     return {
@@ -105,9 +105,8 @@ class Events:
             self.queue.put((node, line))
 
     def new(self) -> Iterator[tuple[str, str]]:
-        """(node that says it, the sentence). Gossip tells all nodes the same about members and apps: that is
-        taken from whom it is about and from fra1, whoever says it first in this step. What each node makes
-        of it for itself is left out, but for a gate that holds something and for what the runner does."""
+        """Yields (node, text) for new events. A member or app event is shown once, from its subject or from fra1.
+        Of the other events, only safety holds and the runner's actions are shown."""
         while not self.queue.empty():
             sayer, line = self.queue.get()
             try:

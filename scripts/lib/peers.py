@@ -198,8 +198,7 @@ class Memberlist(Kind):
 
 
 class Keepalived(Kind):
-    """Addresses that move when a check fails or a server dies, by VRRP: what one would take for two servers on one
-    network. For the memory and the processor time alone."""
+    """Moves addresses between servers on one network with VRRP. Compared for memory and CPU time only."""
 
     name = title = package = "keepalived"
 
@@ -313,8 +312,8 @@ class Listener:
 
 
 class Node:
-    """One program at its place. `view` is who is in which state as it says; `said` all that it said of states:
-    (time, name, state)."""
+    """One running program. `view` has its members' current states, and `said` every (time, name, state) that it
+    logged."""
 
     def __init__(
         self, kind: Kind, wire: Wire, place: int, folder: pathlib.Path, listener: Listener, drill: bool

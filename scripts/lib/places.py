@@ -78,8 +78,8 @@ class Namespaces:
 
 
 class Loopback:
-    """Each site an address of the loopback network, which a Linux has without being asked. BIND listens
-    only on addresses that an interface lists."""
+    """Gives each site a loopback address, which needs no setup on Linux. BIND listens only on addresses that an
+    interface lists."""
 
     title = "on 127.0.0.x"
     addresses = {"fra1": "127.0.0.11", "par1": "127.0.0.12", "nyc1": "127.0.0.13", "dns": "127.0.0.1"}

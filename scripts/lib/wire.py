@@ -25,7 +25,7 @@ INSIDE = "PICORED_BENCH_FOLDER"
 
 
 def alone() -> pathlib.Path:
-    """Runs this program again in namespaces of its own, and ends with what that ended with; there, returns the folder
+    """Runs this program again in new namespaces, and exits with its exit code. Inside them, returns the directory
     for its files."""
     if INSIDE in os.environ:
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))

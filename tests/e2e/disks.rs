@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -146,7 +145,7 @@ fn handlers_run_despite_disk_trouble_and_the_trouble_is_reported() {
         }
         node.disk.mend();
         // The late writer may not have ended yet.
-        wait_for("what a person says to be stored", SOON, || {
+        wait_for("a command to be stored", SOON, || {
             let said = node.daemon.run(&["app", "web", "auto"]);
             said.status.success() && !String::from_utf8_lossy(&said.stdout).contains("could not be saved")
         });

@@ -391,7 +391,7 @@ fn no_more_than_max_remove_goes_within_five_minutes() {
         for name in world.names() {
             world.force(&name);
         }
-        is_right(&mut world, mins(1), "a person forced it");
+        is_right(&mut world, mins(1), "the operator forced it");
     });
 }
 

@@ -73,7 +73,7 @@ fn runs_are_min_interval_apart() {
 }
 
 #[test]
-fn failures_are_retried_with_a_growing_backoff_and_the_outside_is_unknown_meanwhile() {
+fn failures_back_off_and_leave_the_published_set_uncertain() {
     for (seed, code) in [(1, 1), (2, 75), (3, 1), (4, 75)] {
         let mut scene = Scene::seeded(sync_one(), seed);
         scene.run_for(secs(3));
@@ -81,7 +81,7 @@ fn failures_are_retried_with_a_growing_backoff_and_the_outside_is_unknown_meanwh
             let (id, _) = scene.only_run();
             scene.end(id, code);
             assert!(scene.tag_shown().ends_with(":?"), "{}", scene.tag_shown());
-            // min_interval is the least.
+            // The wait is at least `min_interval`.
             scene.run_for(Duration::from_millis(backoff * 800 - 1));
             assert_eq!(scene.runs(), [], "before attempt {attempt}");
             scene.run_for(Duration::from_millis(backoff * 400 + 1_000));
@@ -94,7 +94,7 @@ fn failures_are_retried_with_a_growing_backoff_and_the_outside_is_unknown_meanwh
 }
 
 #[test]
-fn after_three_failures_it_stands_back_and_shows_f_for_ten_minutes() {
+fn three_failures_pause_the_node_for_ten_minutes() {
     let config = with_runner(OWN, sync_one());
     let key = job_key(&config);
     let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
@@ -113,7 +113,7 @@ fn after_three_failures_it_stands_back_and_shows_f_for_ten_minutes() {
 }
 
 #[test]
-fn if_all_stood_back_one_goes_on_in_its_backoff() {
+fn if_all_nodes_are_paused_one_keeps_retrying() {
     let config = with_runner(OWN, sync_one());
     let key = job_key(&config);
     let mut scene = Scene::new(config).other("par1", &[(&key, "f:0:-")]);
@@ -125,7 +125,7 @@ fn if_all_stood_back_one_goes_on_in_its_backoff() {
 }
 
 #[test]
-fn exits_that_mean_never_are_not_retried_here() {
+fn permanent_failures_are_not_retried_on_this_node() {
     for exit in [Exit::Code(77), Exit::Code(78), Exit::Code(126), Exit::Code(127)] {
         let mut scene = Scene::new(sync_one());
         scene.run_for(secs(3));
@@ -180,7 +180,7 @@ fn only_the_runner_acts_and_another_takes_over_when_it_fails() {
 }
 
 #[test]
-fn no_run_while_another_s_is_fresh_even_for_another_app_of_the_handler() {
+fn a_peers_run_blocks_all_apps_of_the_handler() {
     let config = with_runner(OWN, sync_one());
     let key = format!("h.{}.mail", config.name);
     let own_key = job_key(&config);
@@ -205,7 +205,7 @@ fn the_record_outlives_the_node_that_wrote_it() {
 }
 
 #[test]
-fn an_old_record_is_told_again_after_resync() {
+fn the_set_is_published_again_after_resync() {
     let mut scene = Scene::new(sync_one()).settled();
     scene.run_for(secs(530));
     assert_eq!(scene.runs(), []);
@@ -222,7 +222,7 @@ fn without_resync_a_record_never_gets_old() {
 }
 
 #[test]
-fn another_handler_s_run_whose_name_begins_alike_is_not_waited_for() {
+fn a_run_of_a_handler_with_a_similar_name_does_not_block() {
     let config = with_runner(OWN, sync_one());
     let alike = format!("h.{}x.web", config.name);
     let key = job_key(&config);
@@ -232,7 +232,7 @@ fn another_handler_s_run_whose_name_begins_alike_is_not_waited_for() {
 }
 
 #[test]
-fn an_app_that_is_due_again_and_again_does_not_starve_the_other_of_its_handler() {
+fn a_busy_app_does_not_starve_the_handlers_other_app() {
     let config = Config { apps: vec!["mail".into(), "web".into()], min_interval: secs(0), ..sync_one() };
     let mut scene = Scene::new(config);
     scene.run_for(secs(3));
@@ -245,7 +245,7 @@ fn an_app_that_is_due_again_and_again_does_not_starve_the_other_of_its_handler()
 }
 
 #[test]
-fn what_the_record_says_was_told_is_what_every_node_takes_the_outside_to_show() {
+fn a_node_learns_the_published_set_from_a_peers_run() {
     let config = with_runner("par1", sync_one());
     let key = job_key(&config);
     let mut scene = Scene::new(config).other("par1", &[(&key, "r:1:?")]);
@@ -255,7 +255,7 @@ fn what_the_record_says_was_told_is_what_every_node_takes_the_outside_to_show() 
     scene.look();
     let published = scene.published().expect("told");
     assert_eq!(published.iter().map(|entry| entry.addr).collect::<Vec<_>>(), [ip(1), ip(2)]);
-    // The next set is not taken over before its record is seen.
+    // The published set changes only when the next run is seen.
     scene.goal = Some(vec![1]);
     scene.look();
     assert_eq!(scene.published().map(|set| set.len()), Some(2));
@@ -284,7 +284,7 @@ fn an_implausible_run_number_is_ignored() {
 }
 
 #[test]
-fn each_handler_keeps_what_its_own_outside_shows() {
+fn each_handler_has_its_own_published_set() {
     let broken = Config { name: "api".into(), ..sync_one() };
     let mut scene = Scene::new(sync_one());
     scene.delivery = Delivery::new(OWN.into(), &[sync_one(), broken], 1, Instant::ZERO);
@@ -303,7 +303,7 @@ fn each_handler_keeps_what_its_own_outside_shows() {
 }
 
 #[test]
-fn closed_gates_start_nothing_and_show_n_from_the_start_or_after_five_seconds() {
+fn a_blocked_node_runs_nothing_and_shows_unable_at_startup_or_after_five_seconds() {
     let mut scene = Scene::new(sync_one());
     scene.may_act = Err(Reason::Settling);
     scene.run_for(secs(30));
@@ -328,7 +328,7 @@ fn without_a_set_to_publish_nothing_runs() {
 }
 
 #[test]
-fn a_sync_handler_for_all_tells_what_differs_from_its_own_last_success_and_shows_no_tag() {
+fn where_all_compares_with_its_own_last_success_and_has_no_tag() {
     let mut scene = Scene::new(config(Mode::Sync, Place::All)).other("par1", &[("h.dns.web", "r:5:?")]);
     scene.run_for(secs(3));
     let (id, _) = scene.only_run();
@@ -343,7 +343,7 @@ fn a_sync_handler_for_all_tells_what_differs_from_its_own_last_success_and_shows
 }
 
 #[test]
-fn a_sync_run_is_told_everything_that_the_contract_lists() {
+fn a_sync_run_gets_everything_that_the_contract_lists() {
     let mut scene = Scene::new(sync_one()).settled();
     scene.goal = Some(vec![2]);
     scene.run_for(secs(3));
@@ -377,7 +377,7 @@ fn a_sync_run_is_told_everything_that_the_contract_lists() {
 }
 
 #[test]
-fn the_previous_set_comes_with_the_number_of_the_run_that_told_it() {
+fn the_previous_set_comes_with_its_run_number() {
     let mut scene = Scene::new(sync_one()).settled();
     scene.goal = Some(vec![1]);
     for generation in 2..=3 {
@@ -391,7 +391,7 @@ fn the_previous_set_comes_with_the_number_of_the_run_that_told_it() {
 }
 
 #[test]
-fn the_guard_is_that_of_the_set_that_is_told() {
+fn the_guard_belongs_to_the_set_of_the_run() {
     let mut scene = Scene::new(sync_one());
     scene.guard = Some(Reason::KeepLast { good: 1, needed: 2 });
     scene.run_for(secs(3));
@@ -402,7 +402,7 @@ fn the_guard_is_that_of_the_set_that_is_told() {
 }
 
 #[test]
-fn output_is_kept_to_its_end_and_made_printable() {
+fn the_end_of_the_output_is_kept_and_made_printable() {
     let mut scene = Scene::new(sync_one());
     scene.run_for(secs(3));
     let (id, _) = scene.only_run();
@@ -419,7 +419,7 @@ fn output_is_kept_to_its_end_and_made_printable() {
 }
 
 #[test]
-fn no_tag_ever_exceeds_what_the_check_at_load_reckons_with() {
+fn no_tag_exceeds_the_size_that_the_configuration_check_assumes() {
     let configs = [sync_one(), Config { name: "mail".into(), ..config(Mode::Event, Place::One) }];
     let tags = Delivery::tags_max(&configs);
     let keys: Vec<&str> = tags.iter().map(|(key, _)| &**key).collect();
