@@ -1,23 +1,22 @@
-//! The core's idea of time: a point on a clock that somebody else reads.
+//! Time types for the core, which never reads a clock itself.
 
 use core::fmt;
 use core::num::NonZeroU64;
 use core::ops::{Add, AddAssign, Sub};
 use core::time::Duration;
 
-/// Microseconds on the driver's clock (`CLOCK_BOOTTIME`, from [`Instant::BOOT`] on), or on the simulator's.
+/// Microseconds on the driver's clock (`CLOCK_BOOTTIME` plus [`Instant::BOOT`]) or the simulator's.
 ///
-/// It never goes back, goes on while the machine is suspended, and says nothing of the date. Held one greater, so that
-/// one that may be missing needs no more room: members have many of these.
+/// The clock is monotonic, runs during suspension and is unrelated to the date. The value is stored plus one, so that
+/// the members' many `Option<Instant>` fields take no extra space.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(NonZeroU64);
 
 impl Instant {
-    /// The first moment there is; tests count from it.
+    /// The earliest instant. Tests count from it.
     pub const ZERO: Self = Self::from_micros(0);
 
-    /// Where the driver's clock stands when the machine starts. Eleven years can lie before it, so that what is known
-    /// from before keeps its age.
+    /// The driver's clock at boot. The offset of eleven years lets restored times lie before the boot.
     pub const BOOT: Self = Self::from_micros(11 * 366 * 86_400 * 1_000_000);
 
     /// `micros` microseconds after [`Instant::ZERO`].
@@ -30,7 +29,7 @@ impl Instant {
         self.0.get() - 1
     }
 
-    /// How long after `earlier` this is; zero if it is not after it.
+    /// Returns the time since `earlier`, or zero if that is later.
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.get().saturating_sub(earlier.0.get()))
     }
@@ -70,31 +69,31 @@ impl fmt::Debug for Instant {
     }
 }
 
-/// What the date was at one moment, so that others can be said as dates, and dates as moments. The date may be set
-/// anew, so of what is read from a file it says only how old that is.
+/// Converts between instants and Unix time. The system's date can jump, so a stored date is only used to compute an
+/// age.
 #[derive(Clone, Copy, Debug)]
 pub struct Date {
     now: Instant,
-    /// In whole microseconds, as moments are: there and back gives the same.
+    /// Truncated to microseconds like [`Instant`], so that conversions round-trip.
     unix: Duration,
 }
 
 impl Date {
-    /// It is `unix` since 1970 at `now`.
+    /// `unix` is the Unix time at `now`.
     pub const fn new(now: Instant, unix: Duration) -> Self {
         let unix = Duration::new(unix.as_secs(), unix.subsec_micros() * 1_000);
         Self { now, unix }
     }
-    /// Since 1970. The same moment gives the same date, whenever it is asked.
+    /// Returns the Unix time of `at`.
     pub const fn unix(self, at: Instant) -> Duration {
         let later = self.unix.saturating_add(at.since(self.now));
         later.saturating_sub(self.now.since(at))
     }
-    /// So many seconds since 1970, now if that is still to come: nothing is put into the future.
+    /// Converts a past Unix time to an instant. A future time becomes now.
     pub fn past(self, unix_secs: u64) -> Instant {
         self.now - self.unix.saturating_sub(Duration::from_secs(unix_secs))
     }
-    /// How long it is until so many seconds since 1970; zero if that is over.
+    /// Returns the time until `unix_secs`, or zero if it has passed.
     pub const fn left(self, unix_secs: u64) -> Duration {
         Duration::from_secs(unix_secs).saturating_sub(self.unix)
     }

@@ -1,4 +1,4 @@
-//! What the members' tags say about each app: who has it, in what state, under which addresses.
+//! Reads an app's instances, with their states and addresses, from the members' tags.
 
 use core::net::IpAddr;
 use std::rc::Rc;
@@ -14,25 +14,25 @@ use crate::wire::serf;
 pub struct Instance {
     pub node: Rc<str>,
     pub member: State,
-    /// What the node's last `a.APP` tag says.
+    /// The state in the node's last `a.APP` tag.
     pub app: AppState,
     pub forced: bool,
-    /// Another node's `m.NODE` tag withdraws it: which node's. Counts while that one runs.
+    /// The running node whose `m.NODE` tag puts this instance into maintenance.
     pub withdrawn_by: Option<Box<str>>,
-    /// Since when the member is in its state, and when it came back from failed.
+    /// When the member entered its state. `returned` is when it last came back after a failure.
     pub since: Instant,
     pub returned: Option<Instant>,
-    /// What it publishes: `p.APP`, else `p`, else its gossip address. Sorted.
+    /// The sorted addresses from `p.APP`, or else from `p`, or else the gossip address.
     pub addrs: Vec<IpAddr>,
 }
 
 impl Instance {
-    /// Alive (or suspect) and up: part of the desired set U.
+    /// Whether its node is alive or suspected, and the app is up and not in maintenance.
     pub fn is_good(&self) -> bool {
         self.member.is_running() && self.app == AppState::Up && !self.in_maintenance()
     }
 
-    /// A person withdrew it, there or by another node's `m.NODE`.
+    /// Whether an operator set maintenance, on its own node or on another one.
     pub fn in_maintenance(&self) -> bool {
         self.app == AppState::Maint || self.withdrawn_by.is_some()
     }
@@ -47,12 +47,12 @@ impl Instance {
         self.member.is_running() && self.app == AppState::Unknown
     }
 
-    /// What it is taken for: maintenance goes before what its own node says.
+    /// Returns the state, with maintenance taking precedence over the node's own tag.
     pub fn effective(&self) -> AppState {
         if self.in_maintenance() { AppState::Maint } else { self.app }
     }
 
-    /// Its node failed, and what it last said of the app was not that it is down or withdrawn: the app may serve on.
+    /// Whether its node failed while the app was neither down nor in maintenance.
     pub fn may_still_serve(&self) -> bool {
         let announced = matches!(self.app, AppState::Up | AppState::Unknown);
         self.member == State::Dead && announced && !self.in_maintenance()
@@ -68,7 +68,7 @@ pub fn instances<'a>(app: &str, members: impl Iterator<Item = &'a Member>) -> Ve
             withdrawn.extend(withdrawn_by(app, member));
         }
     }
-    // The first that says so counts.
+    // The sort is stable, so the first member that withdraws a node is the one reported.
     withdrawn.sort_by_key(|(node, _)| *node);
     for instance in &mut found {
         let at = withdrawn.partition_point(|(node, _)| **node < *instance.node);
@@ -79,7 +79,7 @@ pub fn instances<'a>(app: &str, members: impl Iterator<Item = &'a Member>) -> Ve
     found
 }
 
-/// The nodes whose instances of `app` the tags `m.NODE` of `member` withdraw, each with the member's name.
+/// Returns the nodes whose `app` is withdrawn by `member`'s `m.NODE` tags, each paired with `member`'s name.
 fn withdrawn_by<'a>(app: &'a str, member: &'a Member) -> impl Iterator<Item = (&'a str, &'a str)> {
     let of_app = move |value: &str| value.split(',').map(str::trim).any(|name| name == "*" || name == app);
     serf::tags(&member.meta)
@@ -104,9 +104,9 @@ fn instance<'t>(
         }
     }
     let state = state?;
-    // A word that a later version may have counts as no verdict: it neither adds nor removes an address.
+    // A state from a later version counts as unknown, so it neither adds nor removes an address.
     let (announced, forced) = parse_state(state).unwrap_or((AppState::Unknown, state.ends_with('!')));
-    // Who runs only by what the state file remembers has not said yet what its app is now.
+    // The tags of a running member that is known only from the state file may be stale.
     let app_state = if member.state.is_running() && !member.heard { AppState::Unknown } else { announced };
     let addrs = [of_app, of_node].into_iter().flatten().map(parse_addresses).find(|addrs| !addrs.is_empty());
     Some(Instance {
@@ -121,25 +121,25 @@ fn instance<'t>(
     })
 }
 
-/// The addresses that a node publishes whatever the app: `p`, else its gossip address.
+/// Returns a node's default addresses: `p`, or else its gossip address.
 pub fn published_by(member: &Member) -> Vec<IpAddr> {
     let tagged = serf::tag(&member.meta, "p").map(parse_addresses).filter(|addrs| !addrs.is_empty());
     tagged.unwrap_or_else(|| vec![member.addr.ip().to_canonical()])
 }
 
-/// The value of `p` on a node that has a private gossip address and no `publish`, and sees public ones published: it is no
-/// address, so older versions read over it.
+/// The value of `p` on a node that has a private gossip address and no `publish` while public addresses are published.
+/// Older versions ignore it because it is not an address.
 pub const UNSET: &str = "unset";
 
-/// A node of whose instance only the own network reaches the address, and nobody there said in writing to publish that one.
+/// A node that has only a private address and no `publish` setting.
 pub struct Unset {
     pub node: Rc<str>,
-    /// It says so. Of an older version it is not known, so what is published already stays.
+    /// The node announces [`UNSET`]. Older versions do not, so their address stays if it is already published.
     pub is_sure: bool,
 }
 
-/// Those of `app`, if others publish public addresses: one client in so many would be sent to nowhere. Where all are private
-/// that is what is meant.
+/// Returns the nodes whose private address would be mixed with public ones, where clients could not reach it. If all
+/// addresses are private, that is taken as intended.
 pub fn unset<'a>(app: &str, instances: &[Instance], members: impl Iterator<Item = &'a Member>) -> Vec<Unset> {
     let (private, public): (Vec<_>, Vec<_>) =
         instances.iter().filter(|i| i.member != State::Left).partition(|i| !has_public(&i.addrs));
@@ -156,18 +156,17 @@ pub fn unset<'a>(app: &str, instances: &[Instance], members: impl Iterator<Item 
     members.filter_map(unset).collect()
 }
 
-/// Whether the rest of the internet reaches one of them.
 pub fn has_public(addrs: &[IpAddr]) -> bool {
     !addrs.iter().all(|addr| is_private(*addr))
 }
 
-/// The value of an `a.APP` tag: the state, and whether it is a forced one. `None`: no state that we know.
+/// Parses an `a.APP` tag into the state and whether it is forced. Returns `None` for an unrecognized state.
 pub fn parse_state(value: &str) -> Option<(AppState, bool)> {
     let state = AppState::parse(value.strip_suffix('!').unwrap_or(value))?;
     Some((state, value.ends_with('!')))
 }
 
-/// What the rest of the internet cannot reach.
+/// Whether the address is unreachable from the internet.
 pub fn is_private(ip: IpAddr) -> bool {
     match ip.to_canonical() {
         IpAddr::V4(ip) => {
@@ -178,14 +177,14 @@ pub fn is_private(ip: IpAddr) -> bool {
     }
 }
 
-/// Comma separated addresses; what is none is skipped.
+/// Parses comma-separated addresses and skips invalid ones.
 fn parse_addresses(value: &str) -> Vec<IpAddr> {
     let parsed = value.split(',').filter_map(|part| part.trim().parse::<IpAddr>().ok());
     sorted(parsed.map(|addr| addr.to_canonical()).take(ADDRESSES_PER_INSTANCE_MAX).collect())
 }
 
-/// The own tags that describe addresses: `p` where they differ from the gossip address, or are private ones: that somebody
-/// said so makes a difference (see [`unset`]). `None`: no tag needed. The form is one that [`instances`] reads.
+/// Returns the value of a `p` or `p.APP` tag, or `None` if the default makes it redundant. Private addresses are always
+/// announced, to show that they are intended (see [`unset`]).
 pub fn publish_tag(publish: &[IpAddr], default: &[IpAddr]) -> Option<String> {
     let publish = sorted(publish.to_vec());
     let is_explicit = publish.iter().any(|addr| is_private(*addr) && !addr.is_loopback());
@@ -247,7 +246,7 @@ mod tests {
         assert_eq!(by("web", &par), (Some("par1".into()), false));
         par.state = State::Suspect;
         assert_eq!(by("db", &par), (Some("par1".into()), false));
-        assert!(instances("web", [&fra, &par].into_iter())[1].is_good(), "itself it does not withdraw");
+        assert!(instances("web", [&fra, &par].into_iter())[1].is_good(), "it does not withdraw itself");
         for (gone, tags) in [(State::Dead, "*"), (State::Left, "*"), (State::Alive, "webmail")] {
             par = tagged("par1", &[("m.fra1", tags)]);
             par.state = gone;
@@ -258,12 +257,12 @@ mod tests {
     }
 
     #[test]
-    fn who_is_only_remembered_has_no_verdict() {
+    fn a_restored_member_has_no_check_result() {
         let mut fra = tagged("fra1", &[("a.web", "up")]);
         fra.heard = false;
         assert_eq!(instances("web", [&fra].into_iter())[0].app, AppState::Unknown);
         fra.state = State::Dead;
-        assert_eq!(instances("web", [&fra].into_iter())[0].app, AppState::Up, "its last word counts");
+        assert_eq!(instances("web", [&fra].into_iter())[0].app, AppState::Up, "its last tag counts");
     }
 
     #[test]
@@ -307,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_publish_tag_is_written_only_where_it_says_something_and_reads_back() {
+    fn a_publish_tag_is_written_only_when_needed_and_round_trips() {
         let ip = |s: &str| s.parse::<IpAddr>().expect("an address");
         let gossip = [ip("192.0.2.1")];
         assert_eq!(publish_tag(&[], &gossip), None);

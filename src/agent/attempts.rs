@@ -1,25 +1,25 @@
-//! Which attempt belongs to whom: a check of an own app, or a try of the gates.
+//! Maps each running attempt to the check or endpoint probe that started it.
 
 use crate::agent::AttemptId;
 use crate::safety::verify::ProbeId;
 
-/// Who wants to know how an attempt ends.
+/// The receiver of an attempt's outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// Check number `check` of app number `app`.
     Check { app: usize, check: usize },
-    /// A witness, or the public endpoint of a failed node.
+    /// A probe of a witness, or of a failed node's public endpoint.
     Probe(ProbeId),
 }
 
 struct Entry {
     id: AttemptId,
     owner: Owner,
-    /// A child: it is answered even if it was aborted. A connection is not.
+    /// The driver reports the end of a child process even after an abort. It does not for a connection.
     is_child: bool,
 }
 
-/// The attempts under way: one per check, and [`crate::limits::VERIFY_TRIES_MAX`] at most.
+/// The running attempts: one per check, and up to [`crate::limits::VERIFY_TRIES_MAX`] probes.
 #[derive(Default)]
 pub struct Attempts {
     entries: Vec<Entry>,
@@ -27,20 +27,19 @@ pub struct Attempts {
 }
 
 impl Attempts {
-    /// A new one.
     pub fn start(&mut self, owner: Owner, is_child: bool) -> AttemptId {
         self.last = self.last.wrapping_add(1);
         self.entries.push(Entry { id: self.last, owner, is_child });
         self.last
     }
 
-    /// It was answered: whose it was, if it is known.
+    /// Removes a finished attempt and returns its owner.
     pub fn end(&mut self, id: AttemptId) -> Option<Owner> {
         let index = self.entries.iter().position(|entry| entry.id == id)?;
         Some(self.entries.swap_remove(index).owner)
     }
 
-    /// The one that is given up. A child is still answered for.
+    /// Returns the attempt to abort. A child process stays registered until it exits.
     pub fn abort(&mut self, owner: Owner) -> Option<AttemptId> {
         let index = self.position(owner)?;
         let (id, is_child) = self.entries.get(index).map(|entry| (entry.id, entry.is_child))?;
@@ -50,7 +49,6 @@ impl Attempts {
         Some(id)
     }
 
-    /// The one that is killed.
     pub fn find(&self, owner: Owner) -> Option<AttemptId> {
         self.position(owner).and_then(|index| self.entries.get(index)).map(|entry| entry.id)
     }

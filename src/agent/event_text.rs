@@ -1,4 +1,4 @@
-//! What happened, in words: the events that `events` shows and the log holds.
+//! The wording of the events in the log and in `picored events`.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -22,16 +22,15 @@ use crate::safety::{Address, Reason};
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 
-/// What becomes of a membership event.
+/// How a membership event is logged.
 pub enum LogAs {
     Event(Event),
     Throttled(Kind, String),
-    /// A target of `join` that could not be reached: its name, why, and a sentence.
+    /// An unreachable `join` target: its name, the error and the message.
     Target(Kind, String, Box<str>, String),
     Nothing,
 }
 
-/// Whether apps or handlers may depend on it.
 pub fn affects_decisions(event: &membership::Event) -> bool {
     use membership::Event as Gossip;
     match event {
@@ -45,7 +44,7 @@ pub fn affects_decisions(event: &membership::Event) -> bool {
         | Gossip::Forgotten { .. }
         | Gossip::FoundFailed { .. }
         | Gossip::LastTags { .. } => true,
-        // A peer was reached: gate 1 may open.
+        // Reaching a peer may satisfy the settle rule.
         Gossip::Synced { error, .. } => error.is_none(),
         _ => false,
     }
@@ -148,12 +147,12 @@ fn throttled(event: &membership::Event) -> LogAs {
     LogAs::Throttled(kind, text)
 }
 
-/// It may only have moved, which shows within seconds.
+/// The message allows for a server that has only moved, which takes a few seconds to confirm.
 pub fn conflict(node: &str, addr: SocketAddr) -> String {
     format!("{addr} claims the name {node} too; unless that server has moved there, rename one of the two")
 }
 
-/// A transition of an app, or what was learned of it.
+/// An instance changed its state or has its first check result.
 pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, why: Option<&str>) -> Event {
     let app = event.app.as_deref().unwrap_or_default();
     let state = if event.state == AppState::Maint { "in maintenance" } else { event.state.as_str() };
@@ -174,7 +173,7 @@ pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, wh
         .with("addrs", &list(event.addrs.iter()))
 }
 
-/// The gate that changes what is published is another one now, or none.
+/// A different safety rule, or none, now restricts the app's desired set.
 pub fn of_guard(now: Instant, app: &str, guard: Option<&Reason>) -> Event {
     match guard {
         Some(reason) => Event::new(now, Level::Warn, "guard", format!("{app}: {reason}")).with("app", app),
@@ -266,8 +265,8 @@ fn paused(now: Instant, name: &str, until: Option<Instant>) -> Event {
     Event::new(now, Level::Warn, "handler-stands-back", text)
 }
 
-/// `text`, and behind it what a run printed last, as far as an event holds it: its beginning says what went wrong, and its
-/// end which records were changed.
+/// Appends a run's output to `text`. Long output is cut in the middle, because its start names the error and its end
+/// names the changed records.
 fn with_output(text: String, printed: &str) -> String {
     const CUT: &str = "… (cut) …";
     let room = TEXT_MAX.saturating_sub(text.len() + ": ".len());
@@ -280,7 +279,7 @@ fn with_output(text: String, printed: &str) -> String {
                 cut(printed, half),
                 (printed.len() - half..).find_map(|at| printed.get(at..)).unwrap_or_default(),
             );
-            // Whole words: half an address would be another one.
+            // Cut between words, because a truncated address looks like a different one.
             let start = start.rsplit_once(' ').map_or(start, |(words, _)| words);
             let end = end.split_once(' ').map_or(end, |(_, words)| words);
             format!("{text}: {start}{CUT}{end}")
@@ -288,7 +287,7 @@ fn with_output(text: String, printed: &str) -> String {
     }
 }
 
-/// For the log, what `event` does not hold: the whole output of a failed run, and a long line of one that succeeded.
+/// Returns the run's output if `event` holds only a part of it, so that the log can have the rest.
 pub fn output_of<'r>(report: &'r Report, event: &Event) -> Option<(Level, &'r str)> {
     match &report.what {
         ReportKind::Failed { output, .. } if !event.text.ends_with(output.trim()) => {
@@ -301,7 +300,7 @@ pub fn output_of<'r>(report: &'r Report, event: &Event) -> Option<(Level, &'r st
     }
 }
 
-/// The log line for [`output_of`]: one line, whatever was printed.
+/// Formats the result of [`output_of`] as a single log line.
 pub fn output_line(report: &Report, output: &str) -> String {
     let mut line = String::new();
     push_field(&mut line, "event", "handler-output");
@@ -311,7 +310,7 @@ pub fn output_line(report: &Report, output: &str) -> String {
     line
 }
 
-/// The first line of a log: enough to see whether this is what was meant.
+/// The first log line. It summarizes the configuration.
 pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, keys: usize) -> Event {
     let Identity { node, cluster, advertise, .. } = identity;
     Event::new(
@@ -330,7 +329,7 @@ pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, 
     .with("keys", &keys.to_string())
 }
 
-/// `joined`: by reaching its peers, not only because `settle` is over. `first`: since the start.
+/// `joined` is false if `settle` expired before all peers were reached. `first` is true once per process.
 pub fn may_act(now: Instant, joined: bool, first: bool) -> Event {
     let text = match (first, joined) {
         (true, true) => "peers reached and local checks done; this node may run handlers",
@@ -341,7 +340,6 @@ pub fn may_act(now: Instant, joined: bool, first: bool) -> Event {
     Event::new(now, level, if first { "settled" } else { "may-act" }, text)
 }
 
-/// Gates 3 and 4.
 pub fn of_quorum(now: Instant, quorum: &Result<(), Reason>) -> Event {
     match quorum {
         Ok(()) => Event::new(now, Level::Info, "quorum", "this node has a quorum again"),
@@ -351,7 +349,7 @@ pub fn of_quorum(now: Instant, quorum: &Result<(), Reason>) -> Event {
     }
 }
 
-/// Gate 3, while it is not needed: what is not well with the witnesses, or that they are well again.
+/// The witnesses began to fail, or recovered, while this node has a majority.
 pub fn of_witnesses(now: Instant, problem: Option<String>) -> Event {
     match problem {
         None => Event::new(now, Level::Info, "witness", "the witnesses answer again"),
@@ -359,7 +357,7 @@ pub fn of_witnesses(now: Instant, problem: Option<String>) -> Event {
     }
 }
 
-/// Gate 5.
+/// The verify rule keeps a failed node published.
 pub fn still_serves(now: Instant, app: &str, node: &str) -> Event {
     let text = format!(
         "{node} failed, but {app} still answers there and stays published; check picored and the gossip \
@@ -382,7 +380,6 @@ pub fn restarting(now: Instant, is_running: bool) -> Event {
     Event::new(now, Level::Info, "restarting", text)
 }
 
-/// What the state file told.
 pub fn restored(now: Instant, from: &str, members: usize) -> Event {
     let text = format!("loaded the state saved by {from}, with {members} other members");
     Event::new(now, Level::Info, "state-restored", text).with("from", from)
@@ -404,7 +401,7 @@ pub fn leaving(now: Instant) -> Event {
     Event::new(now, Level::Info, "leaving", "withdrawing this node's apps and leaving the cluster")
 }
 
-/// `is_well`: there is nothing left for a person to do.
+/// `is_clean` is false if the operator must remove addresses by hand.
 pub fn ended(now: Instant, how: &str, is_clean: bool) -> Event {
     Event::new(now, if is_clean { Level::Info } else { Level::Warn }, "ended", how)
 }
@@ -419,7 +416,7 @@ pub fn forced(now: Instant, app: &str, to: &str, until: Option<Duration>, by: &s
     Event::new(now, Level::Info, "app-forced", text).with("app", app).with("to", to).with("by", by)
 }
 
-/// `own`: this node's name.
+/// `own` is this node's name.
 pub fn maint_on(now: Instant, entry: &Override, own: &str) -> Event {
     let node = entry.node.as_deref().unwrap_or(own);
     let time = entry.until.map_or(String::new(), |(_, time)| format!(" for {}", duration(time)));
@@ -437,7 +434,6 @@ pub fn maint_off(now: Instant, node: &str, app: Option<&str>, by: &str) -> Event
     about_apps(Event::new(now, Level::Info, "maint-over", text), node, app).with("by", by)
 }
 
-/// What a person said has come to the end that it was given.
 pub fn override_expired(now: Instant, entry: &Override, own: &str) -> Event {
     let node = entry.node.as_deref().unwrap_or(own);
     let what = apps_of(node, entry.app.as_deref());
@@ -448,7 +444,7 @@ pub fn override_expired(now: Instant, entry: &Override, own: &str) -> Event {
     about_apps(Event::new(now, Level::Info, kind, text), node, entry.app.as_deref())
 }
 
-/// What a person said is of an app that has no instance here any more.
+/// An override was dropped because this node no longer serves its app.
 pub fn override_dropped(now: Instant, entry: &Override, own: &str) -> Event {
     let (kind, state) = match entry.state {
         AppState::Maint => ("maint-over", "in maintenance"),
@@ -498,7 +494,6 @@ pub fn log_level(now: Instant, level: log::LevelFilter) -> Event {
     .with("to", &name)
 }
 
-/// The configuration was read anew.
 pub fn reloaded(now: Instant, reloaded: &Reloaded) -> Event {
     let Reloaded { changed, at_restart, notes } = reloaded;
     let level = if notes.is_empty() { Level::Info } else { Level::Warn };
@@ -515,13 +510,13 @@ pub fn not_reloaded(now: Instant, error: &str) -> Event {
     Event::new(now, Level::Error, "reload", text).with("result", "refused")
 }
 
-/// Never a key itself: its fingerprint.
+/// Names keys by their fingerprints only.
 pub fn keys_reloaded(now: Instant, before: &KeyRing, after: &KeyRing) -> Event {
     let text = format!("gossip keys reloaded: {}", key_changes(before, after));
     Event::new(now, Level::Info, "keys-reload", text).with("keys", &after.keys.len().to_string())
 }
 
-/// What changed from one ring to the next, in words and without the keys: `1a2b3c4d encrypts, …`.
+/// Describes the difference between two key rings, for example `1a2b3c4d encrypts`.
 fn key_changes(before: &KeyRing, after: &KeyRing) -> String {
     let new = after.keys.iter().filter(|key| !before.keys.contains(key));
     let gone = before.keys.iter().filter(|key| !after.keys.contains(key));
@@ -540,7 +535,7 @@ pub fn keys_not_stored(now: Instant, why: &str) -> Event {
     Event::new(now, Level::Error, "keys-not-stored", text)
 }
 
-/// They are written, but it is not certain that this outlives a power cut.
+/// The keys were written, but might not survive a power cut.
 pub fn keys_stored_with_warning(now: Instant, why: &str) -> Event {
     Event::new(now, Level::Warn, "keys-stored", format!("the keys are stored: {why}"))
 }
@@ -549,7 +544,7 @@ fn last_line(output: &str) -> &str {
     output.trim().lines().next_back().unwrap_or_default().trim()
 }
 
-/// Whole addresses only: half a one would be another one.
+/// Joins as many whole addresses as fit into a field, and counts the rest.
 fn list<'a>(addrs: impl Iterator<Item = &'a IpAddr>) -> String {
     const MORE: usize = ",+65536".len();
     let mut list = String::new();
@@ -589,7 +584,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_succeeded_in_part_shows_what_it_changed_however_much_it_says_of_its_failure() {
+    fn a_partly_failed_run_shows_its_changes_despite_long_output() {
         let changed = "Changes already made: www.example.com: added A 203.0.113.10";
         let output =
             format!("b.example.com: {}. {changed}", "its policy does not let this key write. ".repeat(20));
@@ -636,7 +631,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_handlers_may_depend_on_makes_the_agent_look_again() {
+    fn only_relevant_membership_events_cause_a_pass() {
         let addr = "192.0.2.1:7946".parse().unwrap();
         assert!(affects_decisions(&membership::Event::Updated { node: "a".into() }));
         assert!(affects_decisions(&membership::Event::Synced { addr, join: true, error: None }));

@@ -1,4 +1,4 @@
-//! The ring of recent events, and one event as a line for the log or the control socket.
+//! Events, their formats for the log and the control socket, and the list of recent events.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -10,17 +10,17 @@ use crate::control::text::{cut, printable, push_field, rfc3339};
 use crate::limits::{EVENTS_MAX, REASON_MAX};
 use crate::time::{Date, Instant};
 
-/// Bytes of an event's sentence.
+/// The longest message of an event, in bytes.
 pub const TEXT_MAX: usize = 2 * REASON_MAX;
-/// The two clocks are not read in the same moment, so they differ a little each time; that is not another date.
+/// The two clocks are read one after the other. A difference below this is jitter, not a change of the date.
 const SAME_DATE: Duration = Duration::from_millis(250);
 
-/// The date, as far as it is known. For people only.
+/// Converts instants to Unix time, once the driver has reported the date.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WallClock(Option<Date>);
 
 impl WallClock {
-    /// It is `unix` since 1970 at `now`. Whether the dates of moments have changed by that.
+    /// Records the Unix time at `now`. Returns true if the date is new or has jumped.
     pub fn set(&mut self, now: Instant, unix: Duration) -> bool {
         let is_known = self.unix(now).is_some_and(|known| known.abs_diff(unix) < SAME_DATE);
         if !is_known {
@@ -28,11 +28,11 @@ impl WallClock {
         }
         !is_known
     }
-    /// For the state file: 1970, as long as nobody said the date.
+    /// Returns the date for the state file, or 1970 while it is unknown.
     pub fn date(&self, now: Instant) -> Date {
         self.0.unwrap_or(Date::new(now, Duration::ZERO))
     }
-    /// Since 1970; `None` as long as nobody said the date.
+    /// Returns the Unix time of `at`, or `None` while the date is unknown.
     pub fn unix(&self, at: Instant) -> Option<Duration> {
         self.0.map(|date| date.unix(at))
     }
@@ -42,8 +42,7 @@ impl WallClock {
     }
 }
 
-/// Something that an operator may want to know. What others said is in it as they said it: it is escaped when it is
-/// written.
+/// Something that an operator may want to know. Text from peers is stored as it came and escaped on output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     pub at: Instant,
@@ -61,13 +60,13 @@ impl Event {
         Self { at, level, kind, fields: Vec::new(), text: cut(&text, TEXT_MAX).into() }
     }
 
-    /// With one more field. The key must not be `time`, `level`, `event` or `message`.
+    /// Adds a field. The key must not be `time`, `level`, `event` or `message`.
     pub fn with(mut self, key: &'static str, value: &str) -> Self {
         self.fields.push((key, cut(value, REASON_MAX).into()));
         self
     }
 
-    /// `event=node-failed node=nyc1 from=par1: nyc1 failed`. Level and date are the log's.
+    /// Formats the event as `event=node-failed node=nyc1 from=par1: nyc1 failed`. The logger adds level and date.
     pub fn log_line(&self) -> String {
         let mut line = String::with_capacity(96);
         push_field(&mut line, "event", self.kind);
@@ -120,7 +119,7 @@ fn level_name(level: Level) -> &'static str {
 pub struct RecentEvents(VecDeque<Event>);
 
 impl RecentEvents {
-    /// The oldest makes room.
+    /// Drops the oldest event if the list is full.
     pub fn push(&mut self, event: Event) {
         while self.0.len() >= EVENTS_MAX {
             self.0.pop_front();

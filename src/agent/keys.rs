@@ -8,7 +8,7 @@ use crate::membership::QueryId;
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 
-/// Where the gossip keys come from, and what was there when it was last read or written.
+/// The key file, if any, and the keys that were last read or written.
 pub struct KeySource {
     file: Option<Box<str>>,
     stored: KeyRing,
@@ -21,7 +21,7 @@ impl KeySource {
 }
 
 impl Agent {
-    /// The keys and where they are kept, or neither.
+    /// Applies the keys and their file name together, or neither.
     pub(super) fn reload_keys(
         &mut self,
         now: Instant,
@@ -31,7 +31,7 @@ impl Agent {
     ) {
         let before = self.membership.keys().clone();
         if keys != before && keys == self.key_source.stored {
-            // They are as old as the start: to go back to them would cut this node off.
+            // The stored keys are older than those in use. Going back to them would cut this node off.
             reloaded.notes.push(KEYS_NOT_STORED.into());
             return;
         }
@@ -50,7 +50,7 @@ impl Agent {
         self.key_source = KeySource { file, stored: keys };
     }
 
-    /// A query wants the keys as they are now: they must still be so after a restart.
+    /// Stores the current keys before a key query is answered, so that they survive a restart.
     pub(super) fn store_keys(&mut self, now: Instant, id: QueryId) {
         let keys = self.membership.keys();
         if *keys == self.key_source.stored {
@@ -72,7 +72,7 @@ impl Agent {
         );
     }
 
-    /// `keys` were written to their file, with a word about it if there is one to say, or why they could not be.
+    /// Takes the result of [`Action::WriteKeys`]. A success may carry a warning.
     pub fn handle_keys_written(
         &mut self,
         now: Instant,
@@ -97,7 +97,7 @@ impl Agent {
         self.finish(now);
     }
 
-    /// What a person has to know and do as long as the keys in use are not those that a restart would find.
+    /// Returns a message for the operator while the keys in use differ from the stored ones.
     pub(super) fn keys_problem(&self) -> Option<String> {
         let KeySource { file, stored } = &self.key_source;
         if self.membership.keys() == stored {
@@ -117,7 +117,6 @@ impl Agent {
     }
 }
 
-/// See [`Agent::take_over_keys`].
 const KEYS_NOT_STORED: &str = "the keys set by `serf keys` stay in use: they could not be stored, and the \
      configured keys are older; write them into the configuration, or make the key file writable \
      and repeat the last `serf keys`";

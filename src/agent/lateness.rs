@@ -1,4 +1,4 @@
-//! How much later than asked for the loop comes round: a suspended machine, or one that starves us.
+//! Measures how late the event loop wakes up, which reveals a suspended or overloaded machine.
 
 use core::cell::Cell;
 use core::time::Duration;
@@ -9,23 +9,22 @@ use crate::time::Instant;
 /// Gauges, for `status` and the log.
 #[derive(Default)]
 pub struct Lateness {
-    /// The deadline that the driver was told last.
+    /// The deadline that was last returned to the driver.
     pub asked: Cell<Option<Instant>>,
     max: Duration,
-    /// Of the running minute and of the one before it.
+    /// The maxima of the current and the previous minute.
     minutes: [Duration; 2],
     minute: u64,
     count: u64,
     counted_at: Option<Instant>,
-    /// When something happened last.
+    /// The time of the last input.
     last: Instant,
 }
 
 impl Lateness {
-    /// Something happened at `now`, when `deadline` had been asked for. Gives the lateness the first time that it
-    /// is beyond [`LATE`]: further inputs of the same moment are no further lateness.
+    /// Records an input. Returns the lateness if it exceeds [`LATE`], but only once for inputs at the same instant.
     pub fn note(&mut self, now: Instant, deadline: Option<Instant>) -> Option<Duration> {
-        // What was heard may have moved a deadline into the past: until then nothing was late.
+        // The last input may have moved a deadline into the past. The time before that input does not count.
         let last = core::mem::replace(&mut self.last, now);
         let late = now.since(deadline?.max(last));
         if late.is_zero() {
@@ -52,7 +51,7 @@ impl Lateness {
         self.minute = minute;
     }
 
-    /// The most in the running minute and the one before.
+    /// The maximum over the current and the previous minute.
     pub fn recent_max(&mut self, now: Instant) -> Duration {
         self.turn(now);
         self.minutes[0].max(self.minutes[1])
@@ -61,11 +60,11 @@ impl Lateness {
         self.last
     }
 
-    /// The most since the start.
+    /// The maximum since the start.
     pub fn max(&self) -> Duration {
         self.max
     }
-    /// How often it was beyond [`LATE`].
+    /// How often the lateness exceeded [`LATE`].
     pub fn count(&self) -> u64 {
         self.count
     }
@@ -87,7 +86,7 @@ mod tests {
         assert_eq!((late.max(), late.count()), (Duration::ZERO, 0));
     }
 
-    /// Found among real peers: a suspicion that others confirmed was over at once, and this node doubted itself.
+    /// Confirmations from peers can shorten a suspicion to a time in the past. That must not fail the self-check.
     #[test]
     fn a_deadline_that_was_moved_into_the_past_is_not_late() {
         let mut late = Lateness::default();

@@ -1,4 +1,4 @@
-//! What can happen a thousand times a second, by accident or malice: counted, and logged once a minute per kind.
+//! Counts events that could flood the log, and logs each kind at most once a minute.
 
 use log::Level;
 
@@ -7,7 +7,7 @@ use crate::limits::{LOG_REPEAT, MEMBERS_MAX};
 use crate::time::{Instant, earliest};
 use crate::wire;
 
-/// A kind of noise. [`Kind::Bad`] is by [`wire::Error::kind`].
+/// A kind of throttled event. [`Kind::Bad`] holds a [`wire::Error::kind`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Bad(usize),
@@ -46,7 +46,7 @@ impl Kind {
 }
 
 impl Kind {
-    /// What is refused for the size of the table names that size.
+    /// Adds the member limit to the message about a full table.
     fn with_limit(self, text: String) -> String {
         match self {
             Self::TableFull => format!("{text}: this node keeps {MEMBERS_MAX} members at most"),
@@ -59,15 +59,15 @@ struct Slot {
     kind: Kind,
     logged: Option<Instant>,
     seen: Option<Instant>,
-    /// Since it was logged last.
+    /// Occurrences since the last log line.
     pending: u64,
     text: Box<str>,
 }
 
-/// Targets of `join` whose failures are told apart; those of more are counted together.
+/// The number of `join` targets that are tracked separately. Further ones share a slot.
 const TARGETS_MAX: usize = 32;
 
-/// The last failure told of one target of `join`.
+/// The last logged failure of a `join` target.
 struct Target {
     kind: Kind,
     /// Address or host name.
@@ -76,7 +76,7 @@ struct Target {
     logged: Instant,
 }
 
-/// Counters of membership that become noise when they grow.
+/// The membership counters whose increases are logged.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct Counted {
     pub bad: [u64; 8],
@@ -85,21 +85,19 @@ pub struct Counted {
     pub send_errors: u64,
 }
 
-/// All kinds of noise.
 #[derive(Default)]
 pub struct LogThrottle {
-    /// One for each kind that was heard of.
+    /// One slot for each kind that has occurred.
     slots: Vec<Slot>,
     targets: Vec<Target>,
     /// The number of members when their names were last compared.
     pub names_compared: usize,
-    /// Counters as they were when noise was looked for.
+    /// The counters at the last comparison.
     pub counted: Counted,
 }
 
 impl LogThrottle {
-    /// It happened `count` times more; `text` says what, and is asked for only when it is needed.
-    /// Gives what is to be logged now.
+    /// Counts `count` occurrences. Returns an event if one is due.
     pub fn hit(
         &mut self,
         now: Instant,
@@ -113,7 +111,7 @@ impl LogThrottle {
         });
         let slot = self.slots.get_mut(index)?;
         slot.pending = slot.pending.saturating_add(count);
-        // A flood pays for one sentence a second, not for one each.
+        // Format the message about once a second, so that a flood stays cheap.
         if slot.seen.is_none_or(|seen| now.since(seen).as_secs() >= 1) || slot.is_due(now) {
             slot.text = kind.with_limit(text()).into();
             slot.seen = Some(now);
@@ -121,8 +119,8 @@ impl LogThrottle {
         slot.is_due(now).then(|| slot.flush(now))
     }
 
-    /// `name`, which is tried for ever, failed with `error`: gives what is to be logged now. Each target has its
-    /// own first line; the same error again says nothing new, and another one is told a minute later at the earliest.
+    /// Records a failure of the `join` target `name`, and returns an event if one is due. The first failure is always
+    /// logged. After that only a different error is, at most once a minute.
     pub fn target_failed(
         &mut self,
         now: Instant,
@@ -141,18 +139,18 @@ impl LogThrottle {
         Some(Event::new(now, Level::Warn, kind.name(), text))
     }
 
-    /// `name` was reached: its next failure is news again.
+    /// Forgets the target's error, so that its next failure is logged.
     pub fn target_reached(&mut self, name: &str) {
         self.targets.retain(|target| *target.name != *name);
     }
 
-    /// What was last heard of `kind` has come right, and is no problem any more.
+    /// Removes this message from [`Self::recent`], because its cause is gone.
     pub fn resolve(&mut self, kind: Kind, text: &str) {
         let its = self.slots.iter_mut().filter(|slot| slot.kind == kind && *slot.text == *text);
         its.for_each(|slot| slot.seen = None);
     }
 
-    /// The next one that has waited long enough, if there is one. To be called until `None`.
+    /// Returns the next delayed event that is due. Call it until it returns `None`.
     pub fn poll(&mut self, now: Instant) -> Option<Event> {
         self.slots.iter_mut().find(|slot| slot.pending > 0 && slot.is_due(now)).map(|slot| slot.flush(now))
     }
@@ -166,7 +164,7 @@ impl LogThrottle {
         )
     }
 
-    /// What was heard of `kind` in the last five minutes, for `status`.
+    /// Returns the last message of `kind` from the past five minutes, for `status`.
     pub fn recent(&self, now: Instant, kind: Kind) -> Option<&str> {
         let slot = self.slots.iter().find(|slot| slot.kind == kind)?;
         slot.seen.filter(|&seen| now.since(seen) < 5 * LOG_REPEAT).map(|_| &*slot.text)
@@ -219,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_held_back_is_said_when_the_minute_is_over() {
+    fn suppressed_events_are_logged_after_a_minute() {
         let mut log_throttle = LogThrottle::default();
         assert!(log_throttle.hit(at(0), Kind::Refused, 1, || "a".into()).is_some());
         assert_eq!(log_throttle.next_deadline(), None);
@@ -231,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn each_target_is_told_once_until_its_error_changes_or_it_was_reached() {
+    fn each_target_is_logged_once_until_its_error_changes_or_it_is_reached() {
         let mut log_throttle = LogThrottle::default();
         let mut logged = |secs, name: &str, error: &str| {
             log_throttle.target_failed(at(secs), Kind::JoinFailed, name, error, error).is_some()
@@ -246,7 +244,7 @@ mod tests {
             log_throttle.target_failed(at(secs), Kind::NotResolved, &name.to_string(), "no", "").is_some()
         };
         let logged = (0..600).filter(|round| failed(600 + round, round % 100)).count();
-        // a and b are there; of each hundred the first thirty fit.
+        // a and b take two places, so thirty of the hundred names fit.
         assert_eq!(logged, TARGETS_MAX - 2 + 9, "those that fit once each, of the others one a minute");
         assert_eq!(log_throttle.targets.len(), TARGETS_MAX);
     }

@@ -8,7 +8,6 @@ use crate::wire;
 use core::net::SocketAddr;
 
 impl Agent {
-    /// To the log, the ring and those who follow.
     pub(super) fn emit(&mut self, event: Event) {
         self.log(&event);
         if !self.operator.followers.is_empty() {
@@ -29,8 +28,8 @@ impl Agent {
         }
     }
 
-    /// Looks whether what just came in (or went out) was bad. Noise goes to the log only: a flood must not wash the
-    /// history out of the ring.
+    /// Logs increases of membership's error counters. They go only to the log, so that a flood cannot displace the
+    /// recent events.
     pub(super) fn log_bad_input(&mut self, now: Instant, peer: SocketAddr) {
         let counters = self.membership.counters();
         let counted = Counted {

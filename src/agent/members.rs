@@ -46,7 +46,7 @@ impl Agent {
         match event {
             Gossip::Joined { node, returned } => {
                 self.compare_app_tags(now, &node);
-                // Who was there before us is no news: the members found at our own start.
+                // Members that this node finds while it starts did not just join.
                 if returned || self.rules.has_settled() {
                     self.node_occurrence(now, EventKind::NodeJoined, &node);
                 }
@@ -86,8 +86,8 @@ impl Agent {
         }
     }
 
-    /// Tells event handlers of a node. What this node finds out before it has settled is old, but for a failure that no other
-    /// one knew of: after a power cut nobody else would tell it.
+    /// Passes a node event to the event handlers. Changes found before settling are old and are skipped. A failure that
+    /// no peer knew of is passed on, because after a power cut no other node would report it.
     fn node_occurrence(&mut self, now: Instant, kind: EventKind, node: &str) {
         let Some(member) = self.membership.member(node) else { return };
         let should_report = match kind {
@@ -111,7 +111,7 @@ impl Agent {
         self.dirty = true;
     }
 
-    /// Compares the app tags of `node` with what was known of them.
+    /// Compares the app tags of `node` with the last known states, and reports the changes.
     pub(super) fn compare_app_tags(&mut self, now: Instant, node: &str) {
         let Some(member) = self.membership.member(node) else { return };
         let settled = self.rules.has_settled();
@@ -127,7 +127,7 @@ impl Agent {
         let has = |app: &str| serf::tags(&member.meta).any(|(name, _)| name.strip_prefix("a.") == Some(app));
         self.transitions.keep(node, has);
         for (change, occurrence, forced) in changes {
-            // What a person said needs no check's word.
+            // A check's output does not explain a state that an operator set.
             let why =
                 self.own_summary(now, &occurrence).filter(|_| !forced && occurrence.state != AppState::Maint);
             self.emit(event_text::of_app(now, &occurrence, forced, change, why.as_deref()));
@@ -140,7 +140,7 @@ impl Agent {
         }
     }
 
-    /// What the deciding check says, if the instance is an own one.
+    /// Returns the summary of the checks if the instance is on this node.
     fn own_summary(&self, now: Instant, occurrence: &Occurrence) -> Option<String> {
         let is_own = *occurrence.node == *self.identity.node;
         let name = occurrence.app.as_deref().filter(|_| is_own)?;
@@ -148,7 +148,7 @@ impl Agent {
     }
 }
 
-/// What a Serf agent would call it, and the member. One that came back at another address is said to have joined, too.
+/// Returns the matching Serf event and its member. A member that returns at a new address also causes a join.
 fn serf_event(event: &membership::Event) -> Option<(MemberEvent, &str)> {
     use membership::Event as Gossip;
     match event {

@@ -1,4 +1,13 @@
-//! All of it joined: what happened goes in, what to do comes out. No I/O, no clock, no entropy.
+//! Connects membership, checks, safety rules and delivery. The driver reports inputs and polls for actions. The agent
+//! does no I/O, reads no clock and draws no entropy.
+//!
+//! Start with `turn`, which runs after every input.
+//!
+//! - Inputs: `members`, `transitions`, `own_app` (checks), `probes`, `attempts`, `lateness`.
+//! - Decisions: `node_rules` (whether this node may act), `decide` (the desired sets).
+//! - Outputs: `tags` (gossip), `state` (the state file).
+//! - Commands: `operator`, `overrides`, `reload`, `keys`, `shutdown`.
+//! - Logging: `events`, `event_text`, `logging`, `log_throttle`, and the warnings in `witness` and `similar_names`.
 
 mod attempts;
 mod decide;
@@ -49,27 +58,26 @@ use own_app::OwnApp;
 use shutdown::Shutdown;
 use transitions::Transitions;
 
-/// Everything that the agent needs to know, checked.
+/// The agent's validated configuration.
 #[derive(Clone)]
 pub struct Config {
     pub membership: membership::Config,
     pub apps: Vec<AppConfig>,
     pub handlers: Vec<delivery::Config>,
     pub safety: safety::Config,
-    /// This node's addresses for handlers; empty: the advertised one.
+    /// The addresses to publish for this node. If empty, the advertised address is used.
     pub publish: Vec<IpAddr>,
     /// The operator's own tags.
     pub tags: Vec<(Box<str>, Box<str>)>,
-    /// Where the gossip keys are kept; `None`: in the configuration itself, or there are none.
+    /// `None` if the gossip keys are in the configuration itself, or if there are none.
     pub keys_file: Option<Box<str>>,
 }
 
-/// One app of the file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AppConfig {
     pub check: check::Config,
     pub policy: safety::AppPolicy,
-    /// Overrides the node's `publish`; empty: does not.
+    /// Overrides the node's `publish` unless it is empty.
     pub publish: Vec<IpAddr>,
 }
 
@@ -81,20 +89,20 @@ pub type ClientId = u32;
 pub enum Action {
     /// Streams and look-ups.
     Membership(membership::Action),
-    /// Try it; answer with `handle_attempt`. One that cannot be started fails at once.
+    /// Start the attempt and call `handle_attempt`, also if it cannot be started.
     Attempt {
         id: AttemptId,
         target: Target,
     },
-    /// Give it up: close the connection and answer nothing; a child gets TERM (its group) and is answered when it ended.
+    /// Close a connection without reporting it. Send TERM to a child's process group and report its exit.
     AttemptAbort {
         id: AttemptId,
     },
-    /// A child that did not go gets KILL (its group).
+    /// Send KILL to the process group of a child that ignored TERM.
     AttemptKill {
         id: AttemptId,
     },
-    /// Start it; answer with `handle_exit`.
+    /// Start the handler, and call `handle_exit` when it ends.
     Run {
         id: RunId,
         run: Box<Run>,
@@ -103,7 +111,7 @@ pub enum Action {
         id: RunId,
         signal: Signal,
     },
-    /// One JSON line for a client of the control socket; `last`: close afterwards.
+    /// Send one JSON line to a control client. If `last` is set, close the connection afterwards.
     Reply {
         client: ClientId,
         line: String,
@@ -114,43 +122,42 @@ pub enum Action {
         level: log::Level,
         line: String,
     },
-    /// Write the gossip keys to their file unless it holds others than these and those `known` to be there; answer
-    /// with `handle_keys_written`.
+    /// Write the key file, unless it holds something other than `keys` or `known`. Then call `handle_keys_written`.
     WriteKeys {
         id: QueryId,
         path: Box<str>,
         keys: KeyRing,
         known: KeyRing,
     },
-    /// Open the log anew and read the configuration; answer with `handle_reload`, for this client.
+    /// Reopen the log, read the configuration and call `handle_reload` with this client.
     Reload {
         client: ClientId,
     },
-    /// Log what is of this level or more serious.
+    /// Set the log level.
     LogLevel {
         level: log::LevelFilter,
     },
-    /// Write the state file; answer with `handle_persisted`. Comes before a run that it must know of.
+    /// Write the state file and call `handle_persisted`. This action precedes any run that the file records.
     Persist {
         text: String,
     },
-    /// The process replaces itself by the program that is now on disk.
+    /// Replace the process with the program that is now on disk.
     Restart,
-    /// The process ends, with this exit code.
+    /// Exit the process.
     Exit {
         code: u8,
     },
 }
 
-/// The whole program less the operating system.
+/// The whole daemon without its I/O.
 ///
-/// One input: note how late it comes, apply it, take up what it changed ([`Agent::finish`]). Only what matters to an
-/// app or a handler makes the agent look at the apps again, so a ping costs nothing.
+/// Each input is applied between `begin` and `finish`. The sets are decided again only if the input set `dirty`, which
+/// keeps pings cheap.
 pub struct Agent {
     identity: Identity,
     membership: Membership,
     apps: Vec<OwnApp>,
-    /// Apps that a reload took away, until the programs of their checks have ended.
+    /// Apps that a reload removed. They stay here until their check programs have exited.
     retired: Vec<OwnApp>,
     /// The last [`OwnApp::number`].
     numbers: usize,
@@ -158,12 +165,12 @@ pub struct Agent {
     attempts: Attempts,
     key_source: keys::KeySource,
 
-    /// What the gates make of each app, in the order of `apps`; of the last look.
+    /// The decisions of the last pass, in the order of `apps`.
     decisions: Vec<AppDecision>,
     rules: NodeRules,
     /// Something changed that apps or handlers may depend on.
     dirty: bool,
-    /// Own metadata as the members know it.
+    /// The metadata that this node last announced.
     meta: Vec<u8>,
     transitions: Transitions,
     shutdown: Shutdown,
@@ -180,7 +187,7 @@ pub struct Agent {
     lateness: Lateness,
 }
 
-/// What the configuration says of this node.
+/// This node's configured name, addresses and tags.
 pub(crate) struct Identity {
     node: Rc<str>,
     cluster: Box<str>,
@@ -194,7 +201,7 @@ impl Agent {
         Self::assemble(config, seed, now, Duration::ZERO, None).start(now, None)
     }
 
-    /// With what the state file holds, and keeping it up to date. `unix`: since 1970, for what in it has an age.
+    /// Creates an agent that restores `saved` and maintains a state file. `unix` is the current Unix time.
     pub fn with_state(
         config: Config,
         seed: Seed,
@@ -230,7 +237,7 @@ impl Agent {
         let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);
         let (mut overrides, mut voters) = (Overrides::default(), safety::Saved::default());
         if let Some(saved) = saved {
-            // Before the own tags are shown for the first time: they say what was told, and what persons said.
+            // The first tags must already include the restored records and overrides.
             saved.keep_for(&identity.node);
             delivery.restore(now, unix.as_secs(), core::mem::take(&mut saved.delivery));
             overrides = Overrides::restore(now, Date::new(now, unix), core::mem::take(&mut saved.overrides));
@@ -282,17 +289,17 @@ impl Agent {
         self
     }
 
-    // What happened.
-    /// The state was written, or could not be (the reason is for people).
+    // Inputs.
+    /// Takes the result of [`Action::Persist`]. The error is shown to the operator.
     pub fn handle_persisted(&mut self, now: Instant, result: Result<(), String>) {
         self.begin(now);
         self.persisted(now, result);
         self.finish(now);
     }
-    /// The date at `now`: since 1970. For people only; said at the start and now and then.
+    /// Takes the Unix time at `now`. The driver reports it at the start and periodically.
     pub fn handle_wall_clock(&mut self, now: Instant, unix: Duration) {
         let before = self.wall.unix(now).map(stamp);
-        // The dates in the file are others now, or its own is.
+        // The dates in the state file or its own timestamp have changed.
         if self.wall.set(now, unix) || before != Some(stamp(unix)) {
             self.store.note_change();
         }
@@ -355,19 +362,18 @@ impl Agent {
     pub fn handle_request(&mut self, now: Instant, client: ClientId, line: &[u8]) {
         self.handle_request_by(now, client, None, line);
     }
-    /// The same; `uid`: the user that the kernel says the client is.
+    /// Like [`Agent::handle_request`], with the client's uid as the kernel reports it.
     pub fn handle_request_by(&mut self, now: Instant, client: ClientId, uid: Option<u32>, line: &[u8]) {
         self.begin(now);
         self.answer(now, client, uid, line);
         self.finish(now);
     }
-    /// The client is gone.
     pub fn handle_client_gone(&mut self, client: ClientId) {
         self.operator.followers.retain(|&follower| follower != client);
         self.shutdown.forget(client);
         self.cancel_pings(client);
     }
-    /// What the process uses, read by the driver now and then (kilobytes, descriptors), for `status`.
+    /// Takes the process's resource usage, for `status`.
     pub fn handle_usage(&mut self, rss_kib: u64, descriptors: u32) {
         (self.operator.rss_kib, self.operator.descriptors) = (rss_kib, descriptors);
     }
@@ -394,34 +400,34 @@ impl Agent {
         self.finish(now);
     }
 
-    // What the operator wants.
-    /// End without leaving: no more runs are started, the one that runs is waited for.
+    // Commands.
+    /// Exits without leaving the cluster. Waits for running handlers and starts no new ones.
     pub fn stop(&mut self, now: Instant) {
         self.begin(now);
         self.begin_stop(now);
         self.finish(now);
     }
-    /// End as [`Agent::stop`] does, and go on as the program that is now on disk. Who ends already just ends. Errors: why it
-    /// goes on as it is.
+    /// Stops like [`Agent::stop`], then executes the program on disk. Fails if the agent is already stopping or
+    /// leaving, or if the keys in use are not stored.
     pub fn restart(&mut self, now: Instant) -> Result<(), String> {
         self.begin(now);
         let begun = self.begin_restart(now);
         self.finish(now);
         begun
     }
-    /// Leave the cluster, then end.
+    /// Leaves the cluster, then exits.
     pub fn leave(&mut self, now: Instant) {
         self.begin(now);
         let _ = self.begin_leave(now);
         self.finish(now);
     }
 
-    /// The machine may have slept, and may be another one now: see [`Membership::renew_nonces`].
+    /// Call this after a suspension, because the machine may have been cloned. See [`Membership::renew_nonces`].
     pub fn renew_nonces(&mut self, start: [u8; 12]) {
         self.membership.renew_nonces(start);
     }
 
-    // What to do about it: after any call above, drain both until `None`.
+    // Outputs. After any call above, drain both until they return `None`.
     pub fn poll_transmit(&mut self, now: Instant, buf: &mut Vec<u8>) -> Option<SocketAddr> {
         self.membership.poll_transmit(now, buf)
     }
@@ -432,13 +438,13 @@ impl Agent {
         }
         action.or_else(|| self.membership.poll_action().map(Action::Membership))
     }
-    /// What delivery looked at last, or would now.
+    /// Returns delivery's input, with the decisions of the last pass.
     fn world<'a>(&'a self, now: Instant, members: &'a [&'a Member]) -> World<'a> {
         let unix_now = self.wall.unix_secs(now);
         self.rules.world(&self.identity, unix_now, members, &self.decisions)
     }
 
-    // For who looks on from inside the process; people ask with requests.
+    // For the driver and tests; operators use the control socket.
     pub fn membership(&self) -> &Membership {
         &self.membership
     }
@@ -446,7 +452,7 @@ impl Agent {
         &self.delivery
     }
 
-    /// Why no handler may run now (`waiting` of `status`).
+    /// Whether a safety rule keeps this node from making changes.
     pub fn waits(&self) -> bool {
         self.rules.may_act.is_err()
     }
@@ -472,5 +478,5 @@ impl Agent {
     }
 }
 
-/// Where bytes of a stream came from is known to membership only.
+/// Stands in for the peer in log messages when its address is unknown.
 const UNKNOWN_SOURCE: SocketAddr = SocketAddr::new(IpAddr::V4(core::net::Ipv4Addr::UNSPECIFIED), 0);

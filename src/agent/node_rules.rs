@@ -1,4 +1,4 @@
-//! The gates joined: what they look at is put together here, and what they want tried is handed out.
+//! Applies the safety rules that stop the whole node: settle, self-check, witness and quorum.
 
 use core::time::Duration;
 
@@ -17,18 +17,18 @@ use crate::safety::voters::{Target, View, Voter, Voters, Votes};
 use crate::safety::{self, OnNoQuorum, Reason};
 use crate::time::{Instant, earliest};
 
-/// A witness is asked so often while there is no majority, and while there is one.
+/// The interval between probes of a witness while there is no majority.
 pub const WITNESS_EVERY: Duration = Duration::from_secs(10);
-/// See [`WITNESS_EVERY`].
+/// The same interval while there is a majority.
 pub const WITNESS_EVERY_IDLE: Duration = Duration::from_secs(60);
-/// So long an answer of a witness counts.
+/// How long a witness's answer counts.
 const WITNESS_AGE_MAX: Duration = Duration::from_secs(30);
-/// So long after `settle` gate 1 waits for a verdict of each own app at most.
+/// How long after `settle` the node still waits for the first check results of its own apps.
 const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
 
-/// All gates of this node, and what they remember.
+/// The state of the node-wide safety rules.
 pub struct NodeRules {
-    /// Gates 1 to 4, of the last look.
+    /// Their result in the last pass.
     pub may_act: Result<(), safety::Reason>,
     pub config: safety::Config,
     /// `members` of the configuration.
@@ -41,14 +41,14 @@ pub struct NodeRules {
     pub quorum: Quorum,
     pub probes: EndpointProbes,
     witnesses: Witnesses,
-    /// The loop came round too late since the last look.
+    /// The event loop has stalled since the last self-check.
     is_late: bool,
-    /// Gate 1 was open once: what comes now is news.
+    /// The settle rule has passed at least once.
     has_settled: bool,
-    /// Until then, or for [`VERDICTS_MAX`], each own app must have a verdict.
+    /// The settle rule still requires a check result for each own app. See [`FIRST_CHECKS_MAX`].
     awaits_checks: bool,
     pub may_withdraw: bool,
-    /// The quorum that people were told of last; `None`: nothing yet.
+    /// Whether there was a quorum at the last report.
     reported_quorum: Option<bool>,
 }
 
@@ -79,12 +79,10 @@ impl NodeRules {
         }
     }
 
-    /// What the state file keeps.
     pub fn saved(&self) -> safety::Saved {
         self.voters.saved()
     }
 
-    /// The configuration was read anew.
     pub fn reconfigure(&mut self, config: safety::Config, expected: &[Box<str>]) {
         self.config = config;
         self.expected = expected.to_vec();
@@ -101,25 +99,23 @@ impl NodeRules {
         ])
     }
 
-    /// So long gate 1 waits for the verdicts of own apps: a check that passes and fails by turns has none for ever.
+    /// The wait for first results needs a limit, because a check that passes and fails in turn never has one.
     fn checks_deadline(&self) -> Instant {
         self.started + self.config.settle + FIRST_CHECKS_MAX
     }
 
-    /// The loop came round too late: gate 2.
+    /// Records a stall of the event loop for the self-check.
     pub fn was_late(&mut self, now: Instant) {
         self.is_late = true;
         self.voters.reset_stability(now);
     }
-    /// A push/pull went well.
+    /// Records a successful push/pull.
     pub fn synced(&mut self) {
         self.settle.synced();
     }
-    /// A member was forgotten.
     pub fn forget(&mut self, node: &str) {
         self.voters.drop(node);
     }
-    /// Past gate 1 at some time since the start.
     pub fn has_settled(&self) -> bool {
         self.has_settled
     }
@@ -127,7 +123,7 @@ impl NodeRules {
     pub fn is_past_settle(&self) -> bool {
         !self.settle.is_first()
     }
-    /// Gate 4 for `status`; `None`: it is off. What speaks for acting without a majority does not count here.
+    /// Returns the quorum for `status`, or `None` if the rule is off.
     pub fn quorum(&self) -> Option<control::Quorum> {
         let votes = &self.votes;
         let quorum = || control::Quorum {
@@ -137,11 +133,10 @@ impl NodeRules {
         };
         self.config.quorum.then(quorum)
     }
-    /// Gate 3 for people.
     pub fn witnesses(&self) -> &Witnesses {
         &self.witnesses
     }
-    /// A run is to be started: fresh tries are wanted.
+    /// Requests fresh probes of the app's failed nodes before a run.
     pub fn refresh(&mut self, now: Instant, app: &str, since: Instant) {
         self.probes.refresh(now, app, since);
     }
@@ -168,17 +163,17 @@ impl NodeRules {
 }
 
 impl Agent {
-    /// Gates 1 to 4 of now.
+    /// Updates `may_act` and `may_withdraw`, and logs changes.
     pub(super) fn apply_node_rules(&mut self, now: Instant) {
         self.rules.probes.handle_timeout(now);
         self.update_self_check(now);
         self.count_votes(now);
-        // Who is the join target of all others has none itself, and knows nobody at first.
+        // A seed node has no `join` targets, so it counts as joined before it knows any peer.
         let joined = self.membership.is_joined() && self.membership.knows_somebody();
         let has_majority = !self.rules.config.quorum || self.rules.votes.has_majority();
         self.rules.settle.update(now, joined, has_majority);
         let quorum = self.check_quorum(now);
-        // Later, an app that a reload brought or that finds no verdict holds nothing but its own jobs.
+        // Once this wait is over, an app without a check result blocks only its own jobs.
         self.rules.awaits_checks &= !self.rules.has_settled && now < self.rules.checks_deadline();
         let silent = self.apps.iter().find(|own| own.awaits_checks() && self.rules.awaits_checks);
         let settled = self.rules.settle.check(silent.map(|own| &*own.app.config().name));
@@ -191,7 +186,7 @@ impl Agent {
         self.report_witnesses(now);
         let may_act = node.and(quorum);
         match (&self.rules.may_act, &may_act) {
-            // A suspicion comes and goes, and is told as such.
+            // Suspicions are brief and have their own events.
             (Err(Reason::Suspecting { .. }), Ok(())) if !first => {}
             (Err(_), Ok(())) => self.emit(event_text::may_act(now, joined, first)),
             (before, Err(reason)) if self.should_report(before, reason, first) => {
@@ -202,14 +197,14 @@ impl Agent {
         self.rules.may_act = may_act;
     }
 
-    /// Whether people are told that the gates are closed for `reason`. Of no quorum they are told in another way.
+    /// Whether to log that `reason` blocks this node. `report_quorum` logs the loss of quorum.
     fn should_report(&self, before: &Result<(), Reason>, reason: &Reason, first: bool) -> bool {
         let is_other = before.as_ref().err().is_none_or(|before| first || !before.is_like(reason));
         let is_passing = matches!(reason, Reason::Suspecting { .. });
         is_other && self.rules.has_settled && !reason.is_no_quorum() && !is_passing
     }
 
-    /// Gate 2's evidence. What is in its way may end, or begin, without any other news.
+    /// Feeds the self-check. Its result can change without any membership event.
     pub(super) fn update_self_check(&mut self, now: Instant) {
         let evidence = self.membership.evidence(now);
         let before = self.rules.self_check.check().is_ok();
@@ -223,10 +218,10 @@ impl Agent {
         let members = voters_of(&self.membership, me);
         let targets: Vec<Target> =
             self.membership.join_entries().map(|entry| self.join_entry(&entry)).collect();
-        // Who was forgotten has no vote after a restart either, though the file still expects it.
+        // A forgotten node has no vote even after a restart, although `members` still lists it.
         let expected = self.rules.expected.iter().filter(|node| !self.membership.is_forgotten(now, node));
         let expected: Vec<Box<str>> = expected.cloned().collect();
-        // What a node sees while it doubts itself may be its own fault.
+        // While the self-check fails, the failures that this node sees may be its own fault.
         if self.rules.self_check.check().is_err() {
             self.rules.voters.reset_stability(now);
         }
@@ -240,7 +235,7 @@ impl Agent {
         self.rules.votes = self.rules.voters.update(now, &view);
     }
 
-    /// One that was reached, or leads to a member, votes under its name.
+    /// An entry votes under a member's name if it was reached or has that member's address.
     pub(super) fn join_entry(&self, entry: &JoinEntry<'_>) -> Target {
         let is_at = |member: &&Member| *entry.target == membership::Target::Addr(member.addr);
         let named =
@@ -251,7 +246,7 @@ impl Agent {
         }
     }
 
-    /// Gates 3 and 4.
+    /// Applies the witness and quorum rules.
     fn check_quorum(&mut self, now: Instant) -> Result<(), Reason> {
         let rules = &mut self.rules;
         let untried = rules.probes.witnesses_untried();
@@ -263,7 +258,7 @@ impl Agent {
                 apps.iter().map(|own| Key::Node { app: own.app.config().name.clone(), node: node.into() });
             let wanted: Vec<Option<LastProbe>> =
                 keys.filter(|key| probes.is_wanted(key)).map(|key| probes.last(&key)).collect();
-            // One that answers is enough, and all must have been tried before none does.
+            // One answering app is enough. The node counts as silent only after all its apps were probed.
             let answers = wanted.iter().flatten().find(|last| last.answered).copied();
             match answers {
                 Some(last) => Some(Some(last)),
@@ -280,7 +275,7 @@ impl Agent {
         found
     }
 
-    /// `quorum` and `no-quorum`, once this node has settled. What is undecided yet is no news.
+    /// Emits `quorum` and `no-quorum` once this node has settled. An undecided quorum is not reported.
     fn report_quorum(&mut self, now: Instant, quorum: &Result<(), Reason>) {
         let has = match quorum {
             Ok(()) => true,
@@ -301,10 +296,9 @@ impl Agent {
         }
     }
 
-    /// Without a majority people hear of that, and the witnesses are part of why.
     fn report_witnesses(&mut self, now: Instant) {
         if !self.rules.votes.has_majority() {
-            // They are only news if they fail while the others are there.
+            // The reason for the missing quorum already mentions the witnesses.
             return self.rules.witnesses.reset_timer(now);
         }
         let Some(fail) = self.rules.witnesses.poll_change(now) else { return };
@@ -318,7 +312,7 @@ impl Agent {
 /// Describes every member for [`Voters`].
 fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
     let is_alive = |member: &'_ Member| *member.name == *me || (member.state.is_running() && member.heard);
-    // This is done at each change, for up to 1,000, of which half may be gone.
+    // Sort for a binary search: this runs on every change, and hundreds of members may have failed.
     let mut by_address: Vec<&Member> = membership.members().filter(|member| is_alive(member)).collect();
     by_address.sort_by_key(|member| member.addr);
     let successor = |old: &Member| {
@@ -327,7 +321,8 @@ fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
         }
         let at = by_address.partition_point(|member| member.addr < old.addr);
         let successor = by_address.get(at).filter(|member| member.addr == old.addr)?;
-        // Since it was suspected last: one that never answers there, and only contradicts, has no claim.
+        // Count from the successor's last suspicion. A node that only refutes, and never answers at that address, must
+        // not inherit the vote.
         Some((&successor.name, old.since.max(successor.since)))
     };
     membership

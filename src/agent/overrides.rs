@@ -1,7 +1,7 @@
-//! What persons said of apps: forced states and maintenance, with their ends (`interfaces`, section 7).
+//! Overrides are the forced states and the maintenance that operators set.
 //!
-//! Each word holds until its time has come or a person takes it back, over restarts, too. Maintenance goes before a
-//! forced state, a forced state before the checks.
+//! An override lasts until it expires or is ended, also across restarts. Maintenance takes precedence over a forced
+//! state, and a forced state over the checks.
 
 use core::time::Duration;
 
@@ -11,25 +11,24 @@ use crate::check::AppState;
 use crate::limits::OVERRIDES_MAX;
 use crate::time::{Date, Instant, earliest};
 
-/// One person's word.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Override {
-    /// Whose apps; `None`: this node's. Of other nodes only maintenance is said.
+    /// `None` means this node. Only maintenance can name another node.
     pub node: Option<Box<str>>,
-    /// `None`: all of the node's; of these only maintenance is said.
+    /// `None` means all apps. Only maintenance can apply to all.
     pub app: Option<Box<str>>,
     /// Up, down or maintenance.
     pub state: AppState,
-    /// Its end, and how long it was to hold altogether.
+    /// The expiry time and the total duration.
     pub until: Option<(Instant, Duration)>,
-    /// When it was said, in seconds since 1970; 0 if the date was not known.
+    /// When it was set, in Unix seconds; 0 if the date was unknown.
     pub at: u64,
     pub by: Box<str>,
     pub reason: Box<str>,
 }
 
 impl Override {
-    /// A later word of this kind about the same replaces it.
+    /// Whether both have the same kind and scope, so that one replaces the other.
     fn is_like(&self, other: &Self) -> bool {
         let maint = |entry: &Self| entry.state == AppState::Maint;
         (&self.node, &self.app, maint(self)) == (&other.node, &other.app, maint(other))
@@ -39,21 +38,21 @@ impl Override {
     }
 }
 
-/// Of which maintenance is the talk: `None` is oneself, or all apps.
+/// What a maintenance applies to. `None` means this node, or all apps.
 #[derive(Clone, Copy, Debug)]
 pub struct Scope<'a> {
     pub node: Option<&'a str>,
     pub app: Option<&'a str>,
 }
 
-/// All that is in force.
+/// The active overrides.
 #[derive(Clone, Debug, Default)]
 pub struct Overrides {
     entries: Vec<Override>,
 }
 
 impl Overrides {
-    /// False: there are too many already.
+    /// Adds or replaces an override. Returns false if the list is full.
     pub fn insert(&mut self, entry: Override) -> bool {
         self.entries.retain(|other| !other.is_like(&entry));
         if self.entries.len() >= OVERRIDES_MAX {
@@ -63,15 +62,15 @@ impl Overrides {
         true
     }
 
-    /// The checks of this node's `app` decide again, unless there is maintenance. False: they did.
+    /// Removes the forced state of `app`, but not its maintenance. Returns false if it was not forced.
     pub fn unforce(&mut self, app: &str) -> bool {
         let before = self.entries.len();
         self.entries.retain(|entry| entry.state == AppState::Maint || entry.app.as_deref() != Some(app));
         self.entries.len() < before
     }
 
-    /// Ends maintenance: of one app, or all that was said of the node (`exact`: of the node as a whole). Gives how many
-    /// words that were.
+    /// Ends maintenance and returns the number of removed overrides. A scope without an app also covers the node's
+    /// single apps, unless `exact` is set.
     pub fn end_maint(&mut self, of: Scope<'_>, exact: bool) -> usize {
         let before = self.entries.len();
         self.entries.retain(|entry| {
@@ -82,7 +81,7 @@ impl Overrides {
         before - self.entries.len()
     }
 
-    /// Takes out what is over.
+    /// Removes and returns the expired overrides.
     pub fn expire(&mut self, now: Instant) -> Vec<Override> {
         let (over, rest) =
             core::mem::take(&mut self.entries).into_iter().partition(|entry| entry.is_over(now));
@@ -94,7 +93,7 @@ impl Overrides {
         earliest(self.entries.iter().map(|entry| entry.until.map(|(at, _)| at)))
     }
 
-    /// What decides about this node's `app`; `None`: its checks.
+    /// Returns the override that decides the state of this node's `app`.
     pub fn of_own(&self, app: &str) -> Option<&Override> {
         let about =
             |entry: &&Override| entry.node.is_none() && entry.app.as_deref().is_none_or(|about| about == app);
@@ -102,7 +101,7 @@ impl Overrides {
         entries().find(|entry| entry.state == AppState::Maint).or_else(|| entries().next())
     }
 
-    /// The tags `m.NODE`: what is said of other nodes.
+    /// Returns the `m.NODE` tags, which announce maintenance of other nodes.
     pub fn tags(&self) -> Vec<(String, String)> {
         let mut tags: Vec<(String, String)> = Vec::new();
         for entry in &self.entries {
@@ -124,7 +123,7 @@ impl Overrides {
         self.entries.iter()
     }
 
-    /// Takes out what was said of an app of this node that it does not have any more.
+    /// Removes and returns the overrides of local apps that no longer exist.
     pub fn drop_orphaned(&mut self, has: impl Fn(&str) -> bool) -> Vec<Override> {
         let stays = |entry: &Override| entry.node.is_some() || entry.app.as_deref().is_none_or(&has);
         let (rest, lost) = core::mem::take(&mut self.entries).into_iter().partition(stays);
@@ -146,7 +145,7 @@ impl Overrides {
         Saved { entries: self.entries.iter().map(saved).collect() }
     }
 
-    /// What makes no sense is dropped. A clock that was set back makes nothing longer than it was to be.
+    /// Skips invalid entries. The remaining time never exceeds the total duration, even if the clock was set back.
     pub fn restore(now: Instant, date: Date, saved: Saved) -> Self {
         let entry = |saved: SavedOverride| {
             let state = AppState::parse(&saved.state).filter(|state| *state != AppState::Unknown)?;
@@ -171,7 +170,7 @@ fn rounded_up(time: Duration) -> u64 {
     time.as_secs() + u64::from(time.subsec_nanos() > 0)
 }
 
-/// As the state file keeps them.
+/// The overrides in the state file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Saved {

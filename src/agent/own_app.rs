@@ -18,14 +18,13 @@ use core::net::IpAddr;
 /// The max_remove history of each of an app's jobs, by handler.
 pub type Histories = Vec<(Box<str>, History)>;
 
-/// One app of the file.
 pub struct OwnApp {
     pub app: App,
-    /// Never another one's, over reloads: by this, attempts find their app.
+    /// Identifies the app in attempts. It is never reused, even after a reload.
     pub number: usize,
     pub policy: safety::AppPolicy,
     pub publish: Vec<IpAddr>,
-    /// At the last look, to see a change.
+    /// The previous state, to detect changes.
     shown: Announced,
     pub removals: Histories,
     /// The decision as the log last reported it.
@@ -57,13 +56,13 @@ impl OwnApp {
         sets.reduce(|all, set| safety::addresses::union(&all, &set).into())
     }
 
-    /// Its own checks have no verdict yet.
+    /// Whether the local instance has no check result yet.
     pub fn awaits_checks(&self) -> bool {
         self.app.has_instance() && self.app.state() == AppState::Unknown
     }
 }
 
-/// What others see of an own app, and whether it is held: then it may be needed all the same.
+/// The parts of an app's state whose change requires a new pass.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Announced {
     state: AppState,
@@ -78,7 +77,7 @@ impl Announced {
 }
 
 impl Agent {
-    /// Hands out what the checks want done, and sees whether an app changed.
+    /// Forwards the checks' actions to the driver, and sets `dirty` if an app changed.
     pub(super) fn drain_checks(&mut self) {
         for own in self.apps.iter_mut().chain(&mut self.retired) {
             let app = own.number;
@@ -91,7 +90,7 @@ impl Agent {
                     }
                     check::Action::Abort { check } => {
                         let aborted = self.attempts.abort(Owner::Check { app, check });
-                        // The driver says no more about a connection, and the check waits for no word of it.
+                        // The driver does not report an aborted connection, and the check does not wait for it.
                         self.actions.extend(aborted.map(|id| Action::AttemptAbort { id }));
                     }
                     check::Action::Kill { check } => {
@@ -107,12 +106,12 @@ impl Agent {
         self.retired.retain(|own| !own.app.is_idle());
     }
 
-    /// An own instance that is well again, and waits for long because it flapped, is needed where no other one is good, or may
-    /// turn out to be, and what the outside shows are others' addresses.
+    /// Shortens the long hold of a recovered local instance that flapped. This applies if it is unpublished and no
+    /// other instance is up or may still turn out to be.
     pub(super) fn shorten_needless_holds(&mut self, now: Instant) {
         let me = &self.identity.node;
         for (own, decision) in self.apps.iter_mut().zip(&self.decisions) {
-            // Who is held back for a private address serves nobody, and will not.
+            // An instance that is held for its private address will never serve clients.
             let is_private = |reason: &Reason| matches!(reason, Reason::PrivateAddress { .. });
             let held = &decision.overall.held;
             let may_return = held.iter().any(|(_, reason)| !is_private(reason));
@@ -132,7 +131,6 @@ impl Agent {
         }
     }
 
-    /// An attempt ended: its owner is told.
     pub(super) fn attempt_ended(&mut self, now: Instant, owner: Owner, outcome: Outcome) {
         match owner {
             Owner::Check { app, check } => {

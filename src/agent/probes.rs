@@ -29,7 +29,7 @@ impl Agent {
         }
     }
 
-    /// Hands out what is to be tried.
+    /// Forwards the probes' steps to the driver.
     pub(super) fn drain_probes(&mut self) {
         while let Some(step) = self.rules.probes.poll_step() {
             match step {
@@ -88,7 +88,7 @@ impl Agent {
             true => WITNESS_EVERY,
             false => WITNESS_EVERY_IDLE,
         };
-        // Tried anew at once when the majority is lost.
+        // Changing `since` probes the witnesses again as soon as the majority is lost.
         let since = self.rules.quorum.lost_since().unwrap_or(self.rules.started);
         let wanted = |(index, target): (usize, &crate::check::attempt::Target)| Wanted {
             key: Key::Witness(index),
@@ -101,7 +101,7 @@ impl Agent {
     }
 }
 
-/// The last try of the failed node's endpoint since it failed.
+/// Returns the last probe that began after the node failed.
 fn last_probe(probes: &EndpointProbes, app: &str, i: &Instance) -> Option<LastProbe> {
     let last = probes.last(&Key::Node { app: app.into(), node: i.node.clone() });
     last.filter(|last| last.began >= i.since)
@@ -115,7 +115,7 @@ pub fn probe_result(probes: &EndpointProbes, own: &OwnApp, instance: &Instance) 
     }
 }
 
-/// Its addresses that no running member publishes: what answers there is that one.
+/// Returns the instance's addresses except those of running members, which would answer in its place.
 fn own_addrs<'a>(decision: &'a AppDecision, i: &'a Instance) -> impl Iterator<Item = IpAddr> {
     let running = |addr| {
         decision.instances.iter().any(|o| o.member.is_running() && o.node != i.node && o.addrs.contains(addr))
@@ -123,7 +123,7 @@ fn own_addrs<'a>(decision: &'a AppDecision, i: &'a Instance) -> impl Iterator<It
     i.addrs.iter().filter(move |addr| !running(addr)).copied()
 }
 
-/// An address of each server that is up, this node's last: asked from here, its own may answer otherwise than to others.
+/// Returns one address of each healthy server. This node comes last, because it may answer local requests differently.
 fn live_addrs(decision: &AppDecision, me: &str) -> impl Iterator<Item = IpAddr> {
     let up = move |is_own: bool| {
         decision.instances.iter().filter(move |i| i.is_good() && (*i.node == *me) == is_own)

@@ -1,4 +1,4 @@
-//! What changes while the agent runs: the configuration, read anew by the driver, and the gossip keys, by queries.
+//! Applies a reloaded configuration and changed handler secrets.
 
 use core::net::IpAddr;
 
@@ -12,7 +12,7 @@ use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 use crate::{check, delivery, safety};
 
-/// A configuration that was read anew: what can be taken over now, and names of what differs.
+/// The settings that can change at run time, and the names of those that differ.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reload {
     pub membership: Changeable,
@@ -23,20 +23,18 @@ pub struct Reload {
     pub apps: Vec<AppConfig>,
     pub handlers: Vec<delivery::Config>,
     pub safety: safety::Config,
-    /// What is logged, whatever a person said meanwhile.
+    /// The configured level. It replaces one set by `log-level`.
     pub log_level: log::LevelFilter,
-    /// Keys of the file that differ and take effect now. The gossip keys and their file are not among them: the agent
-    /// knows those in use.
+    /// Changed settings that take effect now. The agent compares the gossip keys and their file itself.
     pub changed: Vec<String>,
-    /// Keys of the file that differ and take effect at a restart.
+    /// Changed settings that take effect at the next restart.
     pub at_restart: Vec<String>,
-    /// What is allowed in the new file but rarely meant, and was not in the old one.
+    /// Warnings about the new file that did not apply to the old one.
     pub notes: Vec<String>,
 }
 
 impl Agent {
-    /// The configuration was read anew, because a client asked for it or (`None`) by a signal. With an error, complete
-    /// and for a person, nothing is changed.
+    /// Applies a reload, or reports its error and changes nothing. `client` is `None` if a signal caused it.
     pub fn handle_reload(
         &mut self,
         now: Instant,
@@ -91,7 +89,7 @@ impl Agent {
         reloaded
     }
 
-    /// Of a handler: the file of its secrets, and the names of those that were read there.
+    /// Returns the path of a handler's secrets file and the names that were read from it.
     pub fn secrets_of(&self, handler: &str) -> Option<(&str, &[Box<str>])> {
         let config = self.delivery.configs().find(|config| *config.name == *handler)?;
         Some((config.env_file.as_deref()?, &config.secrets))
@@ -103,8 +101,8 @@ impl Agent {
         config.map(Secrets::of).unwrap_or_default()
     }
 
-    /// The file of a handler's secrets as it is now. Where it was changed that is taken over as by a reload, so that a
-    /// handler that had given up, perhaps for a secret that was revoked, tries again.
+    /// Takes the current content of a handler's secrets file. A change acts like a reload, so a handler that gave up
+    /// over a revoked secret tries again.
     pub fn handle_secrets(&mut self, now: Instant, handler: &str, variables: &Variables) {
         self.begin(now);
         let mut configs: Vec<delivery::Config> = self.delivery.configs().cloned().collect();
@@ -119,8 +117,7 @@ impl Agent {
         self.finish(now);
     }
 
-    /// By name: what stays keeps all that it knows; what is gone has no instance any more, and only the programs of its
-    /// checks are waited for.
+    /// Matches apps by name, so that they keep their state. A removed app is retired until its check programs exit.
     fn reload_apps(&mut self, now: Instant, configs: Vec<AppConfig>) {
         let mut old = core::mem::take(&mut self.apps);
         old.append(&mut self.retired);
@@ -128,7 +125,7 @@ impl Agent {
             let own = match old.iter().position(|own| own.app.config().name == config.check.name) {
                 Some(index) => {
                     let mut own = old.remove(index);
-                    // Also `grace` would begin anew.
+                    // Skip unchanged apps, because reconfiguring restarts `grace`.
                     if *own.app.config() != config.check {
                         own.app.reconfigure(config.check, &mut self.rng, now);
                     }
@@ -151,7 +148,7 @@ impl Agent {
     }
 }
 
-/// False: it has them already.
+/// Returns true if the environment changed.
 fn replace_secrets(config: &mut delivery::Config, variables: &Variables) -> bool {
     let before = config.env.clone();
     secrets::replace(&mut config.env, &config.secrets, variables);

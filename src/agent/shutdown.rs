@@ -1,4 +1,4 @@
-//! How the agent ends: by stopping (nobody notices a short absence) or by leaving the cluster.
+//! Stopping, restarting and leaving the cluster. Only leaving is announced to the peers.
 
 use core::net::IpAddr;
 use core::time::Duration;
@@ -10,66 +10,64 @@ use crate::control::{Done, reply_line};
 use crate::delivery::{AppDecision, Mode};
 use crate::time::Instant;
 
-/// For so long own apps are shown withdrawn before the goodbye: a few gossip rounds.
+/// How long this node announces its apps as withdrawn before it leaves. This covers a few gossip rounds.
 const WITHDRAW_TIME: Duration = Duration::from_secs(2);
-/// A run that is under way and whose result others wait for is waited for with the goodbye, for so long at most.
+/// The longest time that leaving is delayed for handler runs.
 const RUN_TIME_MAX: Duration = Duration::from_secs(60);
-/// So long after the goodbye the process ends even if it did not get through.
+/// The longest wait for the leave message to spread.
 const LEAVE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Addresses that a node leaves behind when it leaves.
 #[derive(Default)]
 pub struct LeftBehind {
     addrs: Vec<String>,
-    /// They are; else they may be.
+    /// False if it is uncertain whether they are published.
     is_known: bool,
-    /// What keeps them, and what a person can do.
+    /// Why they stay, and what the operator can do.
     why: String,
 }
 
-/// The last line for those who wait for the end.
+/// The final reply to `leave` if addresses stay behind.
 #[derive(Serialize)]
 struct Left {
     message: String,
-    /// Own addresses that are still published, and that nobody takes away now.
+    /// This node's addresses that are still published and that no node will remove.
     published: Vec<String>,
 }
 
-/// Where the end stands.
+/// The phase of the shutdown.
 pub enum Shutdown {
     Not,
-    /// Only a run that is under way is waited for; its own timeout bounds it.
+    /// Waiting for running handlers, whose timeouts limit the wait.
     Stopping {
-        /// Then the program is replaced by the one on disk.
+        /// Execute the program on disk afterwards.
         restart: bool,
         clients: Vec<ClientId>,
     },
-    /// Own apps are shown in maintenance; the goodbye follows at `until`, which runs, here and elsewhere, move on to
-    /// `latest` at most.
+    /// This node's apps are announced as in maintenance. It leaves at `until`, which runs on any node can postpone up
+    /// to `latest`.
     Withdrawing {
         until: Instant,
         latest: Instant,
         clients: Vec<ClientId>,
     },
-    /// Goodbye was said; until it got round, or `give_up`.
+    /// Waiting for the leave message to spread.
     Leaving {
-        /// Then nothing more is waited for but a run; `None`: that has come.
+        /// After this time only a running handler delays the exit. `None` once it has passed.
         give_up: Option<Instant>,
         done: bool,
-        /// Nobody took them away in time.
         left_behind: LeftBehind,
         clients: Vec<ClientId>,
     },
-    /// [`Action::Exit`] or [`Action::Restart`] was given out.
+    /// [`Action::Exit`] or [`Action::Restart`] was queued.
     Ended,
 }
 
 impl Shutdown {
-    /// The next moment at which something happens by itself.
     pub fn deadline(&self) -> Option<Instant> {
         match self {
             Self::Withdrawing { until, .. } => Some(*until),
-            // Later only the run that is under way is waited for, and that has its own deadlines.
+            // A handler that runs beyond this has its own deadlines.
             Self::Leaving { give_up, .. } => *give_up,
             _ => None,
         }
@@ -99,7 +97,7 @@ impl Shutdown {
             Self::Not | Self::Ended => None,
         }
     }
-    /// `client` is told when it is over.
+    /// Registers `client` for the final reply.
     pub fn wait(&mut self, client: ClientId) {
         if let Some(clients) = self.clients()
             && !clients.contains(&client)
@@ -129,12 +127,12 @@ impl LeftBehind {
 }
 
 impl Agent {
-    /// It stops or leaves, and does not come back as another program.
+    /// Whether the agent is stopping or leaving. A restart does not count.
     pub fn is_ending(&self) -> bool {
         !matches!(self.shutdown, Shutdown::Not | Shutdown::Ended | Shutdown::Stopping { restart: true, .. })
     }
 
-    /// Refuses what a person wants to run while the node ends.
+    /// Refuses commands that would run a handler during the shutdown.
     pub(super) fn can_start_runs(&self) -> Result<(), String> {
         match self.shutdown {
             Shutdown::Not => Ok(()),
@@ -143,9 +141,9 @@ impl Agent {
     }
 
     pub(super) fn begin_stop(&mut self, now: Instant) {
-        // Whoever says stop while it leaves does not want to wait for the goodbye.
+        // `stop` cuts a leave short.
         let clients = match &mut self.shutdown {
-            // It is to be gone, says a person, and not to come back.
+            // `stop` overrides a pending restart.
             Shutdown::Stopping { restart, .. } => return *restart = false,
             Shutdown::Ended => return,
             other => other.clients().map(core::mem::take).unwrap_or_default(),
@@ -156,7 +154,7 @@ impl Agent {
         self.emit(event_text::stopping(now, self.delivery.is_running()));
     }
 
-    /// Who stops or leaves already goes on with that, and the error says so; or why the next life would be cut off.
+    /// Fails if the agent is already stopping or leaving, or if the next process would lack the keys in use.
     pub(super) fn begin_restart(&mut self, now: Instant) -> Result<(), String> {
         match self.shutdown {
             Shutdown::Not => {}
@@ -178,7 +176,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Who stops or restarts already goes on with that, and the error says so.
+    /// Fails if the agent is already stopping or restarting.
     pub(super) fn begin_leave(&mut self, now: Instant) -> Result<(), String> {
         match self.shutdown {
             Shutdown::Not => {}
@@ -202,10 +200,10 @@ impl Agent {
         Ok(())
     }
 
-    /// At the end of every input.
+    /// Runs after every input.
     pub(super) fn advance_shutdown(&mut self, now: Instant) {
-        // Nobody hears the tags of a node that left: until its run is over they would wait for its result. And what it
-        // published is to be gone before it is.
+        // Peers get no tags from a node that has left, so it must announce its run's result first. It also waits until
+        // its addresses are removed.
         let is_awaited =
             self.delivery.is_awaited() || (self.shutdown.is_leaving() && self.is_still_published());
         if let Shutdown::Withdrawing { until, latest, .. } = &mut self.shutdown
@@ -238,7 +236,7 @@ impl Agent {
         }
     }
 
-    /// Whether an own address is still in P though not in G any more, and somebody is there to take it away.
+    /// Whether an own address is published but no longer desired, and a peer exists that can remove it.
     fn is_still_published(&self) -> bool {
         self.membership.knows_somebody()
             && self
@@ -261,13 +259,13 @@ impl Agent {
         found
     }
 
-    /// Whether the gates keep an address of this node published.
+    /// Whether the safety rules keep an address of this node in the desired set.
     fn keeps_own(&self, app: &AppDecision) -> bool {
         let mut publish = app.overall.desired.iter().flat_map(|set| set.iter());
         publish.any(|address| address.node == self.identity.node)
     }
 
-    /// What is published of this node while it says goodbye.
+    /// Collects this node's addresses that are still published as it leaves.
     fn left_behind(&self) -> LeftBehind {
         let is_alone = !self.membership.knows_somebody();
         let mut left = LeftBehind::default();
@@ -282,7 +280,7 @@ impl Agent {
                 left.addrs.push(addr.to_string());
                 left.is_known = true;
             }
-            // Some run told what this node never heard, or failed half-way.
+            // This node missed the result of a run, or a run failed halfway.
             let mut shared = self.delivery.jobs_of(&app.name).filter(|(config, _)| config.place.is_one());
             let is_uncertain =
                 shared.any(|(_, job)| !job.record().certain && job.record().newest_run().is_some());
@@ -313,7 +311,7 @@ impl Agent {
             false => reply_line(&Left { message, published }),
         };
         for client in clients {
-            // Its connection closes when all is over: what is done after the end must find nothing of us.
+            // The connection closes only when the process exits, so the client cannot continue too early.
             self.actions.push_back(Action::Reply { client, line: line.clone(), last: false });
         }
         self.persist_changes(now);

@@ -1,4 +1,4 @@
-//! Two members whose names a person takes for one: `fra1` and `FRA1`, `fra1` and `fra1.example.com`.
+//! Warns about member names that look like one server: `fra1` and `FRA1`, or `fra1` and `fra1.example.com`.
 
 use std::rc::Rc;
 
@@ -8,9 +8,8 @@ use crate::membership::{Member, State, Target};
 use crate::time::Instant;
 
 impl Agent {
-    /// Names count to the letter, as in memberlist. A server that was installed anew under a name that differs a little is
-    /// another one, and the old one is waited for: whoever looks has to hear why. Looked for when there are more members, or
-    /// fewer.
+    /// Names must match exactly, as in memberlist. A server reinstalled under a slightly different name is a new
+    /// member, and the cluster keeps waiting for the old one. Names are compared when the member count changes.
     pub(super) fn warn_of_similar_names(&mut self, now: Instant) {
         let count = self.membership.members().count();
         if core::mem::replace(&mut self.log_throttle.names_compared, count) == count {
@@ -36,7 +35,7 @@ impl Agent {
     }
 }
 
-/// The same for all names that may be alike, and seldom for others: their first part in small letters (FNV-1a).
+/// Hashes the lower-case first label with FNV-1a, so that similar names sort together.
 fn key(name: &str) -> u32 {
     let first = name.bytes().take_while(|byte| *byte != b'.');
     first.fold(0x811C_9DC5, |hash, byte| {

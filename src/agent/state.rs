@@ -1,4 +1,4 @@
-//! The state file: what of all parts survives a restart, as JSON (`interfaces`, section 6), and when it is written.
+//! The content of the state file, and when it is written.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -18,9 +18,9 @@ use crate::{delivery, membership, safety};
 
 /// The format that is written. Every earlier one is still read.
 pub const FORMAT: u32 = 2;
-/// Between two writes, unless something must not wait.
+/// The minimum time between writes that are not urgent.
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
-/// After a write that failed.
+/// The delay after a failed write.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The content of the state file.
@@ -37,12 +37,12 @@ pub struct Saved {
     pub safety: safety::Saved,
     #[serde(default)]
     pub overrides: overrides::Saved,
-    /// What was last known of the own apps, by name: a change while picored did not run is news, too.
+    /// The last state of each local app, so that a change during a restart causes an event.
     #[serde(default, rename = "verdicts")]
     pub check_results: Vec<(Box<str>, Box<str>)>,
 }
 
-/// What becomes a [`Saved`]: the same without a copy of all members.
+/// Serializes like [`Saved`], but borrows the members.
 #[derive(Serialize)]
 struct Saving<'a> {
     v: u32,
@@ -56,7 +56,7 @@ struct Saving<'a> {
 }
 
 impl Saved {
-    /// Reads a state file. The error is for people: what is wrong with the file.
+    /// Parses a state file. The error is a message for the operator.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text.trim_matches(['\0', ' ', '\n']).is_empty() {
             return Err("it is empty".into());
@@ -83,7 +83,7 @@ impl Saved {
         serde_json::to_string(&Self { v: FORMAT, ..self.clone() }).unwrap_or_default()
     }
 
-    /// Of another node's file (copied, or this one was renamed) `node` may not take up what was that node's own.
+    /// Drops the node-specific parts if the file has another node's name, as after a copy or a rename.
     pub(super) fn keep_for(&mut self, node: &str) {
         if *self.node != *node {
             self.membership.incarnation = 0;
@@ -93,21 +93,21 @@ impl Saved {
     }
 }
 
-/// What is known of the state file, and who waits for it.
+/// Tracks the writes of the state file and the clients that wait for them.
 pub(super) struct Store {
-    /// False: there is none, and nothing is written.
+    /// False if the agent runs without a state file.
     exists: bool,
-    /// Something may be other than what was written last.
+    /// The state may have changed since the last write.
     changed: bool,
-    /// Not written before, unless it must not wait.
+    /// The earliest time for a write that is not urgent.
     next: Instant,
-    /// Of the text that was given out last; `None`: none, or it was not stored.
+    /// The hash of the last text sent to the driver. `None` before the first write and after a failure.
     written: Option<u64>,
     /// Why the last write failed.
     problem: Option<String>,
-    /// Why lines of the log are lost.
+    /// Why the log cannot be written.
     log_problem: Option<String>,
-    /// For each write that was given out: who is to be told what when it is done.
+    /// One entry per pending write, with the client and the reply that wait for it.
     waiting: VecDeque<Option<(ClientId, String)>>,
 }
 
@@ -124,7 +124,7 @@ impl Store {
         }
     }
 
-    /// The first write is due at once: whether it works is to be known at the start.
+    /// The first write is due at once, so that a problem shows at the start.
     pub fn new(now: Instant) -> Self {
         Self { exists: true, changed: true, next: now, ..Self::none() }
     }
@@ -140,7 +140,7 @@ impl Store {
 }
 
 impl Agent {
-    /// Takes up what the state file held, less what delivery did already; before anything else happens.
+    /// Restores the members and the check results. Must run before the first input.
     pub(super) fn restore(&mut self, now: Instant, saved: Saved) {
         self.membership.restore(now, self.wall.date(now), saved.membership);
         for (app, state) in saved.check_results.iter().take(APPS_MAX) {
@@ -154,7 +154,6 @@ impl Agent {
         self.emit(event_text::restored(now, &saved.node, names.len()));
     }
 
-    /// [`Saved`] as the file holds it.
     fn state_text(&self, now: Instant) -> String {
         let date = self.wall.date(now);
         let saving = Saving {
@@ -169,14 +168,14 @@ impl Agent {
         serde_json::to_string(&saving).unwrap_or_default()
     }
 
-    /// At the end of every input.
+    /// Runs after every input.
     pub(super) fn persist_when_due(&mut self, now: Instant) {
         if self.store.deadline().is_some_and(|at| at <= now) {
             self.persist_changes(now);
         }
     }
 
-    /// What must not wait: before a run, and at the end.
+    /// Writes any change at once, as is needed before a run and before the exit.
     pub(super) fn persist_changes(&mut self, now: Instant) {
         if !self.store.exists {
             return;
@@ -188,7 +187,7 @@ impl Agent {
         }
     }
 
-    /// A person is told when it is stored; if it cannot be, that too.
+    /// Writes the state and replies afterwards. The reply mentions a failed write.
     pub(super) fn reply_when_stored(&mut self, now: Instant, client: ClientId, message: String) {
         if !self.store.exists {
             return self.reply(client, reply_line(&Done { message }));
@@ -232,13 +231,12 @@ impl Agent {
         }
     }
 
-    /// Why the state on disk is not what it should be, for people.
     pub(super) fn state_problem(&self) -> Option<String> {
         let why = self.store.problem.as_ref()?;
         Some(format!("cannot save the state, so a restart would lose recent changes: {why}"))
     }
 
-    /// What the disk with the log does.
+    /// Takes the current error of writing the log, if any.
     pub fn handle_log(&mut self, now: Instant, problem: Option<String>) {
         if let Some(why) = problem.as_ref().filter(|_| problem != self.store.log_problem) {
             self.emit(event_text::log_not_written(now, why));
@@ -246,7 +244,6 @@ impl Agent {
         self.store.log_problem = problem;
     }
 
-    /// Why a person finds nothing in the log.
     pub fn log_problem(&self) -> Option<String> {
         self.store.log_problem.as_ref().map(|why| format!("cannot write the log: {why}"))
     }

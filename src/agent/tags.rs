@@ -1,4 +1,4 @@
-//! The own tags, written in one place from own state.
+//! Builds the tags that this node announces.
 
 use core::net::IpAddr;
 
@@ -14,16 +14,17 @@ use crate::wire::serf;
 /// This version, as the tag `v` and `--version` show it.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Own metadata, and the names of the tags for which it has no room.
+/// The encoded tags, and the names of those that did not fit.
 pub struct OwnMeta {
     pub bytes: Vec<u8>,
     pub left_out: Vec<String>,
 }
 
-/// `withdrawn`: all own apps are shown in maintenance. What does not fit into [`META_MAX`] bytes is left out from the
-/// end: first the operator's tags, then what persons said of other nodes, the latest first. The rest fits: the
-/// configuration was checked for that, but not for words that came back with the state. Never nothing at all: the
-/// others would take that for a node without apps.
+/// Encodes this node's tags. If `withdrawn` is set, all its apps appear in maintenance.
+///
+/// Tags beyond [`META_MAX`] bytes are dropped: first the operator's, then the maintenance of other nodes, newest first.
+/// The configuration check ensures that the rest fits, but it cannot know the restored overrides. Dropping all tags
+/// instead would make this node appear to have no apps.
 pub fn own_meta(
     identity: &Identity,
     apps: &[OwnApp],
@@ -35,8 +36,8 @@ pub fn own_meta(
     tags.extend(delivery.tags());
     tags.extend(overrides.tags());
     tags.extend(identity.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())));
-    // The others hold back what is not published yet (`view::unset`), and by this they take out what is. Where there is no room
-    // for it, it stays.
+    // Peers never add an unintended private address (`view::unset`). This tag also lets them remove one that is already
+    // published. If the tag does not fit, the address stays.
     let sees_public = |own: &OwnApp| {
         own.published(delivery)
             .iter()
@@ -62,7 +63,7 @@ pub fn own_meta(
     }
 }
 
-/// What the others are not told, and what a person can do about it; `None`: they are told all.
+/// Explains to the operator which tags were left out, if any.
 pub fn tags_problem(left_out: &[String]) -> Option<String> {
     if left_out.is_empty() {
         return None;
@@ -85,7 +86,7 @@ pub fn tags_problem(left_out: &[String]) -> Option<String> {
     ))
 }
 
-/// The same in the longest states of apps and handlers, and with the operator's tags.
+/// Returns all tags with the longest values that apps and handlers can produce.
 pub fn longest(
     identity: &Identity,
     apps: &[OwnApp],
@@ -105,7 +106,7 @@ pub fn longest(
 
 fn encode(tags: &[(String, String)]) -> Option<Vec<u8>> {
     let mut sorted: Vec<(&str, &str)> = tags.iter().map(|(name, value)| (&**name, &**value)).collect();
-    // Stable: of two tags with one name, ours comes before the operator's, and wins.
+    // The sort is stable, so picored's tag wins over an operator's tag with the same name.
     sorted.sort_by_key(|&(name, _)| name);
     sorted.dedup_by_key(|&mut (name, _)| name);
     let meta = serf::encode_tags(sorted.into_iter());

@@ -1,4 +1,4 @@
-//! The parts joined, by way of the public methods only.
+//! Tests of the whole agent, driven through its public methods.
 
 mod cluster;
 mod first_run;
@@ -93,7 +93,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
     }
 }
 
-/// An agent alone, its clock, and what it did. Every attempt passes at once, and so does every run, unless runs hang.
+/// A single agent, its clock and its past actions. By default, attempts and runs succeed at once.
 struct World {
     agent: Agent,
     now: Instant,
@@ -101,7 +101,7 @@ struct World {
     runs_hang: bool,
     /// Checks are not answered.
     attempts_hang: bool,
-    /// How writing the state ends; `None`: not at all.
+    /// The result of writing the state. With `None` the write never finishes.
     persists: Option<Result<(), String>>,
 }
 
@@ -212,7 +212,7 @@ fn bad_packets_are_counted_and_logged_once_a_minute() {
 }
 
 #[test]
-fn the_first_verdict_after_a_start_is_no_event_and_a_forced_one_is() {
+fn the_first_check_result_is_no_event_but_a_forced_state_is() {
     let mut world = World::new(vec![mail()]);
     world.run_for(secs(60));
     assert_eq!(world.runs(), 0);
@@ -243,7 +243,7 @@ fn leave_withdraws_first_and_ends_within_its_time() {
 }
 
 #[test]
-fn leave_does_not_wait_for_a_set_that_others_tell_themselves() {
+fn leave_does_not_wait_for_handlers_that_run_on_every_node() {
     let all = delivery::Config { place: delivery::Place::All, ..cluster::dns() };
     let mut config = config(vec![all]);
     config.apps[0].policy.min_up = MinUp::Count(0);
@@ -260,7 +260,7 @@ fn leave_does_not_wait_for_a_set_that_others_tell_themselves() {
 }
 
 #[test]
-fn leave_says_goodbye_after_the_run_that_is_under_way_or_after_a_minute() {
+fn leave_waits_up_to_a_minute_for_a_running_handler() {
     for run_takes in [secs(10), secs(90)] {
         let mut world = World::new(vec![delivery::Config { timeout: secs(300), ..mail() }]);
         world.runs_hang = true;
@@ -276,7 +276,7 @@ fn leave_says_goodbye_after_the_run_that_is_under_way_or_after_a_minute() {
         let has_left =
             |world: &World| matches!(world.agent.shutdown, Shutdown::Leaving { .. } | Shutdown::Ended);
         world.run_for(run_takes.min(secs(59)));
-        assert!(!has_left(&world), "the others wait for what it tells");
+        assert!(!has_left(&world), "the others wait for its result");
         world.run_for((start + run_takes).since(world.now));
         assert_eq!(has_left(&world), run_takes > secs(60));
         world.agent.handle_exit(world.now, id.expect("it runs"), Exit::Code(0), b"");
@@ -286,7 +286,7 @@ fn leave_says_goodbye_after_the_run_that_is_under_way_or_after_a_minute() {
 }
 
 #[test]
-fn leave_does_not_wait_for_a_serf_handler_before_the_goodbye() {
+fn a_serf_handler_does_not_delay_the_leave_message() {
     let mut world = World::new(vec![delivery::Config { timeout: secs(300), ..script() }]);
     world.runs_hang = true;
     world.run_for(secs(30));
@@ -299,7 +299,7 @@ fn leave_does_not_wait_for_a_serf_handler_before_the_goodbye() {
 }
 
 #[test]
-fn followers_are_told_and_those_gone_are_not() {
+fn followers_receive_events_until_they_disconnect() {
     let mut world = World::new(Vec::new());
     let lines = world.ask(r#"{"cmd":"events","n":1,"follow":true}"#);
     assert_eq!(lines.len(), 2, "{lines:?}");
@@ -310,7 +310,7 @@ fn followers_are_told_and_those_gone_are_not() {
 }
 
 #[test]
-fn a_late_loop_is_gauged_and_told_once() {
+fn a_stall_is_measured_and_logged_once() {
     let mut world = World::new(Vec::new());
     world.run_for(secs(30));
     world.done.clear();
@@ -340,12 +340,12 @@ fn script() -> delivery::Config {
 }
 
 #[test]
-fn serf_handlers_are_told_of_the_own_start_and_of_changes_of_the_own_tags() {
+fn serf_handlers_see_the_local_start_and_tag_changes() {
     let mut world = World::new(vec![script()]);
     world.run_for(secs(30));
     let version = tags::VERSION;
     let line = |app| format!("fra1\t192.0.2.1\t\ta.web={app},cluster=tny,dc=fra,v={version}\n");
-    // The verdict came in the same window.
+    // The check result arrived in the same batch.
     assert_eq!(serf_runs(&world), [format!("member-join {}", line("up"))]);
     world.ask(r#"{"cmd":"app","app":"web","to":"down"}"#);
     world.run_for(secs(30));
@@ -353,7 +353,7 @@ fn serf_handlers_are_told_of_the_own_start_and_of_changes_of_the_own_tags() {
 }
 
 #[test]
-fn serf_handlers_are_told_of_the_own_leave_before_the_end_and_of_nothing_after_a_stop() {
+fn serf_handlers_see_the_local_leave_but_not_a_stop() {
     for (command, last) in [("leave", Some("member-leave")), ("stop", None)] {
         let mut world = World::new(vec![script()]);
         world.run_for(secs(30));

@@ -1,26 +1,24 @@
-//! Which changes of the tags `a.APP` are news: transitions of one app on one node.
+//! Decides which changes of the `a.APP` tags are events for handlers.
 //!
-//! The rule. A node restarts with `unknown`, which is no verdict and never replaces one: `up`, `unknown`, `up` is no
-//! transition. A verdict (`up`, `down`, `maint`) is told to event handlers when it differs from the last verdict known
-//! here for that instance; or when the instance was known as `unknown` and this node had already settled (gate 1:
-//! peers reached, own checks with verdicts), so that it saw the change itself. The first verdict known of an
-//! instance that was never seen before, and all that is learned before this node settled, is noted and told to
-//! nobody: a restart of this node is no news about apps. So own first verdicts are told only if the state file has
-//! another one, for they are what settling waits for.
+//! - A change between `up`, `down` and `maint` is an event.
+//! - `unknown` never replaces a result, so a restart (`up`, `unknown`, `up`) is no event.
+//! - An instance's first result is an event only if this node saw it as `unknown` and has settled.
+//!
+//! Settling waits for the local results. They are therefore events only if they differ from the state file.
 
 use std::rc::Rc;
 
 use crate::check::AppState;
 
-/// What a tag says, compared with what was known.
+/// How a tag compares with the last known state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     Nothing,
-    /// For the log only.
+    /// A first result that is only logged.
     Learned,
-    /// For handlers, too.
+    /// An event for handlers.
     Transition,
-    /// The same; nobody was told that it was not up.
+    /// An event too, but handlers never saw this instance as down.
     FirstUp,
 }
 
@@ -30,22 +28,21 @@ struct Known {
     state: AppState,
 }
 
-/// The last verdict known of every instance, sorted by node and app.
+/// The last known state of every instance, sorted by node and app.
 #[derive(Default)]
 pub struct Transitions(Vec<Known>);
 
 impl Transitions {
-    /// The tag of `app` on `node` says `state`. `settled`: this node is past gate 1.
+    /// Records the state of `app` on `node`. `settled` is true once this node has passed the settle rule.
     pub fn learn(&mut self, node: &Rc<str>, app: &str, state: AppState, settled: bool) -> Change {
         let place = self.0.binary_search_by(|known| (&*known.node, &*known.app).cmp(&(&**node, app)));
         let previous = match place {
             Ok(index) => match self.0.get_mut(index) {
-                // Unknown is no verdict, and replaces none.
                 Some(known) if state != AppState::Unknown => core::mem::replace(&mut known.state, state),
                 _ => return Change::Nothing,
             },
             Err(index) => {
-                // Most nodes have the same few apps.
+                // Share the name, because most nodes have the same few apps.
                 let same = self.0.iter().find(|known| *known.app == *app).map(|known| known.app.clone());
                 let app = same.unwrap_or_else(|| app.into());
                 self.0.insert(index, Known { node: node.clone(), app, state });
@@ -60,13 +57,13 @@ impl Transitions {
         }
     }
 
-    /// The last verdicts known of `node`'s apps.
+    /// Returns the last known results of `node`'s apps.
     pub fn check_results(&self, node: &str) -> impl Iterator<Item = (&str, &'static str)> {
         let its = self.0.iter().filter(move |known| *known.node == *node && known.state != AppState::Unknown);
         its.map(|known| (&*known.app, known.state.as_str()))
     }
 
-    /// Of `node` only the apps that it still `has`: it may show ever new ones.
+    /// Forgets the apps that `node` no longer has, so that changing names cannot fill the memory.
     pub fn keep(&mut self, node: &str, has: impl Fn(&str) -> bool) {
         let from = self.0.partition_point(|known| *known.node < *node);
         let count = self.0.iter().skip(from).take_while(|known| *known.node == *node).count();
@@ -77,7 +74,6 @@ impl Transitions {
         }
     }
 
-    /// The node is no longer a member.
     pub fn forget(&mut self, node: &str) {
         self.0.retain(|known| *known.node != *node);
     }
@@ -94,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_verdict_ever_seen_is_learned_not_news() {
+    fn the_first_result_of_a_new_instance_is_only_logged() {
         assert_eq!(changes(true, &[Up, Up, Down]), [Change::Learned, Change::Nothing, Change::Transition]);
         assert_eq!(changes(false, &[Down]), [Change::Learned]);
     }
@@ -106,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_unknown_is_news_to_those_who_had_settled() {
+    fn a_result_after_unknown_is_an_event_once_settled() {
         assert_eq!(changes(true, &[Unknown, Up]), [Change::Nothing, Change::FirstUp]);
         assert_eq!(changes(true, &[Unknown, Down]), [Change::Nothing, Change::Transition]);
         assert_eq!(

@@ -1,4 +1,4 @@
-//! One turn: what an input changed is taken up, and where it matters the apps and handlers are looked at again.
+//! The work around every input, and the pass that decides the sets and starts handlers.
 
 use crate::agent::log_throttle::Kind;
 use crate::agent::{Action, Agent, event_text, tags};
@@ -10,7 +10,7 @@ use crate::time::Instant;
 use crate::view;
 
 impl Agent {
-    /// Before anything is changed: how late is it?
+    /// Runs before each input, and detects a stalled event loop.
     pub(super) fn begin(&mut self, now: Instant) {
         if let Some(late) = self.lateness.note(now, self.lateness.asked.get()) {
             self.rules.was_late(now);
@@ -26,7 +26,7 @@ impl Agent {
         }
     }
 
-    /// After the input was applied.
+    /// Runs after each input.
     pub(super) fn finish(&mut self, now: Instant) {
         self.drain_membership(now);
         self.advance_pings(now);
@@ -114,7 +114,7 @@ impl Agent {
         }
     }
 
-    /// Tells event handlers something about this node itself. It is no app's matter, so none is named.
+    /// Passes an event about this node itself to the event handlers.
     pub(super) fn own_occurrence(&mut self, now: Instant, kind: EventKind, state: AppState) {
         let Some(member) = self.membership.member(&self.identity.node) else { return };
         let (node, addrs) = (member.name.clone(), view::published_by(member));

@@ -1,21 +1,21 @@
-//! Whether the witnesses would answer on the day on which they are needed. Until then nothing else tells that they do not.
+//! Warns about failing witnesses before the node depends on them.
 
 use core::time::Duration;
 
 use crate::safety;
 use crate::time::Instant;
 
-/// People are told of it after so long, and again only if it was well for as long.
+/// A failure or a recovery is reported after it has lasted this long.
 const REPORT_AFTER: Duration = Duration::from_secs(600);
 
-/// Gate 3 as people see it.
+/// The witnesses' health, for `status` and the log.
 pub struct Witnesses {
     /// `2/3`; empty without witnesses.
     counted: String,
     needed: usize,
-    /// Too few answer.
+    /// Fewer than `needed` answer.
     too_few: bool,
-    /// Since when that is so, or not.
+    /// When `too_few` last changed.
     since: Instant,
     was_reported: bool,
 }
@@ -25,7 +25,7 @@ impl Witnesses {
         Self { counted: String::new(), needed: 0, too_few: false, since: now, was_reported: false }
     }
 
-    /// So many answered lately, and so many were not asked yet.
+    /// Records how many witnesses answered recently and how many have not been probed.
     pub fn count(&mut self, now: Instant, config: &safety::Config, answered: usize, untried: usize) {
         let all = config.witness.len();
         self.needed = config.witness_min;
@@ -36,7 +36,6 @@ impl Witnesses {
         self.counted = if all == 0 { String::new() } else { format!("{answered}/{all}") };
     }
 
-    /// What they did until now does not count.
     pub fn reset_timer(&mut self, now: Instant) {
         self.since = now;
     }
@@ -46,7 +45,6 @@ impl Witnesses {
         Some(&*self.counted).filter(|counted| !counted.is_empty())
     }
 
-    /// What is not well with them.
     pub fn problem(&self) -> Option<String> {
         let text = || {
             let (answered, needed) = (&self.counted, self.needed);
@@ -58,7 +56,7 @@ impl Witnesses {
         self.too_few.then(text)
     }
 
-    /// Whether people are to hear now that they fail (true), or answer again.
+    /// Returns a change that is due to be reported: true for a failure, false for a recovery.
     pub fn poll_change(&mut self, now: Instant) -> Option<bool> {
         let should_report = self.too_few != self.was_reported && now.since(self.since) >= REPORT_AFTER;
         self.was_reported ^= should_report;

@@ -1,8 +1,8 @@
-//! The gates between "the desired set differs from what is published" and "act" (`interfaces`, section 5).
+//! The safety rules. A rule that prevents a change returns a [`Reason`]. `src/README.md` explains each rule.
 //!
-//! Gates 1 to 4 stop the node: [`settle`], [`doubt`], the witness and [`quorum`] over the [`electorate`]. 5, 6 and the
-//! table hold single addresses, 7 looks at the set that results: [`table`]. 8 limits what may go at once:
-//! [`max_remove`]. What others answer, for 3 and 5, is asked by [`verify`]. Each gives its [`Reason`] as a value.
+//! - Whether this node may act: [`settle`], [`self_check`], and [`quorum`] with the witness rule.
+//! - Which addresses are desired: [`decide`] (verify, hold and min_up), then [`stranger`] and [`max_remove`].
+//! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
 
 pub mod addresses;
 pub mod decide;
@@ -29,17 +29,17 @@ pub use voters::Saved;
 pub struct Config {
     /// `quorum: auto`; false is `off`.
     pub quorum: bool,
-    /// What a node asks to see whether it is itself cut off: tcp or http, literal addresses.
+    /// TCP or HTTP endpoints at literal addresses. A node probes them to learn whether it is cut off.
     pub witness: Vec<Target>,
-    /// So many of them must answer.
+    /// How many witnesses must answer.
     pub witness_min: usize,
     pub half_delay: Duration,
-    /// `None`: never.
+    /// `None` if a minority never acts.
     pub minority_delay: Option<Duration>,
     pub on_no_quorum: OnNoQuorum,
     pub node_down_after: Duration,
     pub settle: Duration,
-    /// Share in percent that may leave G within 5 min; `None`: off.
+    /// The percentage of addresses that may be removed within 5 min. `None` turns the rule off.
     pub max_remove: Option<u8>,
 }
 
@@ -64,29 +64,29 @@ impl Default for Config {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnNoQuorum {
     Freeze,
-    /// Takes its own addresses away, and nothing else.
+    /// Removes only its own addresses.
     WithdrawSelf,
 }
 
-/// What the gates need to know of one app's settings.
+/// An app's settings for the safety rules.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AppPolicy {
     pub min_up: MinUp,
     pub all_down: AllDown,
-    /// How another node sees whether a failed node still serves the app; `None`: it cannot.
+    /// How to probe whether a failed node still serves the app, if that is possible.
     pub verify: Option<Verify>,
-    /// How long a member that was failed must be back before its address is.
+    /// How long a member must be back after a failure before its address is published again.
     pub hold_up: Duration,
 }
 
-/// Where an app answers the public: a target without its address.
+/// An app's public endpoint, without the address.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verify {
     Tcp {
         port: u16,
     },
-    /// The request of a check: what a server of the application answers as the check wants it, and a stranger who was given
-    /// the address of a dead one does not. `host`: the Host header; `None`: the address.
+    /// Repeats a check's request, which tells the app from an unrelated server that took over the address. `host` is
+    /// the Host header and defaults to the address.
     Http {
         port: u16,
         host: Option<Box<str>>,
@@ -100,11 +100,11 @@ pub enum Verify {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MinUp {
     Count(u32),
-    /// Of the app's known nodes not in maintenance, rounded up.
+    /// A share of the app's known nodes that are not in maintenance, rounded up.
     Percent(u8),
 }
 
-/// What is published when there are fewer.
+/// What to publish when fewer than `min_up` instances are up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AllDown {
     Keep,

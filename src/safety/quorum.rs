@@ -1,25 +1,25 @@
-//! Gates 3 and 4: whether this node's side of the cluster may act.
+//! The witness and quorum rules: they decide whether this node's side of the cluster may act.
 
 use super::verify::LastProbe;
 use super::voters::Votes;
 use super::{Config, Reason};
 use crate::time::Instant;
 
-/// What decides besides the votes.
+/// The evidence that a node needs to act without a majority.
 #[derive(Clone, Copy)]
 pub struct ProbeResults<'a> {
-    /// How many witnesses answered since then.
+    /// Returns how many witnesses have answered since the given time.
     pub witnesses: &'a dyn Fn(Instant) -> usize,
-    /// Witnesses that could not be asked, or are asked for the first time.
+    /// The number of witnesses that could not be probed or have no result yet.
     pub untried: usize,
-    /// How one that is missing answered; outer `None`: there is nothing to try there.
+    /// Returns the last probe of a missing node: `None` if it has no endpoint, `Some(None)` if the probe is pending.
     pub tried: &'a dyn Fn(&str) -> Option<Option<LastProbe>>,
 }
 
-/// Since when there is no majority.
+/// Tracks how long the majority has been missing.
 #[derive(Debug, Default)]
 pub struct Quorum {
-    /// With the case: exactly half, or less.
+    /// The current case and when it began.
     lost: Option<(Case, Instant)>,
     /// When the delay is over.
     due: Option<Instant>,
@@ -32,7 +32,7 @@ enum Case {
 }
 
 impl Quorum {
-    /// The gate. Looks at the votes first, for its delays.
+    /// Applies both rules. Also starts or resets the delay.
     pub fn check(
         &mut self,
         now: Instant,
@@ -41,14 +41,7 @@ impl Quorum {
         results: &ProbeResults<'_>,
     ) -> Result<(), Reason> {
         self.due = None;
-        // Nor may those who are suspected make a half: where one server counts twice, under a name and an address that
-        // never answered, that is less than half.
-        let is_unsure = if votes.is_half() {
-            votes.suspects > 0
-        } else {
-            votes.has_majority() && !votes.has_unsuspected_majority()
-        };
-        if config.quorum && is_unsure {
+        if config.quorum && depends_on_suspects(votes) {
             let (alive, suspects, voters) = (votes.alive, votes.suspects, votes.voters);
             return Err(Reason::Suspecting { alive, suspects, voters });
         }
@@ -81,7 +74,7 @@ impl Quorum {
         self.due
     }
 
-    /// Since when there is no majority; `None`: there is one, or none is needed.
+    /// Returns when the majority was lost, or `None` if there is one or the rule is off.
     pub fn lost_since(&self) -> Option<Instant> {
         self.lost.map(|(_, since)| since)
     }
@@ -96,11 +89,20 @@ impl Case {
     }
 }
 
-/// `withdraw_self`: whether own addresses may be taken away. Not while the delay runs, or while it is not decided for
-/// another cause, and of two halves not in the one with the smallest name, whether the other one answers or not: as
-/// long as it is without quorum it stays as it is.
+/// Whether `withdraw_self` may remove this node's addresses. The loss of quorum must be definite. The half with the
+/// lowest name never withdraws, whether or not the other half answers.
 pub fn may_withdraw(found: &Result<(), Reason>, votes: &Votes) -> bool {
     found.as_ref().is_err_and(Reason::is_no_quorum) && votes.may_withdraw()
+}
+
+fn depends_on_suspects(votes: &Votes) -> bool {
+    // Suspects must not complete a half either. A server can count twice, by name and by an address that never
+    // answered, and then an apparent half is a minority.
+    if votes.is_half() {
+        votes.suspects > 0
+    } else {
+        votes.has_majority() && !votes.has_unsuspected_majority()
+    }
 }
 
 /// The witness rule. Answers from before `since` do not count, because this node may have lost its own uplink then.
@@ -120,7 +122,7 @@ fn check_witnesses(
     Ok(())
 }
 
-/// Of those that are missing none may serve on: it would be the other half.
+/// Requires that no missing node still serves, because the other half might then be acting too.
 fn check_other_half(votes: &Votes, results: &ProbeResults<'_>) -> Result<(), Reason> {
     let mut waiting = Ok(());
     for node in &votes.missing {

@@ -1,73 +1,72 @@
-//! Why something is kept as it is, as a value.
+//! The reasons that the safety rules return, and their messages.
 
 use core::fmt;
 use core::net::SocketAddr;
 use std::rc::Rc;
 
-/// Why something is kept as it is, or told otherwise: which gate, what is missing, what a person can do. Printed by
-/// `status`, `why`, the log and PICORED_GUARD.
+/// Why a rule prevents or alters a change. It appears in `status`, `why`, the log and `PICORED_GUARD`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// Gate 1: not all configured peers were reached, and `settle` is not over.
+    /// Settle: some configured peers were not reached, and `settle` has not passed.
     Settling,
-    /// Gate 1: the majority is back, and no peer told yet what it knows.
+    /// Settle: the majority is back, but no push/pull has completed since.
     SettlingAgain,
-    /// Gate 1: an own check has no verdict yet.
+    /// Settle: a local app has no check result yet.
     NoLocalResult { app: Box<str> },
-    /// Gate 2: the others know another server by this node's name.
+    /// Self-check: peers know another server by this node's name.
     NameConflict { addr: SocketAddr },
-    /// Gate 2: the loop came round too late.
+    /// Self-check: the event loop stalled.
     Stalled,
-    /// Gate 2: the system refuses to send to so many of the other members.
+    /// Self-check: the system refuses to send to at least half of the other members.
     CannotSend { unsendable: usize, others: usize },
-    /// Gate 2: Lifeguard's health score.
+    /// Self-check: Lifeguard's health score is too high.
     Unhealthy { score: u32 },
-    /// Gate 3 in the cases of gate 4: there is no witness that could be asked.
+    /// Witness: there is no majority, and no witness is configured.
     NoWitness { alive: usize, voters: usize, missing: Box<str> },
-    /// Gate 3 in the cases of gate 4: too few answer.
+    /// Witness: too few answer.
     WitnessSilent { answered: usize, needed: usize, missing: Box<str> },
-    /// Gate 3 in the cases of gate 4: too few answer, and some could not be asked yet.
+    /// Witness: too few answer, but some have not been probed yet.
     WitnessNotTried { answered: usize, needed: usize, missing: Box<str> },
-    /// Gate 4: exactly half is alive, or less with a `minority_delay`, and the delay is not over.
+    /// Quorum: `half_delay` or `minority_delay` has not passed.
     Waiting { alive: usize, voters: usize, missing: Box<str> },
-    /// Gate 4: a majority, or half, is alive, but only with members that are suspected.
+    /// Quorum: the majority or the half depends on suspected members.
     Suspecting { alive: usize, suspects: usize, voters: usize },
-    /// Gate 4: exactly half is alive, and this one was not tried to the end yet.
+    /// Quorum: exactly half is alive, and the probe of this missing node is pending.
     MissingNotTried { node: Rc<str> },
-    /// Gate 4: exactly half is alive, but this one still serves: it is cut off rather than dead.
+    /// Quorum: exactly half is alive, and this missing node still serves.
     MissingServes { node: Rc<str> },
-    /// Gate 4: less than half is alive.
+    /// Quorum: less than half is alive.
     Minority { alive: usize, voters: usize, missing: Box<str> },
-    /// Nothing was ever published by this node and some running instance has no verdict yet.
+    /// No published set is known, and a running instance has no check result yet.
     NoFirstResult { node: Rc<str> },
-    /// Table: the instance has no verdict yet.
+    /// The instance has no check result yet.
     NoResultYet { node: Rc<str> },
-    /// Gate 5: its public endpoint was not tried to the end yet.
+    /// Verify: the probe of the failed node is pending.
     NotTried { node: Rc<str> },
-    /// Gate 5: its public endpoint answers (PICORED_GUARD `verify`).
+    /// Verify: the failed node's public endpoint answers.
     StillServes { node: Rc<str> },
-    /// Gate 6: not failed for `node_down_after` yet.
+    /// Hold: the node failed less than `node_down_after` ago.
     JustFailed { node: Rc<str> },
-    /// Gate 6: back from failed, and not yet for `hold_up`.
+    /// Hold: the node returned less than `hold_up` ago.
     JustBack { node: Rc<str> },
-    /// Table: its address is a private one that nobody said to publish, and others publish public ones.
+    /// The node has a private address and no `publish` setting, while others have public addresses.
     PrivateAddress { node: Rc<str> },
     /// Stranger: the server is published, but this node never saw it alive.
     Stranger { node: Rc<str> },
-    /// Gate 7, `keep`: what was published stays (PICORED_GUARD `keep-last`).
+    /// min_up with `keep`: the published addresses stay.
     KeepLast { good: usize, needed: usize },
-    /// Gate 7, `keep`, and nothing was published yet: no run.
+    /// min_up with `keep`: no published addresses are known, so nothing runs.
     NothingToKeep { good: usize, needed: usize },
-    /// Gate 7, `all` or `empty` (PICORED_GUARD `min-up`).
+    /// min_up with `all` or `empty`.
     MinUp { good: usize, needed: usize },
-    /// Gate 7, a list (PICORED_GUARD `fallback`).
+    /// min_up with fallback addresses.
     Fallback { good: usize, needed: usize },
-    /// Gate 8: so many would be gone within 5 min, of so many (PICORED_GUARD `keep-last`).
+    /// max_remove: too many addresses would be removed within 5 min.
     TooMany { leaving: usize, of: usize, percent: u8 },
 }
 
 impl Reason {
-    /// What PICORED_GUARD says, empty where the reason does not reach a handler.
+    /// Returns the value of `PICORED_GUARD`. It is empty for reasons that handlers do not see.
     pub fn guard(&self) -> &'static str {
         match self {
             Self::KeepLast { .. } | Self::TooMany { .. } => "keep-last",
@@ -78,17 +77,17 @@ impl Reason {
         }
     }
 
-    /// Whether it is the same gate for the same cause, whatever the numbers.
+    /// Whether both are the same variant, ignoring the fields.
     pub fn is_like(&self, other: &Self) -> bool {
         core::mem::discriminant(self) == core::mem::discriminant(other)
     }
 
-    /// Gates 3 and 4: there is no quorum, so far as this node can tell.
+    /// Whether the quorum is definitely lost.
     pub fn is_no_quorum(&self) -> bool {
         self.is_quorum() && !self.is_undecided()
     }
 
-    /// Time, or a try, will tell.
+    /// Whether a delay, a suspicion or a probe is still pending.
     fn is_undecided(&self) -> bool {
         matches!(
             self,
@@ -99,7 +98,7 @@ impl Reason {
         )
     }
 
-    /// Gates 3 and 4, undecided as they may be.
+    /// Whether the reason comes from the witness or quorum rule.
     pub fn is_quorum(&self) -> bool {
         matches!(
             self,
@@ -115,7 +114,7 @@ impl Reason {
     }
 }
 
-/// Who is cut off misses healthy servers, and must not drop them. A name is forgotten, an address stands in the file.
+/// The advice is cautious because a node that is cut off also misses healthy servers, which must not be forgotten.
 const GONE: &str = "check the missing servers (`picored ping NAME`, `picored join ADDR`). Only if one is gone for good, \
      run `picored forget NAME`, or remove its address from \"join\"";
 

@@ -1,4 +1,4 @@
-//! Gate 2: evidence against this node itself, until a clean probe round.
+//! The self-check rule: a node that shows signs of being faulty makes no changes until it has a clean probe round.
 
 use core::time::Duration;
 
@@ -8,10 +8,9 @@ use crate::time::Instant;
 
 /// The health score up to which a node may act (Lifeguard's goes to 7).
 pub const SCORE_MAX: u32 = 4;
-/// So many probe rounds without new evidence are a clean one: the first had begun before.
+/// The rounds that must end without a new fault. The first does not count as clean, because it began earlier.
 const ROUNDS: u64 = 2;
 
-/// Whether this node doubts itself.
 #[derive(Debug)]
 pub struct SelfCheck {
     probe_interval: Duration,
@@ -21,9 +20,9 @@ pub struct SelfCheck {
 #[derive(Debug)]
 struct Failure {
     reason: Reason,
-    /// Probe rounds at the last evidence.
+    /// The number of probe rounds at the last fault.
     rounds: u64,
-    /// Then it ends even if no probe round does: there may be nobody to probe.
+    /// The failure expires then in any case, because there may be no member to probe.
     until: Instant,
 }
 
@@ -32,10 +31,10 @@ impl SelfCheck {
         Self { probe_interval, failure: None }
     }
 
-    /// `late`: the loop came round too late since the last look.
+    /// `late` is true if the event loop has stalled since the last call.
     pub fn update(&mut self, now: Instant, evidence: &Evidence, late: bool) {
         let failure = match Self::find_fault(evidence, late) {
-            // A cause that lasts on may have another number now, and other causes may follow: the last one is told.
+            // The newest fault replaces the previous one.
             Some(reason) => Some(self.new_failure(now, reason, evidence)),
             None => self.failure.take().filter(|failure| {
                 let rounds = evidence.rounds.saturating_sub(failure.rounds);
@@ -51,7 +50,7 @@ impl SelfCheck {
             () if let Some(addr) = namesake => Some(Reason::NameConflict { addr }),
             () if late => Some(Reason::Stalled),
             () if others > 0 && unsendable * 2 >= others => Some(Reason::CannotSend { unsendable, others }),
-            // With nobody left to probe the score stays what it was, and says nothing.
+            // Without members to probe, the score cannot recover and means nothing.
             () if others > 0 && score > SCORE_MAX => Some(Reason::Unhealthy { score }),
             () => None,
         }

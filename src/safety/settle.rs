@@ -1,37 +1,37 @@
-//! Gate 1: nothing before this node knows enough; again after the majority was lost and is back.
+//! The settle rule: a node makes no changes until it has its peers' state, after a start and after regaining the
+//! majority.
 
 use core::time::Duration;
 
 use super::Reason;
 use crate::time::Instant;
 
-/// So long a push/pull is waited for when the majority is back.
+/// The longest wait for a push/pull after the majority returns.
 pub const AGAIN_MAX: Duration = Duration::from_secs(5);
 
-/// Whether peers told what they know.
 #[derive(Debug)]
 pub struct Settle {
     phase: Phase,
-    /// Whether there was a majority at the last look.
+    /// Whether there was a majority at the last update.
     had_majority: Option<bool>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 enum Phase {
-    /// Since the start, until then at the latest.
+    /// Waiting for peers after the start, until this deadline.
     First(Instant),
     Done,
-    /// The majority is back; until then at the latest.
+    /// Waiting for a push/pull after the majority returned, until this deadline.
     Again(Instant),
 }
 
 impl Settle {
-    /// `until`: the start and `settle`.
+    /// `until` is the start time plus `settle`.
     pub fn new(until: Instant) -> Self {
         Self { phase: Phase::First(until), had_majority: None }
     }
 
-    /// `joined`: every configured peer was reached since the start, and somebody is known. `majority`: of gate 4.
+    /// `joined` is true if every configured peer was reached and at least one other member is known.
     pub fn update(&mut self, now: Instant, joined: bool, majority: bool) {
         let is_back = self.had_majority.replace(majority) == Some(false) && majority;
         match self.phase {
@@ -42,14 +42,14 @@ impl Settle {
         }
     }
 
-    /// A push/pull with somebody went well.
+    /// Records a successful push/pull.
     pub fn synced(&mut self) {
         if let Phase::Again(_) = self.phase {
             self.phase = Phase::Done;
         }
     }
 
-    /// Not the first time since the start: that is over for good.
+    /// Whether the wait after the start is still going on.
     pub fn is_first(&self) -> bool {
         matches!(self.phase, Phase::First(_))
     }
@@ -61,7 +61,7 @@ impl Settle {
         }
     }
 
-    /// The gate. `without_verdict`: an own app whose checks have none yet.
+    /// Applies the rule. `app_without_result` names a local app that has no check result yet.
     pub fn check(&self, app_without_result: Option<&str>) -> Result<(), Reason> {
         match (&self.phase, app_without_result) {
             (Phase::First(_), _) => Err(Reason::Settling),

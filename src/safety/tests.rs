@@ -11,7 +11,7 @@ use crate::check::AppState;
 use crate::membership::State;
 use crate::view::Instance;
 
-/// The table and gate 7 with what nobody holds: failed for long, and not serving.
+/// Decides without holds: failed nodes failed long ago and do not serve.
 fn decide(instances: &[Instance], published: Option<&[Address]>, policy: &AppPolicy) -> Decision {
     crate::safety::decide::decide(&case(instances, published, policy, &|_| Probe::Failed))
 }
@@ -61,11 +61,11 @@ fn keep_one() -> AppPolicy {
 }
 
 #[test]
-fn single_addresses_follow_the_table() {
+fn member_and_app_state_decide_each_address() {
     use AppState::{Down, Maint, Unknown, Up};
     let yes = (true, true);
     let no = (false, false);
-    // (member, app) -> in G when (in P, not in P)
+    // (member, app) -> whether it is desired (if published, if unpublished)
     for (member, app, (if_published, if_unpublished)) in [
         (State::Alive, Up, yes),
         (State::Suspect, Up, yes),
@@ -78,12 +78,12 @@ fn single_addresses_follow_the_table() {
         (State::Dead, Down, no),
         (State::Left, Up, no),
     ] {
-        // n1 is good, so that gate 7 has no say.
+        // n1 is up, so min_up does not apply.
         let instances = [instance(1, State::Alive, Up), instance(2, member, app)];
         for (published, expected) in [(set(&[1, 2]), if_published), (set(&[1]), if_unpublished)] {
             let decision = decide(&instances, Some(&published), &keep_one());
             let wanted = if expected { set(&[1, 2]) } else { set(&[1]) };
-            assert_eq!(decision.desired, Some(wanted), "{member:?} {app:?}, P {published:?}");
+            assert_eq!(decision.desired, Some(wanted), "{member:?} {app:?}, published {published:?}");
             assert_eq!(decision.guard, None);
         }
     }
@@ -123,7 +123,7 @@ fn below_min_up_keep_removes_nothing_and_adds_the_good_ones() {
 #[test]
 fn keep_without_anything_to_keep_runs_nothing() {
     let instances = [instance(1, State::Alive, AppState::Down)];
-    // A node that has just started knows of no P: telling the one good instance would take the others away.
+    // A new node does not know the published set. Publishing the one good instance would remove the others.
     let newcomer = [instance(1, State::Alive, AppState::Up), instance(2, State::Alive, AppState::Down)];
     let decision = decide(&newcomer, None, &policy(MinUp::Count(2), AllDown::Keep));
     assert_eq!(decision.desired, None);
@@ -153,7 +153,7 @@ fn below_min_up_all_publishes_every_known_node_but_those_in_maintenance_or_gone(
 }
 
 #[test]
-fn all_that_comes_to_nobody_empties_nothing() {
+fn all_without_eligible_nodes_does_not_empty_the_set() {
     let instances = [instance(1, State::Alive, AppState::Maint), instance(2, State::Left, AppState::Up)];
     let decision = decide(&instances, Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::All));
     assert_eq!(decision.desired, Some(set(&[1])));
@@ -161,7 +161,7 @@ fn all_that_comes_to_nobody_empties_nothing() {
 }
 
 #[test]
-fn an_instance_without_a_verdict_is_waited_for_before_all_or_empty_or_a_list_is_told() {
+fn all_down_waits_for_an_instance_without_a_check_result() {
     let instances = [
         instance(1, State::Alive, AppState::Down),
         instance(2, State::Alive, AppState::Unknown),
@@ -172,8 +172,8 @@ fn an_instance_without_a_verdict_is_waited_for_before_all_or_empty_or_a_list_is_
         decide(&instances, published.as_deref(), &policy(MinUp::Count(2), all_down)).desired
     };
     for all_down in [AllDown::Empty, AllDown::Fallback(vec![ip(99)])] {
-        // It may make them enough, whether it is published or not. Meanwhile nothing comes in either: a restart of its
-        // picored is no reason for a run.
+        // The instance may still satisfy min_up, whether or not it is published. Nothing is added meanwhile, because a
+        // restart of its picored must not cause a run.
         for published in [&[1, 2][..], &[1]] {
             assert_eq!(decided(all_down.clone(), Some(published)), Some(set(published)));
         }
@@ -183,12 +183,12 @@ fn an_instance_without_a_verdict_is_waited_for_before_all_or_empty_or_a_list_is_
     assert_eq!(
         decided(AllDown::All, Some(&[1, 2])),
         Some(set(&[1, 2, 3])),
-        "who is good comes in in any case"
+        "a good instance is always added"
     );
 }
 
 #[test]
-fn who_does_not_know_what_was_published_takes_a_failed_node_for_published() {
+fn a_failed_node_counts_as_published_if_the_published_set_is_unknown() {
     let instances = [instance(1, State::Alive, AppState::Up), instance(2, State::Dead, AppState::Up)];
     let policy = policy(MinUp::Count(1), AllDown::Empty);
     let decided = |tried: Probe| {
@@ -231,13 +231,13 @@ fn a_percentage_is_of_the_known_nodes_not_in_maintenance_rounded_up_and_at_least
 }
 
 #[test]
-fn a_reason_is_a_sentence_for_people() {
+fn a_reason_prints_as_a_sentence() {
     let reason = Reason::KeepLast { good: 0, needed: 1 };
     assert_eq!(reason.to_string(), "only 0 up, and min_up is 1: nothing is removed");
 }
 
 #[test]
-fn the_first_run_tells_no_failed_node_that_never_was_up() {
+fn the_first_run_publishes_no_failed_node_that_was_never_up() {
     for (app, expected) in [(AppState::Up, set(&[1, 2])), (AppState::Unknown, set(&[1]))] {
         let instances = [instance(1, State::Alive, AppState::Up), instance(2, State::Dead, app)];
         let policy = keep_one();

@@ -1,5 +1,5 @@
-//! Tries of what others serve: failed nodes' public endpoints (gate 5, and those missing in gate 4) and witnesses
-//! (gate 3). One machine for all: what is wanted is tried at once, and again at its pace.
+//! Schedules probes of witnesses and of missing nodes' public endpoints, for the witness, quorum and verify rules. Each
+//! endpoint is probed at once and then at its interval.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -9,22 +9,22 @@ use crate::check::attempt::{Outcome, Target};
 use crate::limits::VERIFY_TRIES_MAX;
 use crate::time::Instant;
 
-/// A failed node is tried again after this.
+/// The interval between probes of a failed node.
 pub const VERIFY_EVERY: Duration = Duration::from_secs(30);
-/// So many servers that are up are asked the same, to compare.
+/// The most healthy servers that an answer is compared with.
 pub const LIVE_MAX: usize = 3;
-/// A connection that did not answer within this does not.
+/// The time limit for one connection.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
-/// What could not even be tried is tried again after this.
+/// The delay before retrying a probe that could not be started.
 pub const UNTRIED_RETRY: Duration = Duration::from_secs(2);
 
-/// One connection of a try.
+/// Identifies one connection of a probe.
 pub type ProbeId = u32;
 
-/// Whose endpoint is tried.
+/// Identifies an endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Key {
-    /// Number so many of the configured ones.
+    /// An index into the configured witnesses.
     Witness(usize),
     Node {
         app: Box<str>,
@@ -32,27 +32,26 @@ pub enum Key {
     },
 }
 
-/// What is to be tried.
+/// An endpoint to probe.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Wanted {
     pub key: Key,
-    /// Since when it is so: what was found out of an earlier life counts no more.
+    /// When the need arose. A different value discards earlier results.
     pub since: Instant,
-    /// One answer is enough. None: it is not known where, and the try says nothing.
+    /// One answering target is enough. Without targets the probe has no result.
     pub targets: Vec<Target>,
-    /// The same endpoint of servers that are up, [`LIVE_MAX`] at most: see `Compared`.
+    /// The same endpoint on up to [`LIVE_MAX`] healthy servers; see `Comparison`.
     pub live: Vec<Target>,
     pub every: Duration,
 }
 
-/// What the driver is to do.
+/// An action for the driver.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     Start { id: ProbeId, target: Target },
     Abort { id: ProbeId },
 }
 
-/// How the last try ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastProbe {
     pub began: Instant,
@@ -63,12 +62,11 @@ pub struct LastProbe {
 struct Entry {
     wanted: Wanted,
     last: Option<LastProbe>,
-    /// When the last one ended that was answered.
+    /// When the last answered probe ended.
     answered_at: Option<Instant>,
-    /// Since the last try that said something, one could not be made, which began then: it is not known how it would
-    /// answer now.
+    /// The start time of the latest probe, if none of its connections could be started.
     untried: Option<Instant>,
-    /// A run waits for a try that begins then or later. None: not, or there was one.
+    /// A run is waiting for a probe that begins at or after this time.
     asked: Option<Instant>,
     phase: Phase,
 }
@@ -82,30 +80,31 @@ enum Phase {
         until: Instant,
         open: Vec<ProbeId>,
         comparison: Comparison,
-        /// Connections that could be begun. Of several addresses some may be out of this node's reach for good (IPv6,
-        /// say); but where there is none at all, nothing was tried.
+        /// The number of connections that could be started. Some addresses may always be unreachable from here, such as
+        /// IPv6 ones. The probe has no result only if this is zero.
         made: usize,
-        /// A run waits for it.
+        /// A run is waiting for this probe.
         counts: bool,
     },
 }
 
-/// Who answers, but not as the check wants it, may be a server of the application all the same: to others its `/health` is
-/// forbidden, or its public port only redirects. It may as well be a stranger's, who was given the address of a server that
-/// is gone, and would keep that address in DNS for ever. What tells them apart is how the servers answer that are up: one
-/// that serves answers as they do.
+/// Judges an answer that the check would reject.
+///
+/// The app's own server may forbid `/health` to remote clients, or only redirect. But the answer may also come from an
+/// unrelated server that took over the address, which would then stay in DNS forever. The node counts as serving if a
+/// healthy server answers the same way.
 #[derive(Default)]
 struct Comparison {
-    /// What was answered, and was not what the check wants.
+    /// The probed node's unexpected answers.
     wrong: Vec<Outcome>,
-    /// So many that are up were asked, one after the other.
+    /// How many healthy servers have been asked, one at a time.
     asked: usize,
-    /// One of them answered otherwise.
+    /// A healthy server answered differently.
     differs: bool,
 }
 
 impl Comparison {
-    /// True once it is known that the one that is tried serves.
+    /// Returns true as soon as the probed node is known to serve.
     fn handle(&mut self, outcome: &Outcome) -> bool {
         match (outcome, self.asked) {
             (Outcome::Pass(_), 0) => return true,
@@ -117,14 +116,14 @@ impl Comparison {
         false
     }
 
-    /// In the end: where nobody could be compared with, any answer is one but that something is broken there.
+    /// The result if no answer matched. If no healthy server answered, anything but a 5xx status counts as serving.
     fn serves(&self) -> bool {
         let is_server_error = |outcome: &Outcome| outcome.text().starts_with("http 5");
         !self.differs && self.wrong.iter().any(|outcome| !is_server_error(outcome))
     }
 }
 
-/// All tries. At most [`VERIFY_TRIES_MAX`] connections at once.
+/// All probes. They use at most [`VERIFY_TRIES_MAX`] connections at once.
 #[derive(Default)]
 pub struct EndpointProbes {
     /// Sorted by key.
@@ -134,7 +133,7 @@ pub struct EndpointProbes {
 }
 
 impl EndpointProbes {
-    /// Exactly this is wanted from now on.
+    /// Replaces the list of endpoints. Unchanged ones keep their results.
     pub fn want(&mut self, now: Instant, mut wanted: Vec<Wanted>) {
         wanted.sort_by(|a, b| a.key.cmp(&b.key));
         wanted.dedup_by(|a, b| a.key == b.key);
@@ -162,9 +161,8 @@ impl EndpointProbes {
         self.start_due(now);
     }
 
-    /// A run waits for tries of the failed nodes of `app`: where none began at `since` or later, one does as soon as there
-    /// is room. To ask again changes nothing, and what another run waits for is not given up: so each round ends once
-    /// all that was in line before it, and its own tries, had their turn.
+    /// Ensures that each failed node of `app` gets a probe that begins at or after `since`. Repeating the call changes
+    /// nothing. A probe that another run waits for is never aborted, so every request completes.
     pub fn refresh(&mut self, now: Instant, app: &str, since: Instant) {
         for entry in &mut self.entries {
             if matches!(&entry.wanted.key, Key::Node { app: of, .. } if **of == *app) {
@@ -174,7 +172,7 @@ impl EndpointProbes {
         self.start_due(now);
     }
 
-    /// A connection answered, or did not, or could not be made. True if something is known now that was not.
+    /// Takes a connection's outcome. Returns true if its probe ended.
     pub fn handle_result(&mut self, now: Instant, id: ProbeId, outcome: &Outcome) -> bool {
         let is_its =
             |entry: &Entry| matches!(&entry.phase, Phase::Running { open, .. } if open.contains(&id));
@@ -195,7 +193,7 @@ impl EndpointProbes {
         is_over
     }
 
-    /// Begins what is due and gives up what takes too long. True if something is known now that was not.
+    /// Times out connections and starts due probes. Returns true if a probe ended.
     pub fn handle_timeout(&mut self, now: Instant) -> bool {
         let mut ended = false;
         for index in 0..self.entries.len() {
@@ -208,7 +206,8 @@ impl EndpointProbes {
         ended
     }
 
-    /// All that was asked has answered, or its time is over: the next one to compare with is asked, or it ends (true).
+    /// Continues a probe whose connections have ended or timed out. Asks the next healthy server, or ends the probe and
+    /// returns true.
     fn advance(&mut self, now: Instant, index: usize) -> bool {
         let Some(entry) = self.entries.get_mut(index) else { return false };
         let Phase::Running { until, open, comparison, .. } = &mut entry.phase else { return false };
@@ -236,22 +235,21 @@ impl EndpointProbes {
             Phase::Running { until, .. } => Some(until),
             Phase::Waiting { .. } => None,
         };
-        // For want of room it begins when one that runs ends.
+        // A probe that has no room needs no deadline, because it starts when another one ends.
         let next = self.next_waiting().filter(|(_, index)| self.has_room(*index)).map(|(at, _)| at);
         self.entries.iter().filter_map(ends).chain(next).min()
     }
 
-    /// How the last try ended; `None`: none has, it is not wanted, or it failed and could not be repeated.
+    /// Returns the last result. A failure is discarded if the probe could not be repeated.
     pub fn last(&self, key: &Key) -> Option<LastProbe> {
         self.entry(key).and_then(|entry| entry.last)
     }
 
-    /// When the last try began, if it could not be made.
+    /// Returns the start time of the latest probe, if none of its connections could be started.
     pub fn untried(&self, key: &Key) -> Option<Instant> {
         self.entry(key).and_then(|entry| entry.untried)
     }
 
-    /// Whether it is wanted: there is something to try.
     pub fn is_wanted(&self, key: &Key) -> bool {
         self.entry(key).is_some()
     }
@@ -264,7 +262,7 @@ impl EndpointProbes {
         self.entries.iter().filter(answers).count()
     }
 
-    /// Of how many witnesses it is not known whether they would answer.
+    /// Counts the witnesses that have no current result.
     pub fn witnesses_untried(&self) -> usize {
         let is_untried = |entry: &&Entry| {
             matches!(entry.wanted.key, Key::Witness(_)) && (entry.untried.is_some() || entry.last.is_none())
@@ -285,7 +283,7 @@ impl EndpointProbes {
         self.entries.iter().map(open).sum()
     }
 
-    /// What is to begin next, the longest due first.
+    /// Returns the due time and index of the earliest waiting probe.
     fn next_waiting(&self) -> Option<(Instant, usize)> {
         let at = |(index, entry): (usize, &Entry)| match entry.phase {
             Phase::Waiting { at } => Some((at, index)),
@@ -294,14 +292,14 @@ impl EndpointProbes {
         self.entries.iter().enumerate().filter_map(at).min()
     }
 
-    /// Whether the try may begin; alone one always may.
+    /// Whether the probe's connections fit. A single probe always fits.
     fn has_room(&self, index: usize) -> bool {
         let count = self.entries.get(index).map_or(0, |entry| entry.wanted.targets.len());
         let running = self.running();
         running == 0 || running + count <= VERIFY_TRIES_MAX
     }
 
-    /// Begins what is due as far as there is room. What comes later in the line waits for who is before it.
+    /// Starts due probes in order, and stops at the first that does not fit.
     fn start_due(&mut self, now: Instant) {
         while let Some((_, index)) =
             self.next_waiting().filter(|(at, index)| *at <= now && self.has_room(*index))
@@ -331,7 +329,7 @@ impl Entry {
         let Phase::Running { began, made, .. } = phase else { return Vec::new() };
         self.untried = (made == 0).then_some(began);
         if self.untried.is_some() {
-            // An answer stands until there is another one; that it did not answer is not concluded from old news.
+            // An old answer stays valid. An old failure must not justify a removal.
             self.last = self.last.filter(|last| last.answered);
             self.phase = Phase::Waiting { at: now + UNTRIED_RETRY };
             return phase.aborts();
@@ -346,7 +344,7 @@ impl Entry {
         phase.aborts()
     }
 
-    /// The pace may be another one now: a shorter one counts from the last try. So may be those that are up.
+    /// Takes a new interval and new healthy servers. A shorter interval counts from the last probe.
     fn renewed(mut self, wanted: Wanted) -> Self {
         if let (Phase::Waiting { at }, Some(last)) = (&mut self.phase, self.last)
             && wanted.every < self.wanted.every
@@ -357,11 +355,11 @@ impl Entry {
         self
     }
 
-    /// A try is to begin at `since` or later, if none did.
+    /// Schedules a probe unless one began at or after `since`.
     fn ask(&mut self, now: Instant, since: Instant) -> Vec<Step> {
         match &mut self.phase {
             Phase::Running { began, counts, .. } if *began >= since => *counts = true,
-            // It comes to its end first, since another run waits for it.
+            // Let it finish first, because another run is waiting for it.
             Phase::Running { counts: true, .. } => self.asked = self.asked.max(Some(since)),
             Phase::Running { .. } => {
                 self.asked = Some(since);

@@ -1,7 +1,7 @@
-//! Who has a vote (gate 4): E, dynamic, each node's own.
+//! Tracks the voters of the quorum rule. Each node keeps its own list.
 //!
-//! At a first start everybody that is expected or heard of votes. Once the view was stable and had a majority for
-//! [`STABLE`], those alive then do: servers that die one after another keep quorum, servers that vanish at once don't.
+//! At first, every expected or known node votes. Once the same majority has been alive for [`STABLE`], its members
+//! become the voters. Quorum therefore survives servers that fail one by one, but not many that vanish at once.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -11,26 +11,25 @@ use serde::{Deserialize, Serialize};
 use crate::limits::TOMBSTONES_MAX;
 use crate::time::{Instant, earliest};
 
-/// So long the view must be unchanged, and hold a majority, before E follows it.
+/// How long the same majority must be alive before it replaces the voters.
 pub const STABLE: Duration = Duration::from_secs(60);
-/// The same where all of E are alive, and others besides. Servers that are rebooted one after another would else have votes in
-/// some E and not in others, until two that are well are each half of theirs.
+/// The shorter wait when voters are only added. Without it, a rolling reboot makes the nodes' lists diverge until two
+/// healthy nodes each see only half of their voters.
 pub const STABLE_GROWING: Duration = Duration::from_secs(30);
 
-/// A member as the electorate sees it.
+/// The facts about a member that matter for voting.
 #[derive(Clone, Copy, Debug)]
 pub struct Voter<'a> {
     pub name: &'a Rc<str>,
-    /// It runs and was heard, or is this node.
+    /// It is this node, or it is running and was heard from since the start.
     pub alive: bool,
-    /// It did not answer lately.
     pub suspect: bool,
     pub left: bool,
-    /// Another one that is alive at its address, and since when that and this one's failure are so.
+    /// A live member at this failed member's address, and since when both have been in these states.
     pub successor: Option<(&'a Rc<str>, Instant)>,
 }
 
-/// What is known now.
+/// The input of [`Voters::update`].
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
     pub me: &'a str,
@@ -38,9 +37,9 @@ pub struct View<'a> {
     pub members: &'a [Voter<'a>],
     /// `members` of the configuration.
     pub expected: &'a [Box<str>],
-    /// Entries of `join` that are not this node: the name reached there, else a text that stands for it.
+    /// The `join` entries other than this node.
     pub targets: &'a [Target],
-    /// Some run of a `one` handler is known: before that E does not shrink (`interfaces`, 4.5, rule 7).
+    /// Delivery's First run rule no longer applies. Until then the initial voters do not shrink.
     pub first_run_done: bool,
 }
 
@@ -48,44 +47,42 @@ pub struct View<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
     Reached(Box<str>),
-    /// As it stands in the file.
+    /// An entry that was never reached, as written in the configuration.
     Never(Box<str>),
 }
 
-/// The votes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Votes {
     pub alive: usize,
-    /// Of these, those that are suspected.
+    /// How many of the live voters are suspected.
     pub suspects: usize,
     pub voters: usize,
-    /// Members, or entries of `join` never reached, that are not alive. Sorted.
+    /// The voters that are not alive, including `join` entries that were never reached. Sorted.
     pub missing: Vec<Rc<str>>,
-    /// One of E that was never seen alive.
+    /// A voter that was never seen alive.
     pub unseen: Option<Rc<str>>,
-    /// The one of E with the smallest name was seen alive at some time, and is not now.
+    /// The voter with the lowest name was once seen alive and is now missing.
     pub lowest_name_missing: bool,
 }
 
 impl Votes {
-    /// Whether this side may take itself away for the other's sake. Of two halves only the one without the smallest
-    /// name of E: each may see the other serve and be without quorum, and both together would empty the records. With
-    /// less than half, somebody else may have the majority.
+    /// Whether this side may withdraw its addresses. A minority may, because the rest may have a majority. Of two
+    /// halves only the one without the lowest name may, or together they would empty the records.
     pub fn may_withdraw(&self) -> bool {
         !self.is_half() || self.lowest_name_missing
     }
     pub fn has_majority(&self) -> bool {
         self.alive * 2 > self.voters
     }
-    /// A majority without those that are suspected. Who is cut off sees the others fail one after another: the last of
-    /// them, suspected only, must not help it to take the first away.
+    /// A node that is cut off sees its peers fail one by one. The last ones, still only suspected, must not give it a
+    /// majority to remove the first.
     pub fn has_unsuspected_majority(&self) -> bool {
         (self.alive - self.suspects.min(self.alive)) * 2 > self.voters
     }
     pub fn is_half(&self) -> bool {
         self.alive * 2 == self.voters
     }
-    /// For people: some of those that are missing.
+    /// Lists the first few missing voters for a message.
     pub fn missing_text(&self) -> Box<str> {
         let some: Vec<&str> = self.missing.iter().take(NAMED_MAX).map(|name| &**name).collect();
         match self.missing.len().saturating_sub(NAMED_MAX) {
@@ -95,10 +92,10 @@ impl Votes {
     }
 }
 
-/// Names in one sentence.
+/// The most names in one message.
 const NAMED_MAX: usize = 5;
 
-/// Names, sorted. Those who vote, who are alive and who were seen are mostly the same: then they are held once.
+/// Sorted names. The lists of voting, live and seen nodes are usually equal and then share one allocation.
 type Names = Rc<Vec<Rc<str>>>;
 
 fn sorted(names: impl Iterator<Item = Rc<str>>) -> Names {
@@ -116,14 +113,14 @@ fn has(names: &[Rc<str>], name: &str) -> bool {
     place(names, name).is_ok()
 }
 
-/// Those that the others have not, in one walk along both: among 1,000 members this is done at each change.
+/// Returns the difference of two sorted lists. It takes linear time, because it runs on every change.
 fn without<'a>(
     names: &'a [Rc<str>],
     others: impl IntoIterator<Item = &'a Rc<str>>,
 ) -> impl Iterator<Item = &'a Rc<str>> {
     let mut others = others.into_iter().peekable();
     names.iter().filter(move |&name| {
-        // Mostly the same text in memory.
+        // Equal names usually share a pointer, which saves the comparison.
         while others.next_if(|other| !Rc::ptr_eq(name, other) && ***other < **name).is_some() {}
         others.next_if_eq(&name).is_none()
     })
@@ -141,7 +138,7 @@ fn remove(names: &mut Names, name: &str) {
     }
 }
 
-/// The part of the state file.
+/// The voters in the state file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Saved {
@@ -149,24 +146,23 @@ pub struct Saved {
     pub seen: Names,
 }
 
-/// E, and how it changes.
 #[derive(Debug, Default)]
 pub struct Voters {
-    /// `None`: it never was stable; all that are expected or heard of vote.
+    /// `None` until the first stable majority. All expected or known nodes vote until then.
     voters: Option<Names>,
-    /// Alive at some time.
+    /// The nodes that were ever seen alive.
     seen: Names,
-    /// Dropped before E was stable.
+    /// The nodes that left or were forgotten while `voters` was `None`.
     dropped: Names,
-    /// Who is alive, since when it is so, with a majority.
+    /// The live nodes. `since` is when this list last changed or became a majority.
     alive: Names,
     since: Option<Instant>,
-    /// When E follows; `None`: it does not.
+    /// When the voters change next, if nothing else happens.
     due: Option<Instant>,
 }
 
 impl Voters {
-    /// A list of nobody, which gives no majority ever, is none.
+    /// Ignores an empty list of voters, which could never have a majority.
     pub fn restore(saved: Saved) -> Self {
         let shared = |names: Names| sorted(names.iter().cloned());
         let voters = saved.voters.filter(|names| !names.is_empty()).map(shared);
@@ -177,7 +173,7 @@ impl Voters {
         Saved { voters: self.voters.clone(), seen: self.seen.clone() }
     }
 
-    /// It left or was forgotten: it has no vote any more.
+    /// Removes the vote of a node that left or was forgotten.
     pub fn drop(&mut self, name: &str) {
         match &mut self.voters {
             Some(voters) => remove(voters, name),
@@ -186,15 +182,14 @@ impl Voters {
         }
     }
 
-    /// This node slept, or was starved, or doubts itself for another reason: what it saw says nothing of the others, so
-    /// being stable begins anew.
+    /// Restarts the wait for a stable majority. What a node saw during a stall or a failed self-check is unreliable.
     pub fn reset_stability(&mut self, now: Instant) {
         self.since = self.since.map(|_| now);
     }
 
-    /// Takes up what is known now and counts the votes.
+    /// Updates the voters and counts the votes.
     pub fn update(&mut self, now: Instant, view: &View<'_>) -> Votes {
-        // Not this node, which leaves: its next life reads this E, and votes in it.
+        // This node keeps its vote when it leaves, because the next process restores this list.
         for left in view.members.iter().filter(|member| member.left && **member.name != *view.me) {
             self.drop(left.name);
         }
@@ -234,9 +229,10 @@ impl Voters {
         votes
     }
 
-    /// Who was renamed, or replaced at the same address, has the vote that the old name had: two servers renamed one after
-    /// the other would else never have a majority again. Not who votes already, or two that advertise one address by mistake
-    /// would each be the only voter. Gives when to look again.
+    /// Passes a failed member's vote to its successor at the same address. Returns when the next transfer is due.
+    ///
+    /// Without this, renaming both servers of a pair would lose the majority forever. An existing voter inherits
+    /// nothing, or two nodes that advertise one address by mistake would each become the only voter.
     fn inherit(&mut self, now: Instant, view: &View<'_>) -> Option<Instant> {
         let mut again = None;
         for (old, (successor, since)) in
@@ -273,7 +269,8 @@ impl Voters {
             None => self.first(view),
         };
         let missing: Vec<Rc<str>> = without(&voters, &**self.alive).cloned().collect();
-        // Who was never seen may have lost its vote before the first handler was there that could take it away.
+        // An unseen node may have lost its vote before the first handler was configured. The first run must still wait
+        // for it.
         let awaited = if view.first_run_done { voters.clone() } else { self.first(view) };
         let suspects = view.members.iter().filter(|m| m.alive && m.suspect && has(&voters, m.name)).count();
         Votes {
@@ -281,7 +278,7 @@ impl Voters {
             suspects,
             voters: voters.len(),
             unseen: without(&awaited, &**self.seen).next().cloned(),
-            // A text that stands for one never reached says nothing of who is first.
+            // An unreached `join` entry is not a node name, so its sort position means nothing.
             lowest_name_missing: missing
                 .first()
                 .is_some_and(|name| voters.first() == Some(name) && has(&self.seen, name)),
@@ -289,7 +286,7 @@ impl Voters {
         }
     }
 
-    /// E at a first start.
+    /// Returns the initial voters.
     fn first(&self, view: &View<'_>) -> Names {
         let heard_of = view.members.iter().filter(|member| !member.left).map(|member| member.name.clone());
         let mut names = Rc::new(heard_of.collect());
@@ -302,7 +299,7 @@ impl Voters {
         names
     }
 
-    /// Of those seen alive only voters, and who may become one, matter: names that come and go add nothing.
+    /// Keeps only current and possible voters in `seen`, so that short-lived names do not accumulate.
     fn forget_unknown(&mut self, view: &View<'_>) {
         let votes = |name: &str| self.voters.as_ref().is_some_and(|voters| has(voters, name));
         let is_expected = |name: &str| view.expected.iter().any(|expected| **expected == *name);

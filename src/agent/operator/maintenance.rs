@@ -1,4 +1,4 @@
-//! What persons say: maintenance and forced states, and that it is kept before they are told so.
+//! The commands `maint` and `app`. Each change is stored before the client gets its reply.
 
 use core::time::Duration;
 
@@ -11,11 +11,10 @@ use crate::limits::{META_MAX, NAME_MAX, OVERRIDES_MAX};
 use crate::time::Instant;
 use crate::wire::serf;
 
-/// Maintenance, as a client asks for it or for its end.
 pub struct MaintRequest<'a> {
     pub app: Option<&'a str>,
     pub node: Option<&'a str>,
-    /// Only this word ends, not all that was said of the node.
+    /// End only the override with exactly this scope, not all of the node's.
     pub exact: bool,
     pub time: Option<Duration>,
     pub reason: &'a str,
@@ -30,9 +29,7 @@ impl Agent {
         }
     }
 
-    // What is in force.
-
-    /// Brings own apps in line with what persons said, and the tags after them.
+    /// Applies the overrides to this node's apps. The next pass updates the tags.
     pub(crate) fn apply_overrides(&mut self, now: Instant) {
         for own in &mut self.apps {
             let found = self.operator.overrides.of_own(&own.app.config().name);
@@ -46,7 +43,6 @@ impl Agent {
         self.drain_checks();
     }
 
-    /// Ends what is over.
     pub(crate) fn expire_overrides(&mut self, now: Instant) {
         let over = self.operator.overrides.expire(now);
         if over.is_empty() {
@@ -58,7 +54,7 @@ impl Agent {
         self.apply_overrides(now);
     }
 
-    /// What was said of an app whose instance went from the file: nobody could take it back, or see what it is for.
+    /// Drops the overrides of apps that this node no longer serves, because they would linger without a purpose.
     pub(crate) fn drop_orphaned_overrides(&mut self, now: Instant) {
         let has = |name: &str| {
             self.apps.iter().any(|own| *own.app.config().name == *name && own.app.has_instance())
@@ -70,7 +66,7 @@ impl Agent {
 
     // Forced states.
 
-    /// A person says how the instance here is.
+    /// Forces the state of the local instance, or returns it to its checks.
     pub(crate) fn answer_app(
         &mut self,
         now: Instant,
@@ -198,7 +194,7 @@ impl Agent {
         self.still_in_maint(scope).unwrap_or_else(none)
     }
 
-    /// Who else holds it.
+    /// Describes another maintenance that still covers `scope`.
     fn still_in_maint(&self, scope: Scope<'_>) -> Option<String> {
         let node = scope.node.unwrap_or(&self.identity.node);
         let what = subject(scope.node, scope.app);
@@ -220,7 +216,7 @@ impl Agent {
         {
             return Some(format!("{what} in maintenance, set on that node: end it at {}", member.name));
         }
-        // The own tags may still be those of before.
+        // Skip this node's tags, which may not be updated yet.
         let is_match = |held: &&control::MaintElsewhere| {
             let is_its = |app: &str| held.apps.split(',').any(|other| other == "*" || other == app);
             *held.held_by != *self.identity.node && scope.app.is_none_or(is_its)
@@ -234,7 +230,7 @@ impl Agent {
         Some(format!("{what} in maintenance, set on {}: end it there", visible(&held.held_by)))
     }
 
-    /// What other running members' `m.NODE` tags say of `node`.
+    /// Lists the running members whose `m.NODE` tags put `node` into maintenance.
     pub(crate) fn maint_elsewhere(&self, node: &str) -> Vec<control::MaintElsewhere> {
         let key = format!("m.{node}");
         let holders = self.membership.members().filter(|member| member.state.is_running());
@@ -245,7 +241,7 @@ impl Agent {
         found.collect()
     }
 
-    /// Another node's apps can be withdrawn from here: it is known, and the names can stand in a tag.
+    /// Checks that `node` is a member and that the app name is valid in a tag.
     fn can_withdraw(&self, node: &str, app: Option<&str>) -> Result<(), String> {
         if self.membership.member(node).is_none() {
             return Err(self.no_such_member(node));
@@ -291,7 +287,7 @@ impl Agent {
         }
     }
 
-    /// Takes the word if there is room for it, in the tags, too.
+    /// Adds the override if both the list and the gossip metadata have room for it.
     fn set_override(&mut self, entry: Override) -> Result<(), String> {
         let mut overrides = self.operator.overrides.clone();
         if !overrides.insert(entry) {
@@ -303,12 +299,10 @@ impl Agent {
         Ok(())
     }
 
-    /// The tags `m.NODE`: what persons said here of other nodes.
+    /// Returns the `m.NODE` tags, which announce maintenance of other nodes.
     pub fn maintenance_tags(&self) -> Vec<(String, String)> {
         self.operator.overrides.tags()
     }
-
-    // What is shown of it.
 
     pub(crate) fn overrides_shown(&self, now: Instant) -> Vec<control::Override> {
         let unix_now = self.wall.unix_secs(now);
@@ -335,7 +329,7 @@ fn subject(node: Option<&str>, app: Option<&str>) -> String {
     }
 }
 
-/// As the command line wants them again.
+/// Formats the scope as command-line options.
 fn options(scope: Scope<'_>) -> String {
     let of = |name, value: Option<&str>| {
         value.map_or(String::new(), |value| format!(" {name} {}", quoted(&visible(value))))
@@ -343,7 +337,7 @@ fn options(scope: Scope<'_>) -> String {
     of("--node", scope.node) + &of("--app", scope.app)
 }
 
-/// As a shell takes it for one word.
+/// Quotes an argument for the shell.
 fn quoted(argument: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:@".contains(c);
     match !argument.is_empty() && argument.chars().all(is_plain) {
@@ -352,7 +346,7 @@ fn quoted(argument: &str) -> String {
     }
 }
 
-/// Whether the tags fit into the metadata, in their longest states.
+/// Checks that the tags fit into the gossip metadata.
 fn fits(tags: &[(String, String)]) -> Result<(), String> {
     let size = |tags: &[(String, String)]| {
         serf::encode_tags(tags.iter().map(|(name, value)| (&**name, &**value))).len()

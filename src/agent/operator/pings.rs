@@ -1,5 +1,5 @@
-//! What a person wants tried by way of the network: members pinged, addresses joined. A few at once whoever asks, each
-//! client in its turn, so that a thousand members do not take the streams that the node itself needs.
+//! The commands `ping` and `join`. Only a few tasks run at once and clients take turns, so that pinging a large cluster
+//! leaves streams for gossip.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -14,13 +14,12 @@ use crate::limits::{TRYING_CLIENTS_MAX, TRYING_TIME_MAX};
 use crate::membership::{Answer, Member, Pinged, State, Target, Tried, TryId};
 use crate::time::{Instant, earliest};
 
-/// One thing to try.
 enum Task {
     Ping(Rc<str>),
     Join(Target),
 }
 
-/// What one client wants tried.
+/// One client's tasks.
 struct Job {
     client: ClientId,
     left: VecDeque<Task>,
@@ -35,7 +34,7 @@ impl Job {
     }
 }
 
-/// All of it; who comes next is first.
+/// The clients' jobs, in round-robin order.
 #[derive(Default)]
 pub struct OperatorPings {
     jobs: VecDeque<Job>,
@@ -80,7 +79,7 @@ impl Agent {
         self.reply(client, error_line(&error));
     }
 
-    /// This node begins to end: joins that are under way or wait are over.
+    /// Cancels all running and queued joins when the shutdown begins.
     pub(crate) fn stop_joins(&mut self) {
         while let Some(client) = self.operator.pings.jobs.iter().find(|job| job.joins()).map(|job| job.client)
         {
@@ -103,7 +102,7 @@ impl Agent {
         }
     }
 
-    /// At the end of every input: gives up what took too long, and begins what there is room for.
+    /// Times out old jobs and starts as many tasks as fit. Runs after every input.
     pub(crate) fn advance_pings(&mut self, now: Instant) {
         while let Some(at) = self.operator.pings.jobs.iter().position(|job| job.until <= now) {
             let Some(client) = self.operator.pings.jobs.get(at).map(|job| job.client) else { return };
@@ -130,12 +129,12 @@ impl Agent {
                     self.reply_result(client, &not_tried(&task));
                 }
             }
-            // Some are over at once.
+            // The task may have finished at once.
             self.drain_membership(now);
         }
     }
 
-    /// The place of the first job of which there is room for more.
+    /// Returns the index of the first job whose next task can start.
     fn next_job(&self) -> Option<usize> {
         let (ping, join) = (self.membership.may_try(), self.membership.may_join());
         self.operator.pings.jobs.iter().position(|job| match job.left.front() {
@@ -145,7 +144,7 @@ impl Agent {
         })
     }
 
-    /// The client wants it no more. Gives how many were not done.
+    /// Cancels the client's job. Returns the number of unfinished tasks.
     pub(crate) fn cancel_pings(&mut self, client: ClientId) -> usize {
         let Some(at) = self.operator.pings.jobs.iter().position(|job| job.client == client) else { return 0 };
         let Some(job) = self.operator.pings.jobs.remove(at) else { return 0 };
@@ -153,7 +152,7 @@ impl Agent {
         job.running.len() + job.left.len()
     }
 
-    /// Something was tried.
+    /// Sends the result of a ping or join to its client.
     pub(crate) fn handle_ping_result(&mut self, id: TryId, result: Tried) {
         let mut running = self.operator.pings.jobs.iter_mut().flat_map(|job| {
             let at = job.running.iter().position(|(running, _)| *running == id)?;
@@ -174,7 +173,7 @@ impl Agent {
         }
     }
 
-    /// One line of the reply; the last one ends it.
+    /// Sends one result. The last one closes the connection and removes the job.
     fn reply_result(&mut self, client: ClientId, what: &impl Serialize) {
         let Some(at) = self.operator.pings.jobs.iter().position(|job| job.client == client) else { return };
         let last =
@@ -213,7 +212,7 @@ impl Agent {
     }
 }
 
-/// What a ping's result means and what to do. `own` is our port: theirs is where we ping, ours where they do.
+/// Explains a failed ping and suggests a fix. `own` is this node's gossip port, which the peer must reach too.
 fn problem(pinged: &Pinged, own: u16) -> Option<String> {
     let node = &pinged.node;
     let port = match pinged.addr.port() {
@@ -243,7 +242,7 @@ fn problem(pinged: &Pinged, own: u16) -> Option<String> {
     })
 }
 
-/// A member that was forgotten before its turn came.
+/// The result for a member that was forgotten before its turn.
 fn not_tried(task: &Task) -> control::Pinged {
     let node = match task {
         Task::Ping(node) => node.to_string(),
@@ -253,7 +252,7 @@ fn not_tried(task: &Task) -> control::Pinged {
     control::Pinged { node, state: "forgotten".into(), problem, ..control::Pinged::default() }
 }
 
-/// To the microsecond.
+/// Converts to milliseconds with microsecond precision.
 fn millis(time: Duration) -> f64 {
     time.as_micros() as f64 / 1_000.0
 }

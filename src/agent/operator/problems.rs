@@ -14,10 +14,10 @@ use crate::time::Instant;
 use crate::view::Instance;
 use crate::wire;
 
-/// How bad something is: the exit code of `picored status`.
+/// A problem's severity is also the exit code of `picored status`.
 const DEGRADED: u8 = 1;
 const CRITICAL: u8 = 2;
-/// Addresses that one problem names.
+/// The most addresses that one problem lists.
 const SHOWN_MAX: usize = 3;
 
 impl Agent {
@@ -46,7 +46,7 @@ impl Agent {
             }
         }
         if let Some(text) = &mismatch {
-            // Before what comes of it.
+            // List the cause before its consequences.
             let worst = problems.iter().map(|&(code, _)| code).max().unwrap_or(DEGRADED);
             problems.insert(0, (worst, text.clone()));
         }
@@ -55,7 +55,7 @@ impl Agent {
         summarize(status, problems);
     }
 
-    /// What is not well with the node and the cluster.
+    /// Lists the problems of this node and the cluster.
     fn problems(&self, now: Instant, members: &[&Member], waiting: Option<&str>) -> Vec<(u8, String)> {
         let mut problems = Vec::new();
         problems.extend(waiting.map(|reason| (DEGRADED, format!("this node makes no changes: {reason}"))));
@@ -72,7 +72,7 @@ impl Agent {
         }
         if self.rules.is_past_settle() && !self.membership.is_joined() {
             let failed = self.unreached();
-            // Who answers is told of first of all.
+            // `mismatch` reports the servers that answer but cannot be joined.
             let silent =
                 |entry: &JoinEntry<'_>| !entry.error.is_some_and(|error| error.starts_with(IS_THERE));
             let failed = failed.filter(silent);
@@ -97,21 +97,21 @@ impl Agent {
         problems
     }
 
-    /// Why this node does not act, and what to do about it, unless that would harm.
+    /// Explains why this node makes no changes. Omits the advice during a mismatch, when following it would do harm.
     pub(crate) fn waiting_text(&self, now: Instant) -> Option<String> {
         let text = self.rules.may_act.as_ref().err()?.to_string();
         let members: Vec<&Member> = self.membership.members().collect();
         Some(if self.mismatch(now, &members).is_some() { without_advice(&text) } else { text })
     }
 
-    /// Entries of "join" where nobody is known to run.
+    /// Returns the `join` entries that lead to no running member.
     fn unreached(&self) -> impl Iterator<Item = JoinEntry<'_>> {
         let runs = |name: &str| self.membership.member(name).is_some_and(|member| member.state.is_running());
         self.membership.join_entries().filter(move |entry| !entry.member.is_some_and(runs))
     }
 
-    /// Servers that are there, and that this one cannot understand: another key, label or cluster. To forget them, as is right
-    /// for those that are gone, would part healthy servers.
+    /// Detects running servers with a different key, label or cluster name. The usual advice to forget a missing server
+    /// would split a healthy cluster here.
     pub(crate) fn mismatch(&self, now: Instant, members: &[&Member]) -> Option<String> {
         if let Some(text) = self.log_throttle.recent(now, Kind::ForeignCluster) {
             return Some(format!("{text}: \"cluster\" must be the same on all servers"));
@@ -148,8 +148,8 @@ impl Agent {
         Some(format!("this server and {names} do not have the same {what}: compare {key} on both"))
     }
 
-    /// One file for all servers with `publish` in it: then all publish the address of one, and nobody notices when that one
-    /// is down.
+    /// Detects a `publish` setting that was copied to other servers. They would keep its address published while its
+    /// owner is down.
     fn published_by_others(&self) -> Option<String> {
         let gossip = |i: &Instance| {
             let member = self.membership.member(&i.node).filter(|member| member.state.is_running())?;
@@ -176,7 +176,7 @@ impl Agent {
     }
 }
 
-/// Sorts the problems and says the verdict in one line.
+/// Sorts the problems by severity, and sets the exit code and the summary line.
 fn summarize(status: &mut control::Status, mut problems: Vec<(u8, String)>) {
     problems.sort_by_key(|&(code, _)| core::cmp::Reverse(code));
     status.code = problems.first().map_or(0, |&(code, _)| code);
@@ -217,7 +217,7 @@ fn problems_of_apps(apps: &[control::App], node: &str) -> Vec<(u8, String)> {
         for instance in
             app.instances.iter().filter(|instance| instance.state == down && is_running(&instance.member))
         {
-            // A check says nothing about what a person said.
+            // A check's output does not explain a forced state.
             let why = match () {
                 () if instance.forced => ", forced".to_owned(),
                 () if instance.node == node => format!(": {}", app.summary),
@@ -230,7 +230,7 @@ fn problems_of_apps(apps: &[control::App], node: &str) -> Vec<(u8, String)> {
             let text = format!("{} is in maintenance at {}", app.name, instance.node);
             match &instance.withdrawn_by {
                 Some(by) => problems.push((DEGRADED, format!("{text}, set on {by}"))),
-                // Own maintenance is told with its end and its reason.
+                // `problem_of_override` reports local maintenance, with its end and reason.
                 None if instance.state == maint && instance.node != node => problems.push((DEGRADED, text)),
                 None => {}
             }
@@ -239,7 +239,7 @@ fn problems_of_apps(apps: &[control::App], node: &str) -> Vec<(u8, String)> {
     problems
 }
 
-/// That an app is forced down is told where apps are told that are down.
+/// Skips apps that are forced down, because `problems_of_apps` reports them.
 fn problem_of_override(entry: &control::Override) -> Option<(u8, String)> {
     let what = entry.app.as_deref().unwrap_or("all apps");
     let by = if entry.by.is_empty() { String::new() } else { format!(", set by {}", entry.by) };
@@ -295,7 +295,6 @@ fn problems_of_handlers(handlers: &[control::Handler]) -> Vec<(u8, String)> {
     problems
 }
 
-/// The first few of them.
 fn first_few(mut names: Vec<String>, between: &str) -> String {
     if names.len() > SHOWN_MAX {
         names.truncate(SHOWN_MAX);
@@ -304,13 +303,13 @@ fn first_few(mut names: Vec<String>, between: &str) -> String {
     names.join(between)
 }
 
-/// What noise says of where it came from.
+/// Extracts the source address from a message about bad input.
 fn source_of(text: &str) -> Option<IpAddr> {
     let (_, from) = text.rsplit_once("(from ")?;
     from.strip_suffix(')')?.parse::<SocketAddr>().ok().map(|from| from.ip().to_canonical())
 }
 
-/// What is so, without what to do about it, which stands behind a semicolon.
+/// Cuts off the advice, which follows the first semicolon.
 pub(crate) fn without_advice(text: &str) -> String {
     text.split("; ").next().unwrap_or_default().into()
 }
@@ -356,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_person_forced_is_not_blamed_on_a_check() {
+    fn a_forced_state_is_not_blamed_on_a_check() {
         let mut web = app("web", "down");
         (web.forced, web.summary, web.instances[0].forced) = (true, "passed".into(), true);
         let problems = problems_of_apps(&[web, app("db", "up")], "fra1");

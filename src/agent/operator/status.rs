@@ -1,4 +1,4 @@
-//! What `status` and `members` show.
+//! Builds the replies to `status` and `members`.
 
 use core::time::Duration;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! `sync`: what each handler would be told, and who tells it.
+//! The command `sync`. It requests runs and describes what each job will do.
 
 use crate::agent::{Agent, ClientId};
 use crate::control::{SyncJob, Synced, error_line, reply_line};
@@ -8,8 +8,8 @@ use crate::safety::Address;
 use crate::time::Instant;
 
 impl Agent {
-    /// `sync`, of one handler or all. Nobody else is told, for there is no message for it: it is run here, whoever the
-    /// runner is, and its number makes this node the next one.
+    /// Syncs one handler, or all. No message can ask the runner to do it, so the handler runs here. The new run number
+    /// then makes this node the runner.
     pub(crate) fn answer_sync(
         &mut self,
         now: Instant,
@@ -24,7 +24,7 @@ impl Agent {
         let before = self.jobs_before(now);
         if !dry_run {
             self.delivery.sync(now, handler, force);
-            // What begins by it, and what it still waits for, is known when all was looked at.
+            // Run a pass now, so that the reply can report what started and what waits.
             self.dirty = true;
             self.run_pass(now);
             self.store.note_change();
@@ -56,7 +56,6 @@ impl Agent {
         }
     }
 
-    /// Who the runner is of each job, and whether it runs, before a person's word changes that.
     fn jobs_before(&self, now: Instant) -> Vec<Before> {
         let members: Vec<&Member> = self.membership.members().collect();
         let world = self.world(now, &members);
@@ -110,7 +109,7 @@ impl Agent {
         })
     }
 
-    /// What comes of it here; `Err`: nothing. In words for a person.
+    /// Describes what the job will do. Returns `Err` if it does not run here.
     fn describe_outcome(
         &self,
         job: &HandlerStatus<'_>,
@@ -122,13 +121,13 @@ impl Agent {
         if matches!(job.waiting, Some(Waiting::GaveUp)) {
             return Err(GAVE_UP.into());
         }
-        // The word holds for a while.
+        // The request stays pending for a while.
         let later = if dry_run { "" } else { " (it will run if this clears within 10 min)" };
         self.rules.may_act.as_ref().map_err(|reason| format!("does not run: {reason}{later}"))?;
         if !has_set {
             return Err(format!("does not run: it is not yet known which addresses to publish{later}"));
         }
-        // Without a wait a person's word makes each job run, but for one that is never to be tried here.
+        // After `sync`, a job that neither runs nor waits has given up.
         if !dry_run && job.phase == "idle" && job.waiting.is_none() {
             return Err(GAVE_UP.into());
         }
@@ -162,7 +161,7 @@ impl Agent {
 
 const GAVE_UP: &str = "does not run: it gave up here; fix the cause, then run `picored reload`";
 
-/// What was so of a job before a person's word.
+/// A job's state before `sync` changed it.
 struct Before {
     handler: Box<str>,
     app: Option<Box<str>>,
@@ -170,7 +169,7 @@ struct Before {
     runner: Option<Box<str>>,
 }
 
-/// Whether it is this one (`None`: any) and there is a set that could be told anew.
+/// Whether `sync` applies to this handler. `None` selects all handlers that publish a set.
 fn is_selected(config: &Config, handler: Option<&str>) -> bool {
     config.mode.publishes() && handler.is_none_or(|name| *config.name == *name)
 }

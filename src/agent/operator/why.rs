@@ -1,4 +1,4 @@
-//! `why`: of each known address whether it is published, and what decided that.
+//! The command `why`. It explains for each known address whether it is published, and why.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ use crate::time::Instant;
 use crate::view::Instance;
 use crate::wire::serf;
 
-/// Addresses in a short reply: with the longest names and reasons it is half of [`LINE_MAX`].
+/// The most addresses in a shortened reply. With the longest names and reasons they fill half of [`LINE_MAX`].
 const ADDRESSES_MAX: usize = 500;
 
 impl Agent {
@@ -64,7 +64,8 @@ impl Agent {
         }
     }
 
-    /// What each handler that tells it told with success; not those that tell only of this node where `entry` is another's.
+    /// Returns for each handler whether it has published `entry`, if that is known. Handlers with `where: self` count
+    /// only for this node's addresses.
     fn published_by_handlers<'a>(&'a self, app: &'a str, entry: &Address) -> Vec<(&'a str, Option<bool>)> {
         let is_own = entry.node == self.identity.node;
         let jobs = self.delivery.jobs_of(app).filter(|(config, _)| is_own || config.place != Place::SelfOnly);
@@ -75,7 +76,7 @@ impl Agent {
         jobs.map(state).collect()
     }
 
-    /// Those of all instances, those published and those to be.
+    /// Explains the addresses of all instances, of the published set and of the desired set.
     fn why_addresses(&self, now: Instant, own: &OwnApp, decision: &AppDecision) -> Vec<WhyAddress> {
         let published = own.published(&self.delivery);
         let (shown, publish) = (published.as_deref(), decision.overall.desired.as_deref());
@@ -146,7 +147,7 @@ impl Agent {
         }
     }
 
-    /// How the instance is, and by whose word.
+    /// Describes the instance's state and who set it.
     fn why_state(&self, now: Instant, own: &OwnApp, decision: &AppDecision, instance: &Instance) -> String {
         let is_own = instance.node == self.identity.node;
         let age = duration(now.since(instance.since));
@@ -193,7 +194,7 @@ impl Agent {
         }
     }
 
-    /// What a handler waits for; `None`: for nothing.
+    /// Describes what the job is waiting for, if anything.
     pub(crate) fn waits_for(&self, job: &HandlerStatus<'_>) -> Option<String> {
         match job.phase {
             "stuck" => Some("a run is stuck and cannot be killed".into()),
@@ -212,7 +213,7 @@ fn implied_by_state(instance: &Instance) -> Option<bool> {
     }
 }
 
-/// What all of them say; `None`: there are none, or they do not agree.
+/// Returns the common value, or `None` if the values differ or there are none.
 fn same(mut all: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     let first = all.next()??;
     all.all(|other| other == Some(first)).then_some(first)
@@ -228,8 +229,7 @@ fn reply_within_limit(mut why: Why) -> String {
     reply_line(&why)
 }
 
-/// Leaves out what few ask for: what each node shows of a handler's runs, and of many addresses those that are as they
-/// shall be.
+/// Drops the nodes' run tags and truncates the address lists. Pending changes are kept first.
 fn shorten(why: &mut Why) {
     let most = ADDRESSES_MAX / why.apps.len().max(1);
     for app in &mut why.apps {
@@ -243,7 +243,7 @@ fn shorten(why: &mut Why) {
     ));
 }
 
-/// Gate 5: what came of this node's tries.
+/// Describes the last probe of the verify rule.
 fn verify_text(now: Instant, tried: &Verified) -> String {
     match tried.last {
         None => "; its public address is being tested".into(),

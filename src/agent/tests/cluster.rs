@@ -1,5 +1,4 @@
-//! Several agents, and between them a network that loses nothing but what is cut. Their checks, tries and runs are
-//! answered at once.
+//! A test cluster whose network loses packets only across cuts. Checks, probes and runs finish at once.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,12 +12,12 @@ const UNIX: Duration = Duration::from_secs(1_800_000_000);
 
 pub struct Node {
     pub agent: Agent,
-    /// Off: the process hangs or is gone.
+    /// False if the process hangs or is gone.
     pub runs: bool,
     pub app_up: bool,
-    /// It can begin no connection to others, for a reason of its own.
-    pub is_full: bool,
-    /// Where it can reach a witness.
+    /// A local fault keeps it from starting connections.
+    pub cannot_connect: bool,
+    /// Whether it can reach a witness.
     pub witness: bool,
     /// Lines of the log.
     pub log: Vec<String>,
@@ -37,9 +36,9 @@ pub struct Ran {
     pub guard: String,
 }
 
-/// A try of the public endpoint of a node, by another.
+/// One node's probe of another node's public endpoint.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Try {
+pub struct Probe {
     pub at: Instant,
     pub by: usize,
     pub of: usize,
@@ -48,19 +47,19 @@ pub struct Try {
 pub struct Cluster {
     pub now: Instant,
     pub nodes: Vec<Node>,
-    /// What serves the public.
+    /// The public endpoints that answer.
     pub serving: BTreeSet<usize>,
     /// Pairs that do not hear each other.
     cuts: BTreeSet<(usize, usize)>,
-    /// A cut also keeps from what serves the public.
-    pub is_dark: bool,
+    /// Cuts also block the public endpoints.
+    pub cuts_block_apps: bool,
     datagrams: VecDeque<(Instant, usize, usize, Vec<u8>)>,
     /// Both ends of each stream.
     streams: Vec<[(usize, StreamId); 2]>,
     pub ran: Vec<Ran>,
     /// The `sync` handler fails everywhere.
     pub dns_fails: bool,
-    pub tried: Vec<Try>,
+    pub probed: Vec<Probe>,
 }
 
 pub fn addr(node: usize) -> SocketAddr {
@@ -106,12 +105,12 @@ impl Cluster {
             nodes: Vec::new(),
             serving: BTreeSet::new(),
             cuts: BTreeSet::new(),
-            is_dark: false,
+            cuts_block_apps: false,
             datagrams: VecDeque::new(),
             streams: Vec::new(),
             ran: Vec::new(),
             dns_fails: false,
-            tried: Vec::new(),
+            probed: Vec::new(),
         };
         for node in 1..=count {
             let mut config = config_of(node, count);
@@ -121,12 +120,20 @@ impl Cluster {
         cluster
     }
 
-    /// One more server, which serves.
+    /// Adds a server whose app is up.
     pub fn add(&mut self, config: Config) {
         let seed = Seed::from_u64(self.nodes.len() as u64 + 1);
         let agent = Agent::with_state(config, seed, self.now, UNIX, None);
         let (log, stored) = (Vec::new(), String::new());
-        self.nodes.push(Node { agent, runs: true, app_up: true, is_full: false, witness: true, log, stored });
+        self.nodes.push(Node {
+            agent,
+            runs: true,
+            app_up: true,
+            cannot_connect: false,
+            witness: true,
+            log,
+            stored,
+        });
         self.serving.insert(self.nodes.len());
     }
 
@@ -138,20 +145,20 @@ impl Cluster {
         &mut self.nodes[node - 1]
     }
 
-    /// The machine: neither picored nor the app is there any more.
+    /// Stops both picored and the app.
     pub fn kill(&mut self, node: usize) {
         self.node(node).runs = false;
         self.serving.remove(&node);
     }
 
-    /// It is there again, with the state that it had.
+    /// Starts a killed server with its saved state.
     pub fn reboot(&mut self, node: usize, config: Config) {
         self.restart(node, config);
         self.node(node).runs = true;
         self.serving.insert(node);
     }
 
-    /// The same server starts with another configuration and the state that it has.
+    /// Restarts picored with a new configuration and its saved state.
     pub fn restart(&mut self, node: usize, config: Config) {
         let saved = Saved::parse(&self.node(node).stored).unwrap();
         let seed = Seed::from_u64(100 + node as u64);
@@ -159,7 +166,7 @@ impl Cluster {
         self.streams.retain(|ends| ends.iter().all(|(end, _)| *end != node));
     }
 
-    /// Gossip between the two sides.
+    /// Blocks gossip between the two sides.
     pub fn cut(&mut self, side: &[usize], other: &[usize]) {
         for &a in side {
             self.cuts.extend(other.iter().flat_map(|&b| [(a, b), (b, a)]));
@@ -190,7 +197,7 @@ impl Cluster {
         serde_json::from_str(&self.ask(node, r#"{"cmd":"status","verbose":true}"#)).unwrap()
     }
 
-    /// Why the node does not act; empty: it does.
+    /// Returns why the node makes no changes, or an empty string.
     pub fn waiting(&mut self, node: usize) -> String {
         self.status(node).waiting.unwrap_or_default()
     }
@@ -232,7 +239,7 @@ impl Cluster {
         (!self.cuts.contains(&(from, to)) && self.nodes[to - 1].runs).then_some(to)
     }
 
-    /// Does what the node wants done; gives the replies.
+    /// Performs the node's actions and returns its replies.
     fn drain(&mut self, node: usize) -> Vec<String> {
         let (now, mut replies) = (self.now, Vec::new());
         if !self.node(node).runs {
@@ -268,13 +275,13 @@ impl Cluster {
         let Target::Tcp(to) = target else { panic!("{target} is not tried here") };
         let passes = match to {
             to if to.ip().is_loopback() => self.node(node).app_up,
-            _ if self.node(node).is_full => return Outcome::NotTried("too many open files".into()),
+            _ if self.node(node).cannot_connect => return Outcome::NotTried("too many open files".into()),
             to if to.to_string() == WITNESS => self.node(node).witness,
             to => {
                 assert_eq!(to.port(), 443);
                 let of = (1..=self.nodes.len()).find(|&other| addr(other).ip() == to.ip()).unwrap();
-                self.tried.push(Try { at: self.now, by: node, of });
-                self.serving.contains(&of) && !(self.is_dark && self.cuts.contains(&(node, of)))
+                self.probed.push(Probe { at: self.now, by: node, of });
+                self.serving.contains(&of) && !(self.cuts_block_apps && self.cuts.contains(&(node, of)))
             }
         };
         match passes {

@@ -1,4 +1,4 @@
-//! The first run of a handler, where not all servers have picored yet (`interfaces`, 4.5, rule 7).
+//! What the first run of a handler waits for.
 
 use super::cluster::{Cluster, config_of, dns};
 use super::safety_rules::sets;
@@ -9,7 +9,7 @@ fn balancer(_: usize, config: &mut Config) {
     config.handlers.push(delivery::Config { name: "lb".into(), place: Place::All, ..dns() });
 }
 
-/// Method: the third serves, and has no picored yet.
+/// The third server serves, but has no picored yet.
 #[test]
 fn a_half_installed_cluster_takes_nobody_out_of_its_load_balancers() {
     let mut cluster = Cluster::start(3, balancer);
@@ -24,7 +24,7 @@ fn a_half_installed_cluster_takes_nobody_out_of_its_load_balancers() {
     assert!(sets.all(|set| *set == cluster.addrs(&[1, 2, 3])), "{:?}", cluster.ran);
 }
 
-/// As who wants to look first does it.
+/// A cautious operator adds the handlers last.
 #[test]
 fn a_first_handler_that_comes_late_waits_for_all_as_well() {
     let mut cluster = Cluster::start(3, |_, config| config.handlers.clear());
@@ -38,7 +38,7 @@ fn a_first_handler_that_comes_late_waits_for_all_as_well() {
     assert_eq!(sets(&cluster), [cluster.addrs(&[1, 2, 3])]);
 }
 
-/// A load balancer may need its first set, and the others have their own.
+/// A load balancer may need its first set, and that set affects no other node.
 #[test]
 fn a_server_that_is_never_seen_keeps_no_load_balancer_waiting_for_ever() {
     let mut cluster = Cluster::start(3, |node, config| {

@@ -1,4 +1,4 @@
-//! Whose name and whose address it is.
+//! Private addresses and similar node names.
 
 use super::*;
 use crate::membership::Target as Place;
@@ -15,7 +15,7 @@ fn fra1(advertise: &str, join: &[&str]) -> World {
     world
 }
 
-/// Another server whose app is up; `p`: what it says to publish.
+/// Adds a peer whose app is up. `p` is the value of its `p` tag.
 fn meet(world: &mut World, node: &str, addr: [u8; 4], p: Option<&str>) {
     meet_again(world, node, addr, p, 1);
 }
@@ -31,10 +31,10 @@ fn meet_again(world: &mut World, node: &str, addr: [u8; 4], p: Option<&str>, inc
     world.drain();
 }
 
-/// Goal: where `publish` was forgotten on one of several servers that gossip over a private network, clients are not sent to
-/// its private address; one that was said in writing is published.
+/// The servers gossip over a private network, and one lacks `publish`. Clients must not get its private address, unless
+/// that was configured explicitly.
 #[test]
-fn a_private_address_that_nobody_said_to_publish_is_held_back_beside_public_ones() {
+fn an_unintended_private_address_is_not_published_beside_public_ones() {
     for (own, p, is_published) in [
         ("192.0.2.1", Some("unset"), false),
         ("192.0.2.1", Some("10.9.0.3"), true),
@@ -54,7 +54,7 @@ fn a_private_address_that_nobody_said_to_publish_is_held_back_beside_public_ones
 }
 
 #[test]
-fn a_node_says_that_its_private_address_is_meant() {
+fn a_node_announces_that_its_private_address_is_intended() {
     let own = |config: Config| {
         let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
         let members: crate::control::Members =
@@ -77,7 +77,7 @@ fn a_node_says_that_its_private_address_is_meant() {
     assert_eq!(own(at("127.0.0.1:7946")), ["", ""]);
 }
 
-/// Method: looked at before the handler has ever run, when nobody knows what DNS has.
+/// The handler has never run, so the published set is unknown.
 #[test]
 fn a_private_address_is_not_in_the_first_set_either() {
     let mut config = config(vec![cluster::dns()]);
@@ -89,10 +89,10 @@ fn a_private_address_is_not_in_the_first_set_either() {
     assert_eq!(world.status().apps[0].publish.as_deref(), Some(&["192.0.2.1".to_owned()][..]));
 }
 
-/// Goal: the first server was alone when it published its private address; it goes once others publish public ones. Of an older
-/// version, which does not say whether that was meant, it stays.
+/// The first server published its private address while it was alone. The address goes once public ones appear. It
+/// stays if the server is an older version, which does not announce whether it was intended.
 #[test]
-fn a_private_address_that_is_published_already_goes_where_its_server_says_that_nobody_meant_it() {
+fn a_published_private_address_is_removed_when_its_node_announces_unset() {
     let mut world = fra1("10.9.0.1", &[]);
     let publish = |world: &mut World| world.status().apps[0].publish.clone().unwrap();
     assert_eq!(publish(&mut world), ["10.9.0.1"]);
@@ -110,7 +110,7 @@ fn a_private_address_that_is_published_already_goes_where_its_server_says_that_n
 }
 
 #[test]
-fn two_members_whose_names_a_person_takes_for_one_are_told() {
+fn similar_member_names_cause_a_warning() {
     for (other, is_told) in [("FRA1", true), ("fra1.example.com", true), ("fra10", false), ("fra1-b", false)]
     {
         let mut world = fra1("192.0.2.1", &[]);
@@ -121,9 +121,9 @@ fn two_members_whose_names_a_person_takes_for_one_are_told() {
     }
 }
 
-/// Goal: a server whose own name leads nowhere ("unable to resolve host") waits for no third one.
+/// A server that cannot resolve its own name must not wait for that name as a peer.
 #[test]
-fn a_name_of_its_own_that_leads_nowhere_is_no_other_server() {
+fn an_unresolvable_own_name_does_not_count_as_a_peer() {
     let asked = |world: &World| -> Vec<(membership::ResolveId, String)> {
         let ids = world.done.iter().filter_map(|action| match action {
             Action::Membership(membership::Action::Resolve { id, host }) => Some((*id, host.to_string())),
@@ -138,7 +138,7 @@ fn a_name_of_its_own_that_leads_nowhere_is_no_other_server() {
     world.agent.handle_resolved(world.now, id, &[], "unknown");
     assert_eq!(entries(&world), 1);
 
-    // With its domain it may be another one's, until others are found and it is not.
+    // With a domain, the name may be another server's. It counts until other peers are found and it is not.
     let mut world = fra1("192.0.2.1", &["fra1.example.com", "par1.example.com"]);
     assert_eq!(entries(&world), 2);
     let looked_up = asked(&world);

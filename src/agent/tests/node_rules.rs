@@ -1,4 +1,4 @@
-//! The gates of one node: what it reads, what it remembers, what it cannot know.
+//! The safety rules on a single agent with scripted peers.
 
 use super::cluster::dns;
 use super::pings::{hear, with_member, with_members};
@@ -18,7 +18,7 @@ fn with_name() -> World {
 }
 
 impl World {
-    /// Answers the look-ups so far; gives their number.
+    /// Answers the pending look-ups and returns their number.
     fn resolve(&mut self, addresses: &[IpAddr]) -> usize {
         let lookup = |action: &Action| match action {
             Action::Membership(membership::Action::Resolve { id, .. }) => Some(*id),
@@ -42,7 +42,7 @@ impl World {
         self.status().waiting.unwrap_or_default()
     }
 
-    /// Answers those that hang.
+    /// Answers the pending attempts.
     fn answer_attempts(&mut self, passes: impl Fn(&str) -> bool) {
         let attempt = |action: &Action| match action {
             Action::Attempt { id, target } => Some((*id, passes(&target.to_string()))),
@@ -58,26 +58,26 @@ impl World {
     }
 
     fn probes_at(&self, to: &str) -> Vec<AttemptId> {
-        let tried = |action: &Action| match action {
+        let probed = |action: &Action| match action {
             Action::Attempt { id, target } if target.to_string() == format!("tcp {to}") => Some(*id),
             _ => None,
         };
-        self.done.iter().filter_map(tried).collect()
+        self.done.iter().filter_map(probed).collect()
     }
 }
 
 #[test]
-fn a_name_in_join_that_was_never_reached_is_tried_at_its_hosts() {
+fn an_unreached_join_name_is_probed_at_its_hosts() {
     let mut world = with_name();
     world.run_for(secs(60));
     assert!(world.resolve(&[]) > 0);
     assert!(world.waiting().contains("par1.example.net:7946 is still being tested"), "{}", world.waiting());
     world.run_for(secs(120));
-    // Attempts pass here: it serves.
+    // Attempts pass, so the host counts as serving.
     assert!(world.resolve(&[[203, 0, 113, 7].into(), [203, 0, 113, 8].into()]) > 0);
     assert_eq!((world.probes_at("203.0.113.7:443").len(), world.probes_at("203.0.113.8:443").len()), (1, 1));
     assert!(world.waiting().contains("par1.example.net:7946 still serves"), "{}", world.waiting());
-    // From now on nobody is there.
+    // From now on the host does not answer.
     world.attempts_hang = true;
     for _ in 0..40 {
         world.done.clear();
@@ -90,7 +90,7 @@ fn a_name_in_join_that_was_never_reached_is_tried_at_its_hosts() {
 }
 
 #[test]
-fn status_says_early_what_is_needed_later() {
+fn status_warns_of_problems_before_they_matter() {
     let mut config = config(vec![dns()]);
     config.safety.witness = vec![Target::Tcp("198.51.100.53:53".parse().unwrap())];
     config.publish = vec![[192, 0, 2, 2].into()];
@@ -109,9 +109,9 @@ fn status_says_early_what_is_needed_later() {
     assert!(problems.iter().any(|text| text.contains("0/1 witnesses answer, but 1 must")), "{problems:?}");
 }
 
-/// A handler that has another name now knows no P: whoever serves while its picored is dead is still outside.
+/// A renamed handler has no published set. A server that still serves without its picored must stay.
 #[test]
-fn a_handler_with_a_new_name_takes_nobody_away_that_serves() {
+fn a_renamed_handler_removes_no_serving_node() {
     let mut config = config(vec![dns()]);
     config.apps[0].policy.verify = Some(Verify::Tcp { port: 443 });
     config.safety.quorum = false;
@@ -131,7 +131,7 @@ fn a_handler_with_a_new_name_takes_nobody_away_that_serves() {
     }
 }
 
-/// As `"interval": "5s"` alone makes it: the next run begins when the one that hung is given up, and is another one.
+/// Setting only `"interval": "5s"` has this effect. The next attempt starts just as the hanging one is aborted.
 #[test]
 fn a_check_whose_timeout_is_its_interval_counts_each_run_once_and_leaves_none_behind() {
     let mut config = config(Vec::new());
@@ -152,7 +152,7 @@ fn a_check_whose_timeout_is_its_interval_counts_each_run_once_and_leaves_none_be
     assert!((119..=121).contains(&begun), "{begun}");
 }
 
-/// How many of how many vote.
+/// Returns the numbers of live voters and of all voters.
 fn votes(world: &mut World) -> (usize, usize) {
     let quorum = world.status().quorum.expect("it is on");
     (quorum.alive, quorum.electorate)
@@ -163,7 +163,7 @@ fn published(world: &mut World) -> Vec<String> {
 }
 
 #[test]
-fn an_app_that_a_reload_brings_holds_its_own_jobs_only() {
+fn an_app_added_by_a_reload_blocks_only_its_own_jobs() {
     let of = |apps: &[&str]| {
         let apps = apps.iter().map(|&app| app.into()).collect();
         vec![delivery::Config { apps, ..dns() }]
@@ -185,9 +185,9 @@ fn an_app_that_a_reload_brings_holds_its_own_jobs_only() {
     assert_eq!(world.runs(), 1);
 }
 
-/// Method: what is published is known here, and another node joins meanwhile.
+/// The published set is known, and another node joins during the wait.
 #[test]
-fn an_app_whose_checks_begin_anew_is_not_told_before_their_verdict() {
+fn an_app_with_restarted_checks_waits_for_their_result() {
     let mut world = World::new(vec![dns()]);
     world.run_for(secs(60));
     let mut new = reload(KeyRing::default(), None);
@@ -203,7 +203,7 @@ fn an_app_whose_checks_begin_anew_is_not_told_before_their_verdict() {
 }
 
 #[test]
-fn who_is_expected_follows_the_configuration() {
+fn expected_members_follow_the_configuration() {
     let mut world = World::new(vec![dns()]);
     world.run_for(secs(1));
     assert_eq!(votes(&mut world), (1, 1));
@@ -218,10 +218,10 @@ fn fail(world: &mut World, node: &str) {
     hear(world, &Message::Dead(Claim { node, from: "n9", incarnation: 1 }));
 }
 
-/// Method: the run that would tell the set without it does not end before the restart.
+/// The run that would remove the node does not end before the restart.
 #[test]
-fn who_was_forgotten_is_kept_by_no_gate_over_a_restart() {
-    // The other one does not answer pings, and a suspect's vote does not count.
+fn no_rule_keeps_a_forgotten_node_after_a_restart() {
+    // The peer answers no pings, and a suspect's vote does not count.
     let stored = |saved| {
         let mut config = config(vec![dns()]);
         config.safety.quorum = false;
@@ -243,7 +243,7 @@ fn who_was_forgotten_is_kept_by_no_gate_over_a_restart() {
     assert_eq!(published(&mut again), ["192.0.2.1"]);
 }
 
-/// Nothing is told when only the name of an address changes, so P may hold the old one for long.
+/// Renaming a node causes no run, so the published set may keep the old name for a long time.
 #[test]
 fn a_renamed_node_is_kept_though_its_old_name_was_forgotten() {
     let mut config = config(vec![delivery::Config { place: Place::All, ..dns() }]);
@@ -262,7 +262,7 @@ fn a_renamed_node_is_kept_though_its_old_name_was_forgotten() {
 }
 
 #[test]
-fn who_was_forgotten_has_no_vote_though_the_file_expects_it() {
+fn a_forgotten_node_has_no_vote_even_if_it_is_configured() {
     let expects = |saved| {
         let mut config = config(vec![dns()]);
         config.membership.members = vec!["fra1".into(), "n000".into()];
@@ -280,7 +280,7 @@ fn who_was_forgotten_has_no_vote_though_the_file_expects_it() {
 }
 
 #[test]
-fn who_is_only_remembered_does_not_count_as_alive() {
+fn a_restored_member_does_not_count_as_alive() {
     let mut world = stored(vec![dns()], None);
     with_members(&mut world, 1);
     world.run_for(secs(6));
@@ -289,7 +289,7 @@ fn who_is_only_remembered_does_not_count_as_alive() {
 }
 
 #[test]
-fn who_was_forgotten_has_lost_its_vote_when_that_is_stored() {
+fn a_forgotten_node_loses_its_vote_before_the_state_is_stored() {
     let mut world = stored(vec![dns()], None);
     with_members(&mut world, 1);
     world.run_for(secs(6));
@@ -301,9 +301,9 @@ fn who_was_forgotten_has_lost_its_vote_when_that_is_stored() {
     assert_eq!(again.last_saved().safety.voters, Some(vec!["fra1".into()].into()));
 }
 
-/// A check that passes and fails by turns never comes to a verdict.
+/// A check that passes and fails in turn never has a result.
 #[test]
-fn an_app_without_a_verdict_holds_the_node_for_some_minutes_only() {
+fn an_app_without_a_result_blocks_the_node_only_for_minutes() {
     let mut config = config(vec![dns()]);
     (config.apps[0].check.checks[0].rise, config.apps[0].check.checks[0].fall) = (2, 2);
     let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));

@@ -26,7 +26,7 @@ fn synced(world: &mut World, line: &str) -> Synced {
 }
 
 #[test]
-fn why_says_of_each_address_what_decided() {
+fn why_explains_each_address() {
     let mut world = World::new(vec![dns()]);
     let early = why(&mut world);
     assert!(early.waiting.is_some(), "{early:?}");
@@ -48,7 +48,7 @@ fn why_says_of_each_address_what_decided() {
 }
 
 #[test]
-fn a_dry_sync_tells_what_would_be_told_and_runs_nothing() {
+fn a_dry_sync_shows_the_desired_set_and_runs_nothing() {
     let mut world = World::new(vec![dns(), mail()]);
     world.run_for(secs(60));
     world.done.clear();
@@ -139,14 +139,14 @@ fn a_stopping_node_waits_for_its_run_and_starts_no_other() {
     let job = synced(&mut world, r#"{"cmd":"sync","dry_run":true}"#).jobs.remove(0);
     assert!(!job.here && job.text.starts_with("does not run: this node is stopping"), "{job:?}");
     world.done.clear();
-    // TERM after 20 s, KILL later, and then it is stuck, and not waited for.
+    // The run gets TERM after 20 s and KILL later. It then counts as stuck and no longer delays the exit.
     world.run_for(secs(19));
     assert!(!exits(&world));
     world.run_for(secs(60));
     assert!(exits(&world));
 }
 
-/// Goal: what a person is told is what then happens.
+/// The reply must match what happens next.
 #[test]
 fn a_sync_says_what_it_waits_for() {
     let mut world = World::new(vec![delivery::Config { min_interval: secs(30), ..dns() }]);
@@ -163,9 +163,9 @@ fn a_sync_says_what_it_waits_for() {
     assert_eq!(world.runs(), 1);
 }
 
-/// Method: par1, which the configuration names, was never seen.
+/// par1 is configured but was never seen.
 #[test]
-fn who_was_never_seen_is_named_by_a_dry_sync_and_by_why() {
+fn a_dry_sync_and_why_name_a_node_that_was_never_seen() {
     let mut config = config(vec![dns()]);
     (config.membership.members, config.safety.quorum) = (vec!["par1".into()], false);
     let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
@@ -181,9 +181,9 @@ fn who_was_never_seen_is_named_by_a_dry_sync_and_by_why() {
     assert_eq!(world.runs(), 1);
 }
 
-/// Of two servers one has lost its picored, and what still answers there is of no use.
+/// One of two servers has lost its picored, and its app answers but is useless.
 #[test]
-fn who_is_withdrawn_by_a_person_is_not_asked_whether_it_serves() {
+fn a_node_in_maintenance_is_not_probed() {
     let mut cluster = Cluster::settled(2, |_, _| {});
     cluster.node(2).runs = false;
     cluster.run_for(secs(300));
@@ -194,9 +194,9 @@ fn who_is_withdrawn_by_a_person_is_not_asked_whether_it_serves() {
     assert_eq!(cluster.sync_runs().last().map(|ran| &ran.publish), Some(&cluster.addrs(&[1])));
 }
 
-/// The only one that can run the handler leaves.
+/// The only node that can run the handler leaves.
 #[test]
-fn who_leaves_and_is_still_published_says_so() {
+fn a_leaving_node_reports_that_it_is_still_published() {
     let mut cluster = Cluster::settled(2, |node, config| config.handlers.retain(|_| node == 1));
     let reply = cluster.ask(1, r#"{"cmd":"leave"}"#);
     assert!(!reply.contains("error"), "{reply}");

@@ -1,4 +1,4 @@
-//! What persons said: how long it holds, what it shows, and that it is kept.
+//! Overrides: their precedence, expiry, tags and storage.
 
 use super::*;
 use crate::agent::overrides::{Override, Overrides, Scope};
@@ -60,7 +60,7 @@ impl World {
 }
 
 #[test]
-fn maintenance_goes_before_a_forced_state_and_leaves_it_behind() {
+fn maintenance_takes_precedence_over_a_forced_state_and_preserves_it() {
     let mut overrides = all(&[
         entry(None, Some("web"), AppState::Down, None),
         entry(None, None, AppState::Maint, Some(60)),
@@ -77,7 +77,7 @@ fn maintenance_goes_before_a_forced_state_and_leaves_it_behind() {
 }
 
 #[test]
-fn a_later_word_about_the_same_replaces_the_earlier_one() {
+fn a_later_override_with_the_same_scope_replaces_the_earlier_one() {
     let mut overrides = all(&[
         entry(None, Some("web"), AppState::Down, None),
         entry(None, Some("web"), AppState::Up, None),
@@ -92,7 +92,7 @@ fn a_later_word_about_the_same_replaces_the_earlier_one() {
 }
 
 #[test]
-fn a_word_that_is_taken_back_leaves_the_others() {
+fn ending_one_override_keeps_the_others() {
     let mut overrides = all(&[
         entry(None, None, AppState::Maint, None),
         entry(None, Some("db"), AppState::Maint, None),
@@ -114,15 +114,15 @@ fn other_nodes_maintenance_is_a_tag_of_this_one() {
 }
 
 #[test]
-fn there_is_an_end_to_what_is_remembered() {
+fn the_number_of_overrides_is_limited() {
     let mut overrides = Overrides::default();
-    let reply = (0..1_000)
+    let accepted = (0..1_000)
         .filter(|n| overrides.insert(entry(Some("par1"), Some(&format!("app{n}")), AppState::Maint, None)));
-    assert_eq!(reply.count(), crate::limits::OVERRIDES_MAX);
+    assert_eq!(accepted.count(), crate::limits::OVERRIDES_MAX);
 }
 
 #[test]
-fn words_outlive_a_restart_and_no_clock_makes_them_longer() {
+fn overrides_survive_a_restart_and_clock_changes_do_not_extend_them() {
     let now = Instant::ZERO + secs(40);
     let entries = [
         entry(None, Some("web"), AppState::Down, Some(100)),
@@ -136,15 +136,15 @@ fn words_outlive_a_restart_and_no_clock_makes_them_longer() {
         assert_eq!(restored.tags(), [("m.par1".to_owned(), "*".to_owned())]);
         web.map(|entry| (entry.until.unwrap().0.since(Instant::ZERO), entry.at, entry.by, entry.reason))
     };
-    let reply = |time| Some((secs(time), 1_000, "anna".into(), "disk".into()));
-    assert_eq!(left(5_000), reply(60));
-    assert_eq!(left(5_010), reply(50));
+    let expected = |time| Some((secs(time), 1_000, "anna".into(), "disk".into()));
+    assert_eq!(left(5_000), expected(60));
+    assert_eq!(left(5_010), expected(50));
     assert_eq!(left(5_060), None, "over meanwhile");
-    assert_eq!(left(0), reply(100), "a clock set back by years: as long as was said, not longer");
+    assert_eq!(left(0), expected(100), "a clock set back by years: the original duration, not longer");
 }
 
 #[test]
-fn an_end_has_one_date() {
+fn the_saved_expiry_date_is_stable() {
     let entries = all(&[entry(None, Some("web"), AppState::Down, Some(100))]);
     let saved = |millis: u64| {
         let step = Duration::from_millis(millis);
@@ -164,7 +164,7 @@ fn nonsense_in_the_state_file_is_dropped() {
 }
 
 #[test]
-fn maintenance_withdraws_at_once_ends_by_itself_and_names_who_said_it() {
+fn maintenance_withdraws_at_once_expires_and_names_the_operator() {
     let mut world = World::new(Vec::new());
     world.agent.handle_wall_clock(world.now, secs(1_000_000));
     world.run_for(secs(30));
@@ -174,10 +174,10 @@ fn maintenance_withdraws_at_once_ends_by_itself_and_names_who_said_it() {
     assert_eq!(tag(&mut world, "a.web").as_deref(), Some("maint"));
     world.run_for(secs(60));
     let status = world.status();
-    let reply = &status.overrides[0];
-    assert_eq!((reply.app.as_deref(), &*reply.node, &*reply.state), (None, "fra1", "maint"));
-    assert_eq!((&*reply.by, &*reply.reason), ("anna", "new disk"));
-    assert_eq!((reply.for_secs, reply.since, reply.since_secs), (Some(540), 1_000_030, 60));
+    let shown = &status.overrides[0];
+    assert_eq!((shown.app.as_deref(), &*shown.node, &*shown.state), (None, "fra1", "maint"));
+    assert_eq!((&*shown.by, &*shown.reason), ("anna", "new disk"));
+    assert_eq!((shown.for_secs, shown.since, shown.since_secs), (Some(540), 1_000_030, 60));
     assert_eq!(status.code, 1);
     assert!(status.problems[0].contains("all apps at fra1: in maintenance for another 9m"), "{status:?}");
     world.done.clear();
@@ -188,7 +188,7 @@ fn maintenance_withdraws_at_once_ends_by_itself_and_names_who_said_it() {
 }
 
 #[test]
-fn maintenance_lasts_a_day_if_nothing_else_was_said() {
+fn maintenance_lasts_a_day_by_default() {
     let mut world = World::new(Vec::new());
     world.run_for(secs(30));
     world.ok(r#"{"cmd":"maint","to":"on","app":"web"}"#);
@@ -204,7 +204,7 @@ fn a_part_of_a_node_s_maintenance_is_not_ended() {
     let mut world = World::new(Vec::new());
     world.run_for(secs(30));
     world.ok(r#"{"cmd":"maint","to":"on","node":"fra1"}"#);
-    assert_eq!(tag(&mut world, "m.fra1"), None, "oneself is told by the own apps");
+    assert_eq!(tag(&mut world, "m.fra1"), None, "local maintenance appears in the app tags");
     let refused = world.refused(r#"{"cmd":"maint","to":"off","app":"web"}"#);
     assert!(refused.contains("with the whole node: `picored maint off` ends that"), "{refused}");
     world.ok(r#"{"cmd":"app","app":"web","to":"down"}"#);
@@ -214,7 +214,7 @@ fn a_part_of_a_node_s_maintenance_is_not_ended() {
 }
 
 #[test]
-fn another_node_s_maintenance_is_said_of_members_only_and_if_it_fits() {
+fn remote_maintenance_requires_a_member_and_room_in_the_tags() {
     let mut world = World::new(Vec::new());
     world.run_for(secs(30));
     let on = |app: &str| format!(r#"{{"cmd":"maint","to":"on","node":"par1","app":"{app}"}}"#);
@@ -229,13 +229,13 @@ fn another_node_s_maintenance_is_said_of_members_only_and_if_it_fits() {
     world.ok(&on(&"y".repeat(100)));
     let refused = world.refused(&on(&"z".repeat(128)));
     assert!(refused.contains("and the limit is 512 (maintenance takes: m.par1 "), "{refused}");
-    assert_eq!(world.status().overrides.len(), 4, "what was refused is not kept");
+    assert_eq!(world.status().overrides.len(), 4, "a refused override is not kept");
     world.ok(r#"{"cmd":"maint","to":"off","node":"par1"}"#);
     assert_eq!(tag(&mut world, "m.par1"), None);
 }
 
 #[test]
-fn who_ends_a_maintenance_is_told_what_still_holds() {
+fn ending_a_maintenance_reports_those_that_remain() {
     let mut world = World::new(Vec::new());
     world.run_for(secs(30));
     world.ok(r#"{"cmd":"maint","to":"on"}"#);
@@ -253,8 +253,8 @@ fn who_ends_a_maintenance_is_told_what_still_holds() {
 }
 
 #[test]
-fn a_person_is_told_when_it_is_written_or_that_it_is_not() {
-    // One that keeps its state.
+fn the_reply_waits_for_the_write_and_reports_its_failure() {
+    // An agent with a state file.
     let agent = Agent::with_state(config(Vec::new()), Seed::from_u64(7), Instant::ZERO, secs(1_000), None);
     let mut world = World::of(agent);
     world.run_for(secs(30));
@@ -281,7 +281,7 @@ fn a_person_is_told_when_it_is_written_or_that_it_is_not() {
 }
 
 #[test]
-fn what_was_said_holds_after_a_restart() {
+fn overrides_apply_after_a_restart() {
     let saved = all(&[entry(None, Some("web"), AppState::Down, Some(100))])
         .saved(Date::new(Instant::ZERO, secs(1_000)));
     let saved = Saved { overrides: saved, node: "fra1".into(), ..Saved::default() };
@@ -295,7 +295,7 @@ fn what_was_said_holds_after_a_restart() {
 }
 
 #[test]
-fn what_was_said_of_an_app_that_is_gone_is_dropped_and_logged() {
+fn overrides_of_a_removed_app_are_dropped_and_logged() {
     let entries = all(&[
         entry(None, Some("web"), AppState::Down, None),
         entry(None, Some("old"), AppState::Down, None),
@@ -315,7 +315,7 @@ fn what_was_said_of_an_app_that_is_gone_is_dropped_and_logged() {
 }
 
 #[test]
-fn the_kernel_s_word_goes_with_the_client_s() {
+fn an_override_records_the_uid_and_the_claimed_name() {
     let mut world = World::new(Vec::new());
     for (by, uid, shown) in [
         (r#","by":"anna""#, Some(0), "anna (uid 0)"),
@@ -330,7 +330,7 @@ fn the_kernel_s_word_goes_with_the_client_s() {
 }
 
 #[test]
-fn words_that_do_not_fit_any_more_never_take_the_apps_out_of_the_tags() {
+fn overrides_that_no_longer_fit_never_displace_app_tags() {
     let node = |n: usize| format!("{n}{}", "x".repeat(60));
     let entries: Vec<Override> =
         (0..9).map(|n| entry(Some(&node(n)), None, AppState::Maint, Some(3_600))).collect();

@@ -1,18 +1,18 @@
-//! What a person wants tried, and forgotten.
+//! The commands `ping`, `join` and `forget`.
 
 use super::*;
 use crate::control::{Joined, Pinged};
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRIES_MAX, TRYING_CLIENTS_MAX, TRYING_TIME_MAX};
 use crate::wire::{Alive, Claim, Message};
 
-/// Members n000, n001, …, each with the app web up, that nobody carries anything to.
+/// Adds the members n000, n001, …. Their app is up, but they receive no packets.
 pub fn with_members(world: &mut World, count: usize) {
     for n in 0..count {
         with_member(world, &format!("n{n:03}"), (n % 200) as u8 + 10);
     }
 }
 
-/// One whose app is up, at 192.0.2.`last`.
+/// Adds a member at 192.0.2.`last` whose app is up.
 pub fn with_member(world: &mut World, name: &str, last: u8) {
     hear_again(world, name, last, 1);
 }
@@ -42,7 +42,7 @@ fn ask_as(world: &mut World, client: ClientId, request: &str) {
     world.drain();
 }
 
-/// The lines for a client so far, with whether one was the last.
+/// Returns the lines sent to a client, and whether the reply is complete.
 fn lines(world: &World, client: ClientId) -> (Vec<&str>, bool) {
     let replies = world.done.iter().filter_map(|action| match action {
         Action::Reply { client: to, line, last } if *to == client => Some((line.as_str(), *last)),
@@ -56,7 +56,7 @@ fn lines(world: &World, client: ClientId) -> (Vec<&str>, bool) {
 const PING_ALL: &str = r#"{"cmd":"ping-members"}"#;
 
 #[test]
-fn pings_of_all_run_a_few_at_once_and_each_is_told_when_it_is_done() {
+fn pings_run_a_few_at_a_time_and_each_result_is_sent_at_once() {
     let mut world = World::new(Vec::new());
     with_members(&mut world, 10);
     ask_as(&mut world, 7, PING_ALL);
@@ -81,7 +81,7 @@ fn pings_of_all_run_a_few_at_once_and_each_is_told_when_it_is_done() {
     assert_eq!((replies[0].udp_ms, replies[0].udp_why.as_deref()), (None, Some("no answer")));
 }
 
-/// Goal: joins that nobody answers do not keep pings from being answered, nor pings joins.
+/// Hanging joins must not block pings, nor pings joins.
 #[test]
 fn joins_that_hang_leave_room_for_pings() {
     let mut world = World::new(Vec::new());
@@ -92,7 +92,7 @@ fn joins_that_hang_leave_room_for_pings() {
     for client in 2..=TRYING_CLIENTS_MAX as u32 {
         ask_as(&mut world, client, PING_ALL);
     }
-    // They share one place, in turns, and do not wait until the first joins are given up.
+    // The pings take turns in one slot, and do not wait for the joins to time out.
     world.run_for(PING_TIME_MAX);
     assert_eq!((lines(&world, 1).0.len(), lines(&world, 2).0.len()), (1, 2));
     world.run_for((2 * (TRYING_CLIENTS_MAX as u32 - 1) - 1) * PING_TIME_MAX);
@@ -105,9 +105,9 @@ fn joins_that_hang_leave_room_for_pings() {
     assert!(lines(&world, 1).0.len() > 2 * (TRIES_MAX - 1), "{:?}", lines(&world, 1));
 }
 
-/// Goal: who ends joins nobody any more, and says so to those who wait for it; pings go on.
+/// Waiting clients get an error. Pings continue.
 #[test]
-fn joins_end_with_the_leaving_and_the_stop() {
+fn leave_and_stop_cancel_joins() {
     for (command, shutdown) in [("leave", "leaving"), ("stop", "stopping")] {
         let mut world = World::new(vec![delivery::Config { timeout: secs(300), ..mail() }]);
         world.runs_hang = true;
@@ -129,7 +129,7 @@ fn joins_end_with_the_leaving_and_the_stop() {
     }
 }
 
-/// Goal: who asks later does not wait for all of an earlier one, and who goes away frees its place.
+/// A later client does not wait for all tasks of an earlier one. A disconnected client frees its slot.
 #[test]
 fn clients_take_turns_and_those_gone_are_forgotten() {
     let mut world = World::new(Vec::new());
@@ -155,7 +155,7 @@ fn clients_take_turns_and_those_gone_are_forgotten() {
 }
 
 #[test]
-fn nobody_waits_longer_than_the_time_for_all() {
+fn a_ping_command_has_an_overall_timeout() {
     let mut world = World::new(Vec::new());
     with_members(&mut world, 300);
     ask_as(&mut world, 1, PING_ALL);
@@ -168,7 +168,7 @@ fn nobody_waits_longer_than_the_time_for_all() {
 }
 
 #[test]
-fn who_cannot_be_pinged_is_named_with_what_can() {
+fn an_invalid_ping_target_is_refused_with_suggestions() {
     let mut world = World::new(Vec::new());
     assert_eq!(world.ask(PING_ALL), [r#"{"ok":true,"count":0}"#]);
     with_members(&mut world, 12);
@@ -193,7 +193,8 @@ fn a_join_is_answered_for_each_target() {
     let mut replies: Vec<Joined> =
         replies[1..].iter().map(|line| serde_json::from_str(line).unwrap()).collect();
     replies.sort_by(|a, b| a.target.cmp(&b.target));
-    let shown: Vec<_> = replies.iter().map(|tried| (tried.target.as_str(), tried.why.as_deref())).collect();
+    let shown: Vec<_> =
+        replies.iter().map(|probed| (probed.target.as_str(), probed.why.as_deref())).collect();
     let late = Some("no answer in time");
     assert_eq!(
         shown,
@@ -207,9 +208,9 @@ fn a_join_is_answered_for_each_target() {
     assert!(world.ask(r#"{"cmd":"join","targets":["192.0.2.9:7946"]}"#)[0].contains("cannot join others"));
 }
 
-/// Method: `all` publishes every known node, failed ones, too, while nobody is up.
+/// While no instance is up, `all` publishes every known node, including failed ones.
 #[test]
-fn a_forgotten_node_is_out_of_what_is_published() {
+fn a_forgotten_node_leaves_the_desired_set() {
     let mut config = config(Vec::new());
     config.apps[0].policy.all_down = AllDown::All;
     let agent = Agent::new(config, Seed::from_u64(7), Instant::ZERO);

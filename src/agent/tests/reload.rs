@@ -1,4 +1,4 @@
-//! The configuration read anew, and keys that queries change.
+//! Reloads, and key changes by Serf queries.
 
 use super::*;
 use crate::agent::reload::Reload;
@@ -25,7 +25,7 @@ fn encrypted(file: Option<&str>) -> World {
     world
 }
 
-/// What the reader would give if the file were as it was, with these keys.
+/// Returns a reload of the unchanged configuration with these keys.
 pub fn reload(ring: KeyRing, file: Option<&str>) -> Reload {
     let config = config(vec![mail()]);
     Reload {
@@ -160,7 +160,7 @@ fn a_key_of_a_query_is_written_to_the_file_before_the_answer() {
     world.agent.handle_keys_written(world.now, id, keys(&[OLD, NEW]), Ok(None));
     world.drain();
     assert_eq!(world.status().counters.unwrap().packets_out, sent + 1);
-    // Once more: it is there, and stored.
+    // The repeated query finds the key installed and stored.
     world.query(&keys(&[OLD]), 2, "_serf_install-key", &NEW);
     assert_eq!((world.written(), world.logged("event=keys-")), (None, 0));
     assert_eq!(world.status().counters.unwrap().packets_out, sent + 2);
@@ -170,7 +170,7 @@ fn a_key_of_a_query_is_written_to_the_file_before_the_answer() {
 }
 
 #[test]
-fn keys_that_could_not_be_written_hold_are_told_of_loudly_and_are_tried_again() {
+fn unwritten_keys_stay_in_use_and_are_reported_and_retried() {
     let mut world = encrypted(Some("/k"));
     world.query(&keys(&[OLD]), 1, "_serf_install-key", &NEW);
     let (id, ..) = world.written().unwrap();
@@ -181,21 +181,21 @@ fn keys_that_could_not_be_written_hold_are_told_of_loudly_and_are_tried_again() 
     let status = world.status();
     assert!(status.code == 1 && status.problems[0].contains("fix the error with /k"), "{status:?}");
     assert_eq!(*world.agent.membership.keys(), keys(&[OLD, NEW]));
-    // The file has the old ones: a reload for another reason must not go back to them.
+    // The file has the old keys. An unrelated reload must not go back to them.
     let reply = world.reload(reload(keys(&[OLD]), Some("/k")));
     assert!(reply.contains("the keys set by `serf keys` stay in use"), "{reply}");
     assert_eq!(*world.agent.membership.keys(), keys(&[OLD, NEW]));
     world.query(&keys(&[OLD]), 2, "_serf_install-key", &NEW);
     assert_eq!(world.written().map(|(_, _, keys)| keys), Some(keys(&[OLD, NEW])));
-    // What a person wrote there is newer.
+    // Keys that the operator wrote there are newer.
     world.reload(reload(keys(&[NEW]), Some("/k")));
     assert_eq!(*world.agent.membership.keys(), keys(&[NEW]));
     assert_eq!(world.status().problems, [""; 0]);
 }
 
-/// Goal: what is told as stored is what was written, not what holds by then.
+/// The keys in use may change again while the file is being written.
 #[test]
-fn stored_is_what_was_written() {
+fn only_the_written_keys_count_as_stored() {
     let mut world = encrypted(Some("/k"));
     world.query(&keys(&[OLD]), 1, "_serf_install-key", &NEW);
     let Some(Action::WriteKeys { id, keys: first, known, .. }) =
@@ -218,7 +218,7 @@ fn stored_is_what_was_written() {
 }
 
 #[test]
-fn the_key_file_is_another_one_only_together_with_its_keys() {
+fn the_key_file_changes_only_together_with_its_keys() {
     let mut world = encrypted(Some("/k"));
     let reply = world.reload(reload(keys(&[OLD]), Some("/other")));
     assert_eq!(reply, r#"{"ok":true,"changed":["keys_file"],"at_restart":[],"notes":[]}"#);
@@ -226,7 +226,7 @@ fn the_key_file_is_another_one_only_together_with_its_keys() {
     let (id, path, ring) = world.written().unwrap();
     assert_eq!(&*path, "/other");
     world.agent.handle_keys_written(world.now, id, ring, Err("/other: no".into()));
-    // The keys of the third are as old as those of the second.
+    // The third file's keys are as old as the second's.
     let reply = world.reload(reload(keys(&[OLD]), Some("/third")));
     assert!(reply.contains(r#""changed":[]"#), "{reply}");
     world.query(&keys(&[OLD]), 2, "_serf_install-key", &NEW);
@@ -244,7 +244,7 @@ fn keys_of_the_configuration_itself_are_not_written() {
     assert_eq!(*world.agent.membership.keys(), keys(&[OLD, NEW]));
     world.query(&keys(&[OLD]), 2, "_serf_remove-key", &OLD);
     assert_eq!(world.logged("event=keys-refused"), 1);
-    // It is told as long as it is so.
+    // The problem is reported for as long as it lasts.
     world.run_for(secs(3_600));
     let reported = |world: &mut World| {
         let problems = world.status().problems;
@@ -287,7 +287,7 @@ impl World {
 }
 
 #[test]
-fn apps_come_stay_and_go_by_name() {
+fn a_reload_matches_apps_by_name() {
     let mut world = encrypted(Some("/k"));
     world.ask(r#"{"cmd":"app","app":"web","to":"down"}"#);
     let since = world.status().apps[0].since_secs;
@@ -296,12 +296,12 @@ fn apps_come_stay_and_go_by_name() {
     let tags = world.own_tags();
     assert_eq!((&*tags["a.web"], &*tags["a.db"]), ("down!", "up"));
     let status = world.status();
-    assert_eq!(status.apps[1].since_secs, since + 30, "what stays is not touched");
+    assert_eq!(status.apps[1].since_secs, since + 30, "a remaining app keeps its state");
     world.reload(with_apps(vec![app("db", tcp(5_432))]));
     let tags = world.own_tags();
     assert!(!tags.contains_key("a.web") && tags["a.db"] == "up", "{tags:?}");
     let status = world.status();
-    assert_eq!((status.apps.len(), status.overrides.len()), (1, 0), "nobody's word is about what is gone");
+    assert_eq!((status.apps.len(), status.overrides.len()), (1, 0), "a removed app has no overrides");
     world.done.clear();
     world.run_for(secs(60));
     assert!(world.attempts().iter().all(|(_, target)| *target == tcp(5_432)));
@@ -309,9 +309,9 @@ fn apps_come_stay_and_go_by_name() {
     assert_eq!(world.runs(), 0, "no handler runs because of it");
 }
 
-/// Goal: what a retired app's program says late is nobody else's, and it is waited for, and killed at last.
+/// The agent waits for the program and finally kills it. Its late result must not reach another app.
 #[test]
-fn a_program_of_an_app_that_is_gone_is_ended_and_its_word_finds_nobody() {
+fn the_check_program_of_a_removed_app_is_killed_and_its_result_ignored() {
     let exec = Target::Exec(Box::new(crate::check::attempt::ExecTarget {
         argv: vec!["/bin/check".into()],
         warn_ok: false,
@@ -323,7 +323,7 @@ fn a_program_of_an_app_that_is_gone_is_ended_and_its_word_finds_nobody() {
     world.run_for(secs(1));
     let is_exec = |(_, target): &(AttemptId, Target)| *target == exec;
     let (id, _) = world.attempts().into_iter().find(is_exec).expect("it was started");
-    // One less before "web", so that a place in the list would be another app's.
+    // Remove an app before "web", so that a list index would point to the wrong app.
     world.reload(with_apps(vec![app("web", tcp(80))]));
     assert!(world.done.contains(&Action::AttemptAbort { id }));
     world.run_for(secs(10));
@@ -357,7 +357,7 @@ fn an_app_that_is_back_before_its_program_ended_starts_no_second_one() {
 }
 
 #[test]
-fn a_reload_takes_over_publish_and_ends_what_a_person_said_of_the_log() {
+fn a_reload_applies_publish_and_resets_the_log_level() {
     let mut world = encrypted(Some("/k"));
     let lines = world.ask(r#"{"cmd":"log-level","level":"debug"}"#);
     assert!(lines[0].contains("the log level is debug until the next restart or reload"), "{lines:?}");

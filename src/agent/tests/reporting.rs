@@ -1,4 +1,4 @@
-//! What people hear: who tells them, and whether it is true.
+//! Which node reports to the operator, and whether the report is accurate.
 
 use super::cluster::{Cluster, dns};
 use super::*;
@@ -23,7 +23,7 @@ fn pair(place: Place) -> Cluster {
 }
 
 #[test]
-fn the_survivor_of_two_tells_that_the_other_died_and_later_that_its_own_app_is_down() {
+fn the_survivor_of_a_pair_reports_the_failure_and_later_its_own_app() {
     for (place, reported) in
         [(Place::One, &[][..]), (Place::OnePerSide, &["n1 node-failed", "n1 app-down"][..])]
     {
@@ -38,7 +38,7 @@ fn the_survivor_of_two_tells_that_the_other_died_and_later_that_its_own_app_is_d
 }
 
 #[test]
-fn both_sides_of_a_cut_tell_it_and_nothing_is_told_again_when_they_meet() {
+fn both_sides_report_a_cut_and_repeat_nothing_when_it_heals() {
     let mut cluster = pair(Place::OnePerSide);
     cluster.cut(&[1], &[2]);
     cluster.run_for(secs(60));
@@ -55,9 +55,9 @@ fn why(cluster: &mut Cluster, node: usize) -> Vec<(Option<bool>, String)> {
     why.apps[0].addresses.iter().map(|address| (address.shown, address.why.clone())).collect()
 }
 
-/// One handler writes its file, the other's server refuses it.
+/// One handler writes its file. The other handler's server refuses the update.
 #[test]
-fn an_address_is_shown_when_each_handler_has_told_it_and_not_before() {
+fn an_address_counts_as_published_once_every_handler_has_published_it() {
     let file = delivery::Config { name: "file".into(), ..dns() };
     let mut cluster = Cluster::start(2, |_, config| config.handlers = vec![dns(), file.clone()]);
     cluster.dns_fails = true;
@@ -70,7 +70,7 @@ fn an_address_is_shown_when_each_handler_has_told_it_and_not_before() {
     for node in [1, 2] {
         assert_eq!(why(&mut cluster, node), vec![(Some(true), "up".to_owned()); 2]);
     }
-    // What only the file is rid of is not gone.
+    // An address that was removed only from the file does not count as removed.
     cluster.dns_fails = true;
     cluster.node(2).app_up = false;
     cluster.run_for(secs(60));
@@ -79,7 +79,7 @@ fn an_address_is_shown_when_each_handler_has_told_it_and_not_before() {
 }
 
 #[test]
-fn without_a_handler_nobody_knows_what_is_shown() {
+fn without_a_handler_the_published_set_is_unknown() {
     let mut cluster = Cluster::start(1, |_, config| config.handlers.clear());
     cluster.run_for(secs(60));
     assert_eq!(why(&mut cluster, 1), [(None, "up".into())]);
@@ -118,7 +118,7 @@ fn the_last_one_to_leave_names_the_address_that_stays_published() {
 }
 
 #[test]
-fn the_last_one_to_leave_says_so_too_where_it_does_not_know_what_was_told() {
+fn the_last_node_to_leave_warns_if_the_published_set_is_uncertain() {
     let mut cluster = Cluster::start(1, |_, _| {});
     cluster.dns_fails = true;
     cluster.run_for(secs(60));
@@ -128,7 +128,7 @@ fn the_last_one_to_leave_says_so_too_where_it_does_not_know_what_was_told() {
 }
 
 #[test]
-fn who_leaves_while_it_is_the_only_one_that_is_up_says_what_stays_and_why() {
+fn the_only_healthy_node_reports_what_stays_published_when_it_leaves() {
     let mut cluster = Cluster::settled(2, |_, _| {});
     cluster.node(2).app_up = false;
     cluster.run_for(secs(60));

@@ -1,12 +1,12 @@
-//! The gates at work in whole nodes: what is tried, told and held while members fail, come back, or only seem to.
+//! The safety rules in a cluster whose members fail, return or are cut off.
 
 use super::cluster::{Cluster, Ran, addr, config_of, dns};
 use super::*;
 use crate::safety::OnNoQuorum;
 
-/// From the death of one of few until the others see it failed, at most.
+/// The longest time that a small cluster takes to detect a failure.
 const SEEN: Duration = Duration::from_secs(20);
-/// From there to the run: `node_down_after`, the debounce and a little.
+/// The time from detection to the run: `node_down_after`, the debounce and a margin.
 const ACTED: Duration = Duration::from_secs(10);
 
 fn plain(_: usize, _: &mut Config) {}
@@ -15,28 +15,28 @@ fn no_witness(_: usize, config: &mut Config) {
     config.safety.witness.clear();
 }
 
-/// The sets that the `sync` handler was told, in order.
+/// The sets that the `sync` handler received, in order.
 pub fn sets(cluster: &Cluster) -> Vec<String> {
     cluster.sync_runs().iter().map(|ran| ran.publish.clone()).collect()
 }
 
-// Gate 5.
+// Verify.
 
 #[test]
-fn who_failed_but_serves_stays_is_told_of_once_and_tried_again_until_it_does_not() {
+fn a_failed_node_that_serves_is_kept_logged_once_and_probed_until_it_stops() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.node(3).runs = false;
     cluster.run_for(SEEN + ACTED);
-    assert!(!cluster.tried.is_empty() && cluster.tried.iter().all(|tried| tried.of == 3));
-    cluster.tried.clear();
+    assert!(!cluster.probed.is_empty() && cluster.probed.iter().all(|probed| probed.of == 3));
+    cluster.probed.clear();
     let start = cluster.now;
     cluster.run_for(secs(600));
     for by in [1, 2] {
         let at: Vec<u64> = cluster
-            .tried
+            .probed
             .iter()
-            .filter(|tried| tried.by == by)
-            .map(|tried| tried.at.since(start).as_secs())
+            .filter(|probed| probed.by == by)
+            .map(|probed| probed.at.since(start).as_secs())
             .collect();
         assert_eq!(at.len(), 20, "{at:?}");
         assert!(at.windows(2).all(|two| two[1] - two[0] == 30), "{at:?}");
@@ -51,21 +51,21 @@ fn who_failed_but_serves_stays_is_told_of_once_and_tried_again_until_it_does_not
 }
 
 #[test]
-fn a_run_is_preceded_by_a_fresh_try_after_all_its_waits() {
+fn a_fresh_probe_follows_all_other_waits_before_a_run() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.kill(3);
     cluster.run_for(SEEN + ACTED);
     let sync_runs = cluster.sync_runs();
     let [ran] = sync_runs[..] else { panic!("{sync_runs:?}") };
-    let by_runner: Vec<_> = cluster.tried.iter().filter(|tried| tried.by == ran.node).collect();
+    let by_runner: Vec<_> = cluster.probed.iter().filter(|probed| probed.by == ran.node).collect();
     assert_eq!(by_runner.len(), 2, "at once when it failed, and before the run: {by_runner:?}");
     assert_eq!(by_runner[1].at, ran.at);
-    let other = cluster.tried.iter().filter(|tried| tried.by != ran.node && tried.at <= ran.at).count();
+    let other = cluster.probed.iter().filter(|probed| probed.by != ran.node && probed.at <= ran.at).count();
     assert_eq!(other, 1, "only who acts makes sure again");
 }
 
 #[test]
-fn who_serves_again_when_the_run_is_about_to_begin_stays() {
+fn a_node_that_serves_again_just_before_the_run_stays_published() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.kill(3);
     let failed =
@@ -74,30 +74,30 @@ fn who_serves_again_when_the_run_is_about_to_begin_stays() {
         cluster.run_for(Duration::from_millis(100));
     }
     cluster.run_for(secs(6));
-    assert!(cluster.tried.len() >= 2 && cluster.ran.is_empty(), "tried, failed, and in the debounce");
+    assert!(cluster.probed.len() >= 2 && cluster.ran.is_empty(), "tried, failed, and in the debounce");
     cluster.serving.insert(3);
     cluster.run_for(secs(300));
     assert_eq!(sets(&cluster), [""; 0]);
 }
 
 #[test]
-fn what_this_machine_cannot_try_is_not_concluded_from() {
+fn a_probe_that_cannot_start_removes_nothing() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.kill(3);
-    (1..=2).for_each(|node| cluster.node(node).is_full = true);
+    (1..=2).for_each(|node| cluster.node(node).cannot_connect = true);
     cluster.run_for(secs(300));
     assert_eq!(sets(&cluster), [""; 0]);
     assert!(cluster.ask(1, r#"{"cmd":"why"}"#).contains("tests whether it still serves"));
     assert_eq!(cluster.waiting(1), "", "with a majority no witness is needed");
-    (1..=2).for_each(|node| cluster.node(node).is_full = false);
+    (1..=2).for_each(|node| cluster.node(node).cannot_connect = false);
     cluster.run_for(secs(2) + ACTED);
     assert_eq!(sets(&cluster), [cluster.addrs(&[1, 2])]);
 }
 
-// Gate 6.
+// Hold.
 
 #[test]
-fn who_is_back_from_failed_is_added_after_hold_up() {
+fn a_returned_node_is_added_after_hold_up() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.cut(&[3], &[1, 2]);
     cluster.serving.remove(&3);
@@ -118,7 +118,7 @@ fn who_is_back_from_failed_is_added_after_hold_up() {
     assert!((16..=20).contains(&took), "hold_up 15 s, debounce 3 s: {took}");
 }
 
-// Gates 3 and 4.
+// Witness and quorum.
 
 #[test]
 fn half_acts_after_its_delay_if_a_witness_answers_and_the_missing_one_does_not() {
@@ -133,9 +133,9 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_the_missing_one_does_not()
     assert_eq!(sets(&cluster), [cluster.addrs(&[1])]);
     let took = cluster.sync_runs()[0].at.since(failed);
     assert!((15..=20).contains(&took.as_secs()), "{took:?}");
-    assert_eq!(cluster.log(1, "event=no-quorum"), 0, "while it is undecided it is no news");
+    assert_eq!(cluster.log(1, "event=no-quorum"), 0, "an undecided quorum is not logged");
     let quorum = cluster.status(1).quorum.expect("it is on");
-    assert_eq!((quorum.has, quorum.alive, quorum.electorate), (true, 1, 2), "E stays as it is");
+    assert_eq!((quorum.has, quorum.alive, quorum.electorate), (true, 1, 2), "the voters are unchanged");
     cluster.run_for(secs(3600));
     assert_eq!(cluster.status(1).quorum.expect("it is on").electorate, 2);
 }
@@ -171,7 +171,7 @@ fn half_that_has_no_witness_is_frozen() {
     assert!(cluster.waiting(1).contains("no \"witness\" is configured"));
 }
 
-/// The one that is left has no quorum; with it, the new one has.
+/// The survivor has no quorum. The new server has one, because it counts the survivor.
 #[test]
 fn a_new_server_replaces_one_that_is_gone_for_good() {
     let mut cluster = Cluster::settled(2, no_witness);
@@ -181,7 +181,7 @@ fn a_new_server_replaces_one_that_is_gone_for_good() {
     config.safety.witness.clear();
     cluster.add(config);
     cluster.run_for(secs(120));
-    // First it is there, then the failed one has been tried.
+    // The new server is added first. The failed one is removed after its probe.
     let sets_told = [cluster.addrs(&[1, 2, 3]), cluster.addrs(&[1, 3])];
     assert_eq!(sets(&cluster), sets_told, "{}", cluster.waiting(3));
     assert!(cluster.waiting(1).contains("`picored forget NAME`"), "{}", cluster.waiting(1));
@@ -210,7 +210,7 @@ fn servers_that_are_renamed_one_after_another_keep_quorum() {
     assert_eq!(sets(&cluster), [cluster.addrs(&[1])]);
 }
 
-/// Nobody but these nodes told anything.
+/// Asserts that the `sync` handler ran, and only on these nodes.
 fn assert_only_these_ran(cluster: &Cluster, nodes: &[usize]) {
     let sync_runs = cluster.sync_runs();
     assert!(!sync_runs.is_empty() && sync_runs.iter().all(|ran| nodes.contains(&ran.node)), "{sync_runs:?}");
@@ -219,7 +219,7 @@ fn assert_only_these_ran(cluster: &Cluster, nodes: &[usize]) {
 #[test]
 fn a_new_server_on_the_small_side_of_a_cut_takes_nobody_away() {
     let mut cluster = Cluster::settled(3, plain);
-    cluster.is_dark = true;
+    cluster.cuts_block_apps = true;
     cluster.cut(&[1, 4], &[2, 3]);
     cluster.run_for(secs(200));
     cluster.add(config_of(4, 1));
@@ -227,37 +227,37 @@ fn a_new_server_on_the_small_side_of_a_cut_takes_nobody_away() {
     assert_only_these_ran(&cluster, &[2, 3]);
 }
 
-/// The eighth one's file is a copy of the seventh's, with its address.
+/// The eighth node has a copy of the seventh's configuration, including its address.
 #[test]
-fn who_advertises_another_one_s_address_has_not_its_vote() {
+fn advertising_the_address_of_another_node_does_not_take_its_vote() {
     let mut cluster = Cluster::settled(7, no_witness);
     let mut config = config_of(8, 7);
     config.safety.witness.clear();
     config.membership.advertise = addr(7);
     cluster.add(config);
     cluster.run_for(secs(300));
-    cluster.is_dark = true;
+    cluster.cuts_block_apps = true;
     cluster.cut(&[1, 2, 3, 8], &[4, 5, 6, 7]);
     cluster.run_for(secs(900));
     assert_only_these_ran(&cluster, &[4, 5, 6, 7]);
 }
 
 #[test]
-fn half_that_cannot_try_anything_itself_is_undecided() {
+fn a_half_that_cannot_probe_is_undecided() {
     let mut cluster = Cluster::settled(2, plain);
     cluster.kill(2);
-    cluster.node(1).is_full = true;
+    cluster.node(1).cannot_connect = true;
     cluster.run_for(secs(600));
     assert_eq!((sets(&cluster), cluster.log(1, "event=no-quorum")), (vec![], 0));
     assert!(cluster.waiting(1).contains("the others have not been tested yet"), "{}", cluster.waiting(1));
-    cluster.node(1).is_full = false;
+    cluster.node(1).cannot_connect = false;
     cluster.run_for(secs(5) + ACTED);
     assert_eq!(sets(&cluster), [cluster.addrs(&[1])]);
 }
 
-/// Method: the missing one is tried at its public endpoint even though nothing of it is published any more.
+/// The missing node is probed although it is no longer published.
 #[test]
-fn half_asks_the_missing_one_though_its_app_is_down() {
+fn a_half_probes_the_missing_node_even_if_its_app_is_down() {
     let mut cluster = Cluster::settled(2, plain);
     cluster.node(2).app_up = false;
     cluster.run_for(secs(60));
@@ -316,7 +316,7 @@ fn servers_that_vanish_at_once_freeze_the_rest() {
 }
 
 #[test]
-fn the_cut_off_one_of_three_freezes_and_says_so_once_and_the_two_carry_on() {
+fn an_isolated_node_freezes_and_reports_it_once_while_the_majority_acts() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.cut(&[1], &[2, 3]);
     cluster.run_for(SEEN + secs(40));
@@ -335,7 +335,7 @@ fn the_cut_off_one_of_three_freezes_and_says_so_once_and_the_two_carry_on() {
     assert_eq!((cluster.log(1, "event=no-quorum"), cluster.log(1, "event=quorum")), (1, 1));
 }
 
-// Gate 4, withdraw_self.
+// `withdraw_self`.
 
 fn withdraws(_: usize, config: &mut Config) {
     config.safety.on_no_quorum = OnNoQuorum::WithdrawSelf;
@@ -371,9 +371,9 @@ fn half_does_not_withdraw_itself_while_it_is_undecided() {
     assert_eq!(sync_runs, [2], "only the half without the smallest name: {:?}", cluster.sync_runs());
 }
 
-/// Method: the fourth of `members` never comes; the event handler has its record, the set none.
+/// The fourth node in `members` never starts. The event handler has run, but the `sync` handler has not.
 #[test]
-fn an_event_handler_s_record_shrinks_no_electorate_before_a_set_was_told() {
+fn an_event_run_does_not_shrink_the_voters_before_a_set_is_published() {
     let mut cluster = Cluster::start(3, |_, config| {
         config.membership.members = vec!["n9".into()];
         config.handlers[1].place = Place::One;
@@ -392,10 +392,10 @@ fn an_event_handler_s_record_shrinks_no_electorate_before_a_set_was_told() {
     assert_eq!(cluster.status(1).quorum.map(|quorum| (quorum.alive, quorum.electorate)), Some((3, 3)));
 }
 
-// Gates 1 and 2.
+// Settle and self-check.
 
 #[test]
-fn a_majority_that_is_back_is_heard_first() {
+fn a_node_settles_again_when_the_majority_returns() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.cut(&[1], &[2, 3]);
     cluster.run_for(SEEN + secs(40));
@@ -406,7 +406,7 @@ fn a_majority_that_is_back_is_heard_first() {
 }
 
 #[test]
-fn a_late_loop_makes_a_node_doubt_itself_until_two_rounds_without_it() {
+fn a_stall_fails_the_self_check_for_two_rounds() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.node(1).runs = false;
     let late = secs(4);
@@ -420,7 +420,7 @@ fn a_late_loop_makes_a_node_doubt_itself_until_two_rounds_without_it() {
 }
 
 #[test]
-fn a_node_that_cannot_send_doubts_itself() {
+fn a_node_that_cannot_send_fails_the_self_check() {
     let mut cluster = Cluster::settled(3, plain);
     let now = cluster.now;
     for to in [2, 3] {
@@ -431,14 +431,14 @@ fn a_node_that_cannot_send_doubts_itself() {
     assert_eq!(cluster.waiting(1), "");
 }
 
-// Gate 7 and 8.
+// min_up and max_remove.
 
 fn at_most_a_third(_: usize, config: &mut Config) {
     config.safety.max_remove = Some(34);
 }
 
 #[test]
-fn no_more_than_max_remove_goes_until_a_person_says_so() {
+fn max_remove_holds_until_the_operator_forces_a_sync() {
     let mut cluster = Cluster::settled(5, at_most_a_third);
     cluster.node(5).app_up = false;
     cluster.run_for(secs(60));
@@ -450,15 +450,15 @@ fn no_more_than_max_remove_goes_until_a_person_says_so() {
     assert_eq!(cluster.sync_runs().len(), 1);
     cluster.ask(1, r#"{"cmd":"sync"}"#);
     cluster.run_for(secs(30));
-    assert_eq!(sets(&cluster).last(), Some(&cluster.addrs(&[1, 2, 3, 4])), "a sync goes through the gates");
+    assert_eq!(sets(&cluster).last(), Some(&cluster.addrs(&[1, 2, 3, 4])), "a sync obeys the safety rules");
     cluster.ask(1, r#"{"cmd":"sync","force":true}"#);
     cluster.run_for(secs(30));
     assert_eq!(sets(&cluster).last(), Some(&cluster.addrs(&[1, 2, 3])));
 }
 
-/// Goal: what a person forces is one handler's. Method: two apps, each told by its own handler; both go down alike.
+/// Two apps have one handler each, and both go down in the same way.
 #[test]
-fn what_is_forced_for_one_handler_lets_no_other_handler_s_app_go() {
+fn forcing_one_handler_does_not_lift_max_remove_for_another() {
     let mut cluster = Cluster::start(5, |_, config| {
         at_most_a_third(0, config);
         let mut api = config.apps[0].clone();
@@ -479,9 +479,8 @@ fn what_is_forced_for_one_handler_lets_no_other_handler_s_app_go() {
     assert_eq!(sets(&cluster).len(), before, "{:?}", cluster.sync_runs());
 }
 
-/// Goal: what a person forced on the runner stays gone whoever is next.
 #[test]
-fn what_was_forced_on_one_node_no_other_one_puts_back() {
+fn the_next_runner_does_not_undo_a_forced_removal() {
     let mut cluster = Cluster::settled(5, at_most_a_third);
     let runner = cluster.status(1).handlers[0].runner.clone().expect("somebody ran");
     let runner: usize = runner[1..].parse().unwrap();
@@ -494,7 +493,7 @@ fn what_was_forced_on_one_node_no_other_one_puts_back() {
     let left: Vec<usize> = (1..=5).filter(|node| !down.contains(node)).collect();
     assert_eq!(sets(&cluster).last(), Some(&cluster.addrs(&left)));
     let count = cluster.sync_runs().len();
-    // Its own files, or a machine that is rebooted: another one takes over.
+    // Another node becomes the runner, as after a local fault or a reboot.
     cluster.node(runner).runs = false;
     cluster.run_for(secs(600));
     assert_eq!(cluster.sync_runs().len(), count, "{:?}", cluster.sync_runs());
@@ -504,7 +503,7 @@ fn what_was_forced_on_one_node_no_other_one_puts_back() {
 }
 
 #[test]
-fn what_left_long_ago_counts_no_more() {
+fn old_removals_do_not_count_for_max_remove() {
     let mut cluster = Cluster::settled(5, at_most_a_third);
     cluster.node(5).app_up = false;
     cluster.run_for(secs(310));
@@ -526,10 +525,10 @@ fn with_all_apps_down_nothing_is_removed() {
     assert!(cluster.status(2).problems.iter().any(|text| text.contains("only 0 up, and min_up is 1")));
 }
 
-// What people are told.
+// Reports to the operator.
 
 #[test]
-fn a_node_whose_file_would_tell_another_set_than_the_runner_told_says_so() {
+fn a_node_reports_that_its_desired_set_differs_from_that_of_the_runner() {
     let mut cluster = Cluster::settled(3, |node, config| {
         config.apps[0].policy.all_down =
             if node == 3 { AllDown::Fallback(vec![[192, 0, 2, 99].into()]) } else { AllDown::Keep };
@@ -564,9 +563,9 @@ fn failures_mailed(_: usize, config: &mut Config) {
     });
 }
 
-/// Nobody else is left to tell it.
+/// No other node is left to report it.
 #[test]
-fn who_failed_while_this_node_was_starting_is_told_of() {
+fn a_failure_during_the_start_is_reported() {
     let mut cluster = Cluster::settled(2, failures_mailed);
     cluster.kill(2);
     let mut config = config_of(1, 2);
@@ -577,7 +576,7 @@ fn who_failed_while_this_node_was_starting_is_told_of() {
 }
 
 #[test]
-fn who_failed_while_this_node_was_off_was_told_of_by_the_others() {
+fn a_failure_that_peers_reported_is_not_reported_again_after_a_start() {
     let mut cluster = Cluster::settled(3, failures_mailed);
     cluster.node(1).runs = false;
     cluster.kill(3);
@@ -591,7 +590,7 @@ fn who_failed_while_this_node_was_off_was_told_of_by_the_others() {
     assert_eq!(cluster.ran.iter().filter(|ran| ran.handler == "failures").count(), 0, "{:?}", cluster.ran);
 }
 
-/// Each is away for three minutes, and the next one goes soon after it is back, as a script does it. The last one stays away.
+/// Each server is down for three minutes, and the next follows soon after its return. The last one stays down.
 #[test]
 fn servers_that_are_rebooted_one_after_another_leave_nobody_without_quorum() {
     let mut cluster = Cluster::settled(3, no_witness);
@@ -608,7 +607,7 @@ fn servers_that_are_rebooted_one_after_another_leave_nobody_without_quorum() {
     assert_eq!(sets(&cluster).last(), Some(&cluster.addrs(&[1, 2])), "{}", cluster.waiting(1));
 }
 
-/// Method: the first flaps until it is held for ten minutes; it is up when the others fail.
+/// The first app flaps until it is held for ten minutes. It is up when the others fail.
 #[test]
 fn a_flapping_app_is_published_when_no_other_is_left() {
     let mut cluster = Cluster::settled(3, plain);
@@ -619,7 +618,7 @@ fn a_flapping_app_is_published_when_no_other_is_left() {
         }
     }
     assert_eq!(sets(&cluster).last(), Some(&cluster.addrs(&[2, 3])));
-    // Who only has no verdict for a while is no reason.
+    // A peer that briefly has no check result does not shorten the hold.
     let config = config_of(2, 3);
     cluster.node(3).app_up = false;
     cluster.run_for(secs(30));
@@ -633,7 +632,7 @@ fn a_flapping_app_is_published_when_no_other_is_left() {
 
 /// Nobody reads the log while all is well, and the next failure may be weeks away.
 #[test]
-fn a_person_hears_once_from_each_node_that_the_records_cannot_be_kept() {
+fn each_node_reports_a_failing_handler_once() {
     let mut cluster = Cluster::settled(2, |_, config| {
         let events = vec![EventKind::HandlerFailing];
         config.handlers.push(delivery::Config {
@@ -653,9 +652,9 @@ fn a_person_hears_once_from_each_node_that_the_records_cannot_be_kept() {
     assert_eq!((sets(&cluster).last(), count(&cluster)), (Some(&cluster.addrs(&[1])), 2));
 }
 
-/// Two servers that never need it for months must not learn on the day itself that it does not answer.
+/// A pair may not need its witness for months, and must not discover the fault during an outage.
 #[test]
-fn a_person_hears_that_the_witness_fails_before_it_is_needed() {
+fn a_failing_witness_is_reported_before_it_is_needed() {
     let mut cluster = Cluster::settled(2, |_, config| {
         config.handlers.push(delivery::Config { events: vec![EventKind::WitnessFailing], ..mail() });
     });
@@ -674,7 +673,7 @@ fn a_person_hears_that_the_witness_fails_before_it_is_needed() {
     cluster.node(1).witness = false;
     cluster.run_for(secs(1_200));
     assert_eq!(count(&cluster), 2);
-    // A server that was cut off from all has its majority back a little before it has asked the witness again.
+    // An isolated server regains its majority shortly before it probes the witness again.
     cluster.node(1).witness = true;
     cluster.run_for(secs(1_200));
     cluster.cut(&[1], &[2]);

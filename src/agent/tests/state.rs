@@ -1,4 +1,4 @@
-//! What is stored when, what a person is told of it, and how it ends and begins again.
+//! Writing the state file, restarting, and restoring the state.
 
 use super::*;
 use crate::agent::state::Saved;
@@ -46,7 +46,7 @@ fn without_a_state_file_nothing_is_written() {
 }
 
 #[test]
-fn it_is_written_at_the_start_then_when_something_changed_and_not_too_often() {
+fn the_state_is_written_at_the_start_and_after_changes_at_a_limited_rate() {
     let mut world = stored(Vec::new(), None);
     assert_eq!(world.writes().len(), 1);
     assert_eq!((world.last_saved().v, &*world.last_saved().node), (2, "fra1"));
@@ -59,9 +59,9 @@ fn it_is_written_at_the_start_then_when_something_changed_and_not_too_often() {
     assert_eq!(world.writes().len(), before, "nothing changed, so nothing is written");
 }
 
-/// An outage that began while picored did not run is one all the same, and the others call it news, too.
+/// An outage that began while picored was stopped is an event here, as it is on the peers.
 #[test]
-fn what_became_of_an_app_during_a_restart_is_told() {
+fn a_change_of_an_app_during_a_restart_is_an_event() {
     for (passes, reported) in [(true, 0), (false, 1)] {
         let mail = || delivery::Config { events: vec![EventKind::AppDown], ..mail() };
         let mut world = stored(vec![mail()], None);
@@ -74,7 +74,7 @@ fn what_became_of_an_app_during_a_restart_is_told() {
 }
 
 #[test]
-fn a_person_is_answered_when_it_is_stored() {
+fn a_command_is_answered_after_the_state_is_stored() {
     let mut world = stored(Vec::new(), None);
     world.run_for(secs(60));
     let replies = world.ask(DOWN);
@@ -84,7 +84,7 @@ fn a_person_is_answered_when_it_is_stored() {
 }
 
 #[test]
-fn a_full_disk_is_said_once_shown_and_tried_again() {
+fn a_full_disk_is_logged_once_shown_in_status_and_retried() {
     let mut world = stored(Vec::new(), None);
     world.run_for(secs(60));
     let full = "/var/lib/picored/state.json: no space left on device";
@@ -98,7 +98,7 @@ fn a_full_disk_is_said_once_shown_and_tried_again() {
     world.done.clear();
     world.run_for(secs(300));
     logged += world.logged("event=state-not-stored");
-    assert_eq!((logged, world.writes().len()), (1, 10), "every 30 s, and said once");
+    assert_eq!((logged, world.writes().len()), (1, 10), "every 30 s, and logged once");
     let status = world.status();
     assert_eq!(status.code.max(1), status.code);
     assert!(
@@ -114,7 +114,7 @@ fn a_full_disk_is_said_once_shown_and_tried_again() {
 }
 
 #[test]
-fn it_is_written_before_a_run_begins() {
+fn the_state_is_written_before_a_run_begins() {
     let mut world = stored(vec![mail()], None);
     world.run_for(secs(60));
     world.done.clear();
@@ -126,7 +126,7 @@ fn it_is_written_before_a_run_begins() {
 }
 
 #[test]
-fn what_is_written_before_a_run_of_one_says_that_it_runs() {
+fn the_state_written_before_a_shared_run_marks_it_as_running() {
     let mut world = stored(vec![web()], None);
     world.runs_hang = true;
     world.run_for(secs(60));
@@ -160,7 +160,7 @@ fn a_restart_waits_for_the_run_answers_and_stores_before_it_begins() {
     world.agent.handle_exit(world.now, id.expect("it runs"), Exit::Code(0), b"");
     world.drain();
     let restart = world.place(is_restart);
-    // Not its last line: the connection closes with the process.
+    // `last` is false because the connection closes when the process exits.
     let is_end = |line: &str| line.contains(r#":"restarts"}"#);
     let reported =
         |action: &Action| matches!(action, Action::Reply { line, last: false, .. } if is_end(line));
@@ -173,7 +173,7 @@ fn a_restart_waits_for_the_run_answers_and_stores_before_it_begins() {
 }
 
 #[test]
-fn who_says_stop_while_it_restarts_wants_it_gone() {
+fn stop_overrides_a_pending_restart() {
     let mut world = stored(vec![mail()], None);
     world.run_for(secs(60));
     world.runs_hang = true;
@@ -189,7 +189,7 @@ fn who_says_stop_while_it_restarts_wants_it_gone() {
 }
 
 #[test]
-fn who_ends_already_does_not_restart_and_says_so() {
+fn restart_is_refused_during_a_shutdown() {
     let restart = r#"{"cmd":"restart"}"#;
     let with_run = || {
         let mut world = stored(vec![mail()], None);
@@ -219,12 +219,12 @@ fn the_last_state_is_stored_before_the_end() {
     world.done.clear();
     world.agent.stop(world.now);
     world.drain();
-    assert_eq!(world.writes().len(), 1, "the verdict since the start is not stored yet");
+    assert_eq!(world.writes().len(), 1, "the check result since the start is not stored yet");
     assert_eq!(world.done.last(), Some(&Action::Exit { code: 0 }));
 }
 
 #[test]
-fn what_was_another_nodes_own_is_not_taken_up() {
+fn the_node_specific_state_of_another_node_is_not_restored() {
     let mut world = stored(Vec::new(), None);
     world.run_for(secs(60));
     let saved = world.last_saved();
@@ -237,7 +237,7 @@ fn what_was_another_nodes_own_is_not_taken_up() {
 }
 
 #[test]
-fn a_date_that_jumps_is_taken_up_in_the_file() {
+fn a_clock_jump_updates_the_state_file() {
     let mut world = stored(Vec::new(), None);
     world.run_for(secs(60));
     for shift in [secs(2 * 86_400), Duration::ZERO] {
@@ -248,12 +248,12 @@ fn a_date_that_jumps_is_taken_up_in_the_file() {
 }
 
 #[test]
-fn what_cannot_be_read_is_told_in_words() {
-    let reply = |text: &str| Saved::parse(text).expect_err(text);
-    assert_eq!(reply(""), "it is empty");
-    assert_eq!(reply("\0\0"), "it is empty");
-    assert!(reply("{\"v\": 1, \"no").starts_with("it is damaged: "));
-    assert!(reply("{\"v\": 3}").starts_with("it has format 3, but this picored"));
+fn an_unreadable_state_file_has_a_clear_error() {
+    let error = |text: &str| Saved::parse(text).expect_err(text);
+    assert_eq!(error(""), "it is empty");
+    assert_eq!(error("\0\0"), "it is empty");
+    assert!(error("{\"v\": 1, \"no").starts_with("it is damaged: "));
+    assert!(error("{\"v\": 3}").starts_with("it has format 3, but this picored"));
     assert!(
         Saved::parse("{\"v\": 1, \"node\": \"a\", \"later\": {}}").is_ok(),
         "parts may be missing or new"

@@ -1,4 +1,4 @@
-//! Gates 5 to 8: single addresses, and the set that results.
+//! Verify, hold, min_up and max_remove.
 
 use proptest::prelude::*;
 
@@ -20,9 +20,9 @@ fn decision(instances: &[Instance], published: &[u8], policy: &AppPolicy, tried:
 }
 
 #[test]
-fn a_failed_node_stays_as_it_is_until_it_was_tried_and_does_not_serve() {
+fn a_failed_node_is_unchanged_until_its_probe_fails() {
     use AppState::{Down, Maint, Unknown, Up};
-    // (its last word, failed since, tried) -> whether it stays in P, and why
+    // (last state, failed since, probe) -> whether it stays published, and why
     for (app, since, tried, held) in [
         (Up, 0, Probe::Pending, Some(Reason::NotTried { node: "n2".into() })),
         (Unknown, 0, Probe::Pending, Some(Reason::NotTried { node: "n2".into() })),
@@ -49,7 +49,7 @@ fn a_failed_node_stays_as_it_is_until_it_was_tried_and_does_not_serve() {
 }
 
 #[test]
-fn who_was_withdrawn_by_another_node_is_out_without_a_try() {
+fn remote_maintenance_removes_a_node_without_a_probe() {
     for member in [State::Alive, State::Dead] {
         let withdrawn = Instance { withdrawn_by: Some("n1".into()), ..instance(2, member, AppState::Up) };
         let found = decision(&[up(1), withdrawn], &[1, 2], &keep_one(), Probe::Answered);
@@ -58,7 +58,7 @@ fn who_was_withdrawn_by_another_node_is_out_without_a_try() {
 }
 
 #[test]
-fn what_still_serves_is_told_to_the_handler_and_a_hold_ends_by_itself() {
+fn a_serving_failed_node_sets_the_guard_and_a_hold_expires() {
     let serving = decision(&[up(1), failed(2, 0, AppState::Up)], &[1, 2], &keep_one(), Probe::Answered);
     assert_eq!((serving.guard(), serving.until), ("verify", None));
     let just = decision(&[up(1), failed(2, 98, AppState::Up)], &[1, 2], &keep_one(), Probe::Failed);
@@ -75,14 +75,14 @@ fn a_member_back_from_failed_is_added_after_hold_up_and_never_taken_away_by_it()
         let published: &[u8] = if if_published { &[1, 2] } else { &[1] };
         let found = decision(&[up(1), back], published, &policy, Probe::Failed);
         let wanted = if shown { set(&[1, 2]) } else { set(&[1]) };
-        assert_eq!(found.desired, Some(wanted), "back at {returned}, in P {if_published}");
+        assert_eq!(found.desired, Some(wanted), "back at {returned}, published {if_published}");
         assert_eq!(found.until, (!shown).then(|| at(returned + 15)));
     }
 }
 
-/// Found in a history of the simulator: a person's `sync` on a node without a state took away who had come back just now.
+/// Otherwise `sync` on a node without a state file would remove a member that has just returned.
 #[test]
-fn who_does_not_know_what_is_published_holds_nobody_who_is_back() {
+fn a_returned_node_is_not_held_if_the_published_set_is_unknown() {
     let policy = AppPolicy { hold_up: Duration::from_secs(15), ..keep_one() };
     let instances = [up(1), Instance { returned: Some(at(95)), ..up(2) }];
     let found = crate::safety::decide::decide(&case(&instances, None, &policy, &|_| Probe::Failed));
@@ -115,7 +115,7 @@ fn below_min_up_keep_keeps_what_left_or_is_down_too() {
 }
 
 #[test]
-fn what_is_still_tried_or_just_failed_is_waited_for_before_empty_is_told() {
+fn pending_probes_and_holds_delay_an_empty_set() {
     let policy = policy(MinUp::Count(1), AllDown::Empty);
     let decided = |since, tried| {
         let instances = [instance(1, State::Alive, AppState::Down), failed(2, since, AppState::Up)];
@@ -128,7 +128,7 @@ fn what_is_still_tried_or_just_failed_is_waited_for_before_empty_is_told() {
 }
 
 #[test]
-fn a_person_s_word_lets_the_table_decide_though_one_has_no_verdict() {
+fn a_set_can_be_decided_while_an_instance_has_no_check_result() {
     let policy = keep_one();
     let decided = |instances: &[Instance]| {
         let case = case(instances, None, &policy, &|_| Probe::Failed);
@@ -169,7 +169,7 @@ fn limit(history: &mut History, now: u64, published: &[u8], desired: &[u8]) -> A
 }
 
 #[test]
-fn no_more_than_its_share_leaves_within_five_minutes() {
+fn max_remove_limits_removals_within_five_minutes() {
     let history = &mut History::default();
     assert_eq!(limit(history, 10, &[1, 2, 3, 4], &[1, 2, 3]), set(&[1, 2, 3]));
     assert_eq!(limit(history, 20, &[1, 2, 3], &[1, 2]), set(&[1, 2]));
@@ -211,7 +211,7 @@ fn many_small_removals_add_up() {
     }
 }
 
-/// Any instance, and how its try ended; some share a second address.
+/// Generates an instance and its probe result. Some instances share a second address.
 fn any_instance(node: u8) -> impl Strategy<Value = (Instance, Probe)> {
     let members = prop::sample::select(vec![State::Alive, State::Suspect, State::Dead, State::Left]);
     let apps = prop::sample::select(vec![AppState::Up, AppState::Down, AppState::Unknown, AppState::Maint]);
@@ -236,7 +236,7 @@ fn any_policy() -> impl Strategy<Value = AppPolicy> {
     (min_up, all_down).prop_map(move |(min_up, all_down)| AppPolicy { hold_up, ..policy(min_up, all_down) })
 }
 
-/// What the table says of an address of P, written anew: true if it may be taken away.
+/// An independent statement of when a published address may be removed.
 fn may_go(addr: IpAddr, instances: &[(Instance, Probe)]) -> bool {
     let its = || instances.iter().filter(|(i, _)| i.addrs.contains(&addr));
     let out = |(i, tried): &(Instance, Probe)| {
@@ -263,10 +263,10 @@ fn is_good((i, tried): &(Instance, Probe)) -> bool {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// No address leaves P unless the table says so, or `empty` or a list was told; none leaves when fewer than
-    /// `min_up` good ones are left, but by these two; and a node withdraws nothing but itself.
+    /// Unless `all_down` is `empty` or a list, an address is removed only if `may_go` allows it and `min_up` good
+    /// instances remain. A node withdraws only itself.
     #[test]
-    fn nothing_leaves_but_by_the_table_and_never_below_min_up(
+    fn addresses_are_removed_only_with_cause_and_never_below_min_up(
         all in (any_instance(1), any_instance(2), any_instance(3), any_instance(4)),
         published in prop::collection::btree_set(prop::sample::select(vec![1_u8, 2, 3, 4, 5, 20]), 0..6),
         policy in any_policy(),

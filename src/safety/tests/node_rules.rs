@@ -1,4 +1,4 @@
-//! Gates 1 to 4: whether this node may act at all.
+//! Settle, self-check, voters, witness and quorum.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use crate::safety::verify::LastProbe;
 use crate::safety::voters::{Target as Entry, View, Voter, Voters, Votes};
 
 #[test]
-fn a_node_waits_until_it_has_settled_and_its_checks_have_verdicts() {
+fn a_node_waits_until_it_has_settled_and_has_check_results() {
     let mut settle = Settle::new(at(20));
     settle.update(at(1), false, true);
     assert_eq!(settle.check(Some("web")), Err(Reason::Settling));
@@ -26,11 +26,11 @@ fn a_node_waits_until_it_has_settled_and_its_checks_have_verdicts() {
 }
 
 #[test]
-fn a_majority_that_comes_back_is_heard_first_and_the_first_one_is_not_waited_for() {
+fn only_a_regained_majority_waits_for_a_push_pull() {
     for (synced, ends) in [(true, 11), (false, 15)] {
         let mut settle = Settle::new(at(20));
         settle.update(at(1), true, false);
-        assert_eq!(settle.check(None), Ok(()), "no quorum is another gate's matter");
+        assert_eq!(settle.check(None), Ok(()), "the quorum rule handles a lost majority");
         settle.update(at(10), true, true);
         settle.update(at(ends - 1), true, true);
         assert_eq!(settle.check(None), Err(Reason::SettlingAgain));
@@ -47,7 +47,7 @@ fn evidence(rounds: u64) -> Evidence {
 }
 
 #[test]
-fn each_evidence_against_oneself_closes_until_two_rounds_without_it() {
+fn each_fault_fails_the_self_check_for_two_rounds() {
     let cannot = Evidence { unsendable: 2, ..evidence(7) };
     let unwell = Evidence { score: 5, ..evidence(7) };
     for (against, late, reason) in [
@@ -61,14 +61,14 @@ fn each_evidence_against_oneself_closes_until_two_rounds_without_it() {
         assert_eq!(self_check.check(), Err(reason.clone()), "one round had begun before");
         self_check.update(at(2), &Evidence { rounds: 8, ..against }, late);
         self_check.update(at(3), &evidence(9), false);
-        assert_eq!(self_check.check(), Err(reason), "new evidence begins it anew");
+        assert_eq!(self_check.check(), Err(reason), "a new fault restarts the wait");
         self_check.update(at(4), &evidence(10), false);
         assert_eq!(self_check.check(), Ok(()));
     }
 }
 
 #[test]
-fn less_is_no_evidence() {
+fn values_below_the_thresholds_pass_the_self_check() {
     for fine in [
         Evidence { score: 4, ..evidence(0) },
         Evidence { unsendable: 1, ..evidence(0) },
@@ -81,7 +81,7 @@ fn less_is_no_evidence() {
 }
 
 #[test]
-fn doubt_ends_even_if_there_is_nobody_to_probe() {
+fn a_failed_self_check_expires_without_members_to_probe() {
     let mut self_check = SelfCheck::new(Duration::from_secs(3));
     let alone = Evidence::default();
     self_check.update(at(0), &alone, true);
@@ -92,19 +92,19 @@ fn doubt_ends_even_if_there_is_nobody_to_probe() {
     assert_eq!((self_check.check(), self_check.next_deadline()), (Ok(()), None));
 }
 
-/// What the node `a` sees of the electorate.
+/// The voters as node `a` sees them.
 #[derive(Default)]
 struct Scene {
     voters: Voters,
     expected: Vec<Box<str>>,
     targets: Vec<Entry>,
     no_record: bool,
-    /// Who has whose address, and since when that one is failed.
+    /// Which node took over whose address, and when the old one failed.
     successors: Vec<(Rc<str>, Rc<str>, u64)>,
 }
 
 impl Scene {
-    /// `members`: names of one letter, capitals are alive, `-x` left.
+    /// `members` lists one-letter names. A capital is alive, and `-x` has left.
     fn sees(&mut self, now: u64, members: &str) -> Votes {
         self.sees_as("a", now, members)
     }
@@ -155,12 +155,12 @@ fn servers_that_die_one_after_another_keep_quorum_and_those_that_vanish_at_once_
     at_once.sees(0, "ABCDE");
     at_once.sees(60, "ABCDE");
     for now in [1_000, 10_000] {
-        assert_eq!(at_once.counts(now, "ABcde"), (2, 5), "a minority never changes E");
+        assert_eq!(at_once.counts(now, "ABcde"), (2, 5), "a minority never changes the voters");
     }
 }
 
 #[test]
-fn who_comes_besides_all_that_vote_has_a_vote_soon() {
+fn a_new_node_votes_sooner_if_all_voters_are_alive() {
     let mut scene = Scene::default();
     scene.sees(0, "ABC");
     scene.sees(60, "ABC");
@@ -183,7 +183,7 @@ fn servers_that_are_renamed_one_after_another_keep_their_votes() {
     assert_eq!(scene.voters.next_deadline(), Some(at(160)));
     assert_eq!(scene.counts(160, "AbC"), (2, 2));
     assert_eq!(scene.counts(200, "Abc"), (1, 2), "no vote is lost with the name");
-    // Two that advertise one address by mistake.
+    // Two nodes advertise one address by mistake.
     let mut scene = Scene {
         successors: vec![("a".into(), "b".into(), 100), ("c".into(), "b".into(), 100)],
         ..Scene::default()
@@ -194,7 +194,7 @@ fn servers_that_are_renamed_one_after_another_keep_their_votes() {
 }
 
 #[test]
-fn half_a_view_never_changes_the_electorate_and_a_changed_one_begins_its_minute_anew() {
+fn a_half_never_changes_the_voters_and_any_change_restarts_the_wait() {
     let mut scene = Scene::default();
     scene.sees(0, "ABCD");
     scene.sees(60, "ABCD");
@@ -220,7 +220,7 @@ fn at_a_first_start_all_that_are_expected_or_heard_of_vote() {
 }
 
 #[test]
-fn who_left_or_was_forgotten_has_no_vote_at_once() {
+fn a_node_that_left_or_was_forgotten_loses_its_vote_at_once() {
     let mut scene = Scene::default();
     assert_eq!(scene.counts(0, "AB-cd"), (2, 3));
     scene.voters.drop("d");
@@ -233,7 +233,7 @@ fn who_left_or_was_forgotten_has_no_vote_at_once() {
 }
 
 #[test]
-fn nobody_loses_its_vote_before_the_first_record_and_all_must_have_been_seen() {
+fn voters_do_not_shrink_before_the_first_run_and_all_must_be_seen() {
     let mut scene = Scene { no_record: true, ..Scene::default() };
     assert_eq!(scene.sees(0, "ABc").unseen.as_deref(), Some("c"));
     assert_eq!(scene.counts(1_000, "ABc"), (2, 3));
@@ -246,7 +246,7 @@ fn nobody_loses_its_vote_before_the_first_record_and_all_must_have_been_seen() {
 }
 
 #[test]
-fn the_electorate_outlives_a_restart() {
+fn the_voters_survive_a_restart() {
     let mut scene = Scene::default();
     scene.sees(0, "ABC");
     scene.sees(60, "ABC");
@@ -258,9 +258,9 @@ fn the_electorate_outlives_a_restart() {
     assert_eq!(serde_json::from_str::<Saved>("{}").expect("an older file"), Saved::default());
 }
 
-/// Goal: the last to leave, whose file once named nobody, is not frozen for good.
+/// Otherwise the last node to leave would save no voters and never regain quorum.
 #[test]
-fn who_leaves_keeps_its_own_vote_for_its_next_life() {
+fn a_leaving_node_keeps_its_vote_for_the_next_process() {
     let mut scene = Scene::default();
     scene.sees(0, "ABC");
     scene.sees(60, "ABC");
@@ -274,7 +274,7 @@ fn who_leaves_keeps_its_own_vote_for_its_next_life() {
 }
 
 #[test]
-fn a_file_that_names_nobody_or_not_this_node_gives_it_a_vote_all_the_same() {
+fn this_node_votes_even_if_the_saved_voters_omit_it() {
     let of = |names: &[&str]| {
         let voters = Some(Rc::new(names.iter().map(|&name| name.into()).collect()));
         let voters = Voters::restore(Saved { voters, seen: Rc::default() });
@@ -315,7 +315,7 @@ fn of_two_halves_only_the_one_without_the_smallest_name_withdraws_and_only_when_
     }
     let mut scene = Scene { targets: vec![Entry::Never("192.0.2.1".into())], ..Scene::default() };
     let votes = scene.sees(0, "A");
-    assert!(votes.is_half() && !votes.may_withdraw(), "who was never reached is not known to be the first");
+    assert!(votes.is_half() && !votes.may_withdraw(), "an unreached entry has no name to compare");
 }
 
 fn config() -> Config {
@@ -329,7 +329,7 @@ fn tried(answered: bool) -> EndpointProbes {
     Some(Some(LastProbe { began: at(0), ended: at(0), answered }))
 }
 
-/// The gate at `now`, the same case having begun at 0.
+/// Applies the rule at `now`, for a case that began at 0.
 fn check(
     config: &Config,
     votes: &Votes,
@@ -355,9 +355,10 @@ fn a_majority_acts_and_needs_no_witness_and_quorum_off_needs_nothing() {
     assert_eq!(check(&off, &votes(1, &["b", "c", "d"]), 0, 0, tried(true)), Ok(()));
 }
 
-/// Found by the simulator: an address that never answered made eight of seven servers, and four, one of them suspected, a half.
+/// An address that never answered turns seven servers into eight voters. Four of them, one suspected, must not act as a
+/// half.
 #[test]
-fn who_is_suspected_makes_neither_a_majority_nor_a_half() {
+fn suspects_complete_neither_a_majority_nor_a_half() {
     for missing in [&["c", "d", "e"][..], &["c", "d", "e", "f"]] {
         let votes = Votes { suspects: 1, ..votes(4, missing) };
         let found = check(&config(), &votes, 15, 1, tried(false));
@@ -387,9 +388,9 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_nobody_missing_does() {
     assert_eq!(quorum.check(at(15), &config(), &four, &results), serves, "all that are missing are asked");
 }
 
-/// A node whose Internet goes has an answer from before that is younger than it takes to find the others failed.
+/// A node that loses its uplink still has a recent answer when it finds its peers failed.
 #[test]
-fn what_a_witness_answered_before_the_majority_was_lost_does_not_count() {
+fn witness_answers_from_before_the_loss_of_the_majority_do_not_count() {
     let (half, nobody) = (votes(1, &["b"]), |_: &str| tried(false));
     let mut quorum = Quorum::default();
     let mut check = |now, answered: u64| {
@@ -418,7 +419,7 @@ fn less_than_half_freezes_but_for_a_minority_delay() {
 }
 
 #[test]
-fn the_delay_begins_anew_when_the_majority_was_back_or_the_case_is_another() {
+fn the_delay_restarts_after_a_majority_or_a_change_of_case() {
     let none = |_: &str| None;
     let results = ProbeResults { witnesses: &|_| 1, untried: 0, tried: &none };
     let half = votes(1, &["b"]);

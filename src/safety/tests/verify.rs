@@ -1,4 +1,4 @@
-//! Tries of failed nodes and witnesses.
+//! Probes of failed nodes and witnesses.
 
 use super::*;
 use crate::check::attempt::Outcome;
@@ -28,7 +28,7 @@ fn untried() -> Outcome {
     Outcome::NotTried("too many open files".into())
 }
 
-/// Ids of what is started and aborted.
+/// Returns the ids of the started and the aborted connections.
 fn steps(probes: &mut EndpointProbes) -> (Vec<ProbeId>, Vec<ProbeId>) {
     let (mut started, mut aborted) = (Vec::new(), Vec::new());
     while let Some(step) = probes.poll_step() {
@@ -41,7 +41,7 @@ fn steps(probes: &mut EndpointProbes) -> (Vec<ProbeId>, Vec<ProbeId>) {
 }
 
 #[test]
-fn all_addresses_are_tried_at_once_and_one_answer_is_enough() {
+fn all_addresses_are_probed_at_once_and_one_answer_is_enough() {
     let mut probes = EndpointProbes::default();
     probes.want(at(0), vec![wanted("b", 0, 3)]);
     let (started, _) = steps(&mut probes);
@@ -55,7 +55,7 @@ fn all_addresses_are_tried_at_once_and_one_answer_is_enough() {
 }
 
 #[test]
-fn what_does_not_answer_in_time_has_failed_and_is_tried_again_at_its_pace() {
+fn a_probe_that_times_out_fails_and_repeats_at_its_interval() {
     let mut probes = EndpointProbes::default();
     probes.want(at(0), vec![wanted("b", 0, 1)]);
     let (first, _) = steps(&mut probes);
@@ -75,7 +75,7 @@ fn what_does_not_answer_in_time_has_failed_and_is_tried_again_at_its_pace() {
 }
 
 #[test]
-fn a_run_is_given_tries_begun_after_all_its_waits() {
+fn a_run_gets_probes_that_began_after_all_its_waits() {
     let mut probes = EndpointProbes::default();
     probes.want(at(0), vec![wanted("b", 0, 1)]);
     let (old, _) = steps(&mut probes);
@@ -99,8 +99,8 @@ fn a_run_is_given_tries_begun_after_all_its_waits() {
     assert_eq!(steps(&mut probes).0.len(), 1, "the next round");
 }
 
-/// Goal: a round ends, and keeps to the limit, with many more addresses than can be tried at once; nor does another
-/// run that asks for newer tries all the time keep it from its end.
+/// There are far more addresses than connections, and another run keeps requesting newer probes. The round must still
+/// end and respect the limit.
 #[test]
 fn a_round_ends_however_many_there_are_and_however_often_others_ask() {
     const NODES: usize = 40;
@@ -109,7 +109,7 @@ fn a_round_ends_however_many_there_are_and_however_often_others_ask() {
         let mut probes = EndpointProbes::default();
         probes.want(at(0), names.iter().map(|name| wanted(name, 0, 2)).collect());
         let mut open: Vec<ProbeId> = Vec::new();
-        // What runs when the round begins may come to its end, then its own tries take this long at most, each.
+        // Running probes may finish first. Each of the round's own probes then takes at most this long.
         let turns = (2 * NODES).div_ceil(VERIFY_TRIES_MAX) as u64;
         let end = 2 + (1 + 2 * turns) * PROBE_TIMEOUT.as_secs();
         for now in 2..=end {
@@ -131,7 +131,7 @@ fn a_round_ends_however_many_there_are_and_however_often_others_ask() {
 }
 
 #[test]
-fn who_failed_anew_is_tried_anew_and_who_is_back_not_at_all() {
+fn a_new_failure_restarts_the_probe_and_a_return_cancels_it() {
     let mut probes = EndpointProbes::default();
     probes.want(at(0), vec![wanted("b", 0, 1)]);
     let id = steps(&mut probes).0[0];
@@ -146,7 +146,7 @@ fn who_failed_anew_is_tried_anew_and_who_is_back_not_at_all() {
 }
 
 #[test]
-fn never_more_than_the_limit_at_once_and_everybody_has_its_turn() {
+fn probes_respect_the_connection_limit_and_all_get_a_turn() {
     let mut probes = EndpointProbes::default();
     let names: Vec<String> = (0..40).map(|n| format!("n{n:02}")).collect();
     probes.want(at(0), names.iter().map(|name| wanted(name, 0, ADDRESSES_PER_INSTANCE_MAX as u8)).collect());
@@ -162,9 +162,9 @@ fn never_more_than_the_limit_at_once_and_everybody_has_its_turn() {
     assert!(names.iter().all(|name| probes.last(&key(name)).is_some()));
 }
 
-/// Goal: a try with more addresses than there is room for waits for a place, and nobody looks for it before.
+/// A probe with more addresses than free connections waits without waking the loop.
 #[test]
-fn what_does_not_fit_beside_the_others_sets_no_deadline() {
+fn a_probe_without_room_sets_no_deadline() {
     let mut probes = EndpointProbes::default();
     let most = VERIFY_TRIES_MAX as u8;
     probes.want(at(0), vec![wanted("b", 0, most - 1), wanted("c", 0, 2)]);
@@ -175,7 +175,7 @@ fn what_does_not_fit_beside_the_others_sets_no_deadline() {
 }
 
 #[test]
-fn a_witness_counts_for_its_time_and_a_faster_pace_counts_from_the_last_try() {
+fn a_witness_answer_ages_and_a_shorter_interval_counts_from_the_last_probe() {
     let mut probes = EndpointProbes::default();
     let witness = |every| {
         let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))];
@@ -200,7 +200,7 @@ fn a_witness_counts_for_its_time_and_a_faster_pace_counts_from_the_last_try() {
 }
 
 #[test]
-fn what_could_not_be_tried_says_nothing_and_is_tried_again_soon() {
+fn a_probe_that_cannot_start_has_no_result_and_is_retried_soon() {
     let mut probes = EndpointProbes::default();
     probes.want(at(0), vec![wanted("b", 0, 2)]);
     let (ids, _) = steps(&mut probes);
@@ -258,10 +258,10 @@ fn an_endpoint_is_the_template_at_the_address() {
     assert_eq!((&*host(80, "2001:db8::1"), &*host(80, "192.0.2.1")), ("[2001:db8::1]", "192.0.2.1"));
 }
 
-/// Goal: a server that answers others otherwise than its check stays, and a stranger at a dead one's address does not.
-/// Method: the one that is tried answers `its`; the two that are up answer one after the other.
+/// A server that answers remote clients differently stays published. An unrelated server at a dead node's address does
+/// not. The probed node answers `its`, then the two healthy servers answer in turn.
 #[test]
-fn who_answers_as_those_do_that_are_up_serves_and_who_answers_otherwise_does_not() {
+fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
     let wrong = |text: &str| Outcome::Wrong(text.into());
     for (its, live, serves) in [
         (wrong("http 403"), vec![wrong("http 403")], true), // forbidden to others
@@ -292,7 +292,7 @@ fn who_answers_as_those_do_that_are_up_serves_and_who_answers_otherwise_does_not
 }
 
 #[test]
-fn one_that_is_up_and_does_not_answer_in_time_is_not_waited_for() {
+fn the_comparison_skips_a_healthy_server_that_times_out() {
     let mut probes = EndpointProbes::default();
     probes.want(at(0), vec![Wanted { live: wanted("c", 0, 1).targets, ..wanted("b", 0, 2) }]);
     let ids = steps(&mut probes).0;
