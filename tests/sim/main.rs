@@ -11,6 +11,7 @@ mod disk;
 mod electorate;
 mod engine;
 mod faults;
+mod fetching;
 mod handlers;
 mod hostile;
 mod invariants;
