@@ -1,5 +1,4 @@
-//! Which runs there may be at all (`interfaces`, section 5, the invariants): each one is judged when it starts,
-//! by what its node was told, shows and tried, and by what the world knows and the node cannot.
+//! Judges every run when it starts, by its input and by what the simulator knows and the node cannot.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -17,21 +16,21 @@ use crate::told::{Shown, Told};
 use crate::world::World;
 use crate::{invariants, secs};
 
-/// A try counts for a run that begins so long after its end.
+/// A probe counts for a run that begins this long after it ended.
 const FRESH: Duration = secs(10);
-/// So many failed nodes are tried at once if each has two addresses.
+/// Failed nodes with two addresses each that are probed at once.
 const TRIES_AT_ONCE: usize = 8;
-/// Those that are missing are tried again after 30 s, for 5 s.
+/// Missing voters are probed at this interval.
 const TRIED_AGAIN: Duration = secs(30);
-/// A witness's answer counts for so long.
+/// A witness's answer counts for this long.
 const WITNESSED: Duration = secs(30);
-/// A failed node stays for so long in any case.
+/// `node_down_after`.
 const DOWN_AFTER: Duration = secs(5);
-/// One that came back stays out for so long.
+/// `hold_up`.
 const HOLD_UP: Duration = secs(15);
-/// By then all know of a run: three rounds of gossip. Two apps may have two runners, whose runs are due in the same moment.
+/// A run is known everywhere after three gossip rounds. Before that, the runners of two apps may start together.
 const TOLD_WITHIN: Duration = Duration::from_millis(1_500);
-/// So long after the last disturbance all that is to be known is known to all.
+/// This long after the last fault, all nodes have the same knowledge.
 const CALM: Duration = secs(120);
 
 /// One run, with all that is needed to judge it.
@@ -39,7 +38,7 @@ struct Case<'a> {
     index: usize,
     told: &'a Told,
     settings: Settings,
-    /// What it takes away of what it knows to be outside.
+    /// The addresses that it removes from the published set.
     removed: Vec<IpAddr>,
 }
 
@@ -68,11 +67,11 @@ pub fn judge(world: &mut World, index: usize, told: &Told) {
     let what = format!("{} runs without quorum: {told:?}\n  {shadow}", case.name(world));
     assert!(allowed, "{}", world.blame(&what));
     case.enough_are_left(world);
-    case.each_addition_is_by_the_table(world);
+    case.each_addition_is_justified(world);
     if !withdraws {
-        case.each_removal_is_by_the_table(world);
+        case.each_removal_is_justified(world);
     }
-    case.maintenance_is_a_persons_word(world);
+    case.maintenance_is_set_by_an_operator(world);
     case.nothing_unknown_is_removed(world);
     case.nobody_else_is_at_it(world);
 }
@@ -98,7 +97,7 @@ impl Case<'_> {
             .collect()
     }
 
-    /// Rule (c), exception: only own addresses go, nothing comes.
+    /// `withdraw_self`: the run removes only its own addresses and adds none.
     fn withdraws_itself(&self) -> bool {
         let own = self.own_addresses();
         self.settings.on_no_quorum == OnNoQuorum::WithdrawSelf
@@ -108,7 +107,7 @@ impl Case<'_> {
             && self.removed.iter().all(|addr| own.contains(addr))
     }
 
-    /// Rule (c): as this node must see it.
+    /// The quorum rule, as this node must see it.
     fn has_quorum(&self, world: &mut World) -> bool {
         if !self.settings.quorum {
             return true;
@@ -134,7 +133,9 @@ impl Case<'_> {
         let answered = witnesses.filter(|addr| node.tried.get(addr).filter(recent).is_some()).count();
         let serves = |name: &&String| {
             let Some(other) = world.nodes.iter().find(|other| other.name == **name) else { return false };
-            let apps = 0..self.settings.apps.len();
+            // An app that an operator has put into maintenance may answer.
+            let apps = (0..self.settings.apps.len())
+                .filter(|&app| !world.is_withdrawn(name, &self.settings.apps[app]));
             let mut tries = apps.map(|app| SocketAddr::new(other.addr.ip(), app_port(app)));
             let answers = |tried: &Tried| tried.answered && world.now.since(tried.ended) < TRIED_AGAIN;
             self.settings.verify && tries.any(|addr| node.tried.get(&addr).is_some_and(answers))
@@ -164,14 +165,14 @@ impl Case<'_> {
         self.told.members.iter().filter(is_in).filter(|shown| self.is_good(world, shown)).count()
     }
 
-    /// Whether P had it, as the run was told.
+    /// Whether the run's input shows the address as published.
     fn was_published(&self, addr: IpAddr) -> bool {
         let told = self.told;
         let stays = told.addrs.contains(&addr) && !told.add.contains(&addr);
         told.has_previous && (stays || told.remove.contains(&addr))
     }
 
-    /// Rule (a).
+    /// The min_up rule.
     fn enough_are_left(&self, world: &World) {
         let told_otherwise = match &self.settings.all_down {
             AllDown::Keep => false,
@@ -184,7 +185,7 @@ impl Case<'_> {
         if told_otherwise {
             let counts = |shown: &&Shown| shown.app != "maint";
             let everybody = self.told.members.iter().filter(counts);
-            // Who failed is in G only if it is in P, whatever it answers.
+            // A failed node is never added, even if it answers.
             let may_be_in = everybody.flat_map(|shown| {
                 let in_reach = |addr: &&IpAddr| shown.is_running() || self.was_published(**addr);
                 shown.addrs.iter().filter(in_reach).copied().collect::<Vec<_>>()
@@ -198,15 +199,15 @@ impl Case<'_> {
         }
         let what =
             format!("{} takes away although {good} of {needed} stay: {:?}", self.name(world), self.told);
-        // Whom a person said to forget nothing keeps.
+        // No rule keeps a forgotten node.
         let mut removed = self.removed.iter().filter(|addr| !world.forgotten.contains(addr));
         assert!(removed.next().is_none() || good >= needed, "{}", world.blame(&what));
     }
 
-    /// Rule (b).
-    fn each_removal_is_by_the_table(&self, world: &World) {
+    /// Every removal needs a reason, and must respect the verify and hold rules.
+    fn each_removal_is_justified(&self, world: &World) {
         if ["min-up", "fallback"].contains(&&*self.told.guard) && self.settings.all_down != AllDown::All {
-            return; // told so
+            return; // as `all_down` demands
         }
         for addr in &self.removed {
             if let Err(why) = self.may_go(world, *addr) {
@@ -260,8 +261,7 @@ impl Case<'_> {
         Ok(())
     }
 
-    /// How much longer ago than the last try of a round the first may have ended: they take turns, and one that hangs is
-    /// tried for each of two rounds that overlap.
+    /// How much earlier than the last probe of a round the first may have ended. Probes take turns, and rounds can overlap.
     fn round(&self) -> Duration {
         let failed = self.told.members.iter().filter(|shown| shown.member == "failed").count();
         TRY_TIMEOUT * (1 + failed.saturating_sub(1) / TRIES_AT_ONCE) as u32
@@ -301,10 +301,10 @@ impl Case<'_> {
         })
     }
 
-    /// Only who runs and is up comes in, and one that was failed not at once.
-    fn each_addition_is_by_the_table(&self, world: &World) {
+    /// Only a running instance that is up is added, and after a failure only when `hold_up` has passed.
+    fn each_addition_is_justified(&self, world: &World) {
         if ["min-up", "fallback"].contains(&&*self.told.guard) {
-            return; // told so
+            return; // as `all_down` demands
         }
         let added = match &self.told.call {
             Some((addr, state)) if state == "up" => vec![*addr],
@@ -320,15 +320,15 @@ impl Case<'_> {
                 let failed =
                     noted("node-failed").filter(|at| noted("node-left").is_none_or(|left| left < *at));
                 let back = noted("node-joined").filter(|back| failed.is_some_and(|at| at <= *back));
-                // Who does not know what is outside holds nobody: that could take away what is there.
+                // If the published set is unknown, holding an address back might remove it.
                 let knows = self.told.has_previous;
                 knows && shown.node != node.name && back.is_some_and(|at| world.now.since(at) < HOLD_UP)
             };
-            // One that does not know what is outside takes who failed for published until it knows that it does not serve.
+            // If the published set is unknown, a failed node counts as published until it stops serving.
             let learns = |shown: &Shown| {
                 let said = ["up", "unknown"].contains(&&*shown.app);
                 let may_serve = shown.member == "failed" && said && shown.addrs.contains(&addr);
-                // Of one that had failed before this node heard of it the failure counts from then on.
+                // An earlier failure counts from when this node heard of it.
                 let failed = ["node-failed", "node-failed-before"];
                 let failed_at = failed.iter().filter_map(|event| node.last_noted(event, &shown.node)).max();
                 let failed_at = failed_at.unwrap_or_default();
@@ -353,8 +353,8 @@ impl Case<'_> {
         }
     }
 
-    /// Who counts as withdrawn was so at some time: news is late, and an old state file brings back old words.
-    fn maintenance_is_a_persons_word(&self, world: &World) {
+    /// Maintenance must have been set at some time. Gossip is late, and an old state file can bring it back.
+    fn maintenance_is_set_by_an_operator(&self, world: &World) {
         for shown in self.told.members.iter().filter(|shown| shown.app == "maint") {
             let said = world.was_withdrawn(&shown.node, &self.told.app);
             let what =
@@ -367,10 +367,8 @@ impl Case<'_> {
         self.told.members.iter().any(|shown| shown.node == name)
     }
 
-    /// An amnesic or half-deployed cluster replaces nothing: whatever of the true records this run takes away has an
-    /// owner that its node knows, unless a person told it to. Who is named in no configuration cannot be missed. Nor can
-    /// anybody know what was told last by those whose disks are lost or gone, or, where both sides of a cut may act, by
-    /// the other side.
+    /// A run never removes a configured server that its node does not know, unless the operator ran `sync`.
+    /// This cannot hold if no reachable node remembers the last write.
     fn nothing_unknown_is_removed(&self, world: &World) {
         if self.place() != Place::One || !self.told.is_sync() || world.nodes[self.index].synced {
             return;
@@ -401,7 +399,7 @@ impl Case<'_> {
         }
     }
 
-    /// Rule (g): where all see the same, one run at a time.
+    /// The Patience rule: while all nodes have the same view, runs do not overlap.
     fn nobody_else_is_at_it(&self, world: &mut World) {
         if self.place() != Place::One || world.now.since(world.disturbed_at) < CALM || !world.net.is_whole() {
             return;

@@ -59,7 +59,7 @@ fn measure(nodes: usize) -> Row {
 fn reckon(nodes: usize, measured: &Row) -> Row {
     let kills = model::kills(nodes, MODEL_KILLS);
     let (first, last) = (median(&kills, |kill| kill.first), median(&kills, |kill| kill.last));
-    // Protocol page, 7.9: a table is sent the more rarely the longer it is.
+    // memberlist's pushPullScale: a longer table is sent less often.
     let tables = |nodes: usize| nodes as f64 / ((nodes as f64 / 32.0).log2().ceil() + 1.0).max(1.0);
     let streams = measured.streams as f64 * tables(nodes) / tables(measured.nodes);
     Row {

@@ -1,6 +1,5 @@
-//! Everything drawn from one seed: size, settings, faults, their times. Whole classes of faults are switched off
-//! at random, so that the others meet each other alone. While they last only the invariants must hold; when they
-//! stop, the cluster must come to rest in the right state.
+//! Random clusters under random faults, all drawn from one seed. Each seed enables only some classes of faults.
+//! The invariants must hold throughout, and the cluster must reach the right state when the faults stop.
 
 use std::time::Duration;
 
@@ -84,16 +83,15 @@ fn sync_all(world: &mut World) {
     }
 }
 
-/// From any history the records become right; where some node remembers nothing, or the first record was never
-/// written while all were there, with a person's help.
+/// DNS becomes right after any history. If state or servers were lost, the operator may have to help.
 pub fn comes_to_rest(world: &mut World) {
-    let needs_person = world
+    let needs_operator = world
         .nodes
         .iter()
         .any(|node| node.forgot_all || node.disk.failed || node.restored || node.gone_for_good);
-    if needs_person && world.run_until(LIVE_WITHIN, |world| is_right(world)).is_none() {
+    if needs_operator && world.run_until(LIVE_WITHIN, |world| is_right(world)).is_none() {
         sync_all(world);
-        // Those gone for good may be half of all whom some node saw when it had a majority last.
+        // The lost servers may be half of some node's voters.
         if world.run_until(LIVE_WITHIN, |world| is_right(world)).is_none() {
             let gone = world.nodes.iter().filter(|node| node.gone_for_good).map(|node| node.name.clone());
             for name in gone.collect::<Vec<_>>() {
@@ -105,7 +103,7 @@ pub fn comes_to_rest(world: &mut World) {
     world.expect_within(LIVE_WITHIN, "the records are right after the faults", |world| is_right(world));
 }
 
-/// Goal: whoever restarts now, with whatever memory, changes nothing.
+/// Goal: a restart changes nothing, with or without the state file.
 fn restarts_change_nothing(world: &mut World) {
     let index = world.rng.below(world.nodes.len());
     if !world.nodes[index].is_running() {
@@ -131,10 +129,10 @@ fn restarts_change_nothing(world: &mut World) {
     world.start_index_with(index, memory);
     world.run_for(mins(2));
     let name = world.nodes[index].name.clone();
-    // Nobody else remembers for it how those ended that it runs for itself.
+    // Peers have no record of a `where: all` handler.
     let fresh = |start: &&crate::outside::Start| start.told.handler != "hosts";
     let runs = world.outside.starts_since(since).filter(fresh).count();
-    // Where the last writer forgot that, it is told once more (rule 6), of each app.
+    // The Forgotten run rule causes one run for each app.
     let allowed = if memory == Memory::Kept { 0 } else { world.settings.apps.len() };
     let what = format!("{name} restarted with {memory:?} and {runs} ran");
     assert!(runs <= allowed, "{}", world.blame(&what));
@@ -166,7 +164,7 @@ fn swarm() {
     for_seeds(100, story);
 }
 
-/// The same seed gives the same history, to the last step: what a printed seed is worth.
+/// The same seed gives the same history.
 #[test]
 fn a_seed_repeats_its_run_exactly() {
     let trace = |seed| {
