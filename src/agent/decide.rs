@@ -56,7 +56,7 @@ impl Agent {
         let overall = by_handler.iter().map(|(_, decision)| decision.clone()).reduce(combine);
         AppDecision {
             name: name.clone(),
-            held: own.awaits_checks().then(|| Reason::NoLocalResult { app: name.clone() }),
+            awaits_checks: own.awaits_checks().then(|| Reason::NoLocalResult { app: name.clone() }),
             overall: overall.unwrap_or_else(|| self.decide_job(now, own, &instances, None)),
             by_handler,
             instances,

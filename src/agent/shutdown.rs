@@ -227,7 +227,7 @@ impl Agent {
                     *done = true;
                     self.delivery.stop();
                 }
-                *done && !self.delivery.has_last_events()
+                *done && !self.delivery.has_leave_events()
             }
             _ => false,
         };

@@ -27,7 +27,7 @@ const QUIET: Duration = Duration::from_secs(1);
 
 /// One handler call: the members that had the same event in one window.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Call {
+pub struct Batch {
     pub event: MemberEvent,
     pub members: Vec<Line>,
 }
@@ -42,7 +42,7 @@ pub struct Line {
 /// The result of one window.
 #[derive(Default)]
 pub struct Flushed {
-    pub calls: Vec<Call>,
+    pub calls: Vec<Batch>,
     /// The number of changes that were dropped because the table was full.
     pub dropped: usize,
 }
@@ -75,8 +75,9 @@ impl Coalescer {
         let number = self.next;
         if let Some(known) = self.known.get_mut(node) {
             if let Some(text) = text {
-                let is_told_there = matches!(known.delivered, Some(MemberEvent::Join | MemberEvent::Update));
-                if is_told_there && known.old_line.is_none() && address(&text) != address(&known.text) {
+                let was_reported_alive =
+                    matches!(known.delivered, Some(MemberEvent::Join | MemberEvent::Update));
+                if was_reported_alive && known.old_line.is_none() && address(&text) != address(&known.text) {
                     known.old_line = Some(known.text.clone());
                 }
                 known.text = text;
@@ -124,15 +125,15 @@ impl Coalescer {
         }
         self.known.retain(|_, known| known.delivered != Some(MemberEvent::Reap));
         changes.sort_unstable_by_key(|&(number, ..)| number);
-        let mut calls: Vec<Call> = Vec::new();
+        let mut calls: Vec<Batch> = Vec::new();
         // Report the old addresses first. A script that tracks names would drop a member that fails after its join.
         if !moved.is_empty() {
-            calls.push(Call { event: MemberEvent::Failed, members: moved });
+            calls.push(Batch { event: MemberEvent::Failed, members: moved });
         }
         for (_, event, line) in changes {
             match calls.iter_mut().find(|call| call.event == event) {
                 Some(call) => call.members.push(line),
-                None => calls.push(Call { event, members: vec![line] }),
+                None => calls.push(Batch { event, members: vec![line] }),
             }
         }
         Flushed { calls, dropped: core::mem::take(&mut self.dropped) }
@@ -146,9 +147,9 @@ fn address(line: &[u8]) -> Option<&[u8]> {
 
 impl Known {
     fn push(&mut self, number: u64, event: MemberEvent) {
-        let is_told_there = matches!(self.delivered, Some(MemberEvent::Join | MemberEvent::Update));
+        let was_reported_alive = matches!(self.delivered, Some(MemberEvent::Join | MemberEvent::Update));
         let keeps_join = event == MemberEvent::Update
-            && !is_told_there
+            && !was_reported_alive
             && matches!(self.pending, Some((_, MemberEvent::Join)));
         if !keeps_join {
             self.pending = Some((number, event));

@@ -97,7 +97,7 @@ impl Fetcher {
         }
     }
 
-    /// A reload may have added jobs, so every peer is new again.
+    /// A reload has added a job, so the peers must be asked again.
     pub fn forget_peers(&mut self) {
         self.peers.clear();
     }

@@ -12,11 +12,11 @@ use crate::time::Instant;
 use crate::wire::serf;
 
 /// The time that an operator gets to load a new job on all nodes.
-pub const NEW_FOR: Duration = Duration::from_secs(600);
+pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
 
 /// What the first run of a job that was configured at `created` is waiting for.
 pub fn wait(turn: &mut Turn<'_>, config: &Config, app: &AppDecision, created: Instant) -> Option<Unseen> {
-    let (is_new, world) = (!turn.has_reached(created + NEW_FOR), turn.world);
+    let (is_new, world) = (!turn.has_reached(created + ROLLOUT_TIME), turn.world);
     match config.place {
         Place::One | Place::OnePerSide => {
             unseen(world, app).or_else(|| without_app(world, config, &app.name, is_new))
@@ -35,7 +35,7 @@ fn unseen(world: &World<'_>, app: &AppDecision) -> Option<Unseen> {
     Some(Unseen::CheckResult { node: instance.node.clone() })
 }
 
-/// A running member that has the handler, but not for `app`. After [`NEW_FOR`] that counts as intended, unless the member
+/// A running member that has the handler, but not for `app`. After [`ROLLOUT_TIME`] that counts as intended, unless the member
 /// has an app that is unknown here: it may be the same app under another name.
 fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> Option<Unseen> {
     let prefix = tag::key(&config.name, Some(""));
@@ -44,5 +44,5 @@ fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> O
         apps().all(|other| other != app) && apps().any(|other| is_new || !config.has_app(other))
     };
     let member = world.others().filter(|member| member.state.is_running()).find(lacks_app)?;
-    Some(Unseen::App { node: member.name.clone() })
+    Some(Unseen::MissingApp { node: member.name.clone() })
 }

@@ -76,6 +76,9 @@ impl Job {
             record.known_below = run.number;
             let matches = record.published.as_deref().is_some_and(|set| run.hash == Some(hash(set)));
             record.certain = matches && !self.record.repeat;
+            if !record.certain {
+                record.doubtful = record.addresses().to_vec();
+            }
         }
         let running_since = self.record.running_since;
         SavedJob {

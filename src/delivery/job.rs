@@ -33,8 +33,8 @@ pub struct Job {
     pub(super) state: RunState,
     /// When the job was configured, for the First run rule.
     created: Instant,
-    /// The record's generation, and the hash of the handler's settings when this node first saw it.
-    settings: (u32, u32),
+    /// The hash of the handler's settings when the record last got a successful run.
+    settings_hash: u32,
     /// The debounce counts from here.
     due_since: Option<Instant>,
     current: Option<Current>,
@@ -77,7 +77,7 @@ impl Job {
             replica: Replica::new(me.clone(), record, now),
             state: RunState::new(config, Some(app)),
             created: now,
-            settings: (0, config.settings_hash()),
+            settings_hash: config.settings_hash(),
             due_since: None,
             current: None,
             manual: None,
@@ -103,7 +103,9 @@ impl Job {
         let recognized = self.replica.recognize(app.decision_for(&config.name).desired.as_ref());
         let is_old_version = turn.world.member(node).is_some_and(|member| !fetch::serves_records(member));
         if is_lost || (is_old_version && recognized.is_some()) {
-            let record = self.replica.reconstruct(recognized, &app.addresses(|it| it.is_in_service()));
+            // A `sync` run drops servers that are out of service anyway. `picored1` needs a call for each.
+            let known = app.addresses(|it| it.is_in_service() || config.mode == Mode::Picored1);
+            let record = self.replica.reconstruct(recognized, &known);
             self.merge(turn.now, config, &record, turn.out);
         }
     }
@@ -112,13 +114,15 @@ impl Job {
         // The other record may know more about a run of the previous process: that it began, or that it succeeded.
         let own = record.run_of(&self.replica.me);
         if own > self.replica.own_run() {
-            self.state.orphan_until = own.hash.is_none().then(|| now + config.patience());
+            let may_be_running = own.hash.is_none() && own.number == record.greatest_number();
+            self.state.orphan_until = may_be_running.then(|| now + config.patience());
         }
+        let generation = self.record().generation;
         if let Some(with) = self.replica.merge(now, record) {
             out.report(config, Some(&self.app), ReportKind::Overlapped { with });
         }
-        if self.settings.0 != self.record().generation {
-            self.settings = (self.record().generation, config.settings_hash());
+        if generation != self.record().generation {
+            self.settings_hash = config.settings_hash();
         }
     }
 
@@ -127,7 +131,9 @@ impl Job {
     /// Returns the run to start, if one is due here and has nothing left to wait for.
     pub(super) fn update(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
         let (config, app) = (handler.config, turn.world.app(&self.app)?);
-        self.manual.take_if(|manual| turn.has_reached(manual.until));
+        if self.manual.take_if(|manual| turn.has_reached(manual.until)).is_some() {
+            self.calls.repeat.clear();
+        }
         let unseen = self.update_availability(turn, handler, app);
         let runner = self.state.runner(config, turn.world, self.tag());
         let plan = self.plan(turn.world, config, app, runner);
@@ -185,7 +191,7 @@ impl Job {
         let unseen = is_first.then(|| first_run::wait(turn, handler.config, app, self.created)).flatten();
         let has_strangers =
             matches!(app.decision_for(&handler.config.name).guard, Some(Reason::Stranger { .. }));
-        let unable = handler.unable || has_strangers || unseen.is_some() || app.held.is_some();
+        let unable = handler.unable || has_strangers || unseen.is_some() || app.awaits_checks.is_some();
         self.state.update_availability(turn, self.current.is_some() && !handler.stuck, unable);
         unseen
     }
@@ -207,7 +213,7 @@ impl Job {
         let desired = config.own_part(world.node, decision.desired.as_ref()?);
         let mut change = self.record().change_to(&desired);
         if config.mode == Mode::Picored1 {
-            if self.is_requested() {
+            if self.is_sync_pending() {
                 self.calls.repeat_all(world.node, config.place, app, &desired);
             }
             self.calls.plan(&mut change, &desired, decision);
@@ -221,13 +227,13 @@ impl Job {
         let is_stale = !config.resync.is_zero() && turn.has_reached(self.replica.changed_at + config.resync);
         // Only a run that publishes the whole set is useful without a change.
         let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
-        let repeats = publishes_all && (!record.certain || is_stale || self.is_requested());
+        let repeats = publishes_all && (!record.certain || is_stale || self.is_sync_pending());
         if plan.change.is_empty() && !repeats {
             return None;
         }
         let unfinished = record.newest_run().filter(|(_, run)| run.hash.is_none());
         Some(match unfinished {
-            _ if self.is_requested() => "manual",
+            _ if self.is_sync_pending() => "manual",
             Some((node, _)) if *node != self.replica.me => "takeover",
             Some(_) => "retry",
             None if record.published.as_deref().map(hash) == Some(hash(&plan.desired)) => "resync",
@@ -250,10 +256,10 @@ impl Job {
             return Some(Waiting::GaveUp);
         }
         let node_rule = turn.world.may_act.as_ref().err().filter(|_| !plan.withdraws);
-        if let Some(reason) = node_rule.or(app.held.as_ref()) {
+        if let Some(reason) = node_rule.or(app.awaits_checks.as_ref()) {
             return Some(Waiting::Safety(reason.clone()));
         }
-        let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_requested();
+        let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_sync_pending();
         let is_elsewhere = needs_runner && runner != Some(turn.world.node);
         unseen.map(Waiting::FirstRun).or_else(|| is_elsewhere.then(|| self.state.left_to(turn.now, runner)))
     }
@@ -273,8 +279,8 @@ impl Job {
         let is_untried_call = is_call && self.calls.has_untried(&plan.change);
         let debounce = Waiting::Debounce { until: due_since + config.debounce };
         let timers = [
-            Some(debounce).filter(|_| !continues && !self.is_requested()),
-            self.state.backoff().filter(|_| !is_untried_call && !self.is_requested()),
+            Some(debounce).filter(|_| !continues && !self.is_sync_pending()),
+            self.state.backoff().filter(|_| !is_untried_call && !self.is_sync_pending()),
             self.state.min_interval(config).filter(|_| !(is_call && continues)),
             handler.other_run.clone(),
         ];
@@ -350,13 +356,13 @@ impl Job {
             self.due_since = self.state.last.as_ref().map(|last| last.started);
         }
         // All failed calls of one round share a backoff and count as one failure.
-        let is_counted = self.calls.has_failed() && self.state.retry.retry_at > Some(now);
+        let is_in_backoff = self.calls.has_failed() && self.state.retry.retry_at > Some(now);
         if let Some(call) = &current.call {
             self.calls.handle_exit(call, succeeded);
         }
         match result {
             RunResult::Success => self.succeed(now, config, &current, out),
-            RunResult::Failure if is_counted => self.state.report_end(now, config, Some(&self.app), out),
+            RunResult::Failure if is_in_backoff => self.state.report_end(now, config, Some(&self.app), out),
             RunResult::Failure | RunResult::Fatal => self.fail(now, config, result, out),
         }
     }
@@ -389,7 +395,8 @@ impl Job {
         }
     }
 
-    fn is_requested(&self) -> bool {
+    /// Whether a `picored sync` has not started its run yet.
+    fn is_sync_pending(&self) -> bool {
         self.manual.as_ref().is_some_and(|manual| !manual.started)
     }
 
@@ -408,14 +415,14 @@ impl Job {
     }
 
     pub(super) fn is_new(&self, now: Instant) -> bool {
-        self.record().published.is_none() && now < self.created + first_run::NEW_FOR
+        self.record().published.is_none() && now < self.created + first_run::ROLLOUT_TIME
     }
 
     /// Whether the set was published with other settings, for example under another DNS name.
     pub fn has_new_settings(&self, config: &Config) -> bool {
         config.mode == Mode::Sync
             && self.record().published.is_some()
-            && self.settings.1 != config.settings_hash()
+            && self.settings_hash != config.settings_hash()
     }
 
     fn watch_mismatch(
@@ -448,13 +455,13 @@ impl Job {
             app: self.app.clone(),
             record: self.record().clone(),
             running_since: self.state.running_since(),
-            settings: Some(self.settings.1),
+            settings: Some(self.settings_hash),
             repeat: self.calls.repeat.clone(),
         }
     }
 
     pub(super) fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedJob) {
-        self.settings = (saved.record.generation, saved.settings.unwrap_or(self.settings.1));
+        self.settings_hash = saved.settings.unwrap_or(self.settings_hash);
         (self.replica.record, self.calls.repeat) = (saved.record, saved.repeat);
         if let Some(started) = saved.running_since {
             self.state.adopt_orphan(now, unix_now, config, started);

@@ -193,7 +193,9 @@ impl Delivery {
             self.handlers.push(handler);
         }
         self.retired.extend(old.into_iter().filter(|handler| handler.child.is_some()));
-        self.fetcher.forget_peers();
+        if self.jobs().any(|(config, job)| config.place.is_one() && job.is_new(now)) {
+            self.fetcher.forget_peers();
+        }
         let has_serf = configs.iter().any(|config| config.mode == Mode::Serf);
         self.members = has_serf.then(|| self.members.take().unwrap_or_default());
     }
@@ -268,7 +270,7 @@ impl Delivery {
     }
 
     /// Whether a leaving node still has events for its `serf` handlers.
-    pub fn has_last_events(&self) -> bool {
+    pub fn has_leave_events(&self) -> bool {
         let is_collecting = self.members.as_ref().is_some_and(|members| members.deadline().is_some());
         let has_events =
             |it: &Handler| matches!(&it.work, Work::Serf(queue) if is_collecting || !queue.is_empty());

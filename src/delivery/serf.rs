@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use super::coalesce::{Call, Flushed};
+use super::coalesce::{Batch, Flushed};
 use super::config::{Config, Place};
 use super::context::{HandlerContext, Outbox, Turn};
 use super::output::{HandlerStatus, ReportKind};
@@ -22,7 +22,7 @@ use crate::wire::serf;
 
 pub struct SerfQueue {
     pub state: RunState,
-    calls: VecDeque<Call>,
+    calls: VecDeque<Batch>,
     runs: u32,
 }
 
@@ -62,9 +62,9 @@ impl SerfQueue {
     }
 
     /// Returns the number of member lines that were dropped to make room.
-    fn push(&mut self, calls: &[Call], me: &str, config: &Config) -> usize {
+    fn push(&mut self, calls: &[Batch], me: &str, config: &Config) -> usize {
         let is_wanted =
-            |call: &&Call| config.member_events.is_empty() || config.member_events.contains(&call.event);
+            |call: &&Batch| config.member_events.is_empty() || config.member_events.contains(&call.event);
         for mut call in calls.iter().filter(is_wanted).cloned() {
             call.members.retain(|line| config.place != Place::SelfOnly || *line.node == *me);
             if !call.members.is_empty() {
@@ -129,7 +129,7 @@ fn escaped(text: &[u8]) -> Vec<u8> {
     escaped
 }
 
-pub fn run(config: &Config, world: &World<'_>, call: &Call, generation: u32) -> Run {
+pub fn run(config: &Config, world: &World<'_>, call: &Batch, generation: u32) -> Run {
     let own = environment(config, world, call, generation);
     let is_own = |name: &str| name.starts_with("PICORED_") || own.iter().any(|(own, _)| **own == *name);
     let mut env: Vec<_> = config.env.iter().filter(|(name, _)| !is_own(name)).cloned().collect();
@@ -148,7 +148,7 @@ pub fn run(config: &Config, world: &World<'_>, call: &Call, generation: u32) -> 
 fn environment(
     config: &Config,
     world: &World<'_>,
-    call: &Call,
+    call: &Batch,
     generation: u32,
 ) -> Vec<(Box<str>, Box<str>)> {
     let own = world.members.iter().find(|member| &*member.name == world.node);

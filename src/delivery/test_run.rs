@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use super::coalesce::{Call, Line};
+use super::coalesce::{Batch, Line};
 use super::config::{Config, EventKind, MemberEvent, Mode, Place};
 use super::retry::RunResult;
 use super::run::{Run, RunInput};
@@ -151,7 +151,7 @@ fn serf_run(config: &Config, world: &World<'_>, member: Option<&Member>, event: 
         _ => MemberEvent::Update,
     };
     let line = |member: &Member| Line { node: (&*member.name).into(), text: serf::line(member) };
-    serf::run(config, world, &Call { event, members: member.map(line).into_iter().collect() }, 1)
+    serf::run(config, world, &Batch { event, members: member.map(line).into_iter().collect() }, 1)
 }
 
 /// Marks the environment and the standard input as a dry run.

@@ -76,6 +76,7 @@ struct Scene {
     unseen: Option<&'static str>,
     /// The nodes that have failed.
     failed: Vec<u8>,
+    left: Vec<u8>,
     silent: Vec<u8>,
     held: Vec<u8>,
     verified: Vec<Verified>,
@@ -107,6 +108,7 @@ impl Scene {
             withdraw: None,
             unseen: None,
             failed: vec![],
+            left: vec![],
             silent: vec![],
             held: vec![],
             verified: vec![],
@@ -139,7 +141,13 @@ impl Scene {
         };
         let instance = |n: u8| Instance {
             node: format!("n{n}").into(),
-            member: if self.failed.contains(&n) { MemberState::Dead } else { MemberState::Alive },
+            member: if self.failed.contains(&n) {
+                MemberState::Dead
+            } else if self.left.contains(&n) {
+                MemberState::Left
+            } else {
+                MemberState::Alive
+            },
             app: state(n),
             forced: false,
             withdrawn_by: None,
@@ -152,7 +160,7 @@ impl Scene {
         let held: Vec<_> = self.held.iter().map(|n| (address(n), Reason::Settling)).collect();
         let (publish, withdraw) = (set(&self.goal), set(&self.withdraw));
         let app = |name: &str| AppDecision {
-            held: None,
+            awaits_checks: None,
             name: name.into(),
             instances: [1, 2, 3].map(instance).into(),
             overall: Decision {

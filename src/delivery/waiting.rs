@@ -58,7 +58,7 @@ pub enum Unseen {
         node: Rc<str>,
     },
     /// A running member has the handler, but not for this app.
-    App {
+    MissingApp {
         node: Rc<str>,
     },
 }
@@ -141,7 +141,7 @@ impl fmt::Display for Unseen {
                 "the first run is waiting for a check result from {node}; run `picored sync` to go ahead \
                  without it"
             ),
-            Self::App { node } => write!(
+            Self::MissingApp { node } => write!(
                 f,
                 "the first run is waiting for {node}, which has this handler but not for this app: load \
                  the same configuration there, or run `picored sync`; if the handler is not meant for this \

@@ -33,7 +33,7 @@ pub struct AppDecision {
     pub name: Box<str>,
     pub instances: Vec<Instance>,
     /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
-    pub held: Option<Reason>,
+    pub awaits_checks: Option<Reason>,
     /// Each handler has its own record, and therefore its own decision.
     pub by_handler: Vec<(Box<str>, Decision)>,
     /// All handlers' decisions together, for `status` and the log.

@@ -62,7 +62,11 @@ impl Cluster {
             }
         }
         let at_it = self.nodes.iter().filter(|node| node.run.is_some()).count();
-        assert!(at_it <= 1, "{at_it} runs at once");
+        let describe = |node: &Node| {
+            let seen = crate::wire::serf::tag(&node.shown[0], "h.dns.web");
+            format!("alive {}, shows {:?}, seen as {seen:?}", node.alive, node.delivery.tags())
+        };
+        assert!(at_it <= 1, "{at_it} runs at once: {:#?}", Vec::from_iter(self.nodes.iter().map(describe)));
     }
 
     fn end_run(&mut self, index: usize, fail: f64) {
@@ -110,6 +114,8 @@ fn nodes_with_the_same_view_converge_without_overlapping_runs() {
                 && tick % 100 == 50
                 && (alive > 2 || !node.alive)
             {
+                // Its last tags still arrive. Nobody could wait for a run that was never announced.
+                node.shown = vec![meta_of(&node.delivery); 2];
                 let was_alive = core::mem::replace(&mut node.alive, false);
                 // A node returns only after its orphaned run has ended.
                 if !was_alive && node.run.is_none() {

@@ -217,3 +217,37 @@ fn sync_repeats_the_call_for_each_address() {
         assert_eq!((again.len(), others), (first.len() + usize::from(down), down), "{place:?}: {again:?}");
     }
 }
+
+#[test]
+fn a_sync_that_has_lapsed_makes_no_calls() {
+    let mut scene = Scene::new(config(Mode::Picored1, Place::One));
+    scene.run_for(secs(3));
+    assert_eq!(calls(&mut scene, 0).len(), 2);
+    scene.may_act = Err(Reason::Settling);
+    scene.delivery.sync(scene.now, None, false);
+    scene.run_for(secs(601));
+    scene.may_act = Ok(());
+    scene.run_for(secs(60));
+    assert_eq!(scene.runs(), []);
+}
+
+#[test]
+fn a_server_that_left_after_a_lost_call_is_called_down() {
+    let mut scene = Scene::new(config(Mode::Picored1, Place::One)).other("par1", &[("h.dns.web", "n:4:?")]);
+    scene.left = vec![3];
+    scene.run_for(secs(10));
+    assert_eq!(calls(&mut scene, 0).last().expect("a call"), "/bin/dns web 192.0.2.3 down");
+}
+
+#[test]
+fn a_call_that_failed_before_an_upgrade_is_repaired() {
+    let job = serde_json::json!({
+        "app": "web", "record": {"own": "i:3:?", "greatest": [3, OWN, "?"]},
+        "outside": [["192.0.2.1", "n1"], ["192.0.2.2", "n2"]], "outside_lc": 2,
+    });
+    let saved = format1::read(&serde_json::json!({"handlers": [{"name": "dns", "jobs": [job]}]}), OWN);
+    let mut scene = Scene::new(config(Mode::Picored1, Place::One));
+    scene.delivery.restore(scene.now, 0, saved.expect("format 1"));
+    scene.run_for(secs(3));
+    assert_eq!(calls(&mut scene, 0), ["/bin/dns web 192.0.2.1 up", "/bin/dns web 192.0.2.2 up"]);
+}

@@ -182,3 +182,23 @@ fn broken_records_and_those_of_another_kind_of_handler_are_ignored() {
         assert_eq!(scene.published(), None);
     }
 }
+
+#[test]
+fn a_reload_asks_the_peers_again_only_for_a_new_job() {
+    let mut scene = beside(&["nyc1"]);
+    answer(&mut scene, Some(&json("sync one", first())));
+    for (apps, requests) in [(vec!["web".into()], 0), (vec!["mail".into(), "web".into()], 1)] {
+        scene.delivery.reconfigure(&[Config { apps, ..sync_one() }], scene.now);
+        assert_eq!(answer(&mut scene, Some(b"[]")).len(), requests);
+    }
+}
+
+#[test]
+fn a_forgotten_run_is_waited_for_unless_another_has_followed_it() {
+    let unfinished = after(&first(), OWN, &[1], false);
+    for (record, tag) in [(after(&unfinished, "par1", &[1, 2], true), "i:4:?"), (unfinished, "r:3:?")] {
+        let mut scene = beside(&["nyc1"]);
+        answer(&mut scene, Some(&json("sync one", record)));
+        assert_eq!(scene.tag_shown(), tag);
+    }
+}

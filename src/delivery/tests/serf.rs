@@ -361,7 +361,7 @@ fn a_run_that_hangs_is_ended_and_the_next_call_follows() {
 /// The members that were dropped according to the reports.
 fn dropped(scene: &Scene) -> usize {
     let count = |action: &Action| match action {
-        Action::Report(Report { what: ReportKind::Dropped { count }, .. }) => *count as usize,
+        Action::Report(Report { what: ReportKind::Dropped { count }, .. }) => *count,
         _ => 0,
     };
     scene.actions.iter().map(count).sum()
@@ -417,13 +417,13 @@ fn a_node_delivers_its_own_leave_before_exiting_except_with_where_one() {
         happen(&mut scene, &[(Join, OWN)]);
         assert_eq!(calls(&mut scene).len(), 1);
         scene.delivery.leave();
-        assert!(!scene.delivery.has_last_events());
+        assert!(!scene.delivery.has_leave_events());
         happen(&mut scene, &[(Leave, OWN)]);
-        assert_eq!(scene.delivery.has_last_events(), place != Place::One);
+        assert_eq!(scene.delivery.has_leave_events(), place != Place::One);
         scene.run_for(secs(1));
         let runs = scene.runs();
         assert_eq!(runs.len(), usize::from(place != Place::One));
-        assert!(!scene.delivery.has_last_events());
+        assert!(!scene.delivery.has_leave_events());
         assert_eq!(scene.delivery.is_running(), place != Place::One);
     }
 }
@@ -433,9 +433,9 @@ fn nothing_is_delivered_after_stop() {
     let mut scene = scene();
     happen(&mut scene, &[(Join, "a")]);
     scene.delivery.leave();
-    assert!(scene.delivery.has_last_events());
+    assert!(scene.delivery.has_leave_events());
     scene.delivery.stop();
-    assert!(!scene.delivery.has_last_events());
+    assert!(!scene.delivery.has_leave_events());
     scene.run_for(secs(60));
     assert_eq!(scene.runs(), []);
 }
