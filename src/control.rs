@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::delivery::{Mode, Place};
 pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, Switch, event, level, target_text, targets};
 
 /// Serialises the struct `body` with `"ok":true` before its fields.
@@ -100,39 +99,7 @@ pub struct SyncJob {
     pub text: String,
 }
 
-/// The reply to `test-handler`: everything that the command line needs to run the handler.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TestPlan {
-    /// The fields from `handler` to `stdin` are filled in.
-    pub input: TestResult,
-    /// The command line reads this file itself, so that no secret crosses the socket.
-    pub env_file: Option<String>,
-    pub timeout_ms: u64,
-    #[serde(with = "ModeName")]
-    pub mode: Mode,
-    #[serde(with = "PlaceName")]
-    pub place: Place,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Mode")]
-enum ModeName {
-    Sync,
-    Event,
-    Picored1,
-    Serf,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Place")]
-enum PlaceName {
-    One,
-    OnePerSide,
-    SelfOnly,
-    All,
-}
-
-/// The output of `test-handler`.
+/// The result of `test-handler`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TestResult {

@@ -3,7 +3,7 @@
 use crate::agent::own_app::Histories;
 use crate::agent::probes::probe_result;
 use crate::agent::{Agent, OwnApp, event_text};
-use crate::delivery::{AppDecision, Job};
+use crate::delivery::{AppDecision, Job, Place};
 use crate::membership::State;
 use crate::safety::addresses::{self, Address, Addresses, has_instance, union};
 use crate::safety::decide::{Facts, decide, withdrawal};
@@ -46,6 +46,7 @@ impl Agent {
                 && let Some(published) =
                     self.without_forgotten(now, &instances, job.record().published.clone())
             {
+                let published = self.of_all_nodes(config.place, published, &decision);
                 let kept = before.iter().position(|(handler, _)| *handler == config.name);
                 let mut history = kept.map(|index| before.swap_remove(index).1).unwrap_or_default();
                 history.limit(now, percent, &published, &mut decision);
@@ -63,6 +64,14 @@ impl Agent {
             why: own.app.has_instance().then(|| (self.identity.node.clone(), own.app.summary(now))),
             verified: Vec::new(),
         }
+    }
+
+    /// A `where: self` job publishes only its own addresses. Assume that the other nodes publish theirs as desired.
+    fn of_all_nodes(&self, place: Place, published: Addresses, decision: &Decision) -> Addresses {
+        let (Place::SelfOnly, Some(desired)) = (place, &decision.desired) else { return published };
+        let others: Vec<Address> =
+            desired.iter().filter(|it| it.node != self.identity.node).cloned().collect();
+        union(&published, &others).into()
     }
 
     /// Without a job, the decision only serves `status` and the log.
@@ -109,8 +118,13 @@ impl Agent {
         let is_taken_over =
             instances.iter().any(|it| it.member.is_running() && it.addrs.contains(&address.addr));
         match self.membership.member(&address.node) {
-            _ if is_taken_over || address.node.is_empty() => Owner::Known,
-            Some(it) if it.state != State::Dead || self.rules.voters.was_seen_alive(&it.name) => Owner::Known,
+            _ if is_taken_over
+                || address.node.is_empty()
+                || self.rules.voters.was_seen_alive(&address.node) =>
+            {
+                Owner::Known
+            }
+            Some(member) if member.state != State::Dead => Owner::Known,
             Some(_) => Owner::ReportedFailed,
             None => Owner::Unknown,
         }

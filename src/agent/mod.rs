@@ -354,7 +354,10 @@ impl Agent {
     /// A handler's run ended; `output` is the end of what it printed.
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: Exit, output: &[u8]) {
         self.begin(now);
-        self.delivery.handle_exit(now, id, exit, output);
+        match self.operator.test.take_if(|test| test.id == id) {
+            Some(test) => self.end_test(now, test, &exit, output),
+            None => self.delivery.handle_exit(now, id, exit, output),
+        }
         self.dirty = true;
         self.finish(now);
     }

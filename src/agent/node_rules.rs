@@ -231,6 +231,7 @@ impl Agent {
             expected: &expected,
             targets: &targets,
             first_run_done: !self.delivery.awaits_first_run(now),
+            is_published: &|node| self.delivery.jobs().any(|(_, job)| job.record().has_address_of(node)),
         };
         self.rules.votes = self.rules.voters.update(now, &view);
     }

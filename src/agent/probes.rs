@@ -109,7 +109,8 @@ fn last_probe(probes: &EndpointProbes, app: &str, i: &Instance) -> Option<LastPr
 
 pub fn probe_result(probes: &EndpointProbes, own: &OwnApp, instance: &Instance) -> Probe {
     match last_probe(probes, &own.app.config().name, instance) {
-        None if own.policy.verify.is_some() => Probe::Pending,
+        _ if own.policy.verify.is_none() => Probe::Failed,
+        None => Probe::Pending,
         Some(last) if last.answered => Probe::Answered,
         _ => Probe::Failed,
     }

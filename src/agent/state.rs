@@ -62,7 +62,7 @@ impl Saved {
             return Err("it is empty".into());
         }
         let damaged = |error: serde_json::Error| format!("it is damaged: {error}");
-        let mut file: Value = serde_json::from_str(text).map_err(damaged)?;
+        let mut file: Value = serde_json::from_slice(text.as_bytes()).map_err(damaged)?;
         match file["v"].as_u64() {
             Some(1) => Self::read_format1(&mut file).map_err(damaged),
             Some(other) if other != u64::from(FORMAT) => Err(format!(

@@ -3,8 +3,6 @@
 use core::fmt;
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
-
 use crate::limits::REASON_MAX;
 
 /// The thing to check.
@@ -80,8 +78,7 @@ impl Outcome {
 }
 
 /// How a child ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exit {
     Code(i32),
     Signal(i32),

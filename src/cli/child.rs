@@ -205,17 +205,12 @@ fn switch_user(user: Option<&OsStr>) -> Result<OsString, Failure> {
     }
     let mut groups = groups_of(&read_limited("/etc/group")?, account.name);
     groups.push(account.gid);
-    set_identity(account.uid, account.gid, &groups)
-        .map_err(|error| failure(format!("cannot become user {user}: {error}")))?;
-    Ok(account.home.into())
-}
-
-/// Gives up root permanently. The process must have only one thread.
-pub(super) fn set_identity(uid: Uid, gid: Gid, groups: &[Gid]) -> Result<(), Errno> {
-    rustix::thread::set_thread_groups(groups)?;
-    rustix::thread::set_thread_gid(gid)?;
     // Change the uid last, because the other calls need root.
-    rustix::thread::set_thread_uid(uid)
+    let done = rustix::thread::set_thread_groups(&groups)
+        .and_then(|()| rustix::thread::set_thread_gid(account.gid))
+        .and_then(|()| rustix::thread::set_thread_uid(account.uid));
+    done.map_err(|error| failure(format!("cannot become user {user}: {error}")))?;
+    Ok(account.home.into())
 }
 
 /// A line of `/etc/passwd`.

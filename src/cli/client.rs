@@ -7,8 +7,6 @@ use std::path::{Path, PathBuf};
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
-use rustix::net::UCred;
-use rustix::net::sockopt::socket_peercred;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -194,11 +192,6 @@ impl<'a> Connection<'a> {
         self.timeout = timeout.unwrap_or(Duration::MAX);
         let set = self.stream.get_ref().set_read_timeout(timeout);
         set.map_err(|error| self.failed(&error))
-    }
-
-    /// Returns the daemon's identity, as the kernel reports it.
-    pub fn peer(&self) -> io::Result<UCred> {
-        Ok(socket_peercred(self.stream.get_ref())?)
     }
 
     fn failed(&self, error: &io::Error) -> Failure {

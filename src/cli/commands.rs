@@ -6,11 +6,9 @@ use std::path::Path;
 
 use crate::cli::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, TIMEOUT, reply_to};
 use crate::cli::withdraw::{self, Withdrawn};
-use crate::cli::{
-    complain, exit, has_colour, plan, print, print_then, render, screen, test_handler, write_failed,
-};
+use crate::cli::{complain, exit, has_colour, plan, print, print_then, render, screen, write_failed};
 use crate::control::text::visible;
-use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, Trying};
+use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, TestResult, Trying};
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRYING_CLIENTS_MAX};
 
 /// How long `restart` waits for the new process to respond.
@@ -36,7 +34,6 @@ pub fn ask(socket: &Path, request: &Request, json: bool, config: &Path) -> u8 {
                 complain(&text);
             }
         }),
-        Request::TestHandler { .. } => test_handler::show(socket, request, json),
         Request::Events { follow, .. } => events(socket, request, *follow, json),
         Request::PingMembers { .. } => ping(socket, request, json),
         Request::Join { .. } => join(socket, request, config),
@@ -62,6 +59,10 @@ fn show_reply(socket: &Path, request: &Request, json: bool) -> Result<u8, Failur
         Request::Sync { .. } => {
             let synced: Synced = reply.parse()?;
             (render::synced(&synced, &[], colour), exit::done_if(synced.jobs.iter().any(|job| job.here)))
+        }
+        Request::TestHandler { .. } => {
+            let result: TestResult = reply.parse()?;
+            (render::test_result(&result, colour), exit::done_if(result.succeeded))
         }
         Request::Members => (screen::members(&reply.parse()?, colour), exit::DONE),
         Request::Why { .. } => (render::why(&reply.parse()?, colour), exit::DONE),
@@ -211,14 +212,6 @@ mod tests {
         assert_eq!(ask(&Request::Members, false), exit::NO_DAEMON);
         assert_eq!(ask(&Request::PingMembers { node: None }, false), exit::NO_DAEMON);
         assert_eq!(ask(&Request::Status { verbose: false }, true), exit::STATUS_NO_DAEMON);
-    }
-
-    #[test]
-    fn the_result_of_a_handler_test_run_by_an_old_daemon_is_used() {
-        let request = Request::parse(br#"{"cmd":"test-handler","handler":"dns"}"#).unwrap();
-        let test = |name, reply| ask(&daemon(name, reply), &request, true, Path::new("x"));
-        assert_eq!(test("old-passed", r#"{"ok":true,"exit":"exit 0","succeeded":true}"#), exit::DONE);
-        assert_eq!(test("old-failed", r#"{"ok":true,"exit":"exit 1","succeeded":false}"#), exit::REFUSED);
     }
 
     #[test]

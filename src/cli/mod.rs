@@ -13,7 +13,6 @@ pub mod run;
 mod screen;
 pub mod stuck_daemon;
 mod table;
-mod test_handler;
 pub mod usage;
 mod withdraw;
 
@@ -450,7 +449,6 @@ fn handler_command(name: &str, words: &[String], args: &RawArgs) -> Result<Comma
         ("log-level", _) => return Err("usage: picored log-level LEVEL".into()),
         (_, [handler]) => Request::TestHandler {
             handler: handler.clone(),
-            client_runs: true,
             program: None,
             event: args
                 .value("event")
@@ -566,7 +564,6 @@ mod tests {
             asked("test-handler mail --event node-failed --node par1"),
             Command::Ask(Request::TestHandler {
                 handler: "mail".into(),
-                client_runs: true,
                 program: None,
                 event: Some("node-failed".into()),
                 app: None,

@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::cli::client::{Failure, reply_to};
-use crate::cli::{has_colour, print, render, test_handler};
+use crate::cli::{has_colour, print, render};
 use crate::control::text::escape_controls;
-use crate::control::{Request, SyncJob, Synced};
+use crate::control::{Request, SyncJob, Synced, TestResult};
 use crate::driver::files::read_bounded;
 use crate::limits::CONFIG_FILE_MAX;
 
@@ -53,12 +53,12 @@ fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String
     let request = Request::TestHandler {
         handler: job.handler.clone(),
         program: Some(program.to_string_lossy().into_owned()),
-        client_runs: true,
         event: None,
         app: Some(job.app.clone()),
         node: None,
     };
-    let result = test_handler::test(socket, &request).map_err(|failure| failure.text)?;
+    let reply = reply_to(socket, &request).map_err(|failure| failure.text)?;
+    let result: TestResult = reply.parse().map_err(|failure| failure.text)?;
     let last = result.output.lines().map(str::trim).rfind(|line| !line.is_empty());
     Ok(match (result.succeeded, last) {
         (true, Some(last)) => last.into(),

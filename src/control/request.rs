@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::text;
-use crate::check::attempt::Exit;
 use crate::delivery::EventKind;
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::membership::Target;
@@ -59,11 +58,8 @@ pub enum Request {
         #[serde(default)]
         force: bool,
     },
-    /// Asks for a [`TestPlan`](super::TestPlan).
+    /// Runs the handler with PICORED_DRY_RUN=1.
     TestHandler {
-        /// Missing from version 0.1.0, which expects the daemon to run the handler.
-        #[serde(default)]
-        client_runs: bool,
         handler: String,
         /// If set, the request is refused unless the handler runs this program.
         program: Option<String>,
@@ -71,11 +67,6 @@ pub enum Request {
         event: Option<String>,
         app: Option<String>,
         node: Option<String>,
-    },
-    /// Reports the end of a handler test, for the log.
-    HandlerTested {
-        handler: String,
-        exit: Exit,
     },
     /// Tests UDP and TCP to one member, or to all that have not left.
     PingMembers {
@@ -245,7 +236,7 @@ mod tests {
             r#"{"cmd":"maint","to":"off","exact":true,"app":"a","node":"n","for_secs":1,"reason":"r","by":"b"}"#,
             r#"{"cmd":"why","app":"web"}"#,
             r#"{"cmd":"sync","handler":"dns","dry_run":true,"force":true}"#,
-            r#"{"cmd":"test-handler","client_runs":true,"handler":"h","program":"/p","event":"app-up","app":"a","node":"n"}"#,
+            r#"{"cmd":"test-handler","handler":"h","program":"/p","event":"app-up","app":"a","node":"n"}"#,
             r#"{"cmd":"ping-members","node":"par1"}"#,
             r#"{"cmd":"join","targets":["par1:7946"]}"#,
             r#"{"cmd":"forget","node":"par1"}"#,

@@ -3,14 +3,14 @@
 use core::time::Duration;
 
 use super::config::Config;
-use super::context::Turn;
+use super::context::{Outbox, Turn};
 use super::output::{Action, LastRun, ReportKind, RunId, Signal};
 use super::retry::RunResult;
 use super::run::Run;
 use super::secrets::Secrets;
 use crate::check::attempt::Exit;
 use crate::limits::OUTPUT_MAX;
-use crate::time::Instant;
+use crate::time::{Instant, earliest};
 
 /// From TERM to KILL, and from KILL until the run counts as stuck.
 const GRACE: Duration = Duration::from_secs(5);
@@ -18,7 +18,7 @@ const GRACE: Duration = Duration::from_secs(5);
 pub struct Child {
     pub id: RunId,
     pub app: Option<Box<str>>,
-    started: Instant,
+    pub started: Instant,
     stage: Stage,
     /// The secrets that it was started with. A reload may have changed them since.
     secrets: Secrets,
@@ -41,12 +41,12 @@ enum Stage {
 }
 
 impl Child {
-    pub fn start(turn: &mut Turn<'_>, config: &Config, app: Option<Box<str>>, run: Run) -> Self {
-        let (id, term_at) = (turn.out.next_id, turn.now + config.timeout);
-        turn.out.next_id = id.wrapping_add(1);
-        turn.out.actions.push_back(Action::Run { id, run: Box::new(run) });
-        turn.wake_at(Some(term_at));
-        Self { id, app, started: turn.now, stage: Stage::Running { term_at }, secrets: Secrets::of(config) }
+    pub fn start(now: Instant, out: &mut Outbox, config: &Config, app: Option<Box<str>>, run: Run) -> Self {
+        let (id, term_at) = (out.next_id, now + config.timeout);
+        out.next_id = id.wrapping_add(1);
+        out.actions.push_back(Action::Run { id, run: Box::new(run) });
+        out.deadline = earliest([out.deadline, Some(term_at)]);
+        Self { id, app, started: now, stage: Stage::Running { term_at }, secrets: Secrets::of(config) }
     }
 
     pub fn enforce_timeout(&mut self, turn: &mut Turn<'_>, config: &Config) {
@@ -79,15 +79,20 @@ impl Child {
     }
 
     pub fn handle_exit(&self, now: Instant, exit: &Exit, output: &[u8]) -> (RunResult, LastRun) {
-        let result = RunResult::of(exit, !matches!(self.stage, Stage::Running { .. }));
-        let (ok, output) = (result == RunResult::Success, self.printable(output));
+        let result = RunResult::of(exit, self.has_timed_out());
+        let is_unprintable = |c: char| c.is_control() && c != '\n' && c != '\t';
+        let output = self.masked(output).trim_end().replace(is_unprintable, "?").into();
+        let ok = result == RunResult::Success;
         (result, LastRun { started: self.started, ended: Some(now), exit: Some(exit.clone()), ok, output })
     }
 
-    /// The end of the output, without secrets and control characters.
-    fn printable(&self, output: &[u8]) -> Box<str> {
+    pub fn has_timed_out(&self) -> bool {
+        !matches!(self.stage, Stage::Running { .. })
+    }
+
+    /// The end of the output, without secrets.
+    pub fn masked(&self, output: &[u8]) -> String {
         let masked = self.secrets.mask(output);
-        let end = String::from_utf8_lossy(&masked[masked.len().saturating_sub(OUTPUT_MAX)..]);
-        end.trim_end().replace(|c: char| c.is_control() && c != '\n' && c != '\t', "?").into()
+        String::from_utf8_lossy(&masked[masked.len().saturating_sub(OUTPUT_MAX)..]).into_owned()
     }
 }

@@ -139,7 +139,7 @@ impl Handler {
             Work::Serf(queue) => queue.update(turn, &context, members).map(|run| (None, run)),
         };
         if let Some((app, run)) = started {
-            self.child = Some(Child::start(turn, &self.config, app, run));
+            self.child = Some(Child::start(turn.now, turn.out, &self.config, app, run));
         }
     }
 

@@ -390,6 +390,7 @@ impl Job {
     /// `picored sync`: runs here and now, whichever node is the runner. `force` also lifts `max_remove`.
     pub(super) fn sync(&mut self, now: Instant, force: bool) {
         if !self.state.retry.gave_up {
+            let force = force || self.is_forced(now);
             self.manual = Some(Manual { until: now + MANUAL_MAX, force, started: false });
             (self.state.retry.retry_at, self.state.retry.paused_until) = (None, None);
         }

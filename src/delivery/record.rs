@@ -133,6 +133,10 @@ impl Record {
         self.published.as_deref().unwrap_or_default()
     }
 
+    pub fn has_address_of(&self, node: &str) -> bool {
+        self.addresses().iter().chain(&self.doubtful).any(|address| *address.node == *node)
+    }
+
     /// The number is 0 if `node` never ran.
     pub fn run_of(&self, node: &str) -> RunEntry {
         self.runs.get(node).copied().unwrap_or_default()

@@ -152,16 +152,16 @@ fn environment(
     generation: u32,
 ) -> Vec<(Box<str>, Box<str>)> {
     let own = world.members.iter().find(|member| &*member.name == world.node);
-    let tags: BTreeMap<&str, &str> = own.into_iter().flat_map(|own| serf::tags(&own.meta)).collect();
+    let meta = own.map_or(&[][..], |own| &own.meta);
     // Two tags may have one variable.
-    let mut variables: BTreeMap<String, &str> =
-        tags.iter().map(|(name, value)| (tag_variable(name), *value)).collect();
+    let mut variables: BTreeMap<String, String> =
+        serf::tags(meta).map(|(name, value)| (tag_variable(name), value.into())).collect();
     let generation = generation.to_string();
     let event = call.event.as_str();
     for (name, value) in [
         ("SERF_EVENT", event),
         ("SERF_SELF_NAME", world.node),
-        ("SERF_SELF_ROLE", tags.get("role").copied().unwrap_or_default()),
+        ("SERF_SELF_ROLE", serf::tag(meta, "role").unwrap_or_default()),
         ("PICORED_MODE", config.mode.as_str()),
         ("PICORED_EVENT", event),
         ("PICORED_APP", ""),
@@ -172,7 +172,7 @@ fn environment(
         ("PICORED_CLUSTER", world.cluster),
         ("PICORED_DRY_RUN", "0"),
     ] {
-        variables.insert(name.into(), value);
+        variables.insert(name.into(), value.into());
     }
     variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
 }

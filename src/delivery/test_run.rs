@@ -1,11 +1,13 @@
 //! `picored test-handler`: builds the run that a handler would get now, marked with `PICORED_DRY_RUN=1`.
 //!
-//! The command line starts it. Its result changes nothing in the daemon.
+//! It takes the place of the handler's one run, but no job or queue hears of its result.
 
 use serde_json::Value;
 
+use super::child::Child;
 use super::coalesce::{Batch, Line};
 use super::config::{Config, EventKind, MemberEvent, Mode, Place};
+use super::output::RunId;
 use super::retry::RunResult;
 use super::run::{Run, RunInput};
 use super::world::{AppDecision, Occurrence, World};
@@ -30,7 +32,34 @@ pub struct Wanted<'a> {
     pub node: Option<&'a str>,
 }
 
+pub struct TestEnd {
+    pub started: Instant,
+    pub ok: bool,
+    pub output: String,
+    /// What would follow a real run that ended like this.
+    pub consequence: &'static str,
+}
+
 impl Delivery {
+    /// Starts a run from [`Delivery::test_run`], unless its handler is running.
+    pub fn start_test(&mut self, now: Instant, run: Run) -> Option<RunId> {
+        let handler = self.handlers.iter_mut().find(|handler| handler.config.name == run.handler)?;
+        if handler.child.is_some() || self.retired.iter().any(|old| old.config.name == run.handler) {
+            return None;
+        }
+        Some(handler.child.insert(Child::start(now, &mut self.out, &handler.config, None, run)).id)
+    }
+
+    /// Replaces [`Delivery::handle_exit`] for a test.
+    pub fn end_test(&mut self, id: RunId, exit: &Exit, output: &[u8]) -> Option<TestEnd> {
+        let mut handlers = self.handlers.iter_mut().chain(&mut self.retired);
+        let (child, config) =
+            handlers.find_map(|it| Some((it.child.take_if(|child| child.id == id)?, &it.config)))?;
+        let (ok, consequence) = consequence(config.mode, config.place, exit, child.has_timed_out());
+        self.retired.retain(|handler| handler.child.is_some());
+        Some(TestEnd { started: child.started, ok, output: child.masked(output), consequence })
+    }
+
     /// The error is a message for the operator.
     pub fn test_run(&self, now: Instant, world: &World<'_>, wanted: Wanted<'_>) -> Result<Run, String> {
         let Some(config) = self.configs().find(|config| *config.name == *wanted.handler) else {
@@ -84,7 +113,7 @@ impl Delivery {
 }
 
 /// Whether a run that ended like this succeeded, and what the daemon would do next.
-pub fn consequence(mode: Mode, place: Place, exit: &Exit, timed_out: bool) -> (bool, &'static str) {
+fn consequence(mode: Mode, place: Place, exit: &Exit, timed_out: bool) -> (bool, &'static str) {
     let result = RunResult::of(exit, timed_out);
     let text = match (result, mode) {
         (RunResult::Success, Mode::Sync) => "success: the addresses would count as published",

@@ -30,7 +30,7 @@ pub struct Voter<'a> {
 }
 
 /// The input of [`Voters::update`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct View<'a> {
     pub me: &'a str,
     /// Sorted by name.
@@ -41,6 +41,8 @@ pub struct View<'a> {
     pub targets: &'a [Target],
     /// Delivery's First run rule no longer applies. Until then the initial voters do not shrink.
     pub first_run_done: bool,
+    /// Whether a node has a published address. The stranger rule then needs to know that it was seen.
+    pub is_published: &'a dyn Fn(&str) -> bool,
 }
 
 /// An entry of `join`.
@@ -299,7 +301,7 @@ impl Voters {
         names
     }
 
-    /// Keeps only current and possible voters in `seen`, so that short-lived names do not accumulate.
+    /// Keeps only possible voters and published nodes in `seen`, so that short-lived names do not accumulate.
     fn forget_unknown(&mut self, view: &View<'_>) {
         let votes = |name: &str| self.voters.as_ref().is_some_and(|voters| has(voters, name));
         let is_expected = |name: &str| view.expected.iter().any(|expected| **expected == *name);
@@ -311,7 +313,7 @@ impl Voters {
         };
         let unknown = without(&self.seen, view.members.iter().map(|member| member.name));
         let unknown = unknown.filter(|name| !votes(name) && !is_expected(name) && !is_target(name));
-        let unknown: Vec<Rc<str>> = unknown.cloned().collect();
+        let unknown: Vec<Rc<str>> = unknown.filter(|name| !(view.is_published)(name)).cloned().collect();
         unknown.iter().for_each(|name| remove(&mut self.seen, name));
     }
 }

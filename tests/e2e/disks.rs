@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -215,4 +216,45 @@ fn a_daemon_ends_and_starts_though_the_disk_hangs() {
     wait_for("the state that was not read to be kept", SOON, || {
         fs::read_to_string(&unread).is_ok_and(|text| text.contains("\"web\""))
     });
+}
+
+/// A new secret works without a reload, and an invalid file does not prevent a run.
+#[test]
+fn secrets_are_read_before_each_run() {
+    let mut daemon = Daemon::new("a", json!({}));
+    let (secrets, tokens) = (daemon.folder.file("dns.env"), daemon.folder.file("tokens"));
+    let write = |text: &str, mode: u32| {
+        fs::write(&secrets, text).expect("own folder");
+        fs::set_permissions(&secrets, fs::Permissions::from_mode(mode)).expect("own file");
+    };
+    write("export TOKEN='first#1'\r\n", 0o600);
+    let script = format!("#!/bin/sh\necho \"$TOKEN\" | tee -a {}\n", tokens.display());
+    let handler = daemon.folder.script("handler", &script);
+    let mut config: Value =
+        serde_json::from_str(&daemon.folder.read("picored.json")).expect("what was written");
+    config["apps"] = json!({ "web": { "checks": [{ "exec": ["/bin/true"] }], "rise": 1 } });
+    config["handlers"] = json!({ "dns": { "run": [handler], "env_file": secrets, "debounce": "100ms", "min_interval": "0s" } });
+    daemon.configure(&config);
+    daemon.start();
+    let last = || daemon.folder.read("tokens").lines().last().unwrap_or_default().to_owned();
+    wait_for("a first run", SOON, || last() == "first#1");
+    write("TOKEN = \"second#2\"\n", 0o600);
+    let said = |args: &[&str]| String::from_utf8_lossy(&daemon.run(args).stdout).into_owned();
+    let tested = said(&["test-handler", "dns"]);
+    assert_eq!(last(), "second#2");
+    assert!(tested.contains("********") && !tested.contains("second#2"), "{tested}");
+    assert!(daemon.log().contains("handlers.dns.env_file"), "{}", daemon.log());
+    for (text, mode, why) in [
+        ("TOKEN=third#3\nTOKEN=third#3\n", 0o600, "line 2 of the file: TOKEN appears twice"),
+        ("TOKEN=third#3\n", 0o644, "can be read by other users"),
+    ] {
+        write(text, mode);
+        let tested = said(&["test-handler", "dns"]);
+        assert_eq!(last(), "second#2", "the values read earlier");
+        assert!(tested.contains(why) && tested.contains("the values read earlier"), "{tested}");
+        assert!(!tested.contains("second#2") && !tested.contains("third#3"), "{tested}");
+    }
+    write("TOKEN=fourth#4\n", 0o600);
+    assert!(!said(&["test-handler", "dns"]).contains("the values read earlier"));
+    assert_eq!(last(), "fourth#4");
 }

@@ -17,6 +17,5 @@ mod peers;
 mod persons;
 mod state;
 mod telling;
-mod test_handler;
 mod typed;
 mod web;

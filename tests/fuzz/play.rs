@@ -51,7 +51,7 @@ pub const REQUESTS: [&str; 14] = [
     r#"{"cmd":"maint","to":"off"}"#,
     r#"{"cmd":"sync","force":true}"#,
     r#"{"cmd":"sync","dry_run":true}"#,
-    r#"{"cmd":"test-handler","handler":"mail","event":"app-down","client_runs":true}"#,
+    r#"{"cmd":"test-handler","handler":"mail","event":"app-down"}"#,
     r#"{"cmd":"ping-members"}"#,
     r#"{"cmd":"forget","node":"b"}"#,
     r#"{"cmd":"leave"}"#,

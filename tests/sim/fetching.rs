@@ -1,13 +1,13 @@
 //! The record of the published set in whole clusters: how it spreads, and what a takeover makes of it.
 
-use picored::delivery::{Config, Mode};
+use picored::delivery::{Config, Mode, Place};
 use picored::safety::OnNoQuorum;
 
 use crate::node::{Behaviour, Health};
 use crate::stories::{is_right, others, runner, runs, web, with};
 use crate::swarm::all_hold_the_true_record;
 use crate::world::{Down, World};
-use crate::{for_seeds, millis, mins, number_from_environment, say, secs};
+use crate::{for_seeds, hours, millis, mins, number_from_environment, say, secs};
 
 /// More nodes ask at once than the runner accepts. `NODES=1000` measures a larger cluster.
 #[test]
@@ -106,4 +106,37 @@ fn two_nodes_that_withdraw_at_once_do_not_add_each_other_again() {
         assert_eq!(world.records("web"), ["n3", "n4", "n5"], "{}", world.full_picture());
         assert!(runs(&world, since) <= 3, "{}", world.full_picture());
     });
+}
+
+#[test]
+fn max_remove_counts_the_whole_app_for_a_handler_that_publishes_only_its_own_address() {
+    let mut world = World::new(1).nodes(4).app("web").with(|settings| settings.max_remove = Some(50));
+    let own = Config {
+        name: "own".into(),
+        mode: Mode::Picored1,
+        place: Place::SelfOnly,
+        ..world.settings.handler()
+    };
+    world.settings.handlers.push(own);
+    let mut world = world.settled();
+    world.run_for(mins(1));
+    for (name, is_called_down) in [("n1", true), ("n2", true), ("n3", false)] {
+        world.set_health(name, "web", Health::Down);
+        world.run_for(mins(1));
+        assert_eq!(world.outside.called[name].is_empty(), is_called_down, "{name}");
+    }
+}
+
+#[test]
+fn a_forgotten_server_that_stayed_published_does_not_become_a_stranger() {
+    let mut world = with(1, 3, |settings| settings.joins = crate::settings::Joins::First(1));
+    world.inspect_every = mins(10);
+    ["n1", "n2"].iter().for_each(|name| world.set_health(name, "web", Health::Down));
+    is_right(&mut world, mins(2), "only n3 is published");
+    world.crash("n3", Down::Machine);
+    world.run_for(mins(3));
+    world.forget_everywhere("n3");
+    world.run_for(hours(25));
+    world.set_health("n1", "web", Health::Up);
+    world.expect_within(mins(2), "n1 replaces it", |world| world.records("web") == ["n1"]);
 }

@@ -19,6 +19,7 @@ pub struct Operator {
     /// Clients of `events --follow`.
     pub followers: Vec<ClientId>,
     pub pings: pings::OperatorPings,
+    pub test: Option<test_handler::Test>,
     /// `log-level` has overridden the configured level.
     pub level_changed: bool,
     /// Explains which tags did not fit into the metadata.

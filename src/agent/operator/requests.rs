@@ -52,18 +52,10 @@ impl Agent {
             Request::Sync { handler, dry_run, force } => {
                 self.answer_sync(now, client, handler.as_deref(), (dry_run, force));
             }
-            Request::TestHandler { client_runs: false, .. } => {
-                return Err("this command is older than the daemon; run the installed picored".into());
-            }
-            Request::TestHandler { handler, program, event, app, node, .. } => {
+            Request::TestHandler { handler, program, event, app, node } => {
                 let event = event.as_deref().map(control::event).transpose()?;
                 let wanted = Wanted { handler: &handler, event, app: app.as_deref(), node: node.as_deref() };
-                let plan = self.plan_test(now, wanted, program.as_deref())?;
-                self.reply(client, reply_line(&plan));
-            }
-            Request::HandlerTested { handler, exit } => {
-                self.emit(event_text::test_ended(now, &handler, &exit));
-                self.reply(client, reply_line(&Done { message: "logged".into() }));
+                self.start_test(now, client, wanted, program.as_deref())?;
             }
             Request::Stop => {
                 self.begin_stop(now);

@@ -1,60 +1,82 @@
-//! The daemon's part of `test-handler`. It supplies the input, and the command line runs the handler.
+//! `test-handler`: makes a dry run, and shows the operator its input and output without secrets.
 
-use crate::agent::{Agent, event_text};
-use crate::control::{TestPlan, TestResult};
-use crate::delivery::secrets::file;
+use crate::agent::{Agent, ClientId, event_text};
+use crate::check::attempt::Exit;
+use crate::control::{TestResult, reply_line};
+use crate::delivery::secrets::{MASK, file};
 use crate::delivery::test_run::Wanted;
-use crate::delivery::{Config, Run};
+use crate::delivery::{Run, RunId};
 use crate::time::Instant;
 
+/// The test that is under way, and the part of its result that is already known.
+pub struct Test {
+    pub id: RunId,
+    client: ClientId,
+    result: TestResult,
+}
+
 impl Agent {
-    /// Describes a test run and logs its start. If `program` is given, the handler must run that program.
-    pub(crate) fn plan_test(
+    /// If `program` is given, the handler must run that program.
+    pub(crate) fn start_test(
         &mut self,
         now: Instant,
+        client: ClientId,
         wanted: Wanted<'_>,
         program: Option<&str>,
-    ) -> Result<TestPlan, String> {
+    ) -> Result<(), String> {
         self.can_start_runs()?;
         if let Some(node) = wanted.node.filter(|node| self.membership.member(node).is_none()) {
             return Err(self.no_such_member(node));
         }
-        let name = wanted.handler;
-        let jobs = self.status(now, false).handlers;
-        if jobs.iter().any(|job| job.name == name && matches!(&*job.phase, "running" | "stuck")) {
-            return Err(format!("{name} is running; try again when it has finished"));
+        if let Some(Test { result, .. }) = &self.operator.test {
+            return Err(format!(
+                "{} is already being tested; try again when that has finished",
+                result.handler
+            ));
         }
-        let members: Vec<_> = self.membership.members().collect();
-        let world = self.world(now, &members);
-        let run = self.delivery.test_run(now, &world, wanted)?;
+        let (name, members) = (wanted.handler, Vec::from_iter(self.membership.members()));
+        let run = self.delivery.test_run(now, &self.world(now, &members), wanted)?;
         if program.is_some() && program != run.argv.first().map(|program| &**program) {
             return Err(format!(
                 "the configuration now names another program for {name}: run `picored reload`"
             ));
         }
-        let config =
-            self.delivery.configs().find(|config| config.name == run.handler).expect("test_run found it");
-        let plan = plan_without_secrets(config, &run);
+        let result = self.describe(&run);
+        let id = self
+            .delivery
+            .start_test(now, run)
+            .ok_or(format!("{name} is running; try again when it has finished"))?;
+        self.operator.test = Some(Test { id, client, result });
         self.emit(event_text::test_started(now, name));
-        Ok(plan)
+        self.dirty = true;
+        Ok(())
     }
-}
 
-fn plan_without_secrets(config: &Config, run: &Run) -> TestPlan {
-    let secrets = file::set(&mut config.secrets.iter().map(|name| &**name));
-    let public_env = run.env.iter().filter(|(name, _)| !secrets.contains(&**name));
-    TestPlan {
-        input: TestResult {
-            handler: config.name.to_string(),
+    fn describe(&self, run: &Run) -> TestResult {
+        let configs = self.delivery.configs().filter(|config| config.name == run.handler);
+        let secrets = file::set(&mut configs.flat_map(|config| &config.secrets).map(|name| &**name));
+        let shown = |name: &str, value: &str| if secrets.contains(name) { MASK } else { value }.to_owned();
+        TestResult {
+            handler: run.handler.to_string(),
             argv: run.argv.iter().map(ToString::to_string).collect(),
             user: run.user.as_deref().map(str::to_owned),
-            env: public_env.map(|(name, value)| (name.to_string(), value.to_string())).collect(),
+            env: run.env.iter().map(|(name, value)| (name.to_string(), shown(name, value))).collect(),
             stdin: String::from_utf8_lossy(&run.stdin).into_owned(),
             ..TestResult::default()
-        },
-        env_file: config.env_file.as_deref().map(str::to_owned),
-        timeout_ms: u64::try_from(config.timeout.as_millis()).unwrap_or(u64::MAX),
-        mode: config.mode,
-        place: config.place,
+        }
+    }
+
+    pub(crate) fn end_test(&mut self, now: Instant, test: Test, exit: &Exit, output: &[u8]) {
+        let Some(end) = self.delivery.end_test(test.id, exit, output) else { return };
+        self.emit(event_text::test_ended(now, &test.result.handler, exit));
+        let result = TestResult {
+            output: end.output,
+            exit: exit.to_string(),
+            succeeded: end.ok,
+            meaning: end.consequence.into(),
+            took_ms: u64::try_from(now.since(end.started).as_millis()).unwrap_or(u64::MAX),
+            ..test.result
+        };
+        self.reply(test.client, reply_line(&result));
     }
 }

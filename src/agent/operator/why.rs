@@ -1,8 +1,5 @@
 //! The command `why`. It explains for each known address whether it is published, and why.
 
-use core::net::IpAddr;
-use std::collections::BTreeSet;
-
 use crate::agent::operator::problems::without_advice;
 use crate::agent::operator::requests::LINE_MAX;
 use crate::agent::{Agent, ClientId, OwnApp};
@@ -11,7 +8,7 @@ use crate::control::text::{duration, nearest, printable};
 use crate::control::{Why, WhyAddress, WhyApp, WhyJob, error_line, reply_line};
 use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Place, Verified};
 use crate::membership::{Member, State};
-use crate::safety::addresses::{Address, contains};
+use crate::safety::addresses::{self, Address, contains, difference, union};
 use crate::time::Instant;
 use crate::view::Instance;
 use crate::wire::serf;
@@ -80,17 +77,10 @@ impl Agent {
     fn why_addresses(&self, now: Instant, own: &OwnApp, decision: &AppDecision) -> Vec<WhyAddress> {
         let published = own.published(&self.delivery);
         let (shown, publish) = (published.as_deref(), decision.overall.desired.as_deref());
-        let entry = |addr: IpAddr, node: &str| Address { addr, node: node.into() };
-        let of = |instance: &Instance| -> Vec<Address> {
-            instance.addrs.iter().map(|&addr| entry(addr, &instance.node)).collect()
-        };
-        let mut known: BTreeSet<Address> = decision.instances.iter().flat_map(of).collect();
-        for set in [shown, publish].into_iter().flatten() {
-            let is_known = |addr| known.range(entry(addr, "")..).next().is_some_and(|next| next.addr == addr);
-            let new = set.iter().filter(|entry| !is_known(entry.addr));
-            let new: Vec<Address> = new.cloned().collect();
-            known.extend(new);
-        }
+        let in_sets = union(shown.unwrap_or_default(), publish.unwrap_or_default());
+        let mut known = difference(&in_sets, &decision.addresses(|_| true));
+        known.extend(decision.instances.iter().flat_map(addresses::of));
+        known.sort_unstable();
         let why = |entry: &Address| {
             let (publish, by_handler) = (
                 publish.map(|set| contains(set, entry.addr)),

@@ -2,7 +2,7 @@
 
 use super::cluster::Cluster;
 use super::*;
-use crate::control::{Synced, TestPlan, Why};
+use crate::control::{Synced, TestResult, Why};
 
 fn dns() -> delivery::Config {
     delivery::Config {
@@ -67,69 +67,105 @@ fn a_dry_sync_shows_the_desired_set_and_runs_nothing() {
     assert!(world.ask(r#"{"cmd":"sync","handler":"x"}"#).concat().contains("configured handlers: dns, mail"));
 }
 
-/// Returns the reply to `test-handler`. `fields` starts with the handler's name.
-fn ask_test(world: &mut World, fields: &str) -> String {
-    world.ask(&format!(r#"{{"cmd":"test-handler","client_runs":true,"handler":{fields}}}"#)).concat()
-}
-
-fn variable<'a>(plan: &'a TestPlan, name: &str) -> &'a str {
-    &plan.input.env.iter().find(|(known, _)| known == name).expect(name).1
+fn test_handler(world: &mut World, line: &str) -> (Vec<String>, Option<delivery::Run>) {
+    world.done.clear();
+    let replies = world.ask(line);
+    let run = world.done.iter().find_map(|action| match action {
+        Action::Run { run, .. } => Some((**run).clone()),
+        _ => None,
+    });
+    (replies, run)
 }
 
 #[test]
-fn a_test_plan_has_the_input_of_a_real_run_but_no_secret_and_starts_nothing() {
-    let mut config = config(vec![dns()]);
-    config.safety.witness = vec![Target::Tcp("198.51.100.53:53".parse().unwrap())];
-    let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
+fn a_test_run_gets_the_input_of_a_real_one_and_changes_nothing() {
+    let mut world = World::new(vec![dns()]);
     world.run_for(secs(60));
     let before = world.status().handlers;
-    world.done.clear();
-    let reply = ask_test(&mut world, r#""dns""#);
-    assert!(!reply.contains("s3cret"), "{reply}");
-    let plan: TestPlan = serde_json::from_str(&reply).unwrap();
-    let names = ["PICORED_DRY_RUN", "PICORED_EVENT", "PICORED_UP_ADDRS", "PICORED_REASON"];
-    assert_eq!(names.map(|name| variable(&plan, name)), ["1", "test", "192.0.2.1", "manual"]);
-    let stdin = &plan.input.stdin;
-    assert!(stdin.contains(r#""dry_run":true"#) && stdin.contains(r#""witness":"1/1""#), "{stdin}");
-    assert_eq!(world.runs(), 0);
-    assert_eq!(world.status().handlers, before);
-}
-
-#[test]
-fn a_test_plan_describes_the_requested_event() {
-    let mut world = World::new(vec![mail()]);
+    let (replies, run) = test_handler(&mut world, r#"{"cmd":"test-handler","handler":"dns"}"#);
+    let run = run.expect("it runs");
+    let var = |name: &str| run.env.iter().find(|(known, _)| **known == *name).map(|(_, value)| &**value);
+    assert_eq!((var("PICORED_DRY_RUN"), var("PICORED_EVENT")), (Some("1"), Some("test")));
+    assert_eq!((var("PICORED_UP_ADDRS"), var("PICORED_REASON")), (Some("192.0.2.1"), Some("manual")));
+    assert_eq!(var("TOKEN"), Some("s3cret"), "the handler itself needs it");
+    assert!(String::from_utf8_lossy(&run.stdin).contains(r#""dry_run":true"#));
+    let shown: TestResult = serde_json::from_str(&replies[0]).unwrap();
+    assert_eq!(shown.meaning, "success: the addresses would count as published");
+    assert!(shown.succeeded && shown.exit == "exit 0" && !replies[0].contains("s3cret"), "{replies:?}");
+    assert!(shown.env.contains(&("TOKEN".into(), "********".into())), "{shown:?}");
+    let after = world.status().handlers;
+    assert_eq!((&after[0].last_run, after[0].failures_in_a_row), (&before[0].last_run, 0));
     world.run_for(secs(60));
-    let plan = serde_json::from_str(&ask_test(&mut world, r#""mail","event":"node-failed""#)).unwrap();
-    let names = ["PICORED_EVENT", "PICORED_NODE", "PICORED_STATE", "PICORED_APP"];
-    assert_eq!(names.map(|name| variable(&plan, name)), ["node-failed", "fra1", "down", ""]);
+    assert_eq!(world.runs(), 0);
 }
 
 #[test]
-fn a_test_is_refused_for_a_running_handler_an_unknown_name_or_an_old_client() {
+fn a_test_run_that_hangs_is_ended_and_no_other_run_starts_meanwhile() {
+    let mut world = World::new(vec![dns()]);
+    world.run_for(secs(60));
+    world.runs_hang = true;
+    let (replies, _) = test_handler(&mut world, r#"{"cmd":"test-handler","handler":"dns"}"#);
+    assert_eq!(replies, [""; 0], "it waits");
+    let again = world.ask(r#"{"cmd":"test-handler","handler":"dns"}"#).concat();
+    assert!(again.contains("is already being tested"), "{again}");
+    world.done.clear();
+    // Time for a resync.
+    world.run_for(secs(1_000));
+    let signals = world.done.iter().filter_map(|action| match action {
+        Action::Signal { id, signal } => Some((*id, *signal)),
+        _ => None,
+    });
+    let signals: Vec<_> = signals.collect();
+    assert!(matches!(signals[..], [(a, Signal::Term), (b, Signal::Kill)] if a == b), "{signals:?}");
+    assert_eq!(world.runs(), 0);
+    let members = world.ask(r#"{"cmd":"members"}"#).concat();
+    assert!(members.contains(r#""h.dns.web":"n:"#), "another node takes over: {members}");
+    world.runs_hang = false;
+    world.done.clear();
+    world.agent.handle_exit(world.now, signals[0].0, Exit::Signal(9), b"my s3cret is out");
+    world.drain();
+    let reply = world.done.iter().find_map(|action| match action {
+        Action::Reply { line, .. } => Some(line.clone()),
+        _ => None,
+    });
+    let shown: TestResult = serde_json::from_str(&reply.expect("the answer")).unwrap();
+    assert_eq!((shown.succeeded, &*shown.output), (false, "my ******** is out"));
+    assert!(shown.meaning.contains("timed out"), "{shown:?}");
+    assert_eq!(world.runs(), 1, "the resync that waited");
+}
+
+#[test]
+fn a_test_run_is_refused_while_the_handler_runs_and_for_unknown_names() {
     let mut world = World::new(vec![dns(), mail()]);
     world.runs_hang = true;
     world.run_for(secs(60));
-    for (fields, why) in [
+    for (line, why) in [
         (r#""dns""#, "dns is running"),
         (r#""dsn""#, "no handler dsn; configured handlers: dns, mail"),
         (r#""mail","app":"db""#, "no app db; configured apps: web"),
         (r#""mail","node":"nyc1""#, "no member nyc1"),
-        (r#""mail","event":"x""#, "an event is one of"),
-        (r#""mail","program":"/other""#, "another program"),
     ] {
-        let reply = ask_test(&mut world, fields);
-        assert!(reply.contains(why), "{fields}: {reply}");
+        let (replies, run) =
+            test_handler(&mut world, &format!(r#"{{"cmd":"test-handler","handler":{line}}}"#));
+        assert!(replies.concat().contains(why) && run.is_none(), "{line}: {replies:?}");
     }
-    let reply = world.ask(r#"{"cmd":"test-handler","handler":"mail"}"#).concat();
-    assert!(reply.starts_with(r#"{"error":"this command is older"#), "{reply}");
+    world.runs_hang = false;
+    let (replies, run) =
+        test_handler(&mut world, r#"{"cmd":"test-handler","handler":"mail","event":"node-failed"}"#);
+    let shown: TestResult = serde_json::from_str(&replies[0]).unwrap();
+    assert_eq!(shown.meaning, "success: the event would count as delivered");
+    let env = run.expect("another handler").env;
+    let var = |name: &str| env.iter().find(|(known, _)| **known == *name).map(|(_, value)| &**value);
+    assert_eq!((var("PICORED_EVENT"), var("PICORED_NODE")), (Some("node-failed"), Some("fra1")));
+    assert_eq!((var("PICORED_STATE"), var("PICORED_APP")), (Some("down"), Some("")));
 }
 
 #[test]
-fn a_stopping_node_waits_for_its_run_and_starts_no_other() {
+fn a_stopping_node_waits_for_a_test_run_and_starts_no_other() {
     let mut world = World::new(vec![dns()]);
     world.run_for(secs(60));
     world.runs_hang = true;
-    world.ask(r#"{"cmd":"sync"}"#);
+    test_handler(&mut world, r#"{"cmd":"test-handler","handler":"dns"}"#);
     let reply = world.ask(r#"{"cmd":"stop"}"#).concat();
     assert!(reply.contains("waiting for the running handler"), "{reply}");
     let exits = |world: &World| world.done.contains(&Action::Exit { code: 0 });
@@ -207,4 +243,19 @@ fn a_leaving_node_reports_that_it_is_still_published() {
     cluster.ask(1, r#"{"cmd":"leave"}"#);
     cluster.run_for(secs(120));
     assert_eq!((cluster.log(1, "still published"), cluster.log(1, "event=ended")), (0, 1));
+}
+
+#[test]
+fn a_test_run_gets_the_witness_count() {
+    let mut config = config(vec![dns()]);
+    config.safety.witness = vec![Target::Tcp("198.51.100.53:53".parse().unwrap())];
+    let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
+    world.run_for(secs(60));
+    world.ask(r#"{"cmd":"test-handler","handler":"dns"}"#);
+    let stdin_of = |action: &Action| match action {
+        Action::Run { run, .. } => Some(String::from_utf8_lossy(&run.stdin).into_owned()),
+        _ => None,
+    };
+    let stdin = world.done.iter().find_map(stdin_of).unwrap_or_else(|| panic!("{:?}", world.done));
+    assert!(stdin.contains(r#""witness":"1/1""#), "{stdin}");
 }

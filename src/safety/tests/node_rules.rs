@@ -131,7 +131,10 @@ impl Scene {
             })
             .collect();
         let (expected, targets, first_run_done) = (&self.expected, &self.targets, !self.no_record);
-        self.voters.update(at(now), &View { me, members: &members, expected, targets, first_run_done })
+        self.voters.update(
+            at(now),
+            &View { me, members: &members, expected, targets, first_run_done, is_published: &|_| false },
+        )
     }
 
     fn counts(&mut self, now: u64, members: &str) -> (usize, usize) {
