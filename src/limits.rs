@@ -18,7 +18,7 @@ pub const INCARNATION_MAX: u32 = 3_000_000_000;
 pub const LAMPORT_MAX: u64 = 1_000_000_000_000_000;
 /// A datagram that we send (memberlist's `UDPBufferSize`; fits an Ethernet frame with room to spare).
 pub const PACKET_OUT_MAX: usize = 1_400;
-/// A datagram that we receive, and what a compressed one may inflate to.
+/// The size of a received datagram, also after decompression.
 pub const PACKET_IN_MAX: usize = 65_536;
 /// Compound and compressed wrappers within each other. Real senders use two.
 pub const NESTING_MAX: usize = 3;

@@ -158,9 +158,9 @@ pub struct Agent {
     membership: Membership,
     apps: Vec<OwnApp>,
     /// Apps that a reload removed. They stay here until their check programs have exited.
-    retired: Vec<OwnApp>,
+    removed_apps: Vec<OwnApp>,
     /// The last [`OwnApp::number`].
-    numbers: usize,
+    last_app_number: usize,
     delivery: Delivery,
     attempts: Attempts,
     key_source: keys::KeySource,
@@ -250,9 +250,9 @@ impl Agent {
         Self {
             membership: Membership::new(config.membership, &meta, seed, now),
             identity,
-            numbers: apps.len(),
+            last_app_number: apps.len(),
             apps,
-            retired: Vec::new(),
+            removed_apps: Vec::new(),
             delivery,
             attempts: Attempts::default(),
             key_source,
@@ -387,7 +387,7 @@ impl Agent {
             self.membership.handle_timeout(now);
             self.log_bad_input(now, UNKNOWN_SOURCE);
         }
-        let apps = self.apps.iter_mut().chain(&mut self.retired);
+        let apps = self.apps.iter_mut().chain(&mut self.removed_apps);
         for own in apps.filter(|own| is_due(own.app.next_deadline())) {
             own.app.handle_timeout(now);
         }
@@ -461,7 +461,7 @@ impl Agent {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        let apps = self.apps.iter().chain(&self.retired);
+        let apps = self.apps.iter().chain(&self.removed_apps);
         let checks = earliest(apps.map(|own| own.app.next_deadline()));
         let deadline = earliest([
             self.membership.next_deadline(),

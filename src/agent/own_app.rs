@@ -79,7 +79,7 @@ impl Announced {
 impl Agent {
     /// Forwards the checks' actions to the driver, and sets `dirty` if an app changed.
     pub(super) fn drain_checks(&mut self) {
-        for own in self.apps.iter_mut().chain(&mut self.retired) {
+        for own in self.apps.iter_mut().chain(&mut self.removed_apps) {
             let app = own.number;
             while let Some(action) = own.app.poll_action() {
                 match action {
@@ -103,7 +103,7 @@ impl Agent {
             self.dirty |= shown != own.shown;
             own.shown = shown;
         }
-        self.retired.retain(|own| !own.app.is_idle());
+        self.removed_apps.retain(|own| !own.app.is_idle());
     }
 
     /// Shortens the long hold of a recovered local instance that flapped. This applies if it is unpublished and no
@@ -134,7 +134,7 @@ impl Agent {
     pub(super) fn attempt_ended(&mut self, now: Instant, owner: Owner, outcome: Outcome) {
         match owner {
             Owner::Check { app, check } => {
-                let mut apps = self.apps.iter_mut().chain(&mut self.retired);
+                let mut apps = self.apps.iter_mut().chain(&mut self.removed_apps);
                 if let Some(own) = apps.find(|own| own.number == app) {
                     own.app.handle_attempt(now, check, outcome);
                     self.drain_checks();

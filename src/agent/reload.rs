@@ -120,7 +120,7 @@ impl Agent {
     /// Matches apps by name, so that they keep their state. A removed app is retired until its check programs exit.
     fn reload_apps(&mut self, now: Instant, configs: Vec<AppConfig>) {
         let mut old = core::mem::take(&mut self.apps);
-        old.append(&mut self.retired);
+        old.append(&mut self.removed_apps);
         for config in configs {
             let own = match old.iter().position(|own| own.app.config().name == config.check.name) {
                 Some(index) => {
@@ -133,8 +133,8 @@ impl Agent {
                     own
                 }
                 None => {
-                    self.numbers += 1;
-                    OwnApp::new(self.numbers, config, &mut self.rng, now)
+                    self.last_app_number += 1;
+                    OwnApp::new(self.last_app_number, config, &mut self.rng, now)
                 }
             };
             self.apps.push(own);
@@ -142,7 +142,7 @@ impl Agent {
         for mut own in old {
             let nothing = check::Config { checks: Vec::new(), ..own.app.config().clone() };
             own.app.reconfigure(nothing, &mut self.rng, now);
-            self.retired.push(own);
+            self.removed_apps.push(own);
         }
         self.drain_checks();
     }

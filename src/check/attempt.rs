@@ -35,7 +35,7 @@ pub fn host_of(addr: SocketAddr) -> Box<str> {
     text.strip_suffix(":80").unwrap_or(&text).into()
 }
 
-/// What the body must be.
+/// The expected response body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
     Any,

@@ -15,7 +15,7 @@ pub const STATE_DEFAULT: &str = "/var/lib/picored/state.json";
 /// Where the daemon listens for the command line.
 pub const CONTROL_DEFAULT: &str = "/run/picored.sock";
 
-/// What Linux allows in a path, and in the path of a unix socket.
+/// Linux's length limits for paths of files and of Unix sockets.
 const PATH_MAX: usize = 4_095;
 /// See [`PATH_MAX`].
 const SOCKET_PATH_MAX: usize = 107;

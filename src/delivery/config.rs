@@ -45,7 +45,7 @@ impl Config {
         }
     }
 
-    /// A hash of what decides where the handler writes: the program, its arguments and `env`.
+    /// A hash of the program, its arguments and `env`. They decide where the handler writes.
     pub fn settings_hash(&self) -> u32 {
         let mut hash = Fnv::start();
         self.run.iter().for_each(|part| _ = hash.field(part.as_bytes()));

@@ -20,7 +20,6 @@ use super::verify::Verify;
 use super::waiting::{Unseen, Waiting};
 use super::world::{AppDecision, World};
 use super::{fetch, first_run};
-use crate::safety::Reason;
 use crate::safety::addresses::Addresses;
 use crate::time::Instant;
 
@@ -189,9 +188,10 @@ impl Job {
     ) -> Option<Unseen> {
         let is_first = self.record().published.is_none() && self.manual.is_none();
         let unseen = is_first.then(|| first_run::wait(turn, handler.config, app, self.created)).flatten();
-        let has_strangers =
-            matches!(app.decision_for(&handler.config.name).guard, Some(Reason::Stranger { .. }));
-        let unable = handler.unable || has_strangers || unseen.is_some() || app.awaits_checks.is_some();
+        // Another node may know more about the earlier runs, and so be able to decide.
+        let is_undecided =
+            app.decision_for(&handler.config.name).desired.is_none() && self.record().newest_run().is_some();
+        let unable = handler.unable || is_undecided || unseen.is_some() || app.awaits_checks.is_some();
         self.state.update_availability(turn, self.current.is_some() && !handler.stuck, unable);
         unseen
     }

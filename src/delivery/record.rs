@@ -1,6 +1,6 @@
 //! The record: what one handler has published for one app. Every node with the handler holds a copy.
 //!
-//! This file is pure data: the life of a run and the Merge rule. `replica.rs` keeps a node's copy up to date.
+//! This file is pure data: how a run changes the record, and the Merge rule. `replica.rs` keeps a node's copy up to date.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -102,8 +102,7 @@ impl SerfQueue {
 }
 
 /// The line of a member on stdin: name, address without the port, the tag `role`, all tags (Serf's
-/// `memberEventStdin`). Tags are passed on byte for byte, be they text or not. Serf's are in an order by chance, these
-/// are sorted by name.
+/// `memberEventStdin`). Tags are passed on byte for byte. They are sorted by name; Serf's order is random.
 pub fn line(member: &Member) -> Rc<[u8]> {
     let tags: BTreeMap<&[u8], &[u8]> = serf::raw_tags(&member.meta).collect();
     let pairs: Vec<Vec<u8>> = tags.iter().map(|(name, value)| [*name, b"=", value].concat()).collect();
@@ -143,8 +142,7 @@ pub fn run(config: &Config, world: &World<'_>, call: &Batch, generation: u32) ->
     }
 }
 
-/// Serf's variables and picored's. Own tags are as they are now, members as they were when it happened: so it is in
-/// Serf.
+/// Serf's variables and picored's. As in Serf, they show this node's current tags.
 fn environment(
     config: &Config,
     world: &World<'_>,
@@ -177,7 +175,7 @@ fn environment(
     variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
 }
 
-/// Serf's name for the variable of a tag: upper case, and `_` for what is then no letter of ASCII, digit or `_`.
+/// Serf's name for a tag's variable: upper case, with `_` for everything but ASCII letters and digits.
 fn tag_variable(tag: &str) -> String {
     let fit = |c: char| {
         let mut upper = c.to_uppercase();

@@ -23,7 +23,7 @@ const TEST: &str = "test";
 
 /// The arguments of `test-handler`.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
+pub struct TestRequest<'a> {
     pub handler: &'a str,
     pub event: Option<EventKind>,
     /// Default: the handler's first one.
@@ -61,22 +61,22 @@ impl Delivery {
     }
 
     /// The error is a message for the operator.
-    pub fn test_run(&self, now: Instant, world: &World<'_>, wanted: Wanted<'_>) -> Result<Run, String> {
-        let Some(config) = self.configs().find(|config| *config.name == *wanted.handler) else {
-            return Err(unknown("handler", wanted.handler, self.configs().map(|config| &*config.name)));
+    pub fn test_run(&self, now: Instant, world: &World<'_>, test: TestRequest<'_>) -> Result<Run, String> {
+        let Some(config) = self.configs().find(|config| *config.name == *test.handler) else {
+            return Err(unknown("handler", test.handler, self.configs().map(|config| &*config.name)));
         };
-        if wanted.event.is_some() && config.mode == Mode::Sync {
+        if test.event.is_some() && config.mode == Mode::Sync {
             return Err(format!("{} handles addresses, not events; leave out --event", config.name));
         }
-        let node = wanted.node.unwrap_or(world.node);
+        let node = test.node.unwrap_or(world.node);
         let mut run = if config.mode == Mode::Serf {
-            serf_run(config, world, world.member(node), wanted.event)
+            serf_run(config, world, world.member(node), test.event)
         } else {
-            let app = app_of(config, wanted.app)?.and_then(|name| world.app(name));
-            let about = occurrence(wanted.event.unwrap_or(EventKind::AppUp), app, node, world.member(node));
+            let app = app_of(config, test.app)?.and_then(|name| world.app(name));
+            let about = occurrence(test.event.unwrap_or(EventKind::AppUp), app, node, world.member(node));
             self.app_run(now, world, config, app, about)
         };
-        mark(&mut run, wanted.event);
+        mark(&mut run, test.event);
         Ok(run)
     }
 
@@ -139,8 +139,8 @@ pub fn unknown<'n>(what: &str, name: &str, known: impl Iterator<Item = &'n str>)
     format!("no {what} {name}; configured {what}s: {known}")
 }
 
-fn app_of<'a>(config: &'a Config, wanted: Option<&str>) -> Result<Option<&'a str>, String> {
-    let Some(name) = wanted else { return Ok(config.apps.first().map(|app| &**app)) };
+fn app_of<'a>(config: &'a Config, test: Option<&str>) -> Result<Option<&'a str>, String> {
+    let Some(name) = test else { return Ok(config.apps.first().map(|app| &**app)) };
     let mut known = config.apps.iter().map(|app| &**app);
     match known.find(|app| *app == name) {
         Some(app) => Ok(Some(app)),

@@ -49,7 +49,7 @@ const DISK: Disk = Disk {
     sync_folder: |folder| File::open(folder)?.sync_all(),
 };
 
-/// What was found at the start.
+/// The result of reading the state file at start-up.
 #[derive(Debug, Default)]
 pub struct Found {
     /// `None` if there is no usable state.

@@ -207,7 +207,7 @@ pub enum Answer {
     Missing(Box<str>),
 }
 
-/// What a query wants done with a key.
+/// The key operation that a query requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyChange {
     Install,

@@ -1,6 +1,6 @@
 //! Version vectors, and the check that two tables can form one cluster.
 
-/// Whether a member's present versions are within what `own` understands.
+/// Whether `own` supports the member's protocol versions.
 pub fn speaks(vsn: &[u8; 6], own: &[u8; 6]) -> bool {
     (own[0]..=own[1]).contains(&vsn[2]) && (own[3]..=own[4]).contains(&vsn[5])
 }

@@ -17,7 +17,7 @@ type Aes192Gcm = AesGcm<Aes192, U12>;
 pub(super) const HEAD: usize = 1 + 12;
 /// The tag after the ciphertext.
 const TAG: usize = 16;
-/// What version 1 adds.
+/// The bytes that encryption version 1 adds.
 const OVERHEAD: usize = HEAD + TAG;
 /// AES's block: version 0 pads to it (PKCS#7, 1 to 16 bytes).
 const BLOCK: usize = 16;

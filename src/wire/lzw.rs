@@ -34,7 +34,7 @@ pub fn read_map<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Error> {
 pub enum Input<'a> {
     /// Somewhere else.
     Apart(&'a [u8]),
-    /// In the output buffer itself, before what is appended.
+    /// A range of bytes that are already in the output buffer.
     Within(Range<usize>),
 }
 

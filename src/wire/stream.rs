@@ -36,7 +36,7 @@ pub struct Reader {
     stage: Stage,
 }
 
-/// What comes next.
+/// The next part of the stream to parse.
 enum Stage {
     Label,
     /// The byte after the label, which selects the next stage.

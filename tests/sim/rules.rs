@@ -181,7 +181,10 @@ impl Case<'_> {
             AllDown::Empty => self.told.guard == "min-up",
             AllDown::Fallback(_) => self.told.guard == "fallback",
         };
-        let (good, needed) = (self.good_among(world, &self.told.addrs), self.needed());
+        // With `where: self`, the other nodes publish their own addresses.
+        let all: Vec<IpAddr> = self.told.members.iter().flat_map(|shown| shown.addrs.clone()).collect();
+        let remaining = if self.place() == Place::SelfOnly { &all } else { &self.told.addrs };
+        let (good, needed) = (self.good_among(world, remaining), self.needed());
         if told_otherwise {
             let counts = |shown: &&Shown| shown.app != "maint";
             let everybody = self.told.members.iter().filter(counts);

@@ -6,7 +6,7 @@ use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::{Action, Agent, ClientId, Shutdown, event_text};
 use crate::control::text::{nearest, typed, visible};
 use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
-use crate::delivery::test_run::Wanted;
+use crate::delivery::test_run::TestRequest;
 use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX};
 use crate::membership::NotForgotten;
 use crate::time::Instant;
@@ -54,8 +54,9 @@ impl Agent {
             }
             Request::TestHandler { handler, program, event, app, node } => {
                 let event = event.as_deref().map(control::event).transpose()?;
-                let wanted = Wanted { handler: &handler, event, app: app.as_deref(), node: node.as_deref() };
-                self.start_test(now, client, wanted, program.as_deref())?;
+                let test =
+                    TestRequest { handler: &handler, event, app: app.as_deref(), node: node.as_deref() };
+                self.start_test(now, client, test, program.as_deref())?;
             }
             Request::Stop => {
                 self.begin_stop(now);

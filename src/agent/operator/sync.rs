@@ -56,10 +56,10 @@ impl Agent {
         }
     }
 
-    fn jobs_before(&self, now: Instant) -> Vec<Before> {
+    fn jobs_before(&self, now: Instant) -> Vec<JobBeforeSync> {
         let members: Vec<&Member> = self.membership.members().collect();
         let world = self.world(now, &members);
-        let before = |job: HandlerStatus<'_>| Before {
+        let before = |job: HandlerStatus<'_>| JobBeforeSync {
             handler: job.config.name.clone(),
             app: job.app.map(Into::into),
             is_running: job.phase == "running",
@@ -68,7 +68,13 @@ impl Agent {
         self.delivery.status(&world).into_iter().map(before).collect()
     }
 
-    fn plan(&self, now: Instant, handler: Option<&str>, dry_run: bool, before: &[Before]) -> Vec<SyncJob> {
+    fn plan(
+        &self,
+        now: Instant,
+        handler: Option<&str>,
+        dry_run: bool,
+        before: &[JobBeforeSync],
+    ) -> Vec<SyncJob> {
         let members: Vec<&Member> = self.membership.members().collect();
         let world = self.world(now, &members);
         let jobs = self.delivery.status(&world).into_iter().filter(|job| is_selected(job.config, handler));
@@ -78,7 +84,7 @@ impl Agent {
         jobs.filter_map(|job| self.plan_job(&job, dry_run, was(&job)?)).collect()
     }
 
-    fn plan_job(&self, job: &HandlerStatus<'_>, dry_run: bool, was: &Before) -> Option<SyncJob> {
+    fn plan_job(&self, job: &HandlerStatus<'_>, dry_run: bool, was: &JobBeforeSync) -> Option<SyncJob> {
         let name = job.app?;
         let app = self.decisions.iter().find(|app| *app.name == *name)?;
         let decision = app.decision_for(&job.config.name);
@@ -114,7 +120,7 @@ impl Agent {
         &self,
         job: &HandlerStatus<'_>,
         has_set: bool,
-        was: &Before,
+        was: &JobBeforeSync,
         dry_run: bool,
     ) -> Result<String, String> {
         self.can_start_runs().map_err(|reason| format!("does not run: {reason}"))?;
@@ -134,7 +140,12 @@ impl Agent {
         self.when_it_runs(job, was, dry_run)
     }
 
-    fn when_it_runs(&self, job: &HandlerStatus<'_>, was: &Before, dry_run: bool) -> Result<String, String> {
+    fn when_it_runs(
+        &self,
+        job: &HandlerStatus<'_>,
+        was: &JobBeforeSync,
+        dry_run: bool,
+    ) -> Result<String, String> {
         let is_one = job.config.place == Place::One;
         let other = was.runner.as_deref().filter(|runner| is_one && **runner != *self.identity.node);
         match (dry_run, job.waiting) {
@@ -162,7 +173,7 @@ impl Agent {
 const GAVE_UP: &str = "does not run: it gave up here; fix the cause, then run `picored reload`";
 
 /// A job's state before `sync` changed it.
-struct Before {
+struct JobBeforeSync {
     handler: Box<str>,
     app: Option<Box<str>>,
     is_running: bool,

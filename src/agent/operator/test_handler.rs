@@ -4,7 +4,7 @@ use crate::agent::{Agent, ClientId, event_text};
 use crate::check::attempt::Exit;
 use crate::control::{TestResult, reply_line};
 use crate::delivery::secrets::{MASK, file};
-use crate::delivery::test_run::Wanted;
+use crate::delivery::test_run::TestRequest;
 use crate::delivery::{Run, RunId};
 use crate::time::Instant;
 
@@ -21,11 +21,11 @@ impl Agent {
         &mut self,
         now: Instant,
         client: ClientId,
-        wanted: Wanted<'_>,
+        test: TestRequest<'_>,
         program: Option<&str>,
     ) -> Result<(), String> {
         self.can_start_runs()?;
-        if let Some(node) = wanted.node.filter(|node| self.membership.member(node).is_none()) {
+        if let Some(node) = test.node.filter(|node| self.membership.member(node).is_none()) {
             return Err(self.no_such_member(node));
         }
         if let Some(Test { result, .. }) = &self.operator.test {
@@ -34,8 +34,8 @@ impl Agent {
                 result.handler
             ));
         }
-        let (name, members) = (wanted.handler, Vec::from_iter(self.membership.members()));
-        let run = self.delivery.test_run(now, &self.world(now, &members), wanted)?;
+        let (name, members) = (test.handler, Vec::from_iter(self.membership.members()));
+        let run = self.delivery.test_run(now, &self.world(now, &members), test)?;
         if program.is_some() && program != run.argv.first().map(|program| &**program) {
             return Err(format!(
                 "the configuration now names another program for {name}: run `picored reload`"

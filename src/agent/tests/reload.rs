@@ -328,11 +328,11 @@ fn the_check_program_of_a_removed_app_is_killed_and_its_result_ignored() {
     assert!(world.done.contains(&Action::AttemptAbort { id }));
     world.run_for(secs(10));
     assert!(world.done.contains(&Action::AttemptKill { id }));
-    assert_eq!(world.agent.retired.len(), 1);
+    assert_eq!(world.agent.removed_apps.len(), 1);
     let before = world.status().apps;
     world.agent.handle_attempt(world.now, id, Outcome::Fail("killed".into()));
     world.drain();
-    assert_eq!((world.status().apps, world.agent.retired.len()), (before, 0));
+    assert_eq!((world.status().apps, world.agent.removed_apps.len()), (before, 0));
 }
 
 #[test]

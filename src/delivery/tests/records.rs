@@ -202,3 +202,11 @@ fn a_forgotten_run_is_waited_for_unless_another_has_followed_it() {
         assert_eq!(scene.tag_shown(), tag);
     }
 }
+
+#[test]
+fn a_runner_that_cannot_decide_hands_over() {
+    let mut scene = Scene::new(sync_one()).settled().other("par1", &[("h.dns.web", "i:0:-")]);
+    scene.goal = None;
+    scene.look();
+    assert_eq!(scene.status(|status| status.runner.clone()).as_deref(), Some("par1"));
+}
