@@ -123,9 +123,9 @@ impl Shadow {
         let (alive, mut left) = (names_of(view, Seen::is_alive), names_of(view, |seen| seen.is(&["left"])));
         left.extend(changes.left_since(self.sampled));
         self.forgotten.retain(|name| !alive.contains(name));
+        // The previous view may have lasted until now, before any newly heard-of member got a vote.
+        self.take_up(now);
         if alive != self.alive {
-            // The previous view may have lasted until now.
-            self.take_up(now);
             (self.alive, self.since, self.surely_since) = (alive, self.sampled, now);
         }
         self.surely_since = self.surely_since.max(changes.last.unwrap_or_default());

@@ -385,6 +385,11 @@ impl Case<'_> {
             let mut running = world.nodes.iter().filter(|node| node.is_running() && hears(&node.name));
             running.any(|node| node.disk.knows_write(&self.told.app, lc))
         };
+        // The two sides of a partition number their runs independently.
+        let record = world.nodes[self.index].record(&self.told.handler, &self.told.app).expect("it runs");
+        if last.is_some_and(|last| !hears(&last.by) && record.run_of(&last.by).number < last.lc) {
+            return;
+        }
         if last.is_some_and(|last| last.lc >= self.told.lc && !knows(last.lc)) {
             return;
         }

@@ -89,7 +89,9 @@ pub fn comes_to_rest(world: &mut World) {
         .nodes
         .iter()
         .any(|node| node.forgot_all || node.disk.failed || node.restored || node.gone_for_good);
-    if needs_operator && world.run_until(LIVE_WITHIN, |world| is_right(world)).is_none() {
+    // DNS may be right by chance while the stranger rule stops every node and asks for `sync`.
+    let is_done = |world: &mut World| is_right(world) && all_hold_the_true_record(world);
+    if needs_operator && world.run_until(LIVE_WITHIN, is_done).is_none() {
         sync_all(world);
         // The lost servers may be half of some node's voters.
         if world.run_until(LIVE_WITHIN, |world| is_right(world)).is_none() {
