@@ -408,8 +408,10 @@ impl World {
     /// Clears the recorded log lines, runs and writes.
     pub fn forget_history(&mut self) {
         self.nodes.iter_mut().for_each(|node| node.notes = Vec::new());
-        let last = self.outside.writes.len().saturating_sub(self.nodes.len());
-        (self.outside.starts, self.outside.writes) = (Vec::new(), self.outside.writes.split_off(last));
+        // The rules judge a run by the runs before it, so the last ones stay.
+        let (starts, writes) = (&mut self.outside.starts, &mut self.outside.writes);
+        *starts = starts.split_off(starts.len().saturating_sub(self.nodes.len()));
+        *writes = writes.split_off(writes.len().saturating_sub(self.nodes.len()));
     }
 
     // Letting time pass.
