@@ -21,6 +21,7 @@ mod skip {
     pub use crate::daemon::skip;
 }
 
+const CHECK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/checks/https");
 const PAGE: &str = "https://www.example.com/health";
 
 /// The web servers of one machine; each port has another certificate.
@@ -86,7 +87,7 @@ impl Site {
 
     fn command(&self, shell: &Shell) -> Command {
         let mut command = shell.command();
-        command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/checks/https"));
+        command.arg(CHECK);
         command.env("CURL_CA_BUNDLE", self.folder.0.join("ca.pem"));
         command
     }
@@ -117,6 +118,26 @@ fn the_local_server_is_requested_with_the_name_of_the_site() {
         let url = format!("https://www.example.com:{}/large", site.good);
         let output = site.command(&shell).args(["--body", "well", &url]).output().expect("the shell starts");
         assert_eq!(code(&output), 0, "{}", support::text(&output));
+    }
+}
+
+/// curl writes a line of its log in pieces. This fake one is in the middle of a line when the text is found.
+#[test]
+fn the_text_is_found_while_curl_is_still_logging() {
+    let curl = r#"#!/bin/sh
+trap '' PIPE
+printf '< HTTP/1.1 200 OK\r\n{ ' >&2
+while echo well 2>/dev/null; do :; done
+echo '[5 bytes data]' >&2
+exit 23
+"#;
+    let bin = Folder::new();
+    executable(&bin.0.join("curl"), curl);
+    for shell in shells() {
+        let mut command = shell.command();
+        command.env("PATH", format!("{}:{}", bin.0.display(), shell.path()));
+        let output = command.args([CHECK, "--body", "well", PAGE]).output().expect("the shell starts");
+        assert_eq!((code(&output), text(&output)), (0, "HTTP 200\n".into()));
     }
 }
 
