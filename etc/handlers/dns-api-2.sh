@@ -54,7 +54,8 @@ secret='' scratch='' trouble='' later=''
 trap '[ -z "$scratch" ] || rm -rf "$scratch"' EXIT
 trap 'trap "" HUP INT TERM; die 75 "interrupted by a signal"' HUP INT TERM
 
-# One line, which also says what this run changed before, and no longer than what picored keeps of it.
+# Prints the error on one line, with the changes that this run has already made, and exits. A long message is shortened
+# to the length that picored keeps.
 die() { # EXIT MESSAGE
     code=$1
     done=$([ "${PICORED_DRY_RUN-}" = 1 ] || [ ! -e "$scratch/have.first" ] || in_words)
@@ -63,7 +64,7 @@ die() { # EXIT MESSAGE
     set -- $2
     message="$*"
     [ ${#message} -le 3000 ] || message="$(printf '%.1500s' "$message") [...] $(printf '%s' "$message" | tail -c 1000)"
-    # Servers and proxies have been seen to repeat what they were sent. A short key may be a word of the message itself.
+    # Some servers and proxies echo the request, key included. Skip short keys, which could match an ordinary word.
     [ ${#secret} -lt 12 ] || case $message in *"$secret"*)
         message="the error message is hidden because it contains the key" ;;
     esac
@@ -90,7 +91,7 @@ name_is_sane() {
 }
 # shellcheck disable=SC2018,SC2019 # DNS names are ASCII, and busybox's tr can be built without character classes
 lower() { printf '%s\n' "$1" | tr A-Z a-z; }
-# The rest of a second that has begun counts as one. Not the wall clock, which may be set.
+# Prints the time in whole seconds, so a timeout can run up to a second over. Prefers uptime: the wall clock can jump.
 now() { if read -r uptime _ 2>/dev/null </proc/uptime; then echo "${uptime%.*}"; else date +%s; fi; }
 
 api_settings() { # NAME-OF-URL URL NAME-OF-SECRET SECRET
@@ -122,7 +123,7 @@ api_settings() { # NAME-OF-URL URL NAME-OF-SECRET SECRET
         case " $names " in *" $name "*) ;; *) names="$names $name" ;; esac
     done
     [ -n "$names" ] || die 78 "DNS_NAME must list one or more host names"
-    # What lies between them and the zone: at one of these another zone may begin.
+    # Collect the names between each name and the zone, because a separate zone may begin at any of them.
     above=
     for name in $names; do
         while [ "$name" != "$zone" ]; do
@@ -141,11 +142,11 @@ api_settings() { # NAME-OF-URL URL NAME-OF-SECRET SECRET
     deadline=$(($(now) + timeout))
 }
 
-# A handler that is killed cannot tidy up: the next one removes its folder. An answer may repeat the key, so what answers
-# are kept in is in no folder: it has no name but this process's own, and ends with it.
+# Creates the scratch directory, and removes any that killed runs left behind. A response may echo the key, so responses
+# go into unlinked files, which are reached through /proc/self/fd and disappear when the process exits.
 # shellcheck disable=SC2154 # the handler sets $lib
 make_scratch() {
-    # A disk that is full or read-only must keep no dead address: memory first, then wherever something can be written.
+    # A full or read-only disk must not keep a dead address in DNS. Try memory first, then any writable directory.
     for place in "${TMPDIR:-/dev/shm}" /dev/shm /tmp /var/tmp; do
         place=$place/picored-dns
         set +f
@@ -168,7 +169,7 @@ make_scratch() {
     rm "$scratch/body" "$scratch/flat" "$scratch/head"
     ln -s /proc/self/fd/3 "$scratch/body" && ln -s /proc/self/fd/4 "$scratch/flat" && ln -s /proc/self/fd/5 "$scratch/head" &&
         cat "$scratch/body" "$scratch/flat" "$scratch/head" 2>/dev/null ||
-        rm -f "$scratch/body" "$scratch/flat" "$scratch/head" # without /proc they are files
+        rm -f "$scratch/body" "$scratch/flat" "$scratch/head" # without /proc, use ordinary files
 }
 
 # A key must not cross the Internet in the clear.
@@ -183,8 +184,8 @@ needs_https() { # NAME-OF-URL
 
 # --- the wanted set --------------------------------------------------------------------------------
 
-# canonical(TEXT) is "A 192.0.2.1" or "AAAA 2001:db8::1", each address in one way of writing only (RFC 5952),
-# so that they can be compared; "" if it is no address.
+# canonical(TEXT) returns "A 192.0.2.1" or "AAAA 2001:db8::1", or "" if TEXT is not an address. It uses the canonical
+# form (RFC 5952), so that addresses can be compared as strings.
 addresses='
     function octets(text,   part, n, i) {
         n = split(text, part, ".")
@@ -193,7 +194,7 @@ addresses='
             if (part[i] !~ /^(0|[1-9][0-9]?[0-9]?)$/ || part[i] + 0 > 255) return 0
         return 1
     }
-    function groups(text, from,   part, n, i) { # into group[from + 1] and on; how many, or -9
+    function groups(text, from,   part, n, i) { # fills group[] after index from; returns the count, or -9 if invalid
         if (text == "") return 0
         n = split(text, part, ":")
         for (i = 1; i <= n; i++) {
@@ -262,19 +263,19 @@ END
     [ -n "$wanted_A$wanted_AAAA" ] || [ "${DNS_ALLOW_EMPTY-}" = 1 ] ||
         die 65 "refused: no address to publish for$names (types$types). DNS_ALLOW_EMPTY=1 would delete the records"
 }
-# Sets $want to the addresses of TYPE, each followed by a space. A variable, without a program that could fail:
-# what comes out empty here deletes records.
+# Sets $want to the addresses of TYPE, each followed by a space. It runs no program, because a program could fail, and
+# an empty result here deletes records.
 want() { # TYPE
     case $1 in A) want=$wanted_A ;; AAAA) want=$wanted_AAAA ;; esac
 }
 
 # --- JSON ------------------------------------------------------------------------------------------
 
-# JSON (RFC 8259) on stdin to lines of PATH, literal and text, separated by tabs; PATH as in RFC 6901
-# (/result/0/name). The literal is what stood there, to be sent again as it is; the text is without quotes and
-# escapes, but for those of control characters and of what is not ASCII, which stay: no name or address has
-# them. Status 1 for what is no JSON or does not end. Read comma by comma: in one piece it would take busybox
-# quadratic time.
+# Flattens JSON (RFC 8259) on stdin to lines of PATH, literal and text, separated by tabs. PATH is a JSON pointer (RFC
+# 6901), such as /result/0/name. The literal is the value as written, so it can be sent back unchanged. The text has its
+# quotes removed and its escapes decoded. Escapes of control and non-ASCII characters stay, since no name or address
+# contains them. Returns 1 if the JSON is invalid or truncated. The input is split at commas, because busybox would take
+# quadratic time on one long record.
 json() {
     { cat && echo; } | awk '
     BEGIN { RS = ","; state = "value" }
@@ -299,7 +300,7 @@ json() {
             } else fail()
         }
     }
-    function string(text,   at, c) { # takes the rest of a string off `text`, or all there is of it
+    function string(text,   at, c) { # consumes `text` up to the closing quote, if any; returns the rest
         while (match(text, /["\\]/)) {
             at = RSTART
             if (substr(text, at, 1) == "\"") {
@@ -340,7 +341,7 @@ json() {
         return out literal
     }
     function hex(digit) { return index("0123456789abcdef", tolower(digit)) - 1 }
-    function place() { # where the value that begins here is
+    function place() { # returns the path of the value that begins here
         if (state != "value" && state != "first value") fail()
         if (!depth) return ""
         return base[depth] "/" (kind[depth] == "[" ? count[depth]++ : key[depth])
@@ -370,12 +371,12 @@ json() {
     }'
 }
 
-# Sets $it to what the last answer says at PATH; empty if there is no such place.
+# Sets $it to the value at PATH in the last response, or to "" if there is none.
 said() { # PATH
     it=$(awk -F '\t' -v path="$1" '$1 == path { print $3; exit }' "$scratch/flat") || broken
 }
 
-# Without the list that it should hold, an answer is not taken for an empty one.
+# Exits if the response has no list at PATH. A missing list must not be mistaken for an empty one.
 # shellcheck disable=SC2154 # the handler sets $api
 needs_list() { # PATH
     said "$1"
@@ -384,14 +385,14 @@ needs_list() { # PATH
 
 # --- requests --------------------------------------------------------------------------------------
 
-# Not printf, which is a program in some shells, with the key as its argument.
+# Avoids printf: in some shells it is an external program, so the key would appear in the process list.
 quoted() {
     sed 's/[\\"]/\\&/g' <<END
 $1
 END
 }
 
-# The key is a header and arguments can be read by every user of the machine, so curl gets all on its stdin.
+# curl gets all its options on stdin, because one header holds the key and any local user can read arguments.
 # shellcheck disable=SC2154 # the handler sets $auth_header and $auth_prefix
 curl_config() { # METHOD PATH SECONDS
     address=$(quoted "$url$2") && header=$(quoted "$auth_header: $auth_prefix$secret") && place=$(quoted "$scratch") || return 1
@@ -414,15 +415,14 @@ END
     [ ! -s "$scratch/sent" ] || printf 'header = "Content-Type: application/json"\ndata-binary = "@%s/sent"\n' "$place"
 }
 
-# Leaves the answer in $scratch/body and flat in $scratch/flat. Without success the handler ends here, but for
-# a status that the caller knows how to take, a pattern: then 1.
+# Sends a request. Stores the response in $scratch/body and its flattened form in $scratch/flat. A failure exits the
+# handler, unless the HTTP status matches the pattern STATUS: then it returns 1 and the caller handles the failure.
 request() { # METHOD PATH [BODY [STATUS]]
     left=$((deadline - $(now)))
     [ "$left" -gt 0 ] || die 75 "out of time: DNS_TIMEOUT ($timeout s) expired before $1 ${2%%\?*}"
     : >"$scratch/body" && : >"$scratch/head" && : >"$scratch/flat" && printf '%s' "${3-}" >"$scratch/sent" ||
         die 75 "cannot write to $scratch"
-    # 4 MiB are the most that an answer may have: busybox takes some seconds to read that. ulimit counts blocks of
-    # 512 bytes.
+    # Limit the response to 4 MiB, which already takes busybox several seconds to parse. ulimit counts 512-byte blocks.
     config=$(curl_config "$1" "$2" "$left") || broken
     status=$( (ulimit -f 8192 2>/dev/null; exec curl -q -K -) 2>"$scratch/errors" <<END
 $config
@@ -447,18 +447,19 @@ refused() {
     judge
     die "$end" "$why"
 }
-# After a write that was refused. If only this one cannot be done, the others go on, and $trouble says it at the end.
+# Call this after a refused write. If the refusal affects only that write, it is added to $trouble, to be reported at
+# the end, and the other writes continue. Any other refusal exits the handler.
 pass_over() {
     judge
     case $end$is_key:$kind in
     1:*) ;;
-    75:409* | 75:423* | 75:500*) later=75 ;; # that one is in use, or broken; the service answers
+    75:409* | 75:423* | 75:500*) later=75 ;; # this record is locked or broken, but the API is up
     *) die "$end" "$why" ;;
     esac
     trouble="$trouble${trouble:+; }$why"
 }
-# Sets $why to what the last answer says, which is a refusal, $end to the exit code that fits, and $is_key if it is about
-# the key.
+# Classifies the refusal in the last response. Sets $why to the message, $end to the exit code, and $is_key if the key
+# is the cause.
 # shellcheck disable=SC2154 # the handler sets $advice
 judge() {
     json <"$scratch/body" >"$scratch/flat" || : >"$scratch/flat"
@@ -470,13 +471,13 @@ judge() {
     case $kind$why in
     408* | 409* | 423* | 425* | 429* | 5* | *[Tt]hrottl* | *[Rr]ate?limit*) end=75 ;;
     3*) why="$why, a redirect, which is not followed; is $url the API's address?" ;;
-    *[Qq]uota* | *limit_exceeded*) ;; # 403, too
+    *[Qq]uota* | *limit_exceeded*) ;; # also sent as 403, but the key is not the cause
     401* | 403* | *uthoriz* | *uthentic* | *[Tt]oken*) is_key=1 why="$why. $advice" ;;
     esac
     why="$api answers $what with HTTP $status$why${after:+; it says to try again after $after}"
 }
-# ": message (code)" of the errors in the answer, in the form of any of the three APIs, with what they say of the cause:
-# Cloudflare's error_chain, Hetzner's details.
+# Prints the messages and codes of the response's errors as ": A, B". It knows the formats of all three APIs, and
+# includes the causes that they give (Cloudflare's error_chain, Hetzner's details).
 reasons() {
     awk -F '\t' '
         $1 ~ /^\/(error|errors\/[0-9]+)(\/error_chain\/[0-9]+)*(\/(message|code)|\/details\/.*)?$/ &&
@@ -502,8 +503,8 @@ failed() {
 
 # --- comparing -------------------------------------------------------------------------------------
 
-# Sets $was to the addresses of NAME and TYPE that are there, sorted, each followed by a space, and $was_ttl to
-# their TTL, preferably one that is not DNS_TTL.
+# Sets $was to the current addresses of NAME and TYPE, sorted, each followed by a space. Sets $was_ttl to their TTL; if
+# they have several, it picks one that differs from DNS_TTL.
 was() { # NAME TYPE
     was=$(awk -F '\t' -v name="$1" -v type="$2" -v ttl="$ttl" '
         $1 == name && $2 == type {
@@ -513,7 +514,7 @@ was() { # NAME TYPE
         END { print its "/" addresses }' "$have") || broken
     was_ttl=${was%%/*} was=${was#*/}
 }
-# Servers behind a NAT know their private addresses only, and publish those if nobody says better.
+# A server behind a NAT knows only its private address, and publishes that unless "publish" gives another.
 is_private() {
     case $1 in
     10.* | 192.168.* | 172.1[6-9].* | 172.2[0-9].* | 172.3[01].* | 169.254.*) ;;
@@ -522,7 +523,8 @@ is_private() {
     *) return 1 ;;
     esac
 }
-# Where private ones are there already, somebody means it so.
+# Succeeds if only private addresses would replace public ones. If the name already has a private address, the operator
+# is assumed to want that.
 hides_public() { # WANTED THERE
     [ -n "$1" ] && [ "${DNS_PRIVATE-}" != 1 ] || return 1
     for address in $1; do is_private "$address" || return 1; done
@@ -531,8 +533,9 @@ hides_public() { # WANTED THERE
     return $hides
 }
 
-# Fills $changes with the lines "NAME TYPE" of what is not as it should be, $summary for people, $aliases with the names
-# that can have no addresses, and $apart with why. A TTL that is not DNS_TTL counts if the handler sets TTLs of records that are there.
+# Compares the records with the wanted set. Sets $changes to a line "NAME TYPE" for each set that differs, and $summary
+# to a description for messages. Sets $aliases to the names that cannot have addresses, and $apart to the reasons. With
+# the argument "ttl", a TTL other than DNS_TTL also counts as a difference.
 compare() { # [ttl]
     changes='' summary='' aliases='' apart=''
     for name in $names; do
@@ -560,7 +563,7 @@ Set \"publish\" in each server's configuration, or set DNS_PRIVATE=1"
     done
 }
 
-# A name that should have addresses has none at all.
+# Succeeds if a name that should have addresses has none at all.
 is_emptied() {
     [ -n "$wanted_A$wanted_AAAA" ] || return 1
     for name in $names; do
@@ -570,7 +573,7 @@ is_emptied() {
     return 1
 }
 
-# All records into $have, which is never half of them.
+# Reads all records into $have. The file is replaced atomically, so it never holds a partial list.
 look() {
     have=$scratch/look
     read_records
@@ -578,7 +581,7 @@ look() {
     sort "$scratch/look" >"$scratch/sorted" && mv "$scratch/sorted" "$have" || broken
 }
 
-# Into $have that NAME now has all that is wanted of TYPE, and nothing else.
+# Records in $have that NAME now has exactly the wanted addresses of TYPE.
 now_has() { # NAME TYPE
     want "$2"
     awk -F '\t' -v name="$1" -v type="$2" '$1 != name || $2 != type' "$have" >"$scratch/new" || broken
@@ -586,7 +589,8 @@ now_has() { # NAME TYPE
     mv "$scratch/new" "$have" || broken
 }
 
-# What changed since the first look, for people: www.example.com: added A 192.0.2.1, removed AAAA 2001:db8::1; example.com: ...
+# Describes the changes since the records were first read, for example:
+# www.example.com: added A 192.0.2.1, removed AAAA 2001:db8::1; example.com: ...
 in_words() { # [would]
     awk -F '\t' -v names="$names" -v types="$types " -v would="${1-}" '
         function say(owner, part, past, verb, what,   text) {
@@ -615,16 +619,16 @@ in_words() { # [would]
         }' at=1 "$scratch/have.first" at=2 "$scratch/have"
 }
 
-# Reads, compares, calls write_records if something differs, and looks again.
+# Reads the records, calls write_records if they differ from the wanted set, and reads them again to confirm.
 follow() { # [ttl]
     look
-    # How a record was that somebody else deletes meanwhile.
+    # Keep the initial state, so that a record's settings are still known if someone else deletes it during the run.
     cp "$have" "$have.first" || broken
     compare "$@"
     if [ "${PICORED_DRY_RUN-}" = 1 ]; then
-        # Tries the key without changing anything, and says what that showed. Older handlers have none.
+        # try_key tests the key without changing anything and prints the result. Older handlers do not define it.
         ! command -v try_key >/dev/null || try_key
-        [ $# = 1 ] || ttl=null # this handler leaves TTLs that are there
+        [ $# = 1 ] || ttl=null # this handler keeps existing TTLs
         while read -r name type; do
             [ -z "$name" ] || now_has "$name" "$type"
         done <<END
@@ -635,8 +639,8 @@ END
         write_records
         look
         compare "$@"
-        # While a cluster is cut, the other half may have deleted what this one kept at the same moment as this one did so with
-        # the other's. Resolvers remember that there is no address, so that must not last until the next try.
+        # During a network partition, both sides can write at once, each deleting the records that the other kept.
+        # Resolvers cache the empty answer, so repair this now instead of waiting for the retry.
         if is_emptied; then
             write_records
             look
