@@ -79,7 +79,8 @@ pub fn instances<'a>(app: &str, members: impl Iterator<Item = &'a Member>) -> Ve
     found
 }
 
-/// Returns the nodes whose `app` is withdrawn by `member`'s `m.NODE` tags, each paired with `member`'s name.
+/// Returns the nodes where `member`'s `m.NODE` tags put `app` into maintenance. Each is paired with
+/// `member`'s name.
 fn withdrawn_by<'a>(app: &'a str, member: &'a Member) -> impl Iterator<Item = (&'a str, &'a str)> {
     let of_app = move |value: &str| value.split(',').map(str::trim).any(|name| name == "*" || name == app);
     serf::tags(&member.meta)
@@ -127,24 +128,25 @@ pub fn published_by(member: &Member) -> Vec<IpAddr> {
     tagged.unwrap_or_else(|| vec![member.addr.ip().to_canonical()])
 }
 
-/// The value of `p` on a node that has a private gossip address and no `publish` while public addresses are published.
-/// Older versions ignore it because it is not an address.
+/// The value of `p` that withholds a private gossip address. A node announces it if it has no `publish`
+/// setting and public addresses are published. Older versions ignore it because it is not an address.
 pub const UNSET: &str = "unset";
 
 /// A node that has only a private address and no `publish` setting.
 pub struct Unset {
     pub node: Rc<str>,
-    /// The node announces [`UNSET`]. Older versions do not, so their address stays if it is already published.
+    /// The node announces [`UNSET`]. Older versions do not, so their address stays if it is already
+    /// published.
     pub is_sure: bool,
 }
 
-/// Returns the nodes whose private address would be mixed with public ones, where clients could not reach it. If all
-/// addresses are private, that is taken as intended.
+/// Returns the nodes whose private address would be mixed with public ones, where clients could not reach it.
+/// If all addresses are private, that is taken as intended.
 pub fn unset<'a>(app: &str, instances: &[Instance], members: impl Iterator<Item = &'a Member>) -> Vec<Unset> {
     let (private, public): (Vec<_>, Vec<_>) =
         instances.iter().filter(|i| i.member != State::Left).partition(|i| !has_public(&i.addrs));
     if public.is_empty() || private.is_empty() {
-        return Vec::new(); // as nearly always, and found out at no cost
+        return Vec::new(); // the usual case, which needs no look at the tags
     }
     let unset = |member: &Member| {
         let announced = serf::tag(&member.meta, "p");
@@ -183,8 +185,8 @@ fn parse_addresses(value: &str) -> Vec<IpAddr> {
     sorted(parsed.map(|addr| addr.to_canonical()).take(ADDRESSES_PER_INSTANCE_MAX).collect())
 }
 
-/// Returns the value of a `p` or `p.APP` tag, or `None` if the default makes it redundant. Private addresses are always
-/// announced, to show that they are intended (see [`unset`]).
+/// Returns the value of a `p` or `p.APP` tag, or `None` if the default makes it redundant. Private addresses
+/// are always announced, to show that they are intended (see [`unset`]).
 pub fn publish_tag(publish: &[IpAddr], default: &[IpAddr]) -> Option<String> {
     let publish = sorted(publish.to_vec());
     let is_explicit = publish.iter().any(|addr| is_private(*addr) && !addr.is_loopback());
@@ -236,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_running_member_withdraws_another_node_s_instances_and_one_that_is_gone_does_not() {
+    fn only_a_running_member_can_put_another_node_into_maintenance() {
         let fra = tagged("fra1", &[("a.web", "up"), ("a.db", "up")]);
         let mut par = tagged("par1", &[("a.web", "up"), ("m.fra1", "db, web")]);
         let by = |app: &str, par: &Member| {
@@ -266,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_and_the_mark_forced_are_read() {
+    fn the_state_and_the_forced_flag_are_parsed() {
         for (value, state, forced) in [
             ("up", AppState::Up, false),
             ("down!", AppState::Down, true),
@@ -281,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn the_app_s_addresses_go_before_the_node_s_and_those_before_the_gossip_address() {
+    fn addresses_come_from_the_app_tag_then_the_node_tag_then_the_gossip_address() {
         let (app, p, p_app) =
             (("a.web", "up"), ("p", "192.0.2.9,2001:db8::1,192.0.2.8"), ("p.web", "192.0.2.7"));
         assert_eq!(addrs(&[p_app, p, app]), ["192.0.2.7"]);
@@ -291,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_publishes_what_its_tag_says_else_its_gossip_address() {
+    fn a_node_publishes_its_tagged_addresses_or_else_its_gossip_address() {
         let mut node = member();
         assert_eq!(published_by(&node), [node.addr.ip().to_canonical()]);
         node.meta = serf::encode_tags([("p", "2001:db8::1,192.0.2.9")].into_iter()).into();
@@ -300,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn one_member_cannot_publish_any_number_of_addresses() {
+    fn the_number_of_addresses_per_instance_is_limited() {
         let many: Vec<String> = (0..30).map(|n| format!("192.0.2.{n}")).collect();
         assert_eq!(addrs(&[("a.web", "up"), ("p", &many.join(","))]).len(), ADDRESSES_PER_INSTANCE_MAX);
     }

@@ -1,7 +1,8 @@
 //! The examples in `etc/docs/dns.md` and `etc/docs/handlers.md` work as printed.
 //!
-//! A real picored runs each DNS example against a real BIND, Knot or PowerDNS that is configured from the page, or
-//! against the stand-in for the clouds. Only addresses, paths, secrets and the zone's name are replaced.
+//! A real picored runs each DNS example against a real BIND, Knot or PowerDNS that is configured from the
+//! page, or against the mock of the cloud APIs. Only addresses, paths, secrets and the zone's name are
+//! replaced.
 
 #[path = "e2e/ports.rs"]
 mod ports;
@@ -78,7 +79,7 @@ fn the_bind_example_and_the_manual_dry_run_work() {
          controls {{ }};\n"
     );
     let config = example.dir.write("named.conf", &(options + &example.block("conf")));
-    // AppArmor confines named by its path. A copy may read this directory.
+    // AppArmor confines named by its path, so run a copy, which may read this directory.
     let named = example.dir.0.join("named");
     install(&which("named").unwrap(), &named);
     let _named = example.serve(Command::new(named).args(["-g", "-4", "-n", "1", "-c"]).arg(config));
@@ -163,7 +164,7 @@ fn cloud_example_works(heading: &str, api_path: &str, old_record: &Value) {
 }
 
 #[test]
-fn the_own_handler_example_follows_the_contract() {
+fn the_own_handler_example_works_and_dns_md_lists_its_variables() {
     if !installed(&["curl"]) {
         return;
     }
@@ -192,7 +193,7 @@ fn the_own_handler_example_follows_the_contract() {
     node.dry_run_notices_a_wrong_secret();
 }
 
-/// Starts the API that the page describes for its own handler, and returns the addresses that it stores.
+/// Starts the API that the section "Your own handler" assumes, and returns the addresses that it stores.
 fn imaginary_api(port: u16) -> Arc<Mutex<String>> {
     let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
     let stored = Arc::new(Mutex::new(String::new()));
@@ -277,7 +278,8 @@ impl Example {
         server
     }
 
-    /// Starts picored with the section's JSON. `local` has the settings that point the handler to our provider.
+    /// Starts picored with the section's JSON. `local` has the settings that point the handler to our
+    /// provider.
     fn start(&self, local: &[(&str, String)]) -> Node<'_> {
         let web = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = web.local_addr().unwrap().to_string();

@@ -30,14 +30,14 @@ pub struct LoadError {
 
 #[derive(Debug)]
 pub enum LoadErrorKind {
-    /// The file itself cannot be read, and why.
+    /// The file cannot be read. The string gives the reason.
     Unreadable(String),
-    /// All that is wrong with its content.
+    /// All problems in the file's content.
     Problems(Vec<Problem>),
 }
 
 impl LoadError {
-    /// `follows`, such as ", not started", is put behind the number of problems.
+    /// Formats the error. `follows`, such as ", not started", is appended to the number of problems.
     pub fn text(&self, follows: &str) -> String {
         let path = self.path.display();
         match &self.kind {
@@ -69,8 +69,8 @@ impl std::error::Error for LoadError {}
 
 /// Reads and checks the configuration, its secrets and the programs that it names.
 ///
-/// A program that is unsafe for root is an error. A missing program is only a note, because it may be installed later.
-/// `check-config` is stricter.
+/// A program that is unsafe for root is an error. A missing program is only a note, because it may be
+/// installed later. `check-config` is stricter.
 pub fn load(path: &Path) -> Result<Config, LoadError> {
     load_from(path, &mut Disk::Direct)
 }
@@ -162,7 +162,7 @@ pub fn read_config(path: &Path) -> Result<(String, Result<(), String>), String> 
     Ok((text, private(&metadata)))
 }
 
-/// Reads a file that holds secrets; refuses one that others than its owner may read.
+/// Reads a file that holds secrets. Refuses it if its group or other users can read it.
 pub fn read_secret(path: &str) -> Result<String, String> {
     let (text, metadata) = read_bounded(Path::new(path), CONFIG_FILE_MAX)
         .map_err(|error| format!("{path}: {}", reason(&error)))?;
@@ -206,28 +206,30 @@ pub(super) fn reason(error: &io::Error) -> String {
     letters.next().map_or(String::new(), |first| first.to_lowercase().chain(letters).collect())
 }
 
-/// `cargo install` installs the program alone.
+/// The advice for a missing shipped script. `cargo install` installs only the binary.
 pub const INSTALL_HANDLERS: &str = "to install the shipped handlers and checks, run scripts/install-handlers from \
     picored's sources as root (after `cargo install --git`, they are below ~/.cargo/git/checkouts)";
 
-/// Whether `program` is missing from one of the directories that the shipped handlers and checks are installed in.
+/// Whether `program` is missing from one of the directories that the shipped handlers and checks are
+/// installed in.
 fn is_not_installed(program: &Path) -> bool {
     ["/etc/picored/handlers", "/etc/picored/checks"].iter().any(|shipped| program.starts_with(shipped))
         && matches!(program.try_exists(), Ok(false))
 }
 
-/// Why a program will not do.
+/// Why a program is refused.
 enum Flaw {
     /// Root must not run it.
     Unsafe(String),
-    /// It cannot be run: not there, not executable.
+    /// It cannot be run, for example because it is missing or not executable.
     Unusable(String),
 }
 
 /// Checks that picored can and may run this program.
 ///
-/// It must be an executable regular file. If picored runs as root, only root may have write access to the file and its
-/// directory, even a sticky one such as /tmp. The same applies to the `.sh` files beside it that it sources.
+/// It must be an executable regular file. If picored runs as root, only root may have write access to the
+/// file and its directory, even a sticky one such as /tmp. The same applies to the `.sh` files beside it that
+/// it sources.
 pub fn check_program(path: &Path) -> Result<(), String> {
     inspect_program(path, rustix::process::geteuid().is_root()).map_err(|flaw| match flaw {
         Flaw::Unsafe(why) | Flaw::Unusable(why) => why,
@@ -332,7 +334,7 @@ mod tests {
 
     use super::*;
 
-    /// A folder of the test's own, removed at its end.
+    /// A temporary folder that is removed on drop.
     struct Folder(PathBuf);
 
     impl Folder {
@@ -409,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_must_be_executable_and_root_runs_only_what_is_its_own() {
+    fn a_program_must_be_executable_and_root_refuses_one_that_others_can_write() {
         let folder = Folder::new();
         let path = folder.file("p", "#!/bin/sh\n", 0o755);
         let path = path.as_path();
@@ -436,7 +438,7 @@ mod tests {
         let path = folder.file("p", script, 0o755);
         folder.file("other.sh", "", 0o666);
         let why = |path: &Path| check_program(path).err();
-        assert_eq!(why(&path), None, "the part is missing, which the script says");
+        assert_eq!(why(&path), None, "the script itself reports a missing file");
         folder.file("dns-api-2.sh", "", 0o644);
         assert_eq!(why(&path), None);
         folder.set_mode("dns-api-2.sh", 0o646);
@@ -447,14 +449,14 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_that_others_write_is_noted() {
+    fn a_world_writable_configuration_is_noted() {
         let folder = Folder::new();
         assert_eq!(writable_by_others(&folder.file("a", "", 0o644)), None);
         assert!(writable_by_others(&folder.file("b", "", 0o646)).unwrap().contains("mode 0646"));
     }
 
     #[test]
-    fn a_user_that_is_not_there_is_named() {
+    fn an_unknown_user_is_reported() {
         let folder = Folder::new();
         let text = r#"{"node": "a", "insecure": true, "handlers": {
             "m": {"mode": "event", "run": ["/bin/true"], "user": "nobodyatall"},

@@ -26,7 +26,7 @@ fn case<'a>(
     Facts { now: at(100), instances, published, policy, node_down_after, probe: tried }
 }
 
-/// Seconds after the beginning.
+/// The instant `secs` seconds after time zero.
 fn at(secs: u64) -> Instant {
     Instant::from_micros(secs * 1_000_000)
 }
@@ -108,7 +108,7 @@ fn an_address_of_a_running_member_is_judged_by_that_member_alone() {
 }
 
 #[test]
-fn below_min_up_keep_removes_nothing_and_adds_the_good_ones() {
+fn all_down_keep_removes_nothing_and_adds_good_instances() {
     let instances = [
         instance(1, State::Alive, AppState::Down),
         instance(2, State::Dead, AppState::Up),
@@ -121,7 +121,7 @@ fn below_min_up_keep_removes_nothing_and_adds_the_good_ones() {
 }
 
 #[test]
-fn keep_without_anything_to_keep_runs_nothing() {
+fn all_down_keep_gives_no_desired_set_if_there_is_nothing_to_keep() {
     let instances = [instance(1, State::Alive, AppState::Down)];
     // A new node does not know the published set. Publishing the one good instance would remove the others.
     let newcomer = [instance(1, State::Alive, AppState::Up), instance(2, State::Alive, AppState::Down)];
@@ -129,7 +129,7 @@ fn keep_without_anything_to_keep_runs_nothing() {
     assert_eq!(decision.desired, None);
     assert_eq!(decision.guard, Some(Reason::NothingToKeep { good: 1, needed: 2 }));
     let decision = decide(&newcomer, Some(&[]), &policy(MinUp::Count(2), AllDown::Keep));
-    assert_eq!(decision.desired, Some(set(&[1])), "known to show nothing: the good one is added");
+    assert_eq!(decision.desired, Some(set(&[1])), "the set is known to be empty, so n1 is added");
     for published in [None, Some(&[][..])] {
         let decision = decide(&instances, published, &keep_one());
         assert_eq!(decision.desired, None);
@@ -138,7 +138,7 @@ fn keep_without_anything_to_keep_runs_nothing() {
 }
 
 #[test]
-fn below_min_up_all_publishes_every_known_node_but_those_in_maintenance_or_gone() {
+fn all_down_all_publishes_every_node_that_has_not_left_and_is_not_in_maintenance() {
     let instances = [
         instance(1, State::Alive, AppState::Down),
         instance(2, State::Dead, AppState::Up),
@@ -149,11 +149,11 @@ fn below_min_up_all_publishes_every_known_node_but_those_in_maintenance_or_gone(
     assert_eq!(decision.desired, Some(set(&[1, 2])));
     assert_eq!(decision.guard.expect("a guard").guard(), "min-up");
     let decision = decide(&instances, Some(&set(&[3, 4, 5])), &policy(MinUp::Count(1), AllDown::All));
-    assert_eq!(decision.desired, Some(set(&[1, 2, 3, 4, 5])), "nothing is taken away when nobody is good");
+    assert_eq!(decision.desired, Some(set(&[1, 2, 3, 4, 5])), "nothing is removed if no instance is good");
 }
 
 #[test]
-fn all_without_eligible_nodes_does_not_empty_the_set() {
+fn all_down_all_keeps_the_set_if_no_node_is_eligible() {
     let instances = [instance(1, State::Alive, AppState::Maint), instance(2, State::Left, AppState::Up)];
     let decision = decide(&instances, Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::All));
     assert_eq!(decision.desired, Some(set(&[1])));
@@ -172,12 +172,12 @@ fn all_down_waits_for_an_instance_without_a_check_result() {
         decide(&instances, published.as_deref(), &policy(MinUp::Count(2), all_down)).desired
     };
     for all_down in [AllDown::Empty, AllDown::Fallback(vec![ip(99)])] {
-        // The instance may still satisfy min_up, whether or not it is published. Nothing is added meanwhile, because a
-        // restart of its picored must not cause a run.
+        // The instance may still satisfy min_up, whether or not it is published. Nothing is added meanwhile,
+        // because a restart of its picored must not cause a run.
         for published in [&[1, 2][..], &[1]] {
             assert_eq!(decided(all_down.clone(), Some(published)), Some(set(published)));
         }
-        assert_eq!(decided(all_down.clone(), Some(&[])), None, "all that was published was forgotten");
+        assert_eq!(decided(all_down.clone(), Some(&[])), None, "nothing is left to keep");
         assert_eq!(decided(all_down, None), None);
     }
     assert_eq!(
@@ -201,7 +201,7 @@ fn a_failed_node_counts_as_published_if_the_published_set_is_unknown() {
 }
 
 #[test]
-fn below_min_up_empty_publishes_nothing_and_a_list_that_list() {
+fn all_down_can_publish_an_empty_set_or_a_fallback_list() {
     let instances = [instance(1, State::Alive, AppState::Down)];
     let empty = decide(&instances, Some(&set(&[1])), &policy(MinUp::Count(1), AllDown::Empty));
     assert_eq!(empty.desired, Some(set(&[])));
@@ -213,7 +213,7 @@ fn below_min_up_empty_publishes_nothing_and_a_list_that_list() {
 }
 
 #[test]
-fn a_percentage_is_of_the_known_nodes_not_in_maintenance_rounded_up_and_at_least_one() {
+fn a_min_up_percentage_counts_nodes_in_service_and_rounds_up_to_at_least_one() {
     use AppState::{Down, Maint, Up};
     let of = |instances: &[Instance], percent| MinUp::Percent(percent).of(instances);
     let three = [1, 2, 3].map(|n| instance(n, State::Alive, Up));

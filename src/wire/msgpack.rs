@@ -1,14 +1,15 @@
-//! memberlist's dialect of MessagePack: the old raw type for strings and bytes, structs as maps with sorted keys,
-//! and nil for empty values.
+//! memberlist's dialect of MessagePack: the old raw type for strings and bytes, structs as maps with sorted
+//! keys, and nil for empty values.
 //!
-//! Only the markers come from `rmp`. Its readers and writers do not know the old raw type, and their errors make it
-//! awkward to distinguish an incomplete stream from a malformed one.
+//! Only the markers come from `rmp`. Its readers and writers do not know the old raw type, and their errors
+//! make it awkward to distinguish an incomplete stream from a malformed one.
 
 use rmp::Marker;
 
 use super::Error;
 
-/// Reads values from the front of a byte slice. Borrows, allocates nothing, trusts no length.
+/// Reads values from the front of a byte slice. It borrows from the slice, never allocates, and checks every
+/// length.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -16,7 +17,8 @@ pub struct Reader<'a> {
     values: usize,
 }
 
-/// Reads the value of a key; false if it does not know the key. See [`Reader::fields`].
+/// A callback that reads the value of a key, or returns false if it does not know the key. See
+/// [`Reader::fields`].
 pub type Field<'a, 'f> = dyn FnMut(&[u8], &mut Reader<'a>) -> Result<bool, Error> + 'f;
 
 impl<'a> Reader<'a> {
@@ -25,8 +27,8 @@ impl<'a> Reader<'a> {
         Self::with_limit(bytes, usize::MAX)
     }
 
-    /// Creates a reader that fails with [`Error::TooLong`] after `values` map entries and skipped values. This
-    /// bounds the cost of re-reading a stream that arrives byte by byte.
+    /// Creates a reader that fails with [`Error::TooLong`] after `values` map entries and skipped values.
+    /// This bounds the cost of re-reading a stream that arrives byte by byte.
     pub fn with_limit(bytes: &'a [u8], values: usize) -> Self {
         Self { rest: bytes, values }
     }
@@ -37,9 +39,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a struct: a map whose keys are strings, in any order. `field` reads the value of each key it
-    /// knows and returns whether it did; other values are skipped. Of a key that comes twice the last wins.
+    /// knows and returns whether it did; other values are skipped. If a key appears twice, the last value
+    /// wins.
     ///
-    /// A struct as an array or as nil is refused: Go would take both, but no peer sends them.
+    /// A struct that is encoded as an array or as nil is refused. Go accepts both, but no peer sends them.
     pub fn fields(&mut self, field: &mut Field<'a, '_>) -> Result<(), Error> {
         for _ in 0..self.map()? {
             self.count()?;
@@ -51,7 +54,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// The number of entries of a map that follow.
+    /// Reads a map's header and returns the number of entries.
     pub fn map(&mut self) -> Result<u32, Error> {
         match self.marker()? {
             Marker::FixMap(n) => Ok(u32::from(n)),
@@ -61,7 +64,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The number of elements of an array that follow; nil is an empty one.
+    /// Reads an array's header and returns the number of elements. Nil counts as an empty array.
     pub fn array(&mut self) -> Result<u32, Error> {
         match self.marker()? {
             Marker::Null => Ok(0),
@@ -83,12 +86,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A number that is not negative, in any integer format; nil is 0.
+    /// Reads a non-negative number in any integer format; nil is 0.
     pub fn uint(&mut self) -> Result<u64, Error> {
         u64::try_from(self.int()?).map_err(|_| Error::Malformed)
     }
 
-    /// See [`Reader::uint`]; one that does not fit is refused.
+    /// Like [`Reader::uint`], but refuses a number that does not fit the type.
     pub fn u32(&mut self) -> Result<u32, Error> {
         u32::try_from(self.int()?).map_err(|_| Error::Malformed)
     }
@@ -103,7 +106,7 @@ impl<'a> Reader<'a> {
         u8::try_from(self.int()?).map_err(|_| Error::Malformed)
     }
 
-    /// A number in any integer format; nil is 0. Wide enough for all of them.
+    /// Reads a number in any integer format; nil is 0. An `i128` can hold all of them.
     pub fn int(&mut self) -> Result<i128, Error> {
         match self.marker()? {
             Marker::Null => Ok(0),
@@ -121,7 +124,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// True or false; also the fixints 1 and 0, and nil for false.
+    /// Reads a boolean. It also accepts the fixints 1 and 0, and nil as false.
     pub fn bool(&mut self) -> Result<bool, Error> {
         match self.marker()? {
             Marker::True | Marker::FixPos(1) => Ok(true),
@@ -130,15 +133,15 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads a string from raw, `str8` or `bin`; nil is empty. Unlike Go, this requires UTF-8, because our strings
-    /// end up in terminals, JSON and environments.
+    /// Reads a string from raw, `str8` or `bin`; nil is empty. Unlike Go, this requires UTF-8, because our
+    /// strings end up in terminals, JSON and environments.
     pub fn str(&mut self) -> Result<&'a str, Error> {
         core::str::from_utf8(self.raw()?).map_err(|_| Error::Malformed)
     }
 
-    /// Bytes: raw, `str8` or `bin`; nil is empty. An array of numbers is taken if all are positive fixints:
-    /// their encodings are their values, so it can be borrowed. Other arrays are refused: Go takes them,
-    /// but no peer sends them.
+    /// Reads bytes from raw, `str8` or `bin`; nil is empty. An array of positive fixints is accepted too:
+    /// each is encoded as its own value, so the bytes can be borrowed. Other arrays are refused. Go accepts
+    /// them, but no peer sends them.
     pub fn bytes(&mut self) -> Result<&'a [u8], Error> {
         let before = self.rest;
         match self.marker()? {
@@ -155,7 +158,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Skips one value, whatever is in it. Not recursive: an array or map only adds to what is still to skip.
+    /// Skips one value and all that it contains. It does not recurse: an array or map only raises the count
+    /// of values left to skip.
     pub fn skip(&mut self) -> Result<(), Error> {
         let mut left: u64 = 1;
         while left > 0 {
@@ -267,7 +271,7 @@ pub fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     }
 }
 
-/// Appends the head of `len` bytes that the caller appends.
+/// Appends the header for `len` raw bytes. The caller then appends the bytes.
 pub fn write_raw_head(out: &mut Vec<u8>, len: usize) {
     if len < 32 {
         out.push(Marker::FixStr(len as u8).to_u8());

@@ -188,7 +188,7 @@ fn records_follow_the_set_over_pages_and_an_equal_set_writes_nothing() {
             mock.run(shell, "192.0.2.4 192.0.2.9 2001:db8::10").ends_with(0);
             assert_eq!(mock.published(), set(&["A 192.0.2.4", "A 192.0.2.9", "AAAA 2001:db8::10"]));
             mock.run(shell, "192.0.2.9").ends_with(0);
-            assert_eq!(mock.published(), set(&["A 192.0.2.9"]), "a family without addresses goes");
+            assert_eq!(mock.published(), set(&["A 192.0.2.9"]), "the unused family is removed");
             mock.run(shell, "::1").ends_with(0);
             assert_eq!(mock.published(), set(&["AAAA ::1"]));
             for seen in mock.log() {
@@ -203,7 +203,7 @@ fn records_follow_the_set_over_pages_and_an_equal_set_writes_nothing() {
 }
 
 #[test]
-fn several_names_are_added_to_before_any_is_deleted_from() {
+fn with_several_names_all_additions_come_before_any_deletion() {
     with(&CLOUDS, &json!({}), |mock, shell| {
         let names = "www.example.test WWW.example.test. example.test *.app.example.test";
         let run = |set: &str| mock.run(shell, set).env("DNS_NAME", names).ends_with(0);
@@ -222,8 +222,8 @@ fn several_names_are_added_to_before_any_is_deleted_from() {
     });
 }
 
-/// Each write fails in every way that leaves its result unknown. The records must keep the addresses common to both
-/// sets and never be empty. The next run must finish the work.
+/// Each write fails in every way that leaves its result unknown. The records must keep the addresses common
+/// to both sets and never be empty. The next run must finish the work.
 #[test]
 fn a_run_that_fails_half_way_removes_no_healthy_address() {
     let one = ("192.0.2.1 192.0.2.2 2001:db8::1", set(&["A 192.0.2.1", "A 192.0.2.2", "AAAA 2001:db8::1"]));
@@ -242,7 +242,7 @@ fn a_run_that_fails_half_way_removes_no_healthy_address() {
         let writes = count(&mock.log());
         assert!(writes >= 2, "{writes} writes");
         let shared = set(&["A 192.0.2.2"]);
-        // From one to the other, then back.
+        // Alternate between the two sets.
         let (mut old, mut new) = (&other, &one);
         for nth in 1..=writes {
             for way in &ways {
@@ -303,10 +303,10 @@ fn a_temporary_error_exits_with_75_and_writes_nothing() {
     });
 }
 
-/// Each call of each tool fails in turn, as if memory were short. The records must still contain the old or the new
-/// set, and the handler must not report a false success.
+/// Each call of each tool fails in turn, as if memory were short. The records must still contain the old or
+/// the new set, and the handler must not report a false success.
 #[test]
-fn a_program_that_fails_never_shortens_a_set() {
+fn a_failing_tool_never_leaves_an_incomplete_set() {
     let (old, new) = ("192.0.2.1 2001:db8::1", "192.0.2.2");
     let old_set = set(&["A 192.0.2.1", "AAAA 2001:db8::1"]);
     let new_set = set(&["A 192.0.2.2"]);
@@ -346,7 +346,7 @@ fn a_program_that_fails_never_shortens_a_set() {
 
 /// The handler must not rely on the API's filter to protect other names.
 #[test]
-fn other_names_stay_even_if_the_list_holds_them() {
+fn other_names_are_kept_even_if_the_api_lists_them() {
     with(&CLOUDS, &json!({}), |mock, shell| {
         mock.run(shell, "192.0.2.1").env("DNS_NAME", "other.example.test").ends_with(0);
         mock.plan(&json!({"unfiltered": true, "page": 2}));
@@ -358,7 +358,7 @@ fn other_names_stay_even_if_the_list_holds_them() {
 }
 
 #[test]
-fn an_answer_without_its_list_is_not_an_empty_list() {
+fn a_missing_list_in_an_answer_is_not_read_as_empty() {
     with(&CLOUDS, &json!({}), |mock, shell| {
         mock.run(shell, "192.0.2.1").ends_with(0);
         mock.log();
@@ -439,7 +439,7 @@ fn invalid_sets_and_dry_runs_write_nothing() {
             mock.run(shell, set).ends_with(65).says("refused");
         }
         mock.run(shell, "2001:db8::1").env("DNS_TYPES", "A").ends_with(65);
-        assert_eq!(mock.log().len(), 0, "not even asked");
+        assert_eq!(mock.log().len(), 0, "no request is sent");
         mock.run(shell, "192.0.2.1 2001:db8::1").ends_with(0);
         mock.log();
         mock.run(shell, "10.0.0.1").ends_with(65).says("\"publish\"");
@@ -452,12 +452,12 @@ fn invalid_sets_and_dry_runs_write_nothing() {
         );
         assert_eq!(mock.published(), set(&["A 192.0.2.1", "AAAA 2001:db8::1"]));
         let statuses: Vec<u64> = mock.writes().iter().map(|seen| seen.status).collect();
-        assert_eq!(statuses, [404], "one try to delete what is not there");
+        assert_eq!(statuses, [404], "it only tries to delete a missing record");
         mock.run(shell, "192.0.2.2").env("DNS_TYPES", "A").ends_with(0);
         assert_eq!(
             mock.published(),
             set(&["A 192.0.2.2", "AAAA 2001:db8::1"]),
-            "types that are not ours stay"
+            "types outside DNS_TYPES are kept"
         );
     });
 }
@@ -528,7 +528,7 @@ fn cloudflare_keeps_correct_records_and_copies_their_settings_to_new_ones() {
         mock.run(shell, "192.0.2.9").ends_with(0);
         assert_eq!(mock.published(), set(&["A 192.0.2.9", "TXT \"192.0.2.66\""]));
         assert_eq!(record("other.example.test", "192.0.2.67")["ttl"], 300);
-        // Also if somebody else deletes all of them meanwhile.
+        // The settings are also copied if another client deletes all records during the run.
         let before = record(NAME, "192.0.2.9");
         mock.plan(&fault("write", 3, &json!({"do": "rival"})));
         mock.run(shell, "192.0.2.1 192.0.2.2").env("DNS_TTL", "120").ends_with(0);
@@ -616,7 +616,7 @@ fn hetzner_keeps_comments_and_labels_and_sets_the_ttl() {
     with(&CLOUDS[1..], &seed, |mock, shell| {
         mock.plan(&json!({"page": 1, "style": "weird"}));
         let a = || mock.item(|item| item["type"] == "A");
-        // The zone's own TTL is in force there, and DNS_TTL says otherwise.
+        // The A records use the zone's default TTL, so the handler sets DNS_TTL on them.
         mock.run(shell, "192.0.2.1 192.0.2.2").ends_with(0).says("TTL");
         assert_eq!(a()["ttl"], 60);
         let writes = mock.writes();

@@ -1,4 +1,4 @@
-//! The JSON reader in `dns-api-2.sh`, against serde_json.
+//! Compares the JSON reader in `dns-api-2.sh` with serde_json.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -124,7 +124,7 @@ fn the_reader_agrees_with_serde_json() {
                 }
                 assert_eq!(&serde_json::from_str::<Value>(&literal).expect("a literal"), value, "{document}");
                 match value {
-                    // The reader leaves escapes in place unless they mock for printable ASCII.
+                    // The reader leaves escapes in place unless they stand for printable ASCII.
                     Value::String(s) if s.bytes().all(|b| (b' '..127).contains(&b)) => assert_eq!(&text, s),
                     Value::String(_) => assert!(!text.bytes().any(|b| b < b' '), "{text:?}"),
                     _ => assert_eq!(text, literal),
@@ -152,9 +152,9 @@ fn invalid_json_is_refused() {
     }
 }
 
-/// A server that ignores the name filter returns the whole zone.
+/// Documents can be long: a server that ignores the name filter returns the whole zone.
 #[test]
-fn a_long_document_takes_no_quadratic_time() {
+fn a_long_document_is_read_in_less_than_quadratic_time() {
     let record = r#"{"name":"host.example.test.","type":"A","ttl":60,"records":[{"content":"192.0.2.1","disabled":false}]}"#;
     let took = |shell: &Shell, records: usize| {
         let document = format!("[{}]", vec![record; records].join(","));

@@ -25,12 +25,12 @@ fn servers_follow_the_set_and_an_equal_set_sends_no_commands() {
         assert!(write("192.0.2.1 192.0.2.2 2001:db8::3").is_empty(), "as it started");
         assert_eq!(write("192.0.2.1 2001:db8::3"), ["set server web/b state maint"]);
         assert_eq!(haproxy.states("web"), ["a ready", "b maint", "c ready"]);
-        assert!(write("2001:db8::3 192.0.2.1").is_empty(), "an equal set must not be said again");
+        assert!(write("2001:db8::3 192.0.2.1").is_empty(), "an equal set must send no commands");
         assert!(write("2001:0DB8:0::0003 192.0.2.1").is_empty(), "another spelling is no change");
         assert_eq!(
             write("192.0.2.2"),
             ["set server web/b state ready", "set server web/a state maint", "set server web/c state maint"],
-            "in before out"
+            "servers are enabled before others are disabled"
         );
         assert_eq!(haproxy.states("web"), ["a maint", "b ready", "c maint"]);
 
@@ -39,7 +39,7 @@ fn servers_follow_the_set_and_an_equal_set_sends_no_commands() {
         let (exit, said) = run(haproxy.recorded(shell, "192.0.2.1").env("PICORED_DRY_RUN", "1"));
         assert_eq!(exit, 0, "{said}");
         assert!(said.contains("set server web/a state ready"), "{said}");
-        assert!(haproxy.orders().is_empty(), "a dry run says nothing");
+        assert!(haproxy.orders().is_empty(), "a dry run sends no commands");
         assert_eq!(haproxy.states("web"), ["a maint", "b ready", "c maint"]);
     });
 }
@@ -85,7 +85,7 @@ fn no_server_is_disabled_until_a_published_one_is_up() {
 
 /// The server is up for its existing clients, but gets no new ones.
 #[test]
-fn a_published_server_that_gets_no_new_visitors_keeps_the_others_in() {
+fn no_server_is_disabled_while_the_published_one_takes_no_new_clients() {
     with_haproxy(|haproxy, shell| {
         let idle = |set: &str| run(haproxy.handler(shell, set).env("HAPROXY_BACKEND", "idle"));
         for dry in ["1", ""] {
@@ -111,7 +111,7 @@ fn a_published_server_that_gets_no_new_visitors_keeps_the_others_in() {
 
 /// HAProxy treats a newly enabled server as up until its first check fails.
 #[test]
-fn a_server_that_has_yet_to_pass_a_check_keeps_the_others_in() {
+fn no_server_is_disabled_until_the_published_one_has_passed_a_check() {
     with_haproxy(|haproxy, shell| {
         haproxy.say("set server strange/dead state maint");
         let mut handler = haproxy.handler(shell, "127.0.0.1");
@@ -238,7 +238,7 @@ fn only_the_servers_named_are_touched_and_they_may_have_other_addresses() {
         assert_eq!(write("2001:db8::3", "a c"), 0);
         assert_eq!(haproxy.states("web"), ["a maint", "b ready", "c ready"], "b is not ours now");
         assert_eq!(write("192.0.2.2", "b bb"), 1);
-        // Published by both families, and reached by IPv4.
+        // The node publishes an IPv4 and an IPv6 address, and HAProxy knows only the first.
         assert_eq!(write("192.0.2.1 2001:db8::1", "a b"), 0);
         assert_eq!(haproxy.states("web"), ["a ready", "b maint", "c ready"]);
         assert_eq!(write("192.0.2.77 2001:db8::77", "a b"), 1);
@@ -247,7 +247,7 @@ fn only_the_servers_named_are_touched_and_they_may_have_other_addresses() {
 }
 
 #[test]
-fn slots_take_the_published_addresses_and_give_them_back() {
+fn slots_are_assigned_to_published_addresses_and_freed_again() {
     with_haproxy(|haproxy, shell| {
         let write = |set: &str| {
             let mut handler = haproxy.recorded(shell, set);
@@ -257,11 +257,11 @@ fn slots_take_the_published_addresses_and_give_them_back() {
         assert_eq!(write("192.0.2.1 2001:db8::1").0, 0);
         let slots = || haproxy.addresses("slots")[..3].to_vec();
         assert_eq!(slots(), ["192.0.2.1 ready", "2001:db8::1 ready", "0.0.0.0 maint"]);
-        assert!(write("2001:db8::1 192.0.2.1").2.is_empty(), "an equal set must not be said again");
+        assert!(write("2001:db8::1 192.0.2.1").2.is_empty(), "an equal set must send no commands");
 
         assert_eq!(write("192.0.2.9 2001:db8::1").0, 0);
         let free_first = ["192.0.2.1 maint", "2001:db8::1 ready", "192.0.2.9 ready"];
-        assert_eq!(slots(), free_first, "a free slot before one that serves");
+        assert_eq!(slots(), free_first, "a free slot is used before a busy one");
         assert_eq!(write("192.0.2.5 192.0.2.6 192.0.2.7").0, 0);
         let mut all = slots();
         all.sort();
@@ -283,7 +283,7 @@ fn several_backends_are_each_tried() {
         assert_eq!(haproxy.states("web"), ["a ready", "b maint", "c maint"]);
         let (exit, said) = both("192.0.2.2");
         assert_eq!(exit, 1, "{said}");
-        assert_eq!(haproxy.states("checked"), ["up ready", "down maint"], "nobody there for 192.0.2.2");
+        assert_eq!(haproxy.states("checked"), ["up ready", "down maint"], "no server has 192.0.2.2");
         let mut handler = haproxy.handler(shell, "192.0.2.1");
         let (exit, said) = run(handler.env("HAPROXY_BACKEND", "renamed web").env("HAPROXY_SERVERS", "a b"));
         assert_eq!(exit, 1, "{said}");
@@ -369,14 +369,14 @@ fn it_uses_socat_or_curl_and_reports_what_is_missing() {
     });
 }
 
-/// Each call of each tool fails in turn, with a new set and with an unchanged one. Empty sets are allowed, so that
-/// check cannot hide a fault. Commands sent before the failure stay in effect, so servers must be enabled before
-/// others are disabled.
+/// Each call of each tool fails in turn, with a new set and with an unchanged one. Empty sets are allowed
+/// here, because refusing them could hide a fault. Commands sent before the failure stay in effect, so
+/// servers must be enabled before others are disabled.
 #[test]
 fn a_failing_tool_disables_no_wanted_server_and_causes_no_false_success() {
     with_haproxy(|haproxy, shell| {
         if shell.name != "sh" {
-            return; // What fails is the same program in every shell.
+            return; // The failing tools are the same in every shell.
         }
         let bin = failing(&["awk", "grep", "sed", "socat", "sort", "tr"]);
         let (old, new) = ("192.0.2.1", "192.0.2.2");

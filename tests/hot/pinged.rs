@@ -1,4 +1,4 @@
-//! A node among others that is pinged: all that the program does for a packet, less the system calls.
+//! A cluster member that answers pings. It does all the work for a packet except the system calls.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,14 +13,14 @@ use picored::wire::serf::encode_tags;
 use picored::wire::{Alive, Message, Ping, Source};
 
 const KEY: &[u8; 32] = b"picored measures its own memory!";
-/// The same in the configuration.
+/// `KEY` in base64, for the configuration.
 const KEY_TEXT: &str = "cGljb3JlZCBtZWFzdXJlcyBpdHMgb3duIG1lbW9yeSE=";
 const PEERS: u8 = 4;
 
 pub struct Pinged {
     agent: Agent,
     now: Instant,
-    /// As it comes from the network.
+    /// The ping as it arrives from the network.
     ping: Vec<u8>,
     packet: Vec<u8>,
     reply: Vec<u8>,
@@ -55,7 +55,7 @@ impl Pinged {
             node.packet = packet(&Message::Alive(alive));
             node.receive();
         }
-        // News are gossiped and piggybacked for some seconds.
+        // Wait until the broadcasts about the new peers are no longer gossiped or piggybacked.
         let end = node.now + Duration::from_secs(20);
         while let Some(at) = node.agent.next_deadline().filter(|at| *at < end) {
             node.now = node.now.max(at);
@@ -69,7 +69,7 @@ impl Pinged {
         node
     }
 
-    /// One ping comes, and its answer is ready to be sent: its length.
+    /// Handles one ping and returns the length of the reply.
     pub fn answer(&mut self) -> usize {
         self.packet.clear();
         self.packet.extend_from_slice(&self.ping);

@@ -1,4 +1,5 @@
-//! UDP between picored and a peer is blocked in one or both directions. No member fails while TCP or a relay works.
+//! UDP between picored and a peer is blocked in one or both directions. No member fails while TCP or a relay
+//! works.
 
 use std::rc::Rc;
 use std::thread;
@@ -12,12 +13,14 @@ use crate::peer::Kind::{self, Memberlist, Picored, Serf};
 use crate::picored::Picored as Program;
 use crate::watch::{Watch, cluster_from, nobody_fails, range};
 
-/// It takes several probes, in seconds.
+/// Enough time for several probes, which take seconds.
 const SOON: Duration = Duration::from_secs(20);
-/// Three times the longest suspicion among six (24 s), which is six times the one between two.
+/// Three times the longest suspicion among six members (24 s). Between two members, a suspicion lasts a sixth
+/// of that.
 const LONG: Duration = Duration::from_secs(75);
 
-/// Four probes that get through; each of five others is probed within ten probes, which are a second apart, or two.
+/// Enough time for four successful probes of each member. Each of the five other members is probed within ten
+/// rounds, and a round takes one or two seconds.
 const RESTORED: Duration = Duration::from_secs(80);
 
 cell!(serf, "UDP blocked between picored and Serf", super::serf_);
@@ -35,8 +38,8 @@ fn picored_(setting: &Setting) -> String {
     blocked(Picored, setting)
 }
 
-/// Runs three peers in a cluster with picored and two relays, and three more that each pair with one picored. Each
-/// of the three is blocked in a different way.
+/// Runs one cluster of picored, three peers and two relays, and three pairs of picored and one peer. In both
+/// setups, UDP is blocked both ways for one peer, from picored for the second, and to picored for the third.
 fn blocked(kind: Kind, setting: &Setting) -> String {
     let net = Rc::new(Net::new(12));
     let options = setting.options();
@@ -83,7 +86,7 @@ fn blocked(kind: Kind, setting: &Setting) -> String {
     for (pair, (of, _)) in pairs.iter().zip(named) {
         assert_eq!(shown(pair), [of]);
     }
-    // All members are still alive. A current suspect refutes.
+    // All members are still alive. A member that is suspected right now will refute that.
     for cluster in pairs.iter().chain([&relayed]) {
         cluster.wait_for_agreement(SOON);
     }

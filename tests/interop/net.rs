@@ -1,7 +1,7 @@
 //! A private network for one cell: one namespace per node, a router between them, and ways to inject faults.
 //!
-//! The router drops packets silently and knows their sender. The test runs on the router and can always reach every
-//! node. The namespaces disappear with the test process.
+//! The router drops packets silently and knows their sender. The test runs on the router and can always reach
+//! every node. The namespaces disappear with the test process.
 
 use std::cell::RefCell;
 use std::fs::{self, File};
@@ -20,7 +20,7 @@ pub const FORWARDING: &str = "/proc/sys/net/ipv4/ip_forward";
 /// The router's address on every link.
 pub const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
 
-/// The longest that a new link may take to work; each try lasts a hundredth of it.
+/// How long a new link may take to come up. Each connection attempt gets a hundredth of this time.
 const LINK_UP: Duration = Duration::from_secs(10);
 
 pub struct Net {
@@ -86,8 +86,8 @@ impl Net {
         self.within(1, || UdpSocket::bind((addr6(1), 0)).is_ok())
     }
 
-    /// A link that has just been set up drops what is sent for up to a second. Once a refusal comes back, it works both
-    /// ways.
+    /// A new link drops packets for up to a second. A refused connection shows that it works in both
+    /// directions.
     fn wait_for_link(&self, n: u8) {
         wait_for("the link to work", LINK_UP, || {
             let tried = TcpStream::connect_timeout(&SocketAddr::new(addr(n), 1), LINK_UP / 100);
@@ -110,7 +110,7 @@ impl Net {
         done
     }
 
-    /// No UDP between two nodes, either way.
+    /// Drops UDP between two nodes in both directions.
     pub fn drop_udp(&self, a: u8, b: u8) {
         self.drop_udp_one_way(a, b);
         self.drop_udp_one_way(b, a);
@@ -120,24 +120,24 @@ impl Net {
         rule(&format!("cuts iifname n{from} oifname n{to} meta l4proto udp drop"));
     }
 
-    /// Nothing at all between two nodes.
+    /// Drops all packets between two nodes.
     pub fn drop_all(&self, a: u8, b: u8) {
         self.drop_one_way(a, b);
         self.drop_one_way(b, a);
     }
 
-    /// Nothing at all from one node to another; the other way all passes.
+    /// Drops all packets from one node to another. The other direction still works.
     pub fn drop_one_way(&self, from: u8, to: u8) {
         rule(&format!("cuts iifname n{from} oifname n{to} drop"));
     }
 
-    /// The cable of node `n` is pulled: nothing between it and the other nodes.
+    /// Drops all packets between node `n` and the other nodes, as if its cable were pulled.
     pub fn cut(&self, n: u8) {
         rule(&format!("cuts iifname n{n} drop"));
         rule(&format!("cuts oifname n{n} drop"));
     }
 
-    /// Undoes all of the above, and what tests added to these chains with [`rule`].
+    /// Removes the cuts above, and the rules that tests added to `cuts` and `gone` with [`rule`].
     pub fn heal(&self) {
         pipe("nft", &["-f", "-"], "flush chain inet interop cuts\nflush chain inet interop gone\n");
     }
@@ -157,7 +157,7 @@ impl Drop for Net {
     }
 }
 
-/// Node `n`'s address; see [`addr6`] for the other.
+/// Node `n`'s IPv4 address. See also [`addr6`].
 pub fn addr(n: u8) -> IpAddr {
     Ipv4Addr::new(10, 77, 0, n).into()
 }
@@ -169,7 +169,7 @@ pub fn addr6(n: u8) -> IpAddr {
 
 const RULES: &str = "
 table inet interop {
-    # Between nodes; and, of the rules of the tests, what the router itself must not get either.
+    # cuts filters traffic between nodes. Tests use gone to filter traffic to the router too.
     chain cuts { }
     chain gone { }
     chain loss { }
@@ -214,7 +214,7 @@ fn works() -> Result<(), String> {
     try_pipe("unshare", &["--net", "sh", "-c", &script], &rules)
 }
 
-/// Runs a program on a text; it must succeed.
+/// Runs a program with `input` on its stdin, and panics if it fails.
 pub fn pipe(program: &str, args: &[&str], input: &str) {
     try_pipe(program, args, input).unwrap_or_else(|why| panic!("{why}; told:\n{input}"));
 }
@@ -229,12 +229,13 @@ fn try_pipe(program: &str, args: &[&str], input: &str) -> Result<(), String> {
     if output.status.success() { Ok(()) } else { Err(format!("{program} {args:?}: {}", said.trim())) }
 }
 
-/// Moves this thread, and only this one.
+/// Moves the calling thread, and no other, into the namespace.
 fn enter(namespace: &File) {
     move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).expect("root may");
 }
 
-/// A process in a new network namespace; the namespace goes with it unless somebody else uses it by then.
+/// A process that holds a new network namespace. When it exits, the namespace disappears unless it is still
+/// in use.
 struct Holder {
     child: Child,
 }

@@ -19,7 +19,7 @@ use crate::net::{self, Net};
 use crate::picored::Picored;
 use crate::serf::Serf;
 
-/// Everybody's gossip port, each on its own address.
+/// The gossip port of all members. Each has its own address.
 pub const PORT: u16 = 7946;
 /// A generous limit for a process to start or end.
 pub const PATIENCE: Duration = Duration::from_secs(20);
@@ -45,13 +45,14 @@ impl fmt::Display for Kind {
 /// How to start a member.
 #[derive(Clone)]
 pub struct Options {
-    /// Base64, the first one encrypts; none: plain text.
+    /// Keys in base64. The first one encrypts. Without keys, traffic is not encrypted.
     pub keys: Vec<String>,
     pub profile: &'static str,
     pub tags: BTreeMap<String, String>,
     /// The addresses to join at the start. See also [`Peer::join`].
     pub join: Vec<SocketAddr>,
-    /// Run without Serf's versions: picored gets `"peers": "memberlist"`, and a bare program keeps its defaults.
+    /// Run without Serf's versions: picored gets `"peers": "memberlist"`, and a bare program keeps its
+    /// defaults.
     pub bare: bool,
     pub v6: bool,
     /// Overrides keys of picored's configuration.
@@ -89,8 +90,8 @@ impl Options {
 /// One peer's view of a member.
 #[derive(Clone, Debug, Default)]
 pub struct Member {
-    /// `alive`, `suspect` (only picored tells), `leaving` (only Serf), `failed`, `left`; a bare program knows only
-    /// `alive` and `gone`.
+    /// `alive`, `suspect` (only picored), `leaving` (only Serf), `failed` or `left`. A bare program knows
+    /// only `alive` and `gone`.
     pub state: String,
     pub addr: String,
     pub tags: BTreeMap<String, String>,
@@ -111,7 +112,7 @@ pub fn said_members(
     .collect()
 }
 
-/// The tags of a member where they are an object.
+/// Reads a member's tags from the JSON object in its `tags` field.
 pub fn json_tags(member: &Value) -> BTreeMap<String, String> {
     serde_json::from_value(member["tags"].clone()).unwrap_or_default()
 }
@@ -129,8 +130,8 @@ pub trait Peer {
     fn leave(&mut self);
     /// Returns its member list, which is empty while it cannot answer.
     fn members(&self) -> BTreeMap<String, Member>;
-    /// Whether its log reports the member as failed (or gone) after a [`Peer::mark`]. This is cheaper than asking
-    /// it.
+    /// Whether its log reports the member as failed (or gone) after a [`Peer::mark`]. This is cheaper than
+    /// asking it.
     fn said_failed(&self, name: &str, mark: u64) -> bool;
 
     /// Sends a command to the bare program's stdin and returns its events.
@@ -170,7 +171,7 @@ pub trait Peer {
         self.process_mut().kill();
     }
 
-    /// SIGSTOP: all its traffic stops, the kernel goes on accepting for it.
+    /// Sends SIGSTOP. The program goes silent, but the kernel still accepts its connections.
     fn stop(&mut self) {
         self.process_mut().set_stopped(true);
     }
@@ -179,7 +180,7 @@ pub trait Peer {
         self.process_mut().set_stopped(false);
     }
 
-    /// Its next start is at another place of the network.
+    /// Makes its next start use node `n` of the network.
     #[allow(dead_code)]
     fn move_to(&mut self, n: u8) {
         self.process_mut().place = n;
@@ -233,7 +234,8 @@ impl Process {
         SocketAddr::new(self.ip(), PORT)
     }
 
-    /// Starts a program at this place; what it writes goes to the log. It dies with the thread that started it.
+    /// Starts a program in this node's namespace, with its output in the log. It dies with the thread that
+    /// started it.
     pub fn spawn(&mut self, program: &Path, args: &[String]) -> Option<ChildStdin> {
         assert!(self.child.is_none(), "{} runs already", self.name);
         let log =
@@ -260,7 +262,7 @@ impl Process {
         self.child.is_some() && !self.stopped
     }
 
-    /// Waits until `ready`, which is asked again and again; the program must not end meanwhile.
+    /// Polls `ready` until it returns true. Panics if the program exits first.
     pub fn wait_until_ready(&mut self, ready: impl Fn(&Self) -> bool) {
         let started = Instant::now();
         while !ready(self) {

@@ -1,7 +1,8 @@
-//! Follows the README's setup literally: its commands, its configuration, and its lines for named.conf and dns.env.
+//! Follows the README's setup literally: its commands, its configuration, and its lines for named.conf and
+//! dns.env.
 //!
-//! The test provides what the README assumes: web servers, BIND, cron, and an operator who fills in the key and the
-//! secret. It skips only `make static`, which must have run before.
+//! The test provides what the README assumes: web servers, BIND, cron, and an operator who fills in the key
+//! and the secret. It skips only `make static`, which must have run before.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,7 +15,7 @@ const SERVERS: [&str; 3] = ["fra1", "par1", "nyc1"];
 const PROGRAMS: [&str; 11] =
     ["ssh", "sshd", "cron", "named", "tsig-keygen", "dig", "nsupdate", "nginx", "nsenter", "curl", "openssl"];
 
-/// The code between fences in the README's section, as (language, text).
+/// Returns the code blocks of the README's setup section, as (language, text).
 fn blocks() -> Vec<(String, String)> {
     let readme = include_str!("../../README.md");
     let section = readme
@@ -101,13 +102,13 @@ fn the_readme_leads_to_a_cluster_of_three() {
         (code == 0).then_some(said)
     });
     assert!(said.starts_with("PICORED OK - fra1: 3 of 3"), "{said}");
-    // It is refused until the first run has ended.
+    // `test-handler` is refused until the first run has ended.
     wait_for("the dry run to pass", || desk.try_run(test_handler).then_some(()));
     let events = events.split('#').next().unwrap_or_default();
     desk.run(&format!("{events} >~/events 2>&1 </dev/null &"));
-    wait_for("events that were", || desk.try_run("grep -q . ~/events").then_some(()));
+    wait_for("past events", || desk.try_run("grep -q . ~/events").then_some(()));
 
-    // "And now stop a web server."
+    // The README says: "now stop a web server".
     net.at("par1").run("nginx -s stop");
     wait_up_to(Duration::from_secs(120), "par1 to go from DNS", || {
         (dns(desk) == ["192.0.2.5", "203.0.113.10"]).then_some(())
@@ -123,13 +124,14 @@ fn the_readme_leads_to_a_cluster_of_three() {
             .any(|server| net.at(server).try_run("grep -q 'app-down web par1' /var/mail/root"))
             .then_some(())
     });
-    assert!(blocks.next().is_none(), "the README goes on, and this does not");
+    assert!(blocks.next().is_none(), "the README has a block that this test does not run");
     for server in SERVERS {
         assert!(!net.at(server).try_run("test -s /var/mail/cron"), "cron had nothing to mail");
     }
 }
 
-/// Creates servers with nginx, cron and sshd, a machine for BIND, and the operator's machine with the sources.
+/// Creates servers with nginx, cron and sshd, a machine for BIND, and the operator's machine with the
+/// sources.
 fn furnished() -> Option<Net> {
     let mut net = Net::new(&PROGRAMS)?;
     for line in HOSTS.lines() {

@@ -1,5 +1,5 @@
-//! The deterministic simulator: whole clusters of [`picored::agent::Agent`], the program less the
-//! operating system, driven through its public API with bytes, in virtual time.
+//! The deterministic simulator: it runs whole clusters of [`picored::agent::Agent`], which is the program
+//! without its I/O. It feeds them bytes through the public API, in virtual time.
 //!
 //! All randomness, each agent's included, comes from one seed. `SEED=7 cargo test --test sim NAME`
 //! repeats one run exactly, `SEEDS=1000 cargo test --test sim swarm` tries many. This file holds what
@@ -31,10 +31,10 @@ mod soak;
 mod starts;
 mod stories;
 mod stories_count;
-mod stories_gates;
 mod stories_memory;
 mod stories_newcomers;
 mod stories_rules;
+mod stories_safety;
 mod streams;
 mod swarm;
 mod table;
@@ -63,14 +63,14 @@ pub const fn hours(n: u64) -> Duration {
     Duration::from_secs(3_600 * n)
 }
 
-/// Prints also where the test harness would keep the output of a passing test to itself: the numbers
-/// are what these tests are for.
+/// Prints a line that the test harness does not capture. These tests exist for their numbers, so a passing
+/// test must show them too.
 pub fn say(line: &str) {
-    // Nobody to tell if the terminal is gone.
+    // If the terminal is gone, there is nowhere to report the error.
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-/// Seeds; a long search that is stopped has then said how far it came.
+/// Progress is printed after this many seeds, so that an interrupted search shows how far it got.
 const PROGRESS_EVERY: u64 = 1_000;
 
 pub fn number_from_environment(name: &str) -> Option<u64> {
@@ -78,9 +78,9 @@ pub fn number_from_environment(name: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
 }
 
-/// Runs `story` with each of the seeds `1..=count`, or `SEEDS` many (from `FIRST` on; on all cores), or with `SEED`
-/// alone. A failing seed does not stop the others (unless `STOP=1`); at the end all of them are named with the command
-/// that repeats them.
+/// Runs `story` with each of the seeds `1..=count`. `SEEDS` overrides the count and uses all cores, `FIRST`
+/// sets the first seed, and `SEED` selects a single one. A failing seed prints the command that repeats it,
+/// and does not stop the others unless `STOP=1`. All failed seeds are listed at the end.
 pub fn for_seeds(count: u64, story: impl Fn(u64) + Sync) {
     let wanted = number_from_environment("SEEDS");
     let seeds = match number_from_environment("SEED") {
@@ -114,7 +114,7 @@ pub fn for_seeds(count: u64, story: impl Fn(u64) + Sync) {
             }
         }
     };
-    // By themselves the tests use all cores already.
+    // Without `SEEDS` one thread is enough, because the tests already run in parallel on all cores.
     let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get());
     match wanted {
         Some(_) => std::thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(run)))),

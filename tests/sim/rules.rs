@@ -1,4 +1,5 @@
-//! Judges every run when it starts, by its input and by what the simulator knows and the node cannot.
+//! Checks every run against the rules when it starts. The checks use the run's input, and facts that only the
+//! simulator knows.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -16,9 +17,9 @@ use crate::told::{Shown, Told};
 use crate::world::World;
 use crate::{invariants, secs};
 
-/// A probe counts for a run that begins this long after it ended.
+/// A probe's result is valid for runs that start within this time after the probe ended.
 const FRESH: Duration = secs(10);
-/// Failed nodes with two addresses each that are probed at once.
+/// How many failed nodes are probed at once, if each has two addresses.
 const TRIES_AT_ONCE: usize = 8;
 /// Missing voters are probed at this interval.
 const TRIED_AGAIN: Duration = secs(30);
@@ -28,7 +29,8 @@ const WITNESSED: Duration = secs(30);
 const DOWN_AFTER: Duration = secs(5);
 /// `hold_up`.
 const HOLD_UP: Duration = secs(15);
-/// A run is known everywhere after three gossip rounds. Before that, the runners of two apps may start together.
+/// A run is known everywhere after three gossip rounds. Before that, the runners of two apps may start
+/// together.
 const TOLD_WITHIN: Duration = Duration::from_millis(1_500);
 /// This long after the last fault, all nodes have the same knowledge.
 const CALM: Duration = secs(120);
@@ -42,7 +44,7 @@ struct Case<'a> {
     removed: Vec<IpAddr>,
 }
 
-/// The run that this node has just started.
+/// Checks the run that this node has just started.
 pub fn judge(world: &mut World, index: usize, told: &Told) {
     if !told.is_sync() && told.call.is_none() {
         return;
@@ -176,7 +178,7 @@ impl Case<'_> {
     fn enough_are_left(&self, world: &World) {
         let told_otherwise = match &self.settings.all_down {
             AllDown::Keep => false,
-            // Those in maintenance and those that left go; nobody else.
+            // Only instances that are in maintenance or have left may be removed.
             AllDown::All => self.told.guard == "min-up",
             AllDown::Empty => self.told.guard == "min-up",
             AllDown::Fallback(_) => self.told.guard == "fallback",
@@ -201,7 +203,7 @@ impl Case<'_> {
             return;
         }
         let what =
-            format!("{} takes away although {good} of {needed} stay: {:?}", self.name(world), self.told);
+            format!("{} removes addresses; {good} of {needed} stay: {:?}", self.name(world), self.told);
         // No rule keeps a forgotten node.
         let mut removed = self.removed.iter().filter(|addr| !world.forgotten.contains(addr));
         assert!(removed.next().is_none() || good >= needed, "{}", world.blame(&what));
@@ -214,7 +216,7 @@ impl Case<'_> {
         }
         for addr in &self.removed {
             if let Err(why) = self.may_go(world, *addr) {
-                let what = format!("{} takes {addr} away, {why}: {:?}", self.name(world), self.told);
+                let what = format!("{} removes {addr}, {why}: {:?}", self.name(world), self.told);
                 panic!("{}", world.blame(&what));
             }
         }
@@ -253,10 +255,10 @@ impl Case<'_> {
                 continue;
             }
             match self.tried(world, addr) {
-                None => return Err("which it never tried"),
-                Some(tried) if tried.answered => return Err("which answers it"),
+                None => return Err("which it never probed"),
+                Some(tried) if tried.answered => return Err("which answers its probe"),
                 Some(tried) if world.now.since(tried.ended) >= FRESH + self.round() => {
-                    return Err("which it tried long ago");
+                    return Err("which it probed too long ago");
                 }
                 Some(_) => {}
             }
@@ -264,14 +266,16 @@ impl Case<'_> {
         Ok(())
     }
 
-    /// How much earlier than the last probe of a round the first may have ended. Probes take turns, and rounds can overlap.
+    /// The longest time between the ends of a round's first and last probe. Probes wait for their turn, and
+    /// rounds can overlap.
     fn round(&self) -> Duration {
         let failed = self.told.members.iter().filter(|shown| shown.member == "failed").count();
         TRY_TIMEOUT * (1 + failed.saturating_sub(1) / TRIES_AT_ONCE) as u32
     }
 
-    /// Whether `addr` may be published already, so that adding it only repairs a failed or overlapping run. It must be in
-    /// the last successful run that this node knows of, or in a run that the successful one did not know of.
+    /// Whether `addr` may be published already, so that adding it only repairs a failed or overlapping run.
+    /// It must be in the last successful run that this node knows of, or in a run that the successful one did
+    /// not know of.
     fn may_be_published(&self, world: &World, addr: IpAddr) -> bool {
         let name = self.name(world);
         let of_job = world.outside.starts.iter().filter(|start| {
@@ -287,7 +291,7 @@ impl Case<'_> {
                     start.told.lc == known.number && known.hash.is_none() && start.by != success.by;
                 start.at > success.at || start.told.lc > known.number || had_not_ended
             });
-            // The Lost run rule: after a fault, nobody may be able to say what another node published.
+            // The Lost run rule: after a fault, the set that another node published may be unknown to all.
             let may_be_lost = |start: &Start| {
                 start.by != name && (world.disturbed_at + CALM > start.at || !world.net.is_whole())
             };
@@ -350,13 +354,14 @@ impl Case<'_> {
             };
             let fine = good.clone().any(|shown| !held(&shown)) || self.told.members.iter().any(learns);
             let why =
-                if good.count() == 0 { "whose owner is not up" } else { "whose owner is back too shortly" };
+                if good.count() == 0 { "whose owner is not up" } else { "whose owner has just returned" };
             let what = format!("{} publishes {addr}, {why}: {:?}", self.name(world), self.told);
             assert!(fine, "{}", world.blame(&what));
         }
     }
 
-    /// Maintenance must have been set at some time. Gossip is late, and an old state file can bring it back.
+    /// An operator must have set the maintenance at some time. It may be over by now, because gossip takes
+    /// time and an old state file can bring it back.
     fn maintenance_is_set_by_an_operator(&self, world: &World) {
         for shown in self.told.members.iter().filter(|shown| shown.app == "maint") {
             let said = world.was_withdrawn(&shown.node, &self.told.app);
@@ -402,7 +407,7 @@ impl Case<'_> {
                 continue;
             }
             let fine = self.told.addrs.contains(addr) || self.knows(&owner.name);
-            let what = format!("{} wrecks {addr} of {}: {:?}", self.name(world), owner.name, self.told);
+            let what = format!("{} removes {addr} of {}: {:?}", self.name(world), owner.name, self.told);
             assert!(fine, "{}", world.blame(&what));
         }
     }

@@ -1,7 +1,9 @@
-//! Cost and speed against the size of the cluster: the SWIM paper promises that neither the load of a node nor the time of
-//! detection grows with it (section 3), and that news spread in logarithmic time (4.1).
+//! Measures traffic and detection time as the cluster grows. The SWIM paper promises that neither a node's
+//! load nor the detection time grows with the cluster (section 3), and that updates spread in logarithmic
+//! time (4.1).
 //!
-//! `SIZES=10,100,1000,10000 cargo test --profile sim --test sim scale -- --nocapture` prints the table of tests/FIGURES.md.
+//! `SIZES=10,100,1000,10000 cargo test --profile sim --test sim scale -- --nocapture` prints the table of
+//! tests/FIGURES.md.
 
 use std::time::Duration;
 
@@ -14,23 +16,23 @@ use crate::world::World;
 use crate::{millis, mins, say};
 
 const KILLS: usize = 5;
-/// They cost little.
+/// The model is cheap to run, so it gets more kills.
 const MODEL_KILLS: u64 = 25;
 
 struct Row {
     nodes: usize,
-    /// Median times from the kill.
+    /// The median times from a kill until the first and the last node detect it.
     first: Duration,
     last: Duration,
-    /// What SWIM and the suspicion time lead to expect for the first.
+    /// The value of `first` that SWIM and the suspicion time predict.
     expected: Duration,
-    /// Sent by each in a second, in datagrams and in streams.
+    /// The bytes that each node sends per second, in datagrams and in streams.
     datagrams: u64,
     streams: u64,
 }
 
-/// SWIM 3.1: a dead member is chosen by somebody after 1 / (1 - (1 - 1/(n-1))^(n-1)) intervals on average; half of an
-/// interval has passed at the kill. That probe takes one, and the suspicion follows.
+/// SWIM 3.1: some node probes a dead member after 1 / (1 - (1 - 1/(n-1))^(n-1)) intervals on average. Half an
+/// interval has already passed at the kill. The probe takes one interval, and then the suspicion starts.
 fn expected(nodes: usize) -> Duration {
     let timing = picored_timing();
     let others = (nodes - 1) as f64;
@@ -41,7 +43,7 @@ fn expected(nodes: usize) -> Duration {
 fn measure(nodes: usize) -> Row {
     let mut world = World::new(1).nodes(nodes);
     world.inspect_every = mins(10);
-    // Each second ten more, as no thousand servers start at once.
+    // Start ten nodes per second, because a thousand servers never start at once.
     world.start_all_within(millis(100) * nodes as u32);
     world.expect_within(mins(20), "all see all", World::all_see_all);
     world.run_for(mins(2));
@@ -55,7 +57,8 @@ fn measure(nodes: usize) -> Row {
     Row { nodes, first, last, expected: expected(nodes), datagrams, streams }
 }
 
-/// More members than a table holds: by the model, and by the bytes of a cluster that was measured.
+/// Estimates the row for a cluster that is too large for the member table. The times come from the model, and
+/// the traffic from a measured cluster.
 fn reckon(nodes: usize, measured: &Row) -> Row {
     let kills = model::kills(nodes, MODEL_KILLS);
     let (first, last) = (median(&kills, |kill| kill.first), median(&kills, |kill| kill.last));
@@ -72,7 +75,8 @@ fn reckon(nodes: usize, measured: &Row) -> Row {
     }
 }
 
-/// Goal: what a node sends by itself stays the same, and all know of a death within seconds of the first who does.
+/// Goal: a node's datagram traffic stays the same, and all nodes learn of a failure within seconds of the
+/// first one.
 #[test]
 fn neither_load_nor_detection_grow_with_the_cluster() {
     let sizes = std::env::var("SIZES").unwrap_or("10,40".into());

@@ -47,7 +47,7 @@ fn a_node_that_was_alone_for_an_hour_is_found_within_ninety_seconds() {
         world.start("n1");
         world.run_for(hours(1));
         world.start_all();
-        // Targets are tried again at most 60 s apart, and the newcomers ask at once.
+        // n1 retries its join targets at least every 60 s, and the new nodes try theirs at once.
         world.expect_within(secs(90), "all see all", World::all_see_all);
     });
 }
@@ -84,8 +84,8 @@ fn there_is_no_false_alarm_in_a_day_of_ten_nodes() {
     });
 }
 
-/// Runs for half an hour under loss and counts false alarms. Then all nodes must see each other at some moment, while
-/// the loss continues.
+/// Runs for half an hour under loss and counts false alarms. Then all nodes must see each other at some
+/// moment, while the loss continues.
 fn survives_loss(part: f64, alarms_max_per_hour: usize) {
     let counted = std::sync::Mutex::new((0, 0));
     for_seeds(4, |seed| {
@@ -110,12 +110,12 @@ fn survives_loss(part: f64, alarms_max_per_hour: usize) {
 }
 
 #[test]
-fn ten_percent_loss_makes_nobody_disappear() {
+fn ten_percent_loss_causes_no_false_failure() {
     survives_loss(0.1, 0);
 }
 
 #[test]
-fn thirty_percent_loss_makes_nobody_disappear_for_good() {
+fn thirty_percent_loss_causes_only_temporary_false_failures() {
     // Each of the nine other nodes logs the same false alarm.
     survives_loss(0.3, 90);
 }
@@ -136,7 +136,7 @@ fn survives_flapping(seed: u64, nodes: usize) {
     let notes = || world.nodes.iter().flat_map(|node| &node.notes);
     let accused = notes().find(|note| note.event == "node-failed" && note.node != "n2");
     if let Some(note) = accused {
-        panic!("{}", world.blame(&format!("{}, which never was away, was said to have failed", note.node)));
+        panic!("{}", world.blame(&format!("{} was declared failed but was never down", note.node)));
     }
 }
 
@@ -185,7 +185,7 @@ fn both_sides_of_a_partition_of_fifty_see_each_other_again_within_two_minutes_of
 }
 
 #[test]
-fn a_node_that_hears_but_is_not_heard_comes_back_after_healing() {
+fn a_node_that_could_only_receive_rejoins_after_healing() {
     for_seeds(5, |seed| {
         let mut world = World::new(seed).nodes(5).settled();
         for other in ["n1", "n3", "n4", "n5"] {
@@ -199,7 +199,7 @@ fn a_node_that_hears_but_is_not_heard_comes_back_after_healing() {
 
 /// Goal: indirect probes work around one broken link (SWIM 3.1).
 #[test]
-fn a_cut_between_two_of_five_makes_nobody_fail() {
+fn one_broken_link_among_five_nodes_causes_no_failure() {
     for_seeds(5, |seed| {
         let mut world = World::new(seed).nodes(5).settled();
         world.cut("n1", "n2");
@@ -224,7 +224,7 @@ fn a_node_whose_uplink_is_gone_declares_nobody_failed() {
         world.node_mut("n2").no_uplink = true;
         world.run_for(mins(15));
         let accused = world.node("n2").count("node-failed") + world.node("n2").count("node-suspect");
-        assert_eq!(accused, 0, "{}", world.blame("what could not be sent was taken for silence"));
+        assert_eq!(accused, 0, "{}", world.blame("it blamed peers for its own send errors"));
         assert!(world.all_see("n2", &["failed"]) || world.node("n1").count("node-failed") > 0);
         world.node_mut("n2").no_uplink = false;
         world.heal();
@@ -233,15 +233,15 @@ fn a_node_whose_uplink_is_gone_declares_nobody_failed() {
 }
 
 #[test]
-fn a_node_that_leaves_is_left_and_not_failed() {
+fn a_node_that_leaves_is_shown_as_left_and_never_as_failed() {
     for_seeds(5, |seed| {
         let mut world = World::new(seed).nodes(5).settled();
         world.leave("n3");
         world.expect_within(secs(90), "it ended by itself", |world| world.node("n3").exited.is_some());
-        assert_eq!(world.node("n3").exited, Some(0), "{}", world.blame("a leave is a success"));
+        assert_eq!(world.node("n3").exited, Some(0), "{}", world.blame("a leave must exit with 0"));
         world.expect_within(secs(10), "everybody shows it as left", |world| world.all_see("n3", &["left"]));
         world.run_for(mins(5));
-        assert_eq!(world.failures(), 0, "{}", world.blame("who left was said to have failed"));
+        assert_eq!(world.failures(), 0, "{}", world.blame("a node that left was declared failed"));
         world.start("n3");
         world.expect_within(mins(1), "it is back", World::all_see_all);
     });
@@ -259,8 +259,8 @@ fn a_failed_node_is_accepted_at_a_new_address() {
     });
 }
 
-/// Method: the node returns before its failure is detected, so its name is still taken. Peers that see both addresses
-/// find that the old one does not answer.
+/// Method: the node returns before its failure is detected, so its name is still taken. Peers that see both
+/// addresses find that the old one does not answer.
 #[test]
 fn a_node_that_moves_at_once_is_accepted_at_its_new_address() {
     for_seeds(5, |seed| {
@@ -286,7 +286,8 @@ fn a_node_that_restarts_without_its_state_is_accepted() {
             world.expect_within(secs(30), "all see all", World::all_see_all);
             world.run_for(secs(30));
             assert!(world.all_see_all(), "{}", world.full_picture());
-            // It restarted with incarnation 1, which peers ignore, so it must have refuted with a greater one.
+            // It restarted with incarnation 1, which peers ignore, so it must have refuted with a greater
+            // one.
             let after = world.sees("n1", "n2").map(|seen| seen.incarnation);
             assert!(after > before, "{}", world.blame(&format!("incarnation {before:?}, then {after:?}")));
         }
@@ -325,7 +326,7 @@ fn a_node_frozen_for_less_than_the_suspicion_time_is_not_failed() {
             world.thaw("n2");
             world.run_for(mins(2));
         }
-        assert_eq!(world.failures(), 0, "{}", world.blame("somebody was said to have failed"));
+        assert_eq!(world.failures(), 0, "{}", world.blame("a node was declared failed"));
         assert!(world.all_see_all(), "{}", world.full_picture());
     });
 }
@@ -359,7 +360,7 @@ fn mixed_timing_profiles_cause_no_false_alarms() {
         let mut world = world.timing_of("n2", |timing| timing.suspicion_mult = 6).settled();
         assert_ne!(world.node("n1").timing, picored_timing());
         world.run_for(hours(2));
-        assert_eq!(world.failures(), 0, "{}", world.blame("somebody was said to have failed"));
+        assert_eq!(world.failures(), 0, "{}", world.blame("a node was declared failed"));
         assert!(world.all_see_all(), "{}", world.full_picture());
     });
 }

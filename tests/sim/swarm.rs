@@ -1,5 +1,6 @@
-//! Random clusters under random faults, all drawn from one seed. Each seed enables only some classes of faults.
-//! The invariants must hold throughout, and the cluster must reach the right state when the faults stop.
+//! Random clusters under random faults, all drawn from one seed. Each seed enables only some classes of
+//! faults. The invariants must hold throughout, and the cluster must reach the right state when the faults
+//! stop.
 
 use std::time::Duration;
 
@@ -12,10 +13,10 @@ use crate::settings::Joins;
 use crate::world::{Down, World};
 use crate::{for_seeds, mins, secs};
 
-/// The longest that anything in the configuration may put off the last correction: `hold_up` doubled up
-/// to 10 min, a handler that stood back for 10 min, a backoff of 5 min, a `resync`.
+/// The longest time that the configuration can delay the last correction. It covers a `hold_up` that has
+/// doubled to 10 min, a failing node's pause of 10 min, a backoff of 5 min and a `resync`.
 const LIVE_WITHIN: Duration = mins(30);
-/// After that long without a reason to run, nothing may run.
+/// Once nothing has changed for this long, no handler may run.
 pub const QUIET_AFTER: Duration = mins(15);
 pub const QUIET_FOR: Duration = mins(5);
 
@@ -54,7 +55,7 @@ pub fn cluster(seed: u64) -> World {
         let base = world.settings.handler();
         world.settings.handlers.push(Config { name: "hosts".into(), place: Place::All, ..base });
     }
-    // Half of the seeds have their faults while the cluster is forming, too.
+    // For half of the seeds, the faults begin while the cluster is still forming.
     if world.rng.chance(0.5) { world.settled() } else { world.started() }
 }
 
@@ -62,8 +63,8 @@ pub fn is_right(world: &World) -> bool {
     world.records_are_right() && world.own_records_are_right()
 }
 
-/// Whether every running node is certain of the addresses that DNS really has. Below `min_up` there may be no run that
-/// could establish this.
+/// Whether every running node is certain of the addresses that DNS really has. Below `min_up` there may be no
+/// run that could establish this.
 pub fn all_hold_the_true_record(world: &World) -> bool {
     world.settings.apps.iter().all(|app| {
         let mut records = world.nodes.iter().filter_map(|node| node.record("dns", app));
@@ -112,10 +113,10 @@ fn restarts_change_nothing(world: &mut World) {
         return;
     }
     let memory = [Memory::Kept, Memory::Kept, Memory::Damaged, Memory::Lost][world.rng.below(4)];
-    // How a run ended is stored within 5 s; before that it counts as interrupted.
+    // A run's result is saved within 5 s. After an earlier crash, the run counts as interrupted.
     let mut ran = world.now;
     let is_at_rest = |world: &mut World| {
-        // A short one may begin and end between two looks.
+        // A short run may start and end between two calls of this closure.
         let is_running = world.nodes.iter().any(|node| !node.runs.is_empty());
         if is_running || world.outside.starts.iter().any(|start| start.at > ran) {
             ran = world.now;
@@ -125,7 +126,7 @@ fn restarts_change_nothing(world: &mut World) {
     world.expect_within(mins(2), "no run is under way", is_at_rest);
     let since = world.now;
     world.crash_index(index, Down::Process);
-    // Nobody notices.
+    // The node is back before its peers declare it failed.
     let away = secs(1) + world.rng.duration_below(secs(8));
     world.run_for(away);
     world.start_index_with(index, memory);
@@ -160,7 +161,7 @@ fn story(seed: u64) {
     restarts_change_nothing(&mut world);
 }
 
-/// Goal: from any history of faults the cluster comes to rest in the right state.
+/// Goal: after any sequence of faults, the cluster reaches the right state and stays there.
 #[test]
 fn swarm() {
     for_seeds(100, story);

@@ -19,19 +19,19 @@ pub struct Detection {
     pub last: Duration,
 }
 
-/// What the protocol promises for a cluster of `n`, all of whose survivors are healthy at the kill.
+/// The detection times that the protocol promises for `n` nodes, if all survivors are healthy at the kill.
 #[derive(Debug)]
 struct Bounds {
     /// No node can detect the failure earlier.
     first_min: Duration,
-    /// Half of the kills are known to all by then.
+    /// For half of the kills, all nodes detect the failure by this time.
     median_max: Duration,
     /// All nodes detect every failure by this time.
     last_max: Duration,
 }
 
-/// memberlist's `suspicionTimeout`: `SuspicionMult * max(1, log10 n) * ProbeInterval`, with the logarithm truncated
-/// to three decimals.
+/// memberlist's `suspicionTimeout`: `SuspicionMult * max(1, log10 n) * ProbeInterval`, with the logarithm
+/// truncated to three decimals.
 pub fn suspicion_min(n: usize, timing: &Timing) -> Duration {
     let scale = ((n as f64).log10().max(1.0) * 1_000.0).floor() / 1_000.0;
     timing.probe_interval.mul_f64(f64::from(timing.suspicion_mult) * scale)
@@ -49,7 +49,7 @@ impl Bounds {
         let (probe, min, max) = (timing.probe_interval, suspicion_min(n, timing), suspicion_max(n, timing));
         // A ping may already be in flight when the node dies.
         let under_way = millis(50);
-        // A probe fails one interval after it began, at health score 0; then the shortest suspicion.
+        // At health score 0, a probe fails after one interval. The shortest suspicion follows.
         let first_min = probe + min - under_way;
         // SWIM 4.3: each node probes a given member at least once in 2(n - 1) - 1 intervals.
         let until_probed = probe * (2 * (n as u32 - 1) - 1);
@@ -59,8 +59,8 @@ impl Bounds {
         // Gossip needs O(log n) rounds. Ten are ample for 50 nodes with four targets each.
         let dissemination = timing.gossip_interval * 10;
         let last_max = until_probed + failing_probe + max + dissemination;
-        // In each interval some node probes the dead one with probability 1 - 1/e (SWIM 3.1). So a probe usually
-        // starts within four intervals, and enough nodes confirm before the shortest suspicion ends.
+        // In each interval some node probes the dead one with probability 1 - 1/e (SWIM 3.1). So a probe
+        // usually starts within four intervals, and enough nodes confirm before the shortest suspicion ends.
         let median_max = probe * 4 + probe + min + dissemination;
         Self { first_min, median_max, last_max }
     }
@@ -82,7 +82,7 @@ pub fn kill_and_watch(world: &mut World) -> Detection {
     let times: Vec<Duration> = noted(world).into_iter().flatten().collect();
     world.start_index(victim);
     world.expect_within(mins(2), "it is back", World::all_see_all);
-    // Health scores come down by one with each answered probe, from at most 7.
+    // Let the health scores recover. They are at most 7, and each answered probe subtracts 1.
     world.run_for(mins(1));
     let extreme = |found: Option<&Duration>| *found.expect("there are others");
     Detection { first: extreme(times.iter().min()), last: extreme(times.iter().max()) }
@@ -147,7 +147,7 @@ fn detects_within_bounds(n: usize) {
 fn only_the_killed_were_accused(world: &World) {
     let expected = KILLS * (world.nodes.len() - 1);
     // A killed node keeps its earlier log lines.
-    assert_eq!(world.failures(), expected, "{}", world.blame("somebody else was said to have failed"));
+    assert_eq!(world.failures(), expected, "{}", world.blame("a survivor was declared failed"));
 }
 
 #[test]

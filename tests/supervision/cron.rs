@@ -1,4 +1,4 @@
-//! picored under real cron daemons, Debian's and busybox', with the cron line that is shipped.
+//! Tests the shipped cron line under real cron daemons: Debian's and BusyBox's.
 
 use std::thread;
 use std::time::Duration;
@@ -77,12 +77,12 @@ fn starts_and_starts_again(cron: Cron) {
 }
 
 #[test]
-fn debians_cron_replaces_one_that_hangs() {
+fn debians_cron_replaces_a_hung_daemon() {
     replaces_one_that_hangs(Cron::Debian);
 }
 
 #[test]
-fn busyboxs_crond_replaces_one_that_hangs() {
+fn busyboxs_crond_replaces_a_hung_daemon() {
     replaces_one_that_hangs(Cron::Busybox);
 }
 
@@ -100,7 +100,7 @@ fn replaces_one_that_hangs(cron: Cron) {
     room.must(&format!("kill -STOP {first}"));
     let (second, took) = room.wait_for_daemon(Some(first), MINUTE + ASKED);
     println!("replaced after {took:?}");
-    assert!(took >= ASKED, "one that may only be slow is not ended after {took:?}");
+    assert!(took >= ASKED, "the daemon may only be slow, but was killed after {took:?}");
     room.wait_for_only(second);
     wait_for("the mail that says so", SOON, || !room.mails().is_empty());
     let mails = room.mails();
@@ -109,12 +109,12 @@ fn replaces_one_that_hangs(cron: Cron) {
 }
 
 #[test]
-fn of_six_lines_at_once_in_debians_cron_one_starts_it_and_all_are_silent() {
+fn six_simultaneous_lines_in_debians_cron_start_one_daemon_and_send_no_mail() {
     many_at_once(Cron::Debian);
 }
 
 #[test]
-fn of_six_lines_at_once_in_busyboxs_crond_one_starts_it_and_all_are_silent() {
+fn six_simultaneous_lines_in_busyboxs_crond_start_one_daemon_and_send_no_mail() {
     many_at_once(Cron::Busybox);
 }
 
@@ -152,7 +152,7 @@ fn on_a_full_disk_it_runs_and_says_so_once() {
     let fill = "for folder in /var/lib/picored /var/log; do\n\
                 mkdir -p $folder; mount -t tmpfs -o size=64k tmpfs $folder; cat /dev/zero >$folder/filler\ndone 2>/dev/null";
     let config = config(json!({}));
-    // The last line tells when cron has been there.
+    // The added line records each minute in which cron ran.
     let lines = shipped("etc/cron.d/picored") + "* * * * * root sleep 5; echo >>/var/spool/minutes\n";
     let room = Cron::Debian.room(&lines, &[("etc/picored.json", &config)], fill);
     wait_for("a daemon that answers", SOON, || room.status().is_some());
@@ -164,7 +164,7 @@ fn on_a_full_disk_it_runs_and_says_so_once() {
     });
     let daemon = daemons[0];
     wait_for("the mail that says so", SOON, || !room.mails().is_empty());
-    // The next minute's line is silent: the same one runs, and answers.
+    // The next cron run prints nothing, because the same daemon is still running and answers.
     let minutes = || room.read("var/spool/minutes").lines().count();
     let before = minutes();
     wait_for("cron to have been there", MINUTE, || minutes() > before);
@@ -175,7 +175,7 @@ fn on_a_full_disk_it_runs_and_says_so_once() {
     assert!(lines.len() == 2 && lines.iter().all(|line| line.contains("no space left")), "{lines:?}");
     let status = room.status().expect("it answers").to_string();
     assert!(status.contains("cannot save the state"), "{status}");
-    // With room again it stores and logs what happens from then on.
+    // Once the disk has room again, the daemon saves its state and resumes logging.
     room.must("rm /var/lib/picored/filler /var/log/filler");
     wait_for("the state to be stored", MINUTE, || room.read("var/lib/picored/state.json").contains("\"a\""));
     wait_for("the log to tell of lost lines", SOON, || {
@@ -215,7 +215,7 @@ fn started_before_network_and_dns_it_comes_up_by_itself() {
          ip -n par1 link set eth0 up; for n in 2 53; do ip -n par1 addr add 10.79.0.$n/24 dev eth0; done; \
          ip link set eth0 up; ip addr add 10.79.0.1/24 dev eth0; ip route add default via 10.79.0.254",
     );
-    // The other server, the peer and the name server on it.
+    // Runs a command on the other server, which hosts the peer and the name server.
     let there = |command: &str| room.must(&format!("nsenter --net=/run/netns/par1 {command}"));
     room.wait_for_daemon(None, SOON);
     there("picored -c /etc/b.json run >/tmp/b.log 2>&1 </dev/null &");
@@ -240,6 +240,6 @@ fn started_before_network_and_dns_it_comes_up_by_itself() {
         thread::sleep(Duration::from_millis(200));
         there("picored -c /etc/b.json members --json").contains("10.79.0.3:7946")
     });
-    assert_eq!(room.holder(), Some(pid), "it started anew in place");
+    assert_eq!(room.holder(), Some(pid), "it restarted within the same process");
     no_mail(&room);
 }

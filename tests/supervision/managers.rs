@@ -40,7 +40,7 @@ fn under_runit() {
         "ip link set lo up; mkdir /etc/service; ln -s /etc/sv/picored /etc/service/; runsvdir /etc/service &",
     );
     supervises(&room, "sv -w 90 stop /etc/service/picored", "sv start /etc/service/picored");
-    // Without a file of its own, the log is svlogd's.
+    // Without a configured log file, the log goes to svlogd.
     room.write("etc/picored.json", &config(json!({ "log": { "level": "info" } })));
     let old = room.holder();
     room.must("sv restart /etc/service/picored");
@@ -92,8 +92,9 @@ fn under_openrc() {
     room.must("rc-service picored status");
 }
 
-/// What handlers and checks do on an ordinary machine: the hosts handler, a queue for mail, a list of records, a socket of a
-/// database in /tmp, root's settings for msmtp, ping and df.
+/// Does what ordinary handlers and checks need to do. It replaces /etc/hosts, creates directories for a mail
+/// queue and a records file, and finds another program's file in /tmp, such as a database socket. It also
+/// reads root's msmtp settings, and runs ping and df.
 const USUAL: &str = "#!/bin/sh
 set -ex
 echo '127.0.0.1 localhost' >/etc/hosts.new
@@ -106,7 +107,7 @@ df /root
 echo all of it
 ";
 
-/// systemd itself, with the unit as it is shipped.
+/// Runs the shipped unit under a real systemd.
 #[test]
 fn under_systemd() {
     if !can_test(&["systemctl", "systemd-analyze"]) {
@@ -117,7 +118,7 @@ fn under_systemd() {
         "set-gid": { "run": ["/bin/sh", "-c", "/var/lib/set-gid -gn >/tmp/set-gid; true"], "user": "nobody" },
         "usual": { "run": ["/bin/sh", "-c", "/etc/usual >/tmp/usual; true"] },
     });
-    // A port below 1024 takes a capability.
+    // Binding a port below 1024 needs a capability.
     let config = config(
         json!({ "bind": "127.0.0.1:746", "handlers": handlers, "apps": { "web": { "checks": [{ "exec": ["/bin/true"] }], "rise": 1 } } }),
     );
@@ -138,7 +139,7 @@ fn under_systemd() {
     room.must(
         "cp /usr/bin/id /var/lib/set-gid && chgrp mail /var/lib/set-gid && chmod 2755 /var/lib/set-gid",
     );
-    // These must be real runs, because `test-handler` runs a handler outside the unit's sandbox.
+    // Trigger real runs. The daemon starts the handlers, so they run inside the unit's sandbox.
     wait_for("sync to be accepted", SOON, || room.run("picored sync").status.success());
     for (handler, end) in [("who", "nobody\n"), ("set-gid", "mail\n"), ("usual", "all of it\n")] {
         wait_for(&format!("{handler} to print {end}"), SOON, || {
@@ -163,11 +164,11 @@ fn systemd_finds_nothing_wrong_with_the_unit() {
     if !can_test(&["systemd-analyze"]) {
         return;
     }
-    // With the program that was built: the one that it names need not be installed here.
+    // Point the unit at the built binary, because picored may not be installed here.
     let folder = Folder::new();
     let unit = folder.file("picored.service");
     let text = shipped("etc/systemd/picored.service").replace("/usr/local/bin/picored", picored());
-    // Its man page is looked for as well.
+    // systemd-analyze would also look for the man page.
     let text = text.replace("Documentation=man:picored(8)\n", "");
     fs::write(&unit, text).expect("own folder");
     let analyze = |args: &[&str]| {

@@ -24,7 +24,7 @@ fn parts_of(case: &Value) -> Vec<Vec<u8>> {
     case["parts"].as_array().map(|parts| parts.iter().map(bytes_of).collect()).unwrap_or_default()
 }
 
-/// What should come out of parts: each message, or its error.
+/// Returns the expected result of decoding each part: its message or its error.
 fn expected(parts: &[Vec<u8>]) -> Vec<Result<(&'static str, Value), Error>> {
     parts.iter().map(|part| Message::decode(part).map(|message| fields(&message))).collect()
 }
@@ -40,7 +40,7 @@ fn compounds_are_built_and_taken_apart_as_the_library_does() {
             // A single message is sent bare, as memberlist does.
             1 => assert_eq!(ours, parts[0]),
             2..=COMPOUND_PARTS_MAX => assert_eq!(ours, bytes),
-            // Old peers misparse 128 and more: never sent.
+            // Old peers misparse 128 or more parts, so we never send that many.
             _ => assert_eq!(usize::from(ours[1]), COMPOUND_PARTS_MAX),
         }
     }
@@ -114,7 +114,7 @@ fn compressed_messages_are_inflated_and_deflated_as_the_library_does() {
     }
 }
 
-/// The plain texts of `compress_big.json`, by their rules.
+/// Generates the plaintext of a case in `compress_big.json`.
 fn plain_of(name: &str) -> Vec<u8> {
     let mut x: u64 = 1;
     let mut next = |mask: u64| {
@@ -164,7 +164,7 @@ fn encryption_is_the_same_both_ways_for_every_key_size_and_version() {
             assert_eq!(sealed(&keys, &case), bytes, "{}", case["name"]);
             assert_eq!(bytes.len() as u64, case["length_formula"].as_u64().unwrap());
             let opened = keys.open(&bytes_of(&case["aad"]), &mut bytes).map(|plain| plain.to_vec());
-            // An empty plaintext is authentic, and no message.
+            // An empty plaintext passes authentication, but is not a message.
             let expected = if body.is_empty() { Err(Error::Malformed) } else { Ok(body.clone()) };
             assert_eq!(opened, expected, "{}", case["name"]);
             if file == "encrypt_packet_label" {
@@ -174,7 +174,7 @@ fn encryption_is_the_same_both_ways_for_every_key_size_and_version() {
     }
 }
 
-/// The complete datagram of a case with a label.
+/// Checks the complete datagram of a case that has a label.
 fn labelled(case: &Value, keys: KeyRing, body: &[u8]) {
     let envelope = Envelope { label: text(&case["label"]).as_bytes().into(), keys, ..plain() };
     let wire = bytes_of(&case["wire"]);
@@ -203,7 +203,7 @@ fn the_second_key_decrypts_and_bad_input_is_refused() {
         let opened = keys.open(&bytes_of(&case["aad"]), &mut bytes).map(|plain| hex(plain));
         let expected = match text(&case["name"]) {
             "good" => Ok(text(&case["plain"]).to_owned()),
-            // Go crashes on the one and returns a wrong plaintext for the other.
+            // Go crashes on the first case and returns a wrong plaintext for the second.
             "v0_padding_byte_larger_than_plaintext" | "v0_padding_byte_zero" => Err(Error::Malformed),
             _ => {
                 assert!(case["error"].is_string(), "{case}");
@@ -250,7 +250,7 @@ fn captured(name: &str, envelope: &Envelope, case: &Value) {
     let compress_from = if has("compress") { 0 } else { usize::MAX };
     let parts = || encodings.iter().map(Vec::as_slice);
     if has("encrypt_v0") {
-        // We do not send version 0: what is inside must be the same.
+        // We never send version 0, so compare only the decrypted content.
         let inner = Envelope { compress_from, ..plain() };
         assert_eq!(hex(&built(&inner, [0; 12], has("crc"), parts())), text(&case["decrypted"]), "{name}");
         return;

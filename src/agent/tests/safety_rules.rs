@@ -51,7 +51,7 @@ fn a_failed_node_that_serves_is_kept_logged_once_and_probed_until_it_stops() {
 }
 
 #[test]
-fn a_fresh_probe_follows_all_other_waits_before_a_run() {
+fn the_runner_probes_a_failed_node_again_just_before_the_run() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.kill(3);
     cluster.run_for(SEEN + ACTED);
@@ -61,7 +61,7 @@ fn a_fresh_probe_follows_all_other_waits_before_a_run() {
     assert_eq!(by_runner.len(), 2, "at once when it failed, and before the run: {by_runner:?}");
     assert_eq!(by_runner[1].at, ran.at);
     let other = cluster.probed.iter().filter(|probed| probed.by != ran.node && probed.at <= ran.at).count();
-    assert_eq!(other, 1, "only who acts makes sure again");
+    assert_eq!(other, 1, "only the runner probes again");
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_node_that_serves_again_just_before_the_run_stays_published() {
         cluster.run_for(Duration::from_millis(100));
     }
     cluster.run_for(secs(6));
-    assert!(cluster.probed.len() >= 2 && cluster.ran.is_empty(), "tried, failed, and in the debounce");
+    assert!(cluster.probed.len() >= 2 && cluster.ran.is_empty(), "probed, but no run yet");
     cluster.serving.insert(3);
     cluster.run_for(secs(300));
     assert_eq!(sets(&cluster), [""; 0]);
@@ -121,7 +121,7 @@ fn a_returned_node_is_added_after_hold_up() {
 // Witness and quorum.
 
 #[test]
-fn half_acts_after_its_delay_if_a_witness_answers_and_the_missing_one_does_not() {
+fn a_half_acts_after_its_delay_if_a_witness_answers_and_the_missing_node_does_not() {
     let mut cluster = Cluster::settled(2, plain);
     cluster.kill(2);
     while cluster.log(1, "event=node-failed") == 0 {
@@ -141,7 +141,7 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_the_missing_one_does_not()
 }
 
 #[test]
-fn half_is_frozen_while_no_witness_answers_or_the_missing_one_does() {
+fn a_half_is_frozen_while_no_witness_answers_or_the_missing_node_serves() {
     for (witness, serves, why) in
         [(false, false, "0 of 1 required witnesses answer"), (true, true, "n2 still serves")]
     {
@@ -163,7 +163,7 @@ fn half_is_frozen_while_no_witness_answers_or_the_missing_one_does() {
 }
 
 #[test]
-fn half_that_has_no_witness_is_frozen() {
+fn a_half_without_a_witness_is_frozen() {
     let mut cluster = Cluster::settled(2, no_witness);
     cluster.kill(2);
     cluster.run_for(secs(600));
@@ -217,7 +217,7 @@ fn assert_only_these_ran(cluster: &Cluster, nodes: &[usize]) {
 }
 
 #[test]
-fn a_new_server_on_the_small_side_of_a_cut_takes_nobody_away() {
+fn a_new_server_on_the_minority_side_of_a_partition_removes_no_address() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.cuts_block_apps = true;
     cluster.cut(&[1, 4], &[2, 3]);
@@ -322,7 +322,7 @@ fn an_isolated_node_freezes_and_reports_it_once_while_the_majority_acts() {
     cluster.run_for(SEEN + secs(40));
     cluster.node(2).app_up = false;
     cluster.run_for(secs(60));
-    assert_eq!(sets(&cluster), [cluster.addrs(&[1, 3])], "n1 serves on, n2's app is down");
+    assert_eq!(sets(&cluster), [cluster.addrs(&[1, 3])], "n1 still serves, n2's app is down");
     assert_ne!(cluster.sync_runs()[0].node, 1);
     cluster.heal();
     cluster.run_for(secs(120));
@@ -358,7 +358,7 @@ fn a_node_without_quorum_withdraws_itself_if_others_serve_and_only_then() {
 }
 
 #[test]
-fn half_does_not_withdraw_itself_while_it_is_undecided() {
+fn a_half_does_not_withdraw_itself_while_it_is_undecided() {
     let mut cluster = Cluster::settled(2, |_, config| {
         withdraws(0, config);
         config.safety.half_delay = secs(120);
@@ -590,7 +590,8 @@ fn a_failure_that_peers_reported_is_not_reported_again_after_a_start() {
     assert_eq!(cluster.ran.iter().filter(|ran| ran.handler == "failures").count(), 0, "{:?}", cluster.ran);
 }
 
-/// Each server is down for three minutes, and the next follows soon after its return. The last one stays down.
+/// Each server is down for three minutes, and the next follows soon after its return. The last one stays
+/// down.
 #[test]
 fn servers_that_are_rebooted_one_after_another_leave_nobody_without_quorum() {
     let mut cluster = Cluster::settled(3, no_witness);
@@ -630,7 +631,7 @@ fn a_flapping_app_is_published_when_no_other_is_left() {
     assert_eq!(sets(&cluster).last(), Some(&cluster.addrs(&[1])), "{:?}", cluster.ran);
 }
 
-/// Nobody reads the log while all is well, and the next failure may be weeks away.
+/// The log alone is not enough: nobody reads it while all seems well, and the next outage may be weeks away.
 #[test]
 fn each_node_reports_a_failing_handler_once() {
     let mut cluster = Cluster::settled(2, |_, config| {
@@ -663,7 +664,7 @@ fn a_failing_witness_is_reported_before_it_is_needed() {
     cluster.run_for(secs(500));
     cluster.node(1).witness = true;
     cluster.run_for(secs(600));
-    assert_eq!(count(&cluster), 0, "a short while is nobody's business");
+    assert_eq!(count(&cluster), 0, "a short outage is not reported");
     cluster.node(1).witness = false;
     cluster.run_for(secs(3_600));
     assert_eq!(count(&cluster), 1, "once, by the one that cannot reach it: {:?}", cluster.ran);

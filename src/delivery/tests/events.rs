@@ -156,7 +156,8 @@ fn a_first_check_result_that_the_runner_skips_is_never_delivered() {
     assert_eq!(told(&mut scene, 0), ["par1"], "now it is the runner");
 }
 
-/// The change of the runner's app and the start of its run happen in one turn, but have different incarnations.
+/// The runner's app changes state and its run starts in the same turn. The runner and its peers therefore see
+/// the event at different incarnations.
 #[test]
 fn the_next_runner_does_not_repeat_an_event_about_the_previous_one() {
     let config = with_runner("par1", event(Place::One));
@@ -191,7 +192,7 @@ fn a_failure_is_cleared_when_a_peer_delivers_the_event() {
 }
 
 #[test]
-fn an_events_guard_belongs_to_its_set() {
+fn an_event_run_gets_the_guard_of_the_apps_sync_handler() {
     let mail = Config { name: "mail".into(), ..event(Place::All) };
     let of_mail = |scene: &mut Scene| {
         scene.guard = Some(Reason::KeepLast { good: 1, needed: 2 });
@@ -200,7 +201,7 @@ fn an_events_guard_belongs_to_its_set() {
         run.expect("a run of mail")
     };
     let run = of_mail(&mut Scene::new(mail.clone()));
-    assert_eq!(env(&run, "PICORED_GUARD"), "", "no gate made U");
+    assert_eq!(env(&run, "PICORED_GUARD"), "", "without a sync job, min_up shaped no set");
     let mut scene = Scene::new(sync_one());
     scene.delivery = Delivery::new(OWN.into(), &[sync_one(), mail], 1, Instant::ZERO);
     assert_eq!(env(&of_mail(&mut scene), "PICORED_GUARD"), "keep-last");
@@ -223,7 +224,7 @@ fn lost() -> Reason {
 }
 
 #[test]
-fn notifications_need_no_quorum_and_other_undelivered_events_are_reported() {
+fn without_quorum_only_notifications_run_and_dropped_events_are_reported() {
     for (place, runs) in [(Place::One, 0), (Place::OnePerSide, 1)] {
         let mut scene = Scene::new(event(place));
         scene.run_for(secs(1));

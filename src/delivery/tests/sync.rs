@@ -31,7 +31,7 @@ fn later_changes_do_not_prolong_the_debounce() {
 }
 
 #[test]
-fn a_change_that_goes_back_within_the_debounce_runs_nothing() {
+fn a_change_that_is_undone_within_the_debounce_causes_no_run() {
     let mut scene = Scene::new(sync_one()).settled();
     scene.goal = Some(vec![1]);
     scene.run_for(secs(2));
@@ -150,7 +150,7 @@ fn nothing_runs_when_the_record_already_has_the_set() {
 }
 
 #[test]
-fn a_lost_run_with_an_unknown_set_is_followed_by_a_run_with_the_next_number() {
+fn a_lost_run_with_an_unknown_set_causes_a_run_with_the_next_number() {
     let config = with_runner(OWN, sync_one());
     let shown = format!("f:41:{}", goal_hash(&[1]));
     let mut scene = Scene::new(config.clone()).other("par1", &[(&job_key(&config), &shown)]);
@@ -172,7 +172,7 @@ fn only_the_runner_acts_and_another_takes_over_when_it_fails() {
     assert_eq!(scene.runs(), []);
     scene.member("par1").state = MemberState::Dead;
     scene.run_for(secs(19));
-    assert_eq!(scene.runs(), [], "par1's run may still go on: timeout + 10 s since it was seen");
+    assert_eq!(scene.runs(), [], "par1's run may last until timeout + 10 s after it was seen");
     scene.run_for(secs(1));
     let (_, run) = scene.only_run();
     assert_eq!(env(&run, "PICORED_REASON"), "takeover");
@@ -215,7 +215,7 @@ fn the_set_is_published_again_after_resync() {
 }
 
 #[test]
-fn without_resync_a_record_never_gets_old() {
+fn without_resync_an_unchanged_set_is_never_published_again() {
     let mut scene = Scene::new(Config { resync: secs(0), ..sync_one() }).settled();
     scene.run_for(secs(100_000));
     assert_eq!(scene.runs(), []);
@@ -303,7 +303,7 @@ fn each_handler_has_its_own_published_set() {
 }
 
 #[test]
-fn a_blocked_node_runs_nothing_and_shows_unable_at_startup_or_after_five_seconds() {
+fn a_blocked_node_runs_nothing_and_its_tag_says_so_at_startup_or_after_five_seconds() {
     let mut scene = Scene::new(sync_one());
     scene.may_act = Err(Reason::Settling);
     scene.run_for(secs(30));
@@ -336,14 +336,14 @@ fn where_all_compares_with_its_own_last_success_and_has_no_tag() {
     scene.end(id, 1);
     scene.run_for(secs(7));
     let (id, run) = scene.only_run();
-    assert_eq!(env(&run, "PICORED_ADD"), "192.0.2.1 192.0.2.2", "the failed run told nothing");
+    assert_eq!(env(&run, "PICORED_ADD"), "192.0.2.1 192.0.2.2", "the failed run does not count");
     scene.end(id, 0);
     scene.run_for(secs(60));
     assert_eq!(scene.runs(), []);
 }
 
 #[test]
-fn a_sync_run_gets_everything_that_the_contract_lists() {
+fn a_sync_run_gets_the_input_that_the_picored_json_man_page_lists() {
     let mut scene = Scene::new(sync_one()).settled();
     scene.goal = Some(vec![2]);
     scene.run_for(secs(3));
@@ -391,7 +391,7 @@ fn the_previous_set_comes_with_its_run_number() {
 }
 
 #[test]
-fn the_guard_belongs_to_the_set_of_the_run() {
+fn a_run_gets_the_guard_that_shaped_its_set() {
     let mut scene = Scene::new(sync_one());
     scene.guard = Some(Reason::KeepLast { good: 1, needed: 2 });
     scene.run_for(secs(3));

@@ -1,4 +1,4 @@
-//! Restarts, and members that are known only at second hand.
+//! Restarts, and members that a node knows only from its peers.
 
 use super::*;
 use crate::membership::Saving;
@@ -11,7 +11,7 @@ fn date(now: Instant, unix_secs: u64) -> Date {
     Date::new(now, Duration::from_secs(unix_secs))
 }
 
-/// All that node `i` would save.
+/// Returns the state that node `i` would save.
 fn saved(net: &Net, i: usize) -> Saved {
     read(&net.nodes[i].saved(net.now, date(net.now, UNIX)))
 }
@@ -94,9 +94,9 @@ fn a_restored_member_does_not_count_until_it_is_heard() {
     assert!(b.heard && b.state == State::Alive && b.returned.is_some() && net.nodes[0].knows_somebody());
 }
 
-/// Method: c ends, all others forget it, and a comes back with an old file that has it as running.
+/// Method: c stops and its peers forget it. Then a restarts with an old state file that lists c as running.
 #[test]
-fn a_stale_state_brings_nobody_back() {
+fn a_stale_state_file_does_not_revive_a_member() {
     let mut net = joined();
     let old = saved(&net, 0);
     net.stopped[2] = true;
@@ -132,9 +132,9 @@ fn a_clock_change_extends_no_timeout_and_dates_nothing_in_the_future() {
     }
 }
 
-/// Method: d joins while c is failed; then e joins by way of d alone.
+/// Method: d joins while c is failed. Then e joins, and can reach only d.
 #[test]
-fn a_newcomer_learns_who_has_failed_from_those_who_saw_it() {
+fn a_newcomer_learns_of_a_failure_only_from_nodes_that_saw_it() {
     let mut net = with_c_failed();
     let d = net.add(Config { join: vec![Target::Addr(addr(1))], ..config("d", addr(4)) });
     net.run(10 * SECOND);
@@ -144,7 +144,7 @@ fn a_newcomer_learns_who_has_failed_from_those_who_saw_it() {
     (net.stopped[0], net.stopped[1]) = (true, true);
     let e = net.add(Config { join: vec![Target::Addr(addr(4))], ..config("e", addr(5)) });
     net.run(30 * SECOND);
-    assert_eq!((net.state(e, "d"), net.state(e, "c")), (Some(State::Alive), None), "hearsay goes no further");
+    assert_eq!((net.state(e, "d"), net.state(e, "c")), (Some(State::Alive), None), "d does not pass c on");
     net.stopped[2] = false;
     net.run(90 * SECOND);
     assert_eq!(net.state(d, "c"), Some(State::Alive));
@@ -205,7 +205,7 @@ fn told_of_c(net: &mut Net) -> Option<State> {
 }
 
 #[test]
-fn a_newcomer_learns_who_failed_while_all_were_away() {
+fn a_newcomer_learns_of_a_member_that_failed_while_all_nodes_were_down() {
     let mut net = back_without_c(3_600);
     assert_eq!(told_of_c(&mut net), Some(State::Dead));
     // c is passed on only while a tombstone for it could still exist.
@@ -217,7 +217,8 @@ fn a_newcomer_learns_who_failed_while_all_were_away() {
     }
 }
 
-/// Newcomers must learn of the failed server even after two restarts in a row, because it may still be published.
+/// Newcomers must learn of the failed server even after two restarts in a row, because it may still be
+/// published.
 #[test]
 fn a_newcomer_learns_of_the_failure_after_a_second_restart() {
     let mut net = back_without_c(3_600);
@@ -282,7 +283,7 @@ fn a_forgotten_member_is_not_adopted_from_peers_for_a_day() {
     assert_eq!(net.state(0, "c"), Some(State::Dead));
 }
 
-/// Method: of two nodes one forgets much earlier than the other one.
+/// Method: a has a much shorter `forget_after` than b.
 #[test]
 fn an_expired_member_does_not_come_back_from_a_slower_node() {
     let mut net = with_c_failed();
@@ -320,7 +321,7 @@ fn a_left_member_that_is_still_published_does_not_expire() {
     assert_eq!((net.state(0, "c"), net.state(1, "c")), (Some(State::Left), None));
     net.nodes[0].set_kept(vec![]);
     net.run(60 * SECOND);
-    assert_eq!(net.state(0, "c"), None, "its address went");
+    assert_eq!(net.state(0, "c"), None, "its address is no longer published");
 }
 
 #[test]
@@ -353,7 +354,7 @@ fn a_send_error_is_evidence_until_a_send_succeeds() {
 }
 
 #[test]
-fn join_entries_are_named_after_the_members_there() {
+fn a_join_entry_gets_the_name_of_the_member_at_its_address() {
     let targets: Vec<Target> = [1, 2, 9].map(|n| Target::Addr(addr(n))).to_vec();
     let mut net = Net::new(&["a"]);
     net.add(Config { join: targets.clone(), ..config("b", addr(2)) });
@@ -364,7 +365,7 @@ fn join_entries_are_named_after_the_members_there() {
     assert_eq!(entries(&net), [(targets[0].clone(), None), (targets[2].clone(), None)]);
     net.run(10 * SECOND);
     assert_eq!(entries(&net), [(targets[0].clone(), Some("a".into())), (targets[2].clone(), None)]);
-    // Behind a NAT it is reached, and nobody advertises that address.
+    // The third entry now reaches a through NAT, at an address that no member advertises.
     net.aliases.push((addr(9), addr(1)));
     net.run(120 * SECOND);
     assert_eq!(entries(&net), [(targets[0].clone(), Some("a".into()))]);

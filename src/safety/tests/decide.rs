@@ -20,7 +20,7 @@ fn decision(instances: &[Instance], published: &[u8], policy: &AppPolicy, tried:
 }
 
 #[test]
-fn a_failed_node_is_unchanged_until_its_probe_fails() {
+fn a_failed_node_is_never_added_and_is_kept_until_its_probe_fails() {
     use AppState::{Down, Maint, Unknown, Up};
     // (last state, failed since, probe) -> whether it stays published, and why
     for (app, since, tried, held) in [
@@ -66,7 +66,7 @@ fn a_serving_failed_node_sets_the_guard_and_a_hold_expires() {
 }
 
 #[test]
-fn a_member_back_from_failed_is_added_after_hold_up_and_never_taken_away_by_it() {
+fn hold_up_delays_adding_a_returned_member_but_never_removes_it() {
     let policy = AppPolicy { hold_up: Duration::from_secs(15), ..keep_one() };
     for (returned, if_published, shown) in
         [(90, false, false), (90, true, true), (85, false, true), (86, false, false)]
@@ -90,11 +90,11 @@ fn a_returned_node_is_not_held_if_the_published_set_is_unknown() {
 }
 
 #[test]
-fn failed_ones_that_answer_count_for_min_up_and_others_do_not() {
+fn a_failed_node_counts_for_min_up_only_if_it_answers() {
     let policy = policy(MinUp::Count(2), AllDown::Keep);
     let instances = [up(1), failed(2, 0, AppState::Up), instance(3, State::Alive, AppState::Down)];
     let enough = decision(&instances, &[1, 2, 3], &policy, Probe::Answered);
-    assert_eq!(enough.desired, Some(set(&[1, 2])), "two serve: the one that is down goes");
+    assert_eq!(enough.desired, Some(set(&[1, 2])), "two serve, so n3 is removed");
     for tried in [Probe::Pending, Probe::Failed] {
         let few = decision(&instances, &[1, 2, 3], &policy, tried);
         assert_eq!((few.guard(), few.desired), ("keep-last", Some(set(&[1, 2, 3]))), "{tried:?}");
@@ -102,7 +102,7 @@ fn failed_ones_that_answer_count_for_min_up_and_others_do_not() {
 }
 
 #[test]
-fn below_min_up_keep_keeps_what_left_or_is_down_too() {
+fn all_down_keep_also_keeps_instances_that_left_are_down_or_are_in_maintenance() {
     let instances = [
         instance(1, State::Alive, AppState::Down),
         instance(2, State::Left, AppState::Up),
@@ -111,7 +111,7 @@ fn below_min_up_keep_keeps_what_left_or_is_down_too() {
     let found = decision(&instances, &[1, 2, 3], &keep_one(), Probe::Failed);
     assert_eq!(found.desired, Some(set(&[1, 2, 3])));
     let found = decision(&[&instances[..], &[up(5)]].concat(), &[1, 2, 3], &keep_one(), Probe::Failed);
-    assert_eq!(found.desired, Some(set(&[5])), "one is good: what the table wants gone goes");
+    assert_eq!(found.desired, Some(set(&[5])), "one is good, so the others are removed");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_set_can_be_decided_while_an_instance_has_no_check_result() {
 }
 
 #[test]
-fn an_old_address_of_a_member_that_moved_goes() {
+fn the_old_address_of_a_moved_member_is_removed() {
     let moved = Instance { addrs: vec![ip(7)], ..up(2) };
     let found = decision(&[up(1), moved], &[1, 2], &keep_one(), Probe::Failed);
     let addrs: Vec<IpAddr> = found.desired.expect("a set").iter().map(|a| a.addr).collect();
@@ -173,7 +173,7 @@ fn max_remove_limits_removals_within_five_minutes() {
     let history = &mut History::default();
     assert_eq!(limit(history, 10, &[1, 2, 3, 4], &[1, 2, 3]), set(&[1, 2, 3]));
     assert_eq!(limit(history, 20, &[1, 2, 3], &[1, 2]), set(&[1, 2]));
-    assert_eq!(limit(history, 30, &[1, 2], &[1]), set(&[1, 2]), "the third of four");
+    assert_eq!(limit(history, 30, &[1, 2], &[1]), set(&[1, 2]), "3 of 4 would exceed 50 %");
     assert_eq!(
         limit(history, 40, &[1, 2], &[1, 3]),
         set(&[1, 3]),
@@ -263,8 +263,8 @@ fn is_good((i, tried): &(Instance, Probe)) -> bool {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Unless `all_down` is `empty` or a list, an address is removed only if `may_go` allows it and `min_up` good
-    /// instances remain. A node withdraws only itself.
+    /// Unless `all_down` is `empty` or a list, an address is removed only if `may_go` allows it and `min_up`
+    /// good instances remain. A node withdraws only itself.
     #[test]
     fn addresses_are_removed_only_with_cause_and_never_below_min_up(
         all in (any_instance(1), any_instance(2), any_instance(3), any_instance(4)),

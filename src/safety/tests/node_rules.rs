@@ -58,7 +58,7 @@ fn each_fault_fails_the_self_check_for_two_rounds() {
         let mut self_check = SelfCheck::new(Duration::from_secs(3));
         self_check.update(at(0), &against, late);
         self_check.update(at(1), &evidence(8), false);
-        assert_eq!(self_check.check(), Err(reason.clone()), "one round had begun before");
+        assert_eq!(self_check.check(), Err(reason.clone()), "one of the rounds began before the fault");
         self_check.update(at(2), &Evidence { rounds: 8, ..against }, late);
         self_check.update(at(3), &evidence(9), false);
         assert_eq!(self_check.check(), Err(reason), "a new fault restarts the wait");
@@ -173,7 +173,7 @@ fn a_new_node_votes_sooner_if_all_voters_are_alive() {
     assert_eq!(scene.voters.next_deadline(), Some(at(230)));
     assert_eq!(scene.counts(230, "ABC"), (3, 3));
     assert_eq!(scene.counts(240, "AbCD"), (2, 3));
-    assert_eq!(scene.counts(260, "AbCD"), (2, 3), "that one's vote would be lost by it");
+    assert_eq!(scene.counts(260, "AbCD"), (2, 3), "adding d now would drop b's vote");
 }
 
 #[test]
@@ -211,15 +211,15 @@ fn a_half_never_changes_the_voters_and_any_change_restarts_the_wait() {
 }
 
 #[test]
-fn at_a_first_start_all_that_are_expected_or_heard_of_vote() {
-    assert_eq!(Scene::default().counts(0, "A"), (1, 1), "alone with none of these, oneself");
+fn at_the_first_start_every_expected_or_known_node_votes() {
+    assert_eq!(Scene::default().counts(0, "A"), (1, 1), "a lone node is its own only voter");
     let mut scene = Scene { expected: vec!["a".into(), "x".into()], ..Scene::default() };
     scene.targets = vec![Entry::Never("192.0.2.9:7946".into()), Entry::Reached("b".into())];
     let votes = scene.sees(0, "ABc");
     assert_eq!((votes.alive, votes.voters, votes.unseen.as_deref()), (2, 5, Some("192.0.2.9:7946")));
     assert_eq!(&*votes.missing_text(), "192.0.2.9:7946, c, x");
     scene.targets = vec![Entry::Reached("c".into()), Entry::Reached("b".into())];
-    assert_eq!(scene.counts(1, "ABC"), (3, 4), "one voter under its name once reached");
+    assert_eq!(scene.counts(1, "ABC"), (3, 4), "a reached join entry counts once, by name");
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn a_node_that_left_or_was_forgotten_loses_its_vote_at_once() {
     scene.sees(100, "AB");
     assert_eq!(scene.counts(101, "Ab"), (1, 2));
     assert_eq!(scene.counts(102, "A-b"), (1, 1));
-    assert_eq!(scene.counts(103, "AB"), (1, 1), "back: a voter when the view was stable");
+    assert_eq!(scene.counts(103, "AB"), (1, 1), "b votes again only after a stable view");
     assert_eq!(scene.counts(163, "AB"), (2, 2));
 }
 
@@ -241,7 +241,7 @@ fn voters_do_not_shrink_before_the_first_run_and_all_must_be_seen() {
     assert_eq!(scene.sees(0, "ABc").unseen.as_deref(), Some("c"));
     assert_eq!(scene.counts(1_000, "ABc"), (2, 3));
     assert_eq!(scene.sees(1_001, "ABC").unseen, None);
-    assert_eq!(scene.sees(1_002, "ABc").unseen, None, "at some time");
+    assert_eq!(scene.sees(1_002, "ABc").unseen, None, "c was seen earlier");
     assert_eq!(scene.counts(2_000, "ABc"), (2, 3));
     assert_eq!(scene.voters.next_deadline(), None, "it would spin");
     scene.no_record = false;
@@ -300,7 +300,7 @@ fn votes(alive: usize, missing: &[&str]) -> Votes {
 }
 
 #[test]
-fn of_two_halves_only_the_one_without_the_smallest_name_withdraws_and_only_when_it_is_decided() {
+fn a_half_withdraws_only_if_it_lacks_the_smallest_name_and_the_quorum_rule_has_decided() {
     for (half, expected) in [("Ab", false), ("aB", true), ("Abc", true), ("aBc", true)] {
         let mut scene = Scene::default();
         let all = half.to_ascii_uppercase();
@@ -332,7 +332,7 @@ fn tried(answered: bool) -> EndpointProbes {
     Some(Some(LastProbe { began: at(0), ended: at(0), answered }))
 }
 
-/// Applies the rule at `now`, for a case that began at 0.
+/// Applies the quorum rule at `now`, with votes that have not changed since time 0.
 fn check(
     config: &Config,
     votes: &Votes,
@@ -350,7 +350,7 @@ fn check(
 }
 
 #[test]
-fn a_majority_acts_and_needs_no_witness_and_quorum_off_needs_nothing() {
+fn a_node_acts_without_a_witness_if_it_has_a_majority_or_quorum_is_off() {
     for (alive, missing) in [(1, &[][..]), (2, &["c"]), (3, &["d", "e"])] {
         assert_eq!(check(&config(), &votes(alive, missing), 0, 0, None), Ok(()));
     }
@@ -358,8 +358,8 @@ fn a_majority_acts_and_needs_no_witness_and_quorum_off_needs_nothing() {
     assert_eq!(check(&off, &votes(1, &["b", "c", "d"]), 0, 0, tried(true)), Ok(()));
 }
 
-/// An address that never answered turns seven servers into eight voters. Four of them, one suspected, must not act as a
-/// half.
+/// An address that never answered turns seven servers into eight voters. Four of them, one suspected, must
+/// not act as a half.
 #[test]
 fn suspects_complete_neither_a_majority_nor_a_half() {
     for missing in [&["c", "d", "e"][..], &["c", "d", "e", "f"]] {
@@ -370,11 +370,11 @@ fn suspects_complete_neither_a_majority_nor_a_half() {
 }
 
 #[test]
-fn half_acts_after_its_delay_if_a_witness_answers_and_nobody_missing_does() {
+fn a_half_acts_after_its_delay_if_a_witness_answers_and_no_missing_node_serves() {
     let half = votes(1, &["b"]);
     let of = |now, witnesses, tried| check(&config(), &half, now, witnesses, tried);
     assert_eq!(of(15, 1, tried(false)), Ok(()));
-    assert_eq!(of(15, 1, None), Ok(()), "nothing to verify there counts as failed");
+    assert_eq!(of(15, 1, None), Ok(()), "a node with nothing to probe counts as not serving");
     assert!(matches!(of(14, 1, tried(false)), Err(Reason::Waiting { .. })));
     assert!(matches!(of(900, 0, tried(false)), Err(Reason::WitnessSilent { answered: 0, needed: 1, .. })));
     assert_eq!(of(900, 1, Some(None)), Err(Reason::MissingNotTried { node: "b".into() }));
@@ -388,10 +388,10 @@ fn half_acts_after_its_delay_if_a_witness_answers_and_nobody_missing_does() {
         (votes(2, &["c", "d"]), ProbeResults { witnesses: &|_| 1, untried: 0, tried: &by_name });
     _ = quorum.check(at(0), &config(), &four, &results);
     let serves = Err(Reason::MissingServes { node: "d".into() });
-    assert_eq!(quorum.check(at(15), &config(), &four, &results), serves, "all that are missing are asked");
+    assert_eq!(quorum.check(at(15), &config(), &four, &results), serves, "every missing node is checked");
 }
 
-/// A node that loses its uplink still has a recent answer when it finds its peers failed.
+/// A node that loses its uplink still has a recent answer from a witness when it declares its peers failed.
 #[test]
 fn witness_answers_from_before_the_loss_of_the_majority_do_not_count() {
     let (half, nobody) = (votes(1, &["b"]), |_: &str| tried(false));
@@ -411,7 +411,7 @@ fn witness_answers_from_before_the_loss_of_the_majority_do_not_count() {
 }
 
 #[test]
-fn less_than_half_freezes_but_for_a_minority_delay() {
+fn a_minority_freezes_unless_minority_delay_is_set() {
     let few = votes(1, &["b", "c"]);
     let frozen = check(&config(), &few, 900_000, 1, None);
     assert!(matches!(frozen, Err(Reason::Minority { alive: 1, voters: 3, .. })));
@@ -436,7 +436,7 @@ fn the_delay_restarts_after_a_majority_or_a_change_of_case() {
 }
 
 #[test]
-fn names_that_come_and_go_before_the_first_record_are_not_remembered_but_expected_ones_are() {
+fn before_the_first_run_vanished_names_are_remembered_only_if_expected() {
     let mut scene = Scene { no_record: true, expected: vec!["x".into()], ..Scene::default() };
     scene.targets = vec![Entry::Reached("y".into())];
     scene.sees(0, "AXY");

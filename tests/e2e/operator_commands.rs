@@ -62,11 +62,11 @@ fn maintenance_is_seen_by_the_others_and_ends_by_itself() {
     assert!(text(&n1.run(&["status"]).stdout).contains("new disk"));
     wait_for("its end", SOON * 2, || n2.tag("n1", "a.web") == "up");
     assert!(n1.log().contains("event=maint-over"), "{}", n1.log());
-    assert_eq!(n1.run(&["maint", "off"]).status.code(), Some(1), "there is none");
+    assert_eq!(n1.run(&["maint", "off"]).status.code(), Some(1), "no maintenance is left");
 }
 
 #[test]
-fn a_forced_state_and_the_maintenance_of_another_node_are_shown_there() {
+fn members_shows_forced_states_and_maintenance_set_by_another_node() {
     let web = Web::start();
     let [n1, mut n2] = pair(&web);
     done(&n1.run(&["app", "web", "down"]));
@@ -112,7 +112,7 @@ fn simultaneous_maintenance_of_all_servers_is_refused_on_one() {
         let left = (1..=count).find(|n| !through.contains(n)).expect("one is left");
         assert_eq!(cluster.outside.read("records").trim(), format!("192.0.2.{left}"));
         let node = &cluster.nodes[left - 1];
-        assert_eq!(node.tag(&format!("n{left}"), "a.web"), "up", "no word of it stays");
+        assert_eq!(node.tag(&format!("n{left}"), "a.web"), "up", "its maintenance was undone");
         assert_eq!(node.status()["overrides"], json!([]));
     }
 }
@@ -193,9 +193,9 @@ fn why_sync_and_test_handler_show_the_input_without_secrets() {
     assert!(shown.contains("192.0.2.1") && shown.contains("dns, runner n1"), "{shown}");
     assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
     web.set_up(false);
-    wait_for("the gate", SOON, || done(&node.run(&["why", "web"])).contains("nothing is removed"));
+    wait_for("min_up to apply", SOON, || done(&node.run(&["why", "web"])).contains("nothing is removed"));
     web.set_up(true);
-    wait_for("the end of the gate", SOON, || {
+    wait_for("min_up to stop applying", SOON, || {
         !done(&node.run(&["why", "web"])).contains("nothing is removed")
     });
 
@@ -256,7 +256,7 @@ fn a_reload_adds_and_removes_apps_and_handlers() {
     let said = done(&node.run(&["reload"]));
     assert!(said.contains("apps.db, handlers.dns"), "{said}");
     assert_eq!((node.tag("n1", "a.db"), node.tag("n1", "h.dns.db")), (String::new(), String::new()));
-    assert_eq!(node.tag("n1", "a.web"), "up", "what stays is not touched");
+    assert_eq!(node.tag("n1", "a.web"), "up", "the unchanged app is not touched");
 
     let mut broken = more;
     broken["apps"]["web"]["rise"] = json!("many");
@@ -292,7 +292,7 @@ fn a_reload_that_leaves_no_room_for_another_nodes_maintenance_is_refused() {
 }
 
 #[test]
-fn the_log_level_holds_until_a_reload() {
+fn a_changed_log_level_lasts_until_a_reload() {
     let mut node = Daemon::new("n1", json!({}));
     node.start();
     done(&node.run(&["log-level", "off"]));
@@ -303,6 +303,6 @@ fn the_log_level_holds_until_a_reload() {
     done(&node.run(&["reload"]));
     assert!(node.log().contains("event=reload"), "{}", node.log());
     done(&node.run(&["log-level", "info"]));
-    wait_for("the log to speak again", SOON, || node.log().contains("event=log-level to=info"));
+    wait_for("logging to resume", SOON, || node.log().contains("event=log-level to=info"));
     assert_eq!(node.run(&["log-level", "loud"]).status.code(), Some(64));
 }

@@ -48,7 +48,7 @@ fn two_healthy_servers_whose_link_is_cut_change_nothing() {
 }
 
 #[test]
-fn with_the_gossip_port_blocked_only_nothing_changes() {
+fn blocking_only_the_gossip_port_changes_nothing() {
     for_seeds(10, |seed| {
         for nodes in [2, 3, 4] {
             let world = with(seed, nodes, |settings| settings.witnesses = 2);
@@ -204,13 +204,19 @@ fn pausing_a_node_for_a_minute_causes_no_wrong_change() {
             let rash = |start: &&crate::outside::Start| {
                 start.by == "n1" && others.iter().any(|addr| !start.told.addrs.contains(addr))
             };
-            assert_eq!(world.outside.starts_since(since).filter(rash).count(), 0, "{}", world.blame("rash"));
+            assert_eq!(
+                world.outside.starts_since(since).filter(rash).count(),
+                0,
+                "{}",
+                world.blame("n1 removed a healthy peer")
+            );
         }
     });
 }
 
-/// Method: n1 has no route to n2 and reaches it only through n3. When n4 and n5 are gone, half of its peers are
-/// unreachable, so its self-check fails. Both n1 and n2 see a majority throughout, but only n2 updates its voters.
+/// Method: n1 has no route to n2 and reaches it only through n3. When n4 and n5 are gone, half of its peers
+/// are unreachable, so its self-check fails. Both n1 and n2 see a majority throughout, but only n2 updates
+/// its voters.
 #[test]
 fn a_node_that_fails_its_self_check_keeps_its_voters() {
     for_seeds(10, |seed| {
@@ -227,7 +233,7 @@ fn a_node_that_fails_its_self_check_keeps_its_voters() {
         let seen = (electorate(&mut world, "n1"), electorate(&mut world, "n2"));
         assert_eq!(seen, (5, 3), "{}", world.full_picture());
         world.node_mut("n1").no_route.clear();
-        world.expect_within(mins(3), "it follows when the doubt is over", |world| {
+        world.expect_within(mins(3), "it updates its voters once it can send", |world| {
             electorate(world, "n1") == 3
         });
     });
@@ -235,7 +241,7 @@ fn a_node_that_fails_its_self_check_keeps_its_voters() {
 
 fn electorate(world: &mut World, name: &str) -> u64 {
     let index = world.index(name);
-    world.ask(index, r#"{"cmd":"status"}"#)["quorum"]["electorate"].as_u64().expect("the gate is on")
+    world.ask(index, r#"{"cmd":"status"}"#)["quorum"]["electorate"].as_u64().expect("the quorum rule is on")
 }
 
 /// All nodes but one pause, like virtual machines on a swapping host. The remaining node is a minority.
@@ -276,7 +282,7 @@ fn a_node_without_quorum_withdraws_itself_if_configured() {
 }
 
 #[test]
-fn two_without_quorum_that_withdraw_themselves_do_not_put_each_other_back() {
+fn two_nodes_that_withdraw_without_quorum_do_not_publish_each_other_again() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 5, |settings| settings.on_no_quorum = OnNoQuorum::WithdrawSelf);
         never_empty(&mut world);
@@ -295,7 +301,7 @@ fn two_without_quorum_that_withdraw_themselves_do_not_put_each_other_back() {
 }
 
 #[test]
-fn verify_failed_during_a_cut_that_heals_before_the_run() {
+fn a_node_whose_probe_failed_stays_published_if_the_cut_heals_before_the_run() {
     for_seeds(20, |seed| {
         let mut world = web(seed, 3);
         let first = runner(&world);
@@ -306,11 +312,11 @@ fn verify_failed_during_a_cut_that_heals_before_the_run() {
             world.cut(&name, &victim);
         }
         world.expect_within(mins(1), "it is failed", |world| world.all_see(&victim, &["failed"]));
-        // The debounce of 3 s has begun, and `node_down_after` 5 s.
+        // Heal at some point during `node_down_after` (5 s) and the debounce (3 s).
         let pause = world.rng.duration_below(secs(8));
         world.run_for(pause);
         if world.outside.writes.last().is_some_and(|write| !write.addrs.contains(&address)) {
-            return; // it was too late for this seed
+            return; // with this seed, the address is already removed
         }
         let running = world.nodes.iter().any(|node| !node.runs.is_empty());
         world.heal();
@@ -351,7 +357,7 @@ fn nodes_with_different_all_down_and_min_up_do_not_undo_each_other() {
         }
         world.run_for(mins(30));
         let count = runs(&world, since);
-        assert!(count <= 4, "{}", world.blame(&format!("{count} runs: a quarrel")));
+        assert!(count <= 4, "{}", world.blame(&format!("{count} runs undo each other")));
         for name in world.names() {
             world.set_health(&name, "web", Health::Up);
         }
@@ -372,13 +378,14 @@ fn a_run_that_wrote_and_failed_is_followed_by_another() {
         world.set_health(&other, "web", Health::Down);
         world.expect_within(DOWN_WITHIN + secs(10), "a second run", |world| runs(world, since) == 2);
         world.run_for(RESYNC / 2);
-        assert_eq!(runs(&world, since), 2, "{}", world.blame("one failed, one did not"));
+        assert_eq!(runs(&world, since), 2, "{}", world.blame("expected one failed run and one retry"));
     });
 }
 
-/// Goal: if a bad update stops most web servers within minutes, at most half are removed until an operator forces it.
+/// Goal: if a bad update stops most web servers within minutes, at most half are removed until an operator
+/// forces it.
 #[test]
-fn no_more_than_max_remove_goes_within_five_minutes() {
+fn max_remove_limits_the_removals_within_five_minutes() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 6, |settings| settings.max_remove = Some(50));
         world.always("half of them stay", |world| world.records("web").len() >= 3 || world.nodes[0].synced);
@@ -411,7 +418,7 @@ fn a_machine_that_comes_back_is_published_after_hold_up() {
 
 /// Goal: with `all_down: empty`, a healthy node that is still held prevents emptying the records.
 #[test]
-fn a_member_just_back_is_waited_for_before_the_records_are_emptied() {
+fn the_records_are_not_emptied_while_a_returned_member_is_held() {
     for_seeds(10, |seed| {
         let mut world = with(seed, 3, |settings| {
             (settings.all_down, settings.min_up) = (AllDown::Empty, MinUp::Count(2));
@@ -428,9 +435,9 @@ fn a_member_just_back_is_waited_for_before_the_records_are_emptied() {
     });
 }
 
-/// Goal: a node without quorum does not withdraw itself if it sees a node that may act. Method: the voters of n2 and
-/// n3 are only these two, while n1 was away and remembers all three. Then n2 is removed. n3 could withdraw, because
-/// it is the half without the smallest name.
+/// Goal: a node without quorum does not withdraw itself if it sees a node that may act. Method: the voters of
+/// n2 and n3 are only these two, while n1 was away and remembers all three. Then n2 is removed. n3 could
+/// withdraw, because it is the half without the smallest name.
 #[test]
 fn a_node_without_quorum_defers_to_one_with_quorum() {
     for_seeds(10, |seed| {
@@ -447,14 +454,14 @@ fn a_node_without_quorum_defers_to_one_with_quorum() {
             let since = world.now;
             world.run_for(mins(9));
             let count = runs(&world, since);
-            assert!(count <= 1, "{}", world.blame(&format!("{count} runs: {stays} quarrels")));
+            assert!(count <= 1, "{}", world.blame(&format!("{count} runs: {stays} and n1 undo each other")));
         }
     });
 }
 
 /// The survivor cannot know whether its peer died or it is cut off itself.
 #[test]
-fn of_two_servers_without_a_witness_the_one_that_is_left_changes_nothing() {
+fn the_survivor_of_two_servers_changes_nothing_without_a_witness() {
     for_seeds(10, |seed| {
         let mut world = changes_nothing(web(seed, 2), mins(5), |world| world.crash("n1", Down::Machine));
         world.start("n1");
@@ -467,8 +474,8 @@ fn said(world: &World, name: &str, event: &str) -> Option<Instant> {
     world.node(name).notes.iter().rev().find(|note| note.event == event).map(|note| note.at)
 }
 
-/// Goal: after regaining a majority, the settle rule waits for a push/pull, because the node's view is stale. An
-/// operator's `join` causes one at once.
+/// Goal: after regaining a majority, the settle rule waits for a push/pull, because the node's view is stale.
+/// An operator's `join` causes one at once.
 #[test]
 fn join_ends_the_wait_after_a_majority_is_regained() {
     for_seeds(10, |seed| {
@@ -483,12 +490,12 @@ fn join_ends_the_wait_after_a_majority_is_regained() {
             world.thaw(name);
         }
         while said(&world, "n1", "quorum").is_none_or(|at| at < since) {
-            assert!(world.now.since(since) < mins(1), "{}", world.blame("must pass first"));
+            assert!(world.now.since(since) < mins(1), "{}", world.blame("it did not regain quorum"));
             world.run_for(millis(20));
         }
         let back = said(&world, "n1", "quorum").expect("just seen");
         let acts = said(&world, "n1", "may-act").is_some_and(|at| at >= back);
-        assert!(said(&world, "n1", "may-act") != Some(back), "{}", world.blame("it waits for nothing"));
+        assert!(said(&world, "n1", "may-act") != Some(back), "{}", world.blame("it did not wait"));
         let target = world.node("n2").addr;
         world.say(0, &format!(r#"{{"cmd":"join","targets":["{target}"]}}"#));
         // Without `join` the wait is 5 s.
@@ -498,13 +505,13 @@ fn join_ends_the_wait_after_a_majority_is_regained() {
         assert!(
             acts || !status.contains("waiting for its latest state"),
             "{}",
-            world.blame(&format!("no news: {status}"))
+            world.blame(&format!("it still waits for a push/pull: {status}"))
         );
     });
 }
 
-/// Goal: time spent suspended does not count towards the stable minute that changes the voters. Method: n1 sees n3
-/// die and is suspended. It wakes up cut off from n2, which serves.
+/// Goal: time spent suspended does not count towards the stable minute that changes the voters. Method: n1
+/// sees n3 die and is suspended. It wakes up cut off from n2, which serves.
 #[test]
 fn a_suspended_nodes_view_does_not_count_as_stable() {
     for_seeds(10, |seed| {
@@ -566,7 +573,7 @@ fn a_restart_of_the_runner_does_not_shorten_hold_up() {
         let victim = others(&world, &first)[0].clone();
         world.crash(&victim, Down::Machine);
         is_right(&mut world, NODE_DOWN_WITHIN, "it is gone");
-        // Wait until the state file has the return.
+        // Give the runner time to save its state.
         world.run_for(secs(10));
         world.start(&victim);
         world.expect_within(secs(20), "it is alive", |world| world.all_see(&victim, &["alive"]));

@@ -8,7 +8,7 @@ use crate::daemon::{Daemon, Folder, free_addr, wait_for, wait_for_quiet};
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// An app that is up as long as the file is there.
+/// Returns an app that is up while `file` exists.
 fn app(file: &std::path::Path) -> Value {
     json!({ "interval": "200ms", "timeout": "200ms", "rise": 1, "fall": 1, "grace": "0s", "hold_up": "0s",
             "checks": [{ "exec": ["/usr/bin/test", "-e", file] }] })
@@ -43,8 +43,8 @@ fn the_last_output_of_a_run_is_logged_without_secrets() {
     }
 }
 
-/// The survivor reports its peer's failure, then its own app's failure, and on leaving that its address stays
-/// published.
+/// The survivor reports its peer's failure and then its own app's failure. When it leaves, it warns that its
+/// address is still published.
 #[test]
 fn the_last_of_two_servers_reports_failures_and_its_remaining_address() {
     let folder = Folder::new();
@@ -77,7 +77,7 @@ fn the_last_of_two_servers_reports_failures_and_its_remaining_address() {
     n2.kill();
     wait_for("a mail that n2 died", SOON, || folder.read("mails").contains("node-failed n2"));
     std::fs::remove_file(&web).expect("own folder");
-    wait_for("a mail of the own application", SOON, || folder.read("mails").contains("app-down n1"));
+    wait_for("a mail about its own app", SOON, || folder.read("mails").contains("app-down n1"));
     let left = n1.run(&["leave"]);
     let said = String::from_utf8_lossy(&left.stdout).into_owned();
     assert!(said.contains("192.0.2.1 is still published by dns for web"), "{left:?}");
