@@ -46,13 +46,13 @@ impl SelfCheck {
 
     fn find_fault(evidence: &Evidence, late: bool) -> Option<Reason> {
         let Evidence { score, others, unsendable, namesake, .. } = *evidence;
-        match () {
-            () if let Some(addr) = namesake => Some(Reason::NameConflict { addr }),
-            () if late => Some(Reason::Stalled),
-            () if others > 0 && unsendable * 2 >= others => Some(Reason::CannotSend { unsendable, others }),
+        match namesake {
+            Some(addr) => Some(Reason::NameConflict { addr }),
+            None if late => Some(Reason::Stalled),
+            None if others > 0 && unsendable * 2 >= others => Some(Reason::CannotSend { unsendable, others }),
             // Without members to probe, the score cannot recover and means nothing.
-            () if others > 0 && score > SCORE_MAX => Some(Reason::Unhealthy { score }),
-            () => None,
+            None if others > 0 && score > SCORE_MAX => Some(Reason::Unhealthy { score }),
+            None => None,
         }
     }
 

@@ -148,24 +148,22 @@ impl Agent {
     ) -> Result<String, String> {
         let is_one = job.config.place == Place::One;
         let other = was.runner.as_deref().filter(|runner| is_one && **runner != *self.identity.node);
-        match (dry_run, job.waiting) {
+        match (dry_run, job.waiting, other) {
             _ if job.phase == "stuck" => Ok("runs here after the stuck run has ended".into()),
             _ if was.is_running => Ok("is already running, and will run once more".into()),
-            (true, _) if let Some(runner) = other => {
+            (true, _, Some(runner)) => {
                 let name = &job.config.name;
                 Err(format!("{runner} is the runner; `picored sync {name}` here would run it here"))
             }
-            (true, Some(Waiting::FirstRun(unseen))) => Ok(format!("would run here despite this: {unseen}")),
-            (true, Some(waiting)) if !waiting.is_skipped_by_sync() => {
+            (true, Some(Waiting::FirstRun(wait)), _) => Ok(format!("would run here despite this: {wait}")),
+            (true, Some(waiting), _) if !waiting.is_skipped_by_sync() => {
                 Ok(format!("would run here after a wait: {waiting}"))
             }
-            (true, _) => Ok("would run here".into()),
-            (false, Some(waiting)) => Ok(format!("runs here after a wait: {waiting}")),
-            (false, None) if job.phase != "running" => Ok("runs here next".into()),
-            (false, None) => match other {
-                Some(runner) => Ok(format!("runs here now, though {runner} was the runner")),
-                None => Ok("runs here now".into()),
-            },
+            (true, ..) => Ok("would run here".into()),
+            (false, Some(waiting), _) => Ok(format!("runs here after a wait: {waiting}")),
+            (false, None, _) if job.phase != "running" => Ok("runs here next".into()),
+            (false, None, Some(runner)) => Ok(format!("runs here now, though {runner} was the runner")),
+            (false, None, None) => Ok("runs here now".into()),
         }
     }
 }
