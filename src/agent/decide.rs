@@ -7,7 +7,7 @@ use crate::delivery::{AppDecision, Job, Place};
 use crate::membership::State;
 use crate::safety::addresses::{self, Address, Addresses, has_instance, union};
 use crate::safety::decide::{Facts, decide, withdrawal};
-use crate::safety::stranger::{self, Owner};
+use crate::safety::stranger::{self, AddressOwner};
 use crate::safety::{Decision, Reason};
 use crate::time::{Instant, earliest};
 use crate::view::{self, Instance};
@@ -114,7 +114,7 @@ impl Agent {
         decision
     }
 
-    fn owner(&self, instances: &[Instance], address: &Address) -> Owner {
+    fn owner(&self, instances: &[Instance], address: &Address) -> AddressOwner {
         let is_taken_over =
             instances.iter().any(|it| it.member.is_running() && it.addrs.contains(&address.addr));
         match self.membership.member(&address.node) {
@@ -122,11 +122,11 @@ impl Agent {
                 || address.node.is_empty()
                 || self.rules.voters.was_seen_alive(&address.node) =>
             {
-                Owner::Known
+                AddressOwner::Known
             }
-            Some(member) if member.state != State::Dead => Owner::Known,
-            Some(_) => Owner::ReportedFailed,
-            None => Owner::Unknown,
+            Some(member) if member.state != State::Dead => AddressOwner::Known,
+            Some(_) => AddressOwner::ReportedFailed,
+            None => AddressOwner::Unknown,
         }
     }
 

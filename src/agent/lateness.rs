@@ -10,10 +10,10 @@ use crate::time::Instant;
 #[derive(Default)]
 pub struct Lateness {
     /// The deadline that was last returned to the driver.
-    pub asked: Cell<Option<Instant>>,
+    pub deadline: Cell<Option<Instant>>,
     max: Duration,
     /// The maxima of the current and the previous minute.
-    minutes: [Duration; 2],
+    max_by_minute: [Duration; 2],
     minute: u64,
     count: u64,
     counted_at: Option<Instant>,
@@ -32,7 +32,7 @@ impl Lateness {
         }
         self.turn(now);
         self.max = self.max.max(late);
-        self.minutes[0] = self.minutes[0].max(late);
+        self.max_by_minute[0] = self.max_by_minute[0].max(late);
         if late <= LATE || self.counted_at == Some(now) {
             return None;
         }
@@ -45,8 +45,8 @@ impl Lateness {
         let minute = now.as_micros() / 60_000_000;
         match minute.saturating_sub(self.minute) {
             0 => return,
-            1 => self.minutes = [Duration::ZERO, self.minutes[0]],
-            _ => self.minutes = [Duration::ZERO; 2],
+            1 => self.max_by_minute = [Duration::ZERO, self.max_by_minute[0]],
+            _ => self.max_by_minute = [Duration::ZERO; 2],
         }
         self.minute = minute;
     }
@@ -54,7 +54,7 @@ impl Lateness {
     /// The maximum over the current and the previous minute.
     pub fn recent_max(&mut self, now: Instant) -> Duration {
         self.turn(now);
-        self.minutes[0].max(self.minutes[1])
+        self.max_by_minute[0].max(self.max_by_minute[1])
     }
     pub fn last_input(&self) -> Instant {
         self.last

@@ -79,7 +79,7 @@ struct Target {
 /// The membership counters whose increases are logged.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct Counted {
-    pub bad: [u64; 8],
+    pub bad_packets_by_kind: [u64; 8],
     pub not_allowed: u64,
     pub refused: u64,
     pub send_errors: u64,
@@ -91,7 +91,7 @@ pub struct LogThrottle {
     slots: Vec<Slot>,
     targets: Vec<Target>,
     /// The number of members when their names were last compared.
-    pub names_compared: usize,
+    pub members_at_name_check: usize,
     /// The counters at the last comparison.
     pub counted: Counted,
 }

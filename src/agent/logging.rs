@@ -33,7 +33,7 @@ impl Agent {
     pub(super) fn log_bad_input(&mut self, now: Instant, peer: SocketAddr) {
         let counters = self.membership.counters();
         let counted = Counted {
-            bad: counters.bad,
+            bad_packets_by_kind: counters.bad,
             not_allowed: counters.not_allowed,
             refused: counters.refused,
             send_errors: counters.send_errors,
@@ -43,7 +43,7 @@ impl Agent {
         }
         let before = core::mem::replace(&mut self.log_throttle.counted, counted);
         let bad = wire::Error::KINDS.iter().enumerate().map(|(kind, name)| {
-            let (now, before) = (counted.bad.get(kind), before.bad.get(kind));
+            let (now, before) = (counted.bad_packets_by_kind.get(kind), before.bad_packets_by_kind.get(kind));
             (Kind::Bad(kind), now.copied(), before.copied(), *name)
         });
         let refusal = self.membership.last_refusal().to_string();

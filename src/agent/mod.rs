@@ -476,7 +476,7 @@ impl Agent {
             self.store.deadline(),
             self.operator.overrides.deadline(),
         ]);
-        self.lateness.asked.set(deadline);
+        self.lateness.deadline.set(deadline);
         deadline
     }
 }

@@ -42,7 +42,7 @@ pub struct NodeRules {
     pub probes: EndpointProbes,
     witnesses: Witnesses,
     /// The event loop has stalled since the last self-check.
-    is_late: bool,
+    has_stalled: bool,
     /// The settle rule has passed at least once.
     has_settled: bool,
     /// The settle rule still requires a check result for each own app. See [`FIRST_CHECKS_MAX`].
@@ -70,7 +70,7 @@ impl NodeRules {
             quorum: Quorum::default(),
             probes: EndpointProbes::default(),
             witnesses: Witnesses::new(now),
-            is_late: false,
+            has_stalled: false,
             may_act: Err(Reason::Settling),
             has_settled: false,
             awaits_checks: true,
@@ -106,7 +106,7 @@ impl NodeRules {
 
     /// Records a stall of the event loop for the self-check.
     pub fn was_late(&mut self, now: Instant) {
-        self.is_late = true;
+        self.has_stalled = true;
         self.voters.reset_stability(now);
     }
     /// Records a successful push/pull.
@@ -156,8 +156,8 @@ impl NodeRules {
             members,
             apps,
             may_act: self.may_act.clone(),
-            unseen: self.votes.unseen.as_deref(),
-            witness: self.witnesses.counted().unwrap_or_default(),
+            never_seen: self.votes.never_seen.as_deref(),
+            witness: self.witnesses.answering().unwrap_or_default(),
         }
     }
 }
@@ -208,7 +208,7 @@ impl Agent {
     pub(super) fn update_self_check(&mut self, now: Instant) {
         let evidence = self.membership.evidence(now);
         let before = self.rules.self_check.check().is_ok();
-        let late = core::mem::take(&mut self.rules.is_late);
+        let late = core::mem::take(&mut self.rules.has_stalled);
         self.rules.self_check.update(now, &evidence, late);
         self.dirty |= before != self.rules.self_check.check().is_ok();
     }
@@ -316,15 +316,15 @@ fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
     // Sort for a binary search: this runs on every change, and hundreds of members may have failed.
     let mut by_address: Vec<&Member> = membership.members().filter(|member| is_alive(member)).collect();
     by_address.sort_by_key(|member| member.addr);
-    let successor = |old: &Member| {
+    let replaced_by = |old: &Member| {
         if old.state != State::Dead {
             return None;
         }
         let at = by_address.partition_point(|member| member.addr < old.addr);
-        let successor = by_address.get(at).filter(|member| member.addr == old.addr)?;
+        let replaced_by = by_address.get(at).filter(|member| member.addr == old.addr)?;
         // Count from the successor's last suspicion. A node that only refutes, and never answers at that address, must
         // not inherit the vote.
-        Some((&successor.name, old.since.max(successor.since)))
+        Some((&replaced_by.name, old.since.max(replaced_by.since)))
     };
     membership
         .members()
@@ -333,7 +333,7 @@ fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
             alive: is_alive(member),
             suspect: member.state == State::Suspect,
             left: member.state == State::Left,
-            successor: successor(member),
+            replaced_by: replaced_by(member),
         })
         .collect()
 }

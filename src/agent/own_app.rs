@@ -25,7 +25,7 @@ pub struct OwnApp {
     pub policy: safety::AppPolicy,
     pub publish: Vec<IpAddr>,
     /// The previous state, to detect changes.
-    shown: Announced,
+    announced: Announced,
     pub removals: Histories,
     /// The decision as the log last reported it.
     pub logged: safety::Decision,
@@ -34,13 +34,13 @@ pub struct OwnApp {
 impl OwnApp {
     pub fn new(number: usize, config: AppConfig, rng: &mut Rng, now: Instant) -> Self {
         let app = App::new(config.check, rng, now);
-        let shown = Announced::of(&app);
+        let announced = Announced::of(&app);
         Self {
             app,
             number,
             policy: config.policy,
             publish: config.publish,
-            shown,
+            announced,
             removals: Default::default(),
             logged: Default::default(),
         }
@@ -99,9 +99,9 @@ impl Agent {
                     }
                 }
             }
-            let shown = Announced::of(&own.app);
-            self.dirty |= shown != own.shown;
-            own.shown = shown;
+            let announced = Announced::of(&own.app);
+            self.dirty |= announced != own.announced;
+            own.announced = announced;
         }
         self.removed_apps.retain(|own| !own.app.is_idle());
     }

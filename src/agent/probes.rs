@@ -10,7 +10,7 @@ use crate::delivery::{AppDecision, Verified};
 use crate::safety::addresses::has_instance;
 use crate::safety::decide::Probe;
 use crate::safety::verify::Step;
-use crate::safety::verify::{EndpointProbes, Key, LIVE_MAX, LastProbe, VERIFY_EVERY, Wanted};
+use crate::safety::verify::{EndpointProbes, HEALTHY_PEERS_MAX, Key, LastProbe, VERIFY_EVERY, Wanted};
 use crate::safety::voters::Target;
 use crate::time::Instant;
 use crate::view::Instance;
@@ -53,7 +53,7 @@ impl Agent {
             key: Key::Node { app: app.name.clone(), node: node.into() },
             since,
             targets: targets(addrs),
-            live: targets(&mut live_addrs(app, &self.identity.node)),
+            healthy_peers: targets(&mut healthy_addrs(app, &self.identity.node)),
             every: VERIFY_EVERY,
         };
         // With exactly half of the votes, the quorum rule needs to know whether the other half still serves.
@@ -94,7 +94,7 @@ impl Agent {
             key: Key::Witness(index),
             since,
             targets: vec![target.clone()],
-            live: Vec::new(),
+            healthy_peers: Vec::new(),
             every,
         };
         config.witness.iter().enumerate().map(wanted).collect()
@@ -125,11 +125,11 @@ fn own_addrs<'a>(decision: &'a AppDecision, i: &'a Instance) -> impl Iterator<It
 }
 
 /// Returns one address of each healthy server. This node comes last, because it may answer local requests differently.
-fn live_addrs(decision: &AppDecision, me: &str) -> impl Iterator<Item = IpAddr> {
+fn healthy_addrs(decision: &AppDecision, me: &str) -> impl Iterator<Item = IpAddr> {
     let up = move |is_own: bool| {
         decision.instances.iter().filter(move |i| i.is_good() && (*i.node == *me) == is_own)
     };
-    up(false).chain(up(true)).filter_map(|i| i.addrs.first()).copied().take(LIVE_MAX)
+    up(false).chain(up(true)).filter_map(|i| i.addrs.first()).copied().take(HEALTHY_PEERS_MAX)
 }
 
 fn verified(probes: &EndpointProbes, app: &str, instance: &Instance) -> Option<Verified> {
@@ -140,6 +140,6 @@ fn verified(probes: &EndpointProbes, app: &str, instance: &Instance) -> Option<V
         node: instance.node.clone(),
         last: last.map(|last| (last.began, last.ended)),
         answered: last.is_some_and(|last| last.answered),
-        untried: probes.untried(&key),
+        unsendable_at: probes.unsendable_at(&key),
     })
 }

@@ -12,7 +12,7 @@ impl Agent {
     /// member, and the cluster keeps waiting for the old one. Names are compared when the member count changes.
     pub(super) fn warn_of_similar_names(&mut self, now: Instant) {
         let count = self.membership.members().count();
-        if core::mem::replace(&mut self.log_throttle.names_compared, count) == count {
+        if core::mem::replace(&mut self.log_throttle.members_at_name_check, count) == count {
             return;
         }
         let there = self.membership.members().filter(|member| member.state != State::Left);

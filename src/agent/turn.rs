@@ -12,7 +12,7 @@ use crate::view;
 impl Agent {
     /// Runs before each input, and detects a stalled event loop.
     pub(super) fn begin(&mut self, now: Instant) {
-        if let Some(late) = self.lateness.note(now, self.lateness.asked.get()) {
+        if let Some(late) = self.lateness.note(now, self.lateness.deadline.get()) {
             self.rules.was_late(now);
             self.dirty = true;
             let late = text::duration(late);

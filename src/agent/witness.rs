@@ -11,7 +11,7 @@ const REPORT_AFTER: Duration = Duration::from_secs(600);
 /// The witnesses' health, for `status` and the log.
 pub struct Witnesses {
     /// `2/3`; empty without witnesses.
-    counted: String,
+    answering: String,
     needed: usize,
     /// Fewer than `needed` answer.
     too_few: bool,
@@ -22,7 +22,7 @@ pub struct Witnesses {
 
 impl Witnesses {
     pub fn new(now: Instant) -> Self {
-        Self { counted: String::new(), needed: 0, too_few: false, since: now, was_reported: false }
+        Self { answering: String::new(), needed: 0, too_few: false, since: now, was_reported: false }
     }
 
     /// Records how many witnesses answered recently and how many have not been probed.
@@ -33,7 +33,7 @@ impl Witnesses {
         if too_few != self.too_few {
             (self.too_few, self.since) = (too_few, now);
         }
-        self.counted = if all == 0 { String::new() } else { format!("{answered}/{all}") };
+        self.answering = if all == 0 { String::new() } else { format!("{answered}/{all}") };
     }
 
     pub fn reset_timer(&mut self, now: Instant) {
@@ -41,13 +41,13 @@ impl Witnesses {
     }
 
     /// `2/3`; `None` without witnesses.
-    pub fn counted(&self) -> Option<&str> {
-        Some(&*self.counted).filter(|counted| !counted.is_empty())
+    pub fn answering(&self) -> Option<&str> {
+        Some(&*self.answering).filter(|answering| !answering.is_empty())
     }
 
     pub fn problem(&self) -> Option<String> {
         let text = || {
-            let (answered, needed) = (&self.counted, self.needed);
+            let (answered, needed) = (&self.answering, self.needed);
             format!(
                 "{answered} witnesses answer, but {needed} must, or this node can change nothing when half \
                  of the cluster is lost; check \"safety.witness\" and this server's outgoing connections"

@@ -18,7 +18,7 @@ pub struct Call {
 #[derive(Default)]
 pub struct Calls {
     /// Addresses that `picored sync` wants called again, whatever the record says.
-    pub repeat: Vec<Address>,
+    pub requested_by_sync: Vec<Address>,
     /// Calls that failed in this round. They wait for the backoff while the others go ahead.
     failed: Vec<IpAddr>,
 }
@@ -31,13 +31,13 @@ impl Calls {
             Place::All => !instance.may_still_serve(),
             Place::SelfOnly => *instance.node == *me,
         });
-        *self = Self { repeat: union(desired, &known), failed: Vec::new() };
+        *self = Self { requested_by_sync: union(desired, &known), failed: Vec::new() };
     }
 
     /// Adds the repeated calls to `change`. An address that the safety rules hold back is called once they have decided.
     pub fn plan(&mut self, change: &mut Change, desired: &[Address], decision: &Decision) {
         let (up, mut down): (Vec<_>, Vec<_>) =
-            self.repeat.iter().cloned().partition(|it| contains(desired, it.addr));
+            self.requested_by_sync.iter().cloned().partition(|it| contains(desired, it.addr));
         down.retain(|address| decision.held.iter().all(|(held, _)| held.addr != address.addr));
         *change = Change { add: union(&change.add, &up), remove: union(&change.remove, &down) };
         self.failed.retain(|&addr| contains(&change.add, addr) || contains(&change.remove, addr));
@@ -64,7 +64,7 @@ impl Calls {
     }
 
     pub fn handle_exit(&mut self, call: &Call, succeeded: bool) {
-        self.repeat.retain(|address| address.addr != call.address.addr);
+        self.requested_by_sync.retain(|address| address.addr != call.address.addr);
         if !succeeded {
             self.failed.push(call.address.addr);
         }

@@ -66,7 +66,7 @@ struct Known {
     /// The number and kind of its last change in this window.
     pending: Option<(u64, MemberEvent)>,
     /// The line with its old address, if it moved after handlers saw it alive.
-    old_line: Option<Rc<[u8]>>,
+    line_before_move: Option<Rc<[u8]>>,
 }
 
 impl Coalescer {
@@ -77,8 +77,11 @@ impl Coalescer {
             if let Some(text) = text {
                 let was_reported_alive =
                     matches!(known.delivered, Some(MemberEvent::Join | MemberEvent::Update));
-                if was_reported_alive && known.old_line.is_none() && address(&text) != address(&known.text) {
-                    known.old_line = Some(known.text.clone());
+                if was_reported_alive
+                    && known.line_before_move.is_none()
+                    && address(&text) != address(&known.text)
+                {
+                    known.line_before_move = Some(known.text.clone());
                 }
                 known.text = text;
             }
@@ -90,7 +93,7 @@ impl Coalescer {
                 return;
             }
             let pending = Some((number, event));
-            self.known.insert(node.into(), Known { text, delivered: None, pending, old_line: None });
+            self.known.insert(node.into(), Known { text, delivered: None, pending, line_before_move: None });
         }
         self.next += 1;
         let first = self.window.map_or(now, |(first, _)| first);
@@ -112,7 +115,7 @@ impl Coalescer {
         let (mut changes, mut moved): (Vec<(u64, MemberEvent, Line)>, Vec<Line>) = Default::default();
         for (node, known) in &mut self.known {
             let Some((number, mut event)) = known.pending.take() else { continue };
-            if let Some(text) = known.old_line.take() {
+            if let Some(text) = known.line_before_move.take() {
                 moved.push(Line { node: node.clone(), text });
                 known.delivered = Some(MemberEvent::Failed);
                 if event == MemberEvent::Update {

@@ -30,17 +30,17 @@ pub struct Outbox {
 pub struct HandlerContext<'a> {
     pub config: &'a Config,
     /// The tags should ask other nodes to take over.
-    pub unable: bool,
+    pub hands_over: bool,
     /// The current run has survived KILL.
-    pub stuck: bool,
+    pub run_is_stuck: bool,
     /// Why no run may start here: one is under way, or picored is shutting down.
     pub busy: Option<Waiting>,
     /// The Patience rule: a run of another node, or of the previous process, may still be going on.
     pub other_run: Option<Waiting>,
     /// A peer that has not been asked for its records yet.
-    pub new_peer: Option<&'a Rc<str>>,
+    pub unasked_peer: Option<&'a Rc<str>>,
     /// The safety rules have delayed an alert for too long.
-    pub alert_overdue: bool,
+    pub alert_waited_too_long: bool,
 }
 
 impl Turn<'_> {

@@ -27,9 +27,9 @@ pub struct EventQueue {
     /// The event that is being delivered.
     current: Option<Queued>,
     /// The number of this node's last run.
-    number: u32,
-    /// The greatest run number of any node.
-    greatest: u32,
+    last_run_number: u32,
+    /// The highest run number of any node.
+    highest_run_number: u32,
     /// The hash of the last event that this node delivered.
     delivered: Option<u32>,
     /// Events lost since the last report.
@@ -56,8 +56,8 @@ impl EventQueue {
             state: RunState::new(config, None),
             queue: VecDeque::new(),
             current: None,
-            number: 0,
-            greatest: 0,
+            last_run_number: 0,
+            highest_run_number: 0,
             delivered: None,
             dropped: 0,
             runner_since: None,
@@ -96,20 +96,20 @@ impl EventQueue {
     /// A peer still has this tag of this node. It may be newer than the state file.
     pub fn handle_own_tag(&mut self, now: Instant, unix_now: u64, config: &Config, tag: Tag) {
         match tag.state {
-            Availability::Running if tag.number > self.number => {
+            Availability::Running if tag.number > self.last_run_number => {
                 self.state.adopt_orphan(now, unix_now, config, unix_now)
             }
             Availability::Running => return,
-            _ if tag.number >= self.number => self.state.orphan_until = None,
+            _ if tag.number >= self.last_run_number => self.state.orphan_until = None,
             _ => return,
         }
-        (self.number, self.delivered) = (tag.number, tag.hash.value());
+        (self.last_run_number, self.delivered) = (tag.number, tag.hash.value());
         self.handle_tag(tag);
     }
 
     /// Drops the event that the tag shows as delivered, and the cluster's events before it.
     fn handle_tag(&mut self, tag: Tag) {
-        self.greatest = self.greatest.max(tag.number);
+        self.highest_run_number = self.highest_run_number.max(tag.number);
         let Some(delivered) = tag.hash.value() else { return };
         if let Some(index) = self.queue.iter().rposition(|queued| has_hash(&queued.event, delivered)) {
             let later = self.queue.split_off(index + 1);
@@ -126,7 +126,7 @@ impl EventQueue {
         let runner = self.state.runner(config, world, self.tag());
         let is_runner = match world.allows(config.place) {
             Ok(()) => runner == Some(world.node),
-            Err(_) => handler.alert_overdue && runner.is_none_or(|runner| runner == world.node),
+            Err(_) => handler.alert_waited_too_long && runner.is_none_or(|runner| runner == world.node),
         };
         self.runner_since = is_runner.then(|| self.runner_since.unwrap_or(now));
         self.prune(turn, config, is_runner || runner.is_none() || !config.place.is_one());
@@ -152,7 +152,7 @@ impl EventQueue {
     /// Other nodes need not wait for the run of a local event.
     fn update_availability(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) {
         let is_shared = self.current.as_ref().is_some_and(|queued| !is_local(&queued.event));
-        self.state.update_availability(turn, is_shared && !handler.stuck, handler.unable);
+        self.state.update_availability(turn, is_shared && !handler.run_is_stuck, handler.hands_over);
     }
 
     /// Dates new events and drops expired ones. Only a node that `is_responsible` for them reports the loss.
@@ -203,8 +203,8 @@ impl EventQueue {
         let is_shared = config.place.is_one() && !is_local(&event);
         // A local event gets no new number, which would make this node the runner.
         if is_shared || !config.place.is_one() {
-            self.greatest = self.greatest.saturating_add(1).min(NUMBER_MAX);
-            self.number = self.greatest;
+            self.highest_run_number = self.highest_run_number.saturating_add(1).min(NUMBER_MAX);
+            self.last_run_number = self.highest_run_number;
         }
         let reason = match attempt {
             1 if is_shared && self.runner_since > Some(queued.since) => "takeover",
@@ -218,7 +218,7 @@ impl EventQueue {
         turn.out.report(config, event.app.as_deref(), report);
         (self.current, self.taken_over) = (Some(queued), false);
         self.update_availability(turn, handler);
-        let (now, generation, publish, about) = (turn.now, self.number, &*set, Some(event));
+        let (now, generation, publish, about) = (turn.now, self.last_run_number, &*set, Some(event));
         Some(
             RunInput {
                 config,
@@ -274,7 +274,7 @@ impl EventQueue {
     pub fn tag(&self) -> Tag {
         Tag {
             state: self.state.availability,
-            number: self.number,
+            number: self.last_run_number,
             hash: self.delivered.map_or(Hash::Nothing, Hash::Of),
         }
     }
@@ -294,8 +294,8 @@ impl EventQueue {
     pub fn saved(&self) -> SavedQueue {
         let events = self.current.iter().chain(&self.queue);
         SavedQueue {
-            number: self.number,
-            greatest: self.greatest,
+            number: self.last_run_number,
+            greatest: self.highest_run_number,
             delivered: self.delivered,
             running_since: self.state.running_since(),
             events: events
@@ -305,7 +305,8 @@ impl EventQueue {
     }
 
     pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedQueue) {
-        (self.number, self.greatest) = (saved.number.min(NUMBER_MAX), saved.greatest.max(saved.number));
+        (self.last_run_number, self.highest_run_number) =
+            (saved.number.min(NUMBER_MAX), saved.greatest.max(saved.number));
         self.delivered = saved.delivered;
         if let Some(started) = saved.running_since {
             self.state.adopt_orphan(now, unix_now, config, started);

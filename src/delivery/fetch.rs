@@ -82,11 +82,11 @@ impl Fetcher {
     fn next_peer(&self, turn: &mut Turn<'_>) -> Option<Rc<str>> {
         let mut is_due = |peer: Peer| matches!(peer, Peer::Silent { retry_at } if turn.has_reached(retry_at));
         let silent = self.peers.iter().find(|(_, peer)| is_due(*peer)).map(|(node, _)| node);
-        self.new_peer().or(silent).cloned()
+        self.unasked_peer().or(silent).cloned()
     }
 
     /// A peer whose first request has not ended. No shared job runs until there is none.
-    pub fn new_peer(&self) -> Option<&Rc<str>> {
+    pub fn unasked_peer(&self) -> Option<&Rc<str>> {
         self.peers.iter().find(|(_, peer)| *peer == Peer::New).map(|(node, _)| node)
     }
 

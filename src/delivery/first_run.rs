@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::config::{Config, Place};
 use super::context::Turn;
 use super::tag;
-use super::waiting::Unseen;
+use super::waiting::FirstRunWait;
 use super::world::{AppDecision, World};
 use crate::membership::Member;
 use crate::time::Instant;
@@ -15,34 +15,39 @@ use crate::wire::serf;
 pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
 
 /// What the first run of a job that was configured at `created` is waiting for.
-pub fn wait(turn: &mut Turn<'_>, config: &Config, app: &AppDecision, created: Instant) -> Option<Unseen> {
+pub fn wait(
+    turn: &mut Turn<'_>,
+    config: &Config,
+    app: &AppDecision,
+    created: Instant,
+) -> Option<FirstRunWait> {
     let (is_new, world) = (!turn.has_reached(created + ROLLOUT_TIME), turn.world);
     match config.place {
         Place::One | Place::OnePerSide => {
-            unseen(world, app).or_else(|| without_app(world, config, &app.name, is_new))
+            for_voters_and_checks(world, app).or_else(|| without_app(world, config, &app.name, is_new))
         }
         // Such a handler serves its own machine, which may not work without it.
-        Place::All => unseen(world, app).filter(|_| is_new),
+        Place::All => for_voters_and_checks(world, app).filter(|_| is_new),
         Place::SelfOnly => None,
     }
 }
 
-fn unseen(world: &World<'_>, app: &AppDecision) -> Option<Unseen> {
-    if let Some(node) = world.unseen {
-        return Some(Unseen::Member { node: node.into() });
+fn for_voters_and_checks(world: &World<'_>, app: &AppDecision) -> Option<FirstRunWait> {
+    if let Some(node) = world.never_seen {
+        return Some(FirstRunWait::Member { node: node.into() });
     }
     let instance = app.instances.iter().find(|instance| instance.awaits_check())?;
-    Some(Unseen::CheckResult { node: instance.node.clone() })
+    Some(FirstRunWait::CheckResult { node: instance.node.clone() })
 }
 
 /// A running member that has the handler, but not for `app`. After [`ROLLOUT_TIME`] that counts as intended, unless the member
 /// has an app that is unknown here: it may be the same app under another name.
-fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> Option<Unseen> {
+fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> Option<FirstRunWait> {
     let prefix = tag::key(&config.name, Some(""));
     let lacks_app = |member: &&Member| {
         let apps = || serf::tags(&member.meta).filter_map(|(key, _)| key.strip_prefix(&prefix));
         apps().all(|other| other != app) && apps().any(|other| is_new || !config.has_app(other))
     };
     let member = world.others().filter(|member| member.state.is_running()).find(lacks_app)?;
-    Some(Unseen::MissingApp { node: member.name.clone() })
+    Some(FirstRunWait::MissingApp { node: member.name.clone() })
 }

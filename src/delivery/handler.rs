@@ -113,7 +113,7 @@ impl Handler {
         turn: &mut Turn<'_>,
         lifecycle: Lifecycle,
         replaced: Option<&Child>,
-        new_peer: Option<&Rc<str>>,
+        unasked_peer: Option<&Rc<str>>,
         members: &Flushed,
     ) {
         let blocked = self.update_blocked(turn);
@@ -126,12 +126,13 @@ impl Handler {
         let is_alert = self.config.place == Place::OnePerSide;
         let mut context = HandlerContext {
             config: &self.config,
-            unable: blocked.is_some_and(|it| turn.has_reached(it.hand_over_at)) || stuck || leaves,
-            stuck,
+            hands_over: blocked.is_some_and(|it| turn.has_reached(it.hand_over_at)) || stuck || leaves,
+            run_is_stuck: stuck,
             busy: if ends { Some(Waiting::Shutdown) } else { child.map(|_| Waiting::OwnRun) },
             other_run: Waiting::longest(turn.now, self.peer_runs.waits().chain(orphans)),
-            new_peer: new_peer.filter(|_| self.config.place.is_one()),
-            alert_overdue: is_alert && blocked.is_some_and(|it| turn.has_reached(it.since + ALERT_DELAY_MAX)),
+            unasked_peer: unasked_peer.filter(|_| self.config.place.is_one()),
+            alert_waited_too_long: is_alert
+                && blocked.is_some_and(|it| turn.has_reached(it.since + ALERT_DELAY_MAX)),
         };
         let started = match &mut self.work {
             Work::Jobs(jobs) => update_jobs(jobs, &mut self.next_job, turn, &mut context),

@@ -17,7 +17,7 @@ use super::run_state::RunState;
 use super::saved::SavedJob;
 use super::tag::{Availability, Hash, Tag};
 use super::verify::Verify;
-use super::waiting::{Unseen, Waiting};
+use super::waiting::{FirstRunWait, Waiting};
 use super::world::{AppDecision, World};
 use super::{fetch, first_run};
 use crate::safety::addresses::Addresses;
@@ -131,9 +131,9 @@ impl Job {
     pub(super) fn update(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
         let (config, app) = (handler.config, turn.world.app(&self.app)?);
         if self.manual.take_if(|manual| turn.has_reached(manual.until)).is_some() {
-            self.calls.repeat.clear();
+            self.calls.requested_by_sync.clear();
         }
-        let unseen = self.update_availability(turn, handler, app);
+        let first_run = self.update_availability(turn, handler, app);
         let runner = self.state.runner(config, turn.world, self.tag());
         let plan = self.plan(turn.world, config, app, runner);
         self.watch_mismatch(turn, config, plan.as_ref(), runner);
@@ -153,7 +153,7 @@ impl Job {
             self.state.retry.nothing_due(turn.now, config.place);
             return self.stand_by(turn, handler, None);
         };
-        if let Some(waiting) = self.blocked(turn, config, app, &plan, unseen, runner) {
+        if let Some(waiting) = self.blocked(turn, config, app, &plan, first_run, runner) {
             return self.stand_by(turn, handler, Some(waiting));
         }
         if let Some(waiting) = self.delay(turn, handler, app, &plan) {
@@ -185,15 +185,16 @@ impl Job {
         turn: &mut Turn<'_>,
         handler: &HandlerContext<'_>,
         app: &AppDecision,
-    ) -> Option<Unseen> {
+    ) -> Option<FirstRunWait> {
         let is_first = self.record().published.is_none() && self.manual.is_none();
-        let unseen = is_first.then(|| first_run::wait(turn, handler.config, app, self.created)).flatten();
+        let first_run = is_first.then(|| first_run::wait(turn, handler.config, app, self.created)).flatten();
         // Another node may know more about the earlier runs, and so be able to decide.
         let is_undecided =
             app.decision_for(&handler.config.name).desired.is_none() && self.record().newest_run().is_some();
-        let unable = handler.unable || is_undecided || unseen.is_some() || app.awaits_checks.is_some();
-        self.state.update_availability(turn, self.current.is_some() && !handler.stuck, unable);
-        unseen
+        let hands_over =
+            handler.hands_over || is_undecided || first_run.is_some() || app.awaits_checks.is_some();
+        self.state.update_availability(turn, self.current.is_some() && !handler.run_is_stuck, hands_over);
+        first_run
     }
 
     fn plan(
@@ -249,7 +250,7 @@ impl Job {
         config: &Config,
         app: &AppDecision,
         plan: &Plan,
-        unseen: Option<Unseen>,
+        first_run: Option<FirstRunWait>,
         runner: Option<&str>,
     ) -> Option<Waiting> {
         if self.state.retry.gave_up {
@@ -261,7 +262,9 @@ impl Job {
         }
         let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_sync_pending();
         let is_elsewhere = needs_runner && runner != Some(turn.world.node);
-        unseen.map(Waiting::FirstRun).or_else(|| is_elsewhere.then(|| self.state.left_to(turn.now, runner)))
+        first_run
+            .map(Waiting::FirstRun)
+            .or_else(|| is_elsewhere.then(|| self.state.left_to(turn.now, runner)))
     }
 
     /// What the run still has to wait for.
@@ -284,7 +287,7 @@ impl Job {
             self.state.min_interval(config).filter(|_| !(is_call && continues)),
             handler.other_run.clone(),
         ];
-        let peer = self.replica.missing.keys().next().or(handler.new_peer);
+        let peer = self.replica.missing.keys().next().or(handler.unasked_peer);
         let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
         let waiting = Waiting::longest(turn.now, timers).or(fetch).or(handler.busy.clone());
         if waiting.is_some() || plan.withdraws {
@@ -447,8 +450,12 @@ impl Job {
     }
 
     pub(super) fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
-        let differs_since = self.mismatch.reported_since();
-        HandlerStatus { app: Some(&self.app), differs_since, ..self.state.status(config, world, self.tag()) }
+        let config_mismatch_since = self.mismatch.reported_since();
+        HandlerStatus {
+            app: Some(&self.app),
+            config_mismatch_since,
+            ..self.state.status(config, world, self.tag())
+        }
     }
 
     pub(super) fn saved(&self) -> SavedJob {
@@ -457,13 +464,13 @@ impl Job {
             record: self.record().clone(),
             running_since: self.state.running_since(),
             settings: Some(self.settings_hash),
-            repeat: self.calls.repeat.clone(),
+            repeat: self.calls.requested_by_sync.clone(),
         }
     }
 
     pub(super) fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedJob) {
         self.settings_hash = saved.settings.unwrap_or(self.settings_hash);
-        (self.replica.record, self.calls.repeat) = (saved.record, saved.repeat);
+        (self.replica.record, self.calls.requested_by_sync) = (saved.record, saved.repeat);
         if let Some(started) = saved.running_since {
             self.state.adopt_orphan(now, unix_now, config, started);
         }

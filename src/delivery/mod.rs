@@ -52,7 +52,7 @@ pub use record::{Change, Record};
 pub use run::Run;
 pub use saved::Saved;
 use tag::{Availability, Hash, NUMBER_MAX, Tag};
-pub use waiting::{Unseen, Waiting};
+pub use waiting::{FirstRunWait, Waiting};
 pub use world::{AppDecision, Occurrence, Verified, World};
 
 /// All handlers of this node. After any `handle_*` call or command, the agent makes a pass.
@@ -117,7 +117,7 @@ impl Delivery {
         for handler in &mut self.handlers {
             let replaced = self.retired.iter().find(|old| old.config.name == handler.config.name);
             let replaced = replaced.and_then(|old| old.child.as_ref());
-            handler.update(&mut turn, self.lifecycle, replaced, self.fetcher.new_peer(), &members);
+            handler.update(&mut turn, self.lifecycle, replaced, self.fetcher.unasked_peer(), &members);
         }
     }
 

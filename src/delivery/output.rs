@@ -93,7 +93,7 @@ pub struct HandlerStatus<'a> {
     pub last: Option<LastRun>,
     pub failures_in_a_row: u32,
     /// See [`ReportKind::Differs`].
-    pub differs_since: Option<Instant>,
+    pub config_mismatch_since: Option<Instant>,
     /// After a fatal exit code or three failures in a row.
     pub gave_up: bool,
 }

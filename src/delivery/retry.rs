@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exits_mean_what_the_contract_says() {
+    fn exit_codes_mean_what_the_manual_says() {
         assert_eq!(RunResult::of(&Exit::Code(0), false), RunResult::Success);
         for code in [77, 78, 126, 127] {
             assert_eq!(RunResult::of(&Exit::Code(code), false), RunResult::Fatal);

@@ -38,11 +38,11 @@ impl RunState {
         }
     }
 
-    pub fn update_availability(&mut self, turn: &mut Turn<'_>, running: bool, unable: bool) {
+    pub fn update_availability(&mut self, turn: &mut Turn<'_>, running: bool, hands_over: bool) {
         self.orphan_until.take_if(|until| turn.has_reached(*until));
         self.availability = if running || self.orphan_until.is_some() {
             Availability::Running
-        } else if unable || self.retry.gave_up {
+        } else if hands_over || self.retry.gave_up {
             Availability::Unable
         } else if self.retry.paused_until.is_some_and(|until| !turn.has_reached(until)) {
             Availability::Paused
@@ -156,7 +156,7 @@ impl RunState {
             waiting: self.waiting.as_ref(),
             last: self.last.clone(),
             failures_in_a_row: self.retry.failures,
-            differs_since: None,
+            config_mismatch_since: None,
             gave_up: self.retry.gave_up || self.retry.failures >= FAILURES_MAX,
         }
     }

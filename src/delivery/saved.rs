@@ -42,7 +42,9 @@ pub struct SavedJob {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SavedQueue {
+    /// The number of this node's last run.
     pub number: u32,
+    /// The highest run number of any node.
     pub greatest: u32,
     pub delivered: Option<u32>,
     pub running_since: Option<u64>,

@@ -39,7 +39,7 @@ impl SerfQueue {
         new: &Flushed,
     ) -> Option<Run> {
         let (config, world) = (handler.config, turn.world);
-        self.state.update_availability(turn, false, handler.unable);
+        self.state.update_availability(turn, false, handler.hands_over);
         // Only the current runner queues events. No other node takes over what it leaves undone.
         let is_runner = || {
             world.allows(config.place).is_ok()

@@ -73,7 +73,7 @@ struct Scene {
     /// The set that `withdraw_self` would publish.
     withdraw: Option<Vec<u8>>,
     /// A voter that was never seen alive.
-    unseen: Option<&'static str>,
+    never_seen: Option<&'static str>,
     /// The nodes that have failed.
     failed: Vec<u8>,
     left: Vec<u8>,
@@ -106,7 +106,7 @@ impl Scene {
             guard: None,
             may_act: Ok(()),
             withdraw: None,
-            unseen: None,
+            never_seen: None,
             failed: vec![],
             left: vec![],
             silent: vec![],
@@ -183,7 +183,7 @@ impl Scene {
             members: &members,
             apps: &apps,
             may_act: self.may_act.clone(),
-            unseen: self.unseen,
+            never_seen: self.never_seen,
             witness: "",
         };
         self.delivery.read_tags(self.now, &world);
@@ -253,7 +253,7 @@ impl Scene {
             members: &members,
             apps: &[],
             may_act: self.may_act.clone(),
-            unseen: None,
+            never_seen: None,
             witness: "",
         };
         look(self.delivery.status(&world).first().expect("a handler"))

@@ -68,7 +68,7 @@ impl Verify {
 
 impl Round {
     fn includes(&self, probe: &Verified) -> bool {
-        probe.last.map(|(began, _)| began).max(probe.untried) >= Some(self.since)
+        probe.last.map(|(began, _)| began).max(probe.unsendable_at) >= Some(self.since)
     }
 
     fn is_over(&self, probes: &[&Verified]) -> bool {

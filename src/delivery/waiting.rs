@@ -12,7 +12,7 @@ pub enum Waiting {
     Safety(Reason),
     /// There is no desired set yet.
     Undecided(Option<Reason>),
-    FirstRun(Unseen),
+    FirstRun(FirstRunWait),
     /// Another node is the runner; `None` if no node is available.
     Runner(Option<Box<str>>),
     /// This node's record may be out of date.
@@ -49,7 +49,7 @@ pub enum Waiting {
 
 /// What the first run is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unseen {
+pub enum FirstRunWait {
     /// A voter that was never seen alive.
     Member {
         node: Rc<str>,
@@ -128,7 +128,7 @@ impl fmt::Display for Waiting {
     }
 }
 
-impl fmt::Display for Unseen {
+impl fmt::Display for FirstRunWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Member { node } => write!(

@@ -22,7 +22,7 @@ pub struct World<'a> {
     /// The result of the node rules: settle, self-check, witness and quorum.
     pub may_act: Result<(), Reason>,
     /// A voter that was never seen alive.
-    pub unseen: Option<&'a str>,
+    pub never_seen: Option<&'a str>,
     /// How many witnesses answer, such as `2/3`; empty without witnesses.
     pub witness: &'a str,
 }
@@ -51,7 +51,7 @@ pub struct Verified {
     pub last: Option<(Instant, Instant)>,
     pub answered: bool,
     /// When a later probe began that this machine could not send. Such a member stays published and delays no run.
-    pub untried: Option<Instant>,
+    pub unsendable_at: Option<Instant>,
 }
 
 /// An event for `event` handlers.

@@ -20,8 +20,7 @@ pub struct SelfCheck {
 #[derive(Debug)]
 struct Failure {
     reason: Reason,
-    /// The number of probe rounds at the last fault.
-    rounds: u64,
+    probe_rounds_at_fault: u64,
     /// The failure expires then in any case, because there may be no member to probe.
     until: Instant,
 }
@@ -37,7 +36,7 @@ impl SelfCheck {
             // The newest fault replaces the previous one.
             Some(reason) => Some(self.new_failure(now, reason, evidence)),
             None => self.failure.take().filter(|failure| {
-                let rounds = evidence.rounds.saturating_sub(failure.rounds);
+                let rounds = evidence.rounds.saturating_sub(failure.probe_rounds_at_fault);
                 rounds < ROUNDS && failure.until > now
             }),
         };
@@ -59,7 +58,11 @@ impl SelfCheck {
     fn new_failure(&self, now: Instant, reason: Reason, evidence: &Evidence) -> Failure {
         // Lifeguard stretches the rounds by the score.
         let rounds = evidence.score.saturating_add(1).saturating_mul(ROUNDS as u32 + 1);
-        Failure { reason, rounds: evidence.rounds, until: now + self.probe_interval.saturating_mul(rounds) }
+        Failure {
+            reason,
+            probe_rounds_at_fault: evidence.rounds,
+            until: now + self.probe_interval.saturating_mul(rounds),
+        }
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {

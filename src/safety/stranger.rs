@@ -7,7 +7,7 @@ use super::{Decision, Reason};
 
 /// What this node knows about the server behind a published address.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Owner {
+pub enum AddressOwner {
     Known,
     /// Peers report it as failed, and this node never saw it alive.
     ReportedFailed,
@@ -16,13 +16,13 @@ pub enum Owner {
 }
 
 /// Withholds a decision that would remove strangers. Another node then becomes the runner.
-pub fn check(published: &[Address], owner: impl Fn(&Address) -> Owner, decision: &mut Decision) {
+pub fn check(published: &[Address], owner: impl Fn(&Address) -> AddressOwner, decision: &mut Decision) {
     let Some(desired) = &decision.desired else { return };
     let mut strangers = difference(published, desired);
-    strangers.retain(|address| owner(address) != Owner::Known);
+    strangers.retain(|address| owner(address) != AddressOwner::Known);
     // A single failed server may go, or a new server could never replace the dead half of a pair.
     if let Some(found) =
-        strangers.iter().find(|it| it.node != strangers[0].node || owner(it) == Owner::Unknown)
+        strangers.iter().find(|it| it.node != strangers[0].node || owner(it) == AddressOwner::Unknown)
     {
         (decision.desired, decision.guard) = (None, Some(Reason::Stranger { node: found.node.clone() }));
     }

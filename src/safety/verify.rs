@@ -12,7 +12,7 @@ use crate::time::Instant;
 /// The interval between probes of a failed node.
 pub const VERIFY_EVERY: Duration = Duration::from_secs(30);
 /// The most healthy servers that an answer is compared with.
-pub const LIVE_MAX: usize = 3;
+pub const HEALTHY_PEERS_MAX: usize = 3;
 /// The time limit for one connection.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay before retrying a probe that could not be started.
@@ -40,8 +40,8 @@ pub struct Wanted {
     pub since: Instant,
     /// One answering target is enough. Without targets the probe has no result.
     pub targets: Vec<Target>,
-    /// The same endpoint on up to [`LIVE_MAX`] healthy servers; see `Comparison`.
-    pub live: Vec<Target>,
+    /// The same endpoint on up to [`HEALTHY_PEERS_MAX`] healthy servers; see `Comparison`.
+    pub healthy_peers: Vec<Target>,
     pub every: Duration,
 }
 
@@ -65,7 +65,7 @@ struct Entry {
     /// When the last answered probe ended.
     answered_at: Option<Instant>,
     /// The start time of the latest probe, if none of its connections could be started.
-    untried: Option<Instant>,
+    unsendable_at: Option<Instant>,
     /// A run is waiting for a probe that begins at or after this time.
     asked: Option<Instant>,
     phase: Phase,
@@ -151,7 +151,7 @@ impl EndpointProbes {
                     wanted: new,
                     last: None,
                     answered_at: None,
-                    untried: None,
+                    unsendable_at: None,
                     asked: None,
                     phase: Phase::Waiting { at: now },
                 }),
@@ -211,7 +211,7 @@ impl EndpointProbes {
     fn advance(&mut self, now: Instant, index: usize) -> bool {
         let Some(entry) = self.entries.get_mut(index) else { return false };
         let Phase::Running { until, open, comparison, .. } = &mut entry.phase else { return false };
-        let next = entry.wanted.live.get(comparison.asked).filter(|_| !comparison.wrong.is_empty());
+        let next = entry.wanted.healthy_peers.get(comparison.asked).filter(|_| !comparison.wrong.is_empty());
         let Some(target) = next else {
             let serves = comparison.serves();
             self.steps.extend(entry.end(now, serves));
@@ -246,8 +246,8 @@ impl EndpointProbes {
     }
 
     /// Returns the start time of the latest probe, if none of its connections could be started.
-    pub fn untried(&self, key: &Key) -> Option<Instant> {
-        self.entry(key).and_then(|entry| entry.untried)
+    pub fn unsendable_at(&self, key: &Key) -> Option<Instant> {
+        self.entry(key).and_then(|entry| entry.unsendable_at)
     }
 
     pub fn is_wanted(&self, key: &Key) -> bool {
@@ -265,7 +265,8 @@ impl EndpointProbes {
     /// Counts the witnesses that have no current result.
     pub fn witnesses_untried(&self) -> usize {
         let is_untried = |entry: &&Entry| {
-            matches!(entry.wanted.key, Key::Witness(_)) && (entry.untried.is_some() || entry.last.is_none())
+            matches!(entry.wanted.key, Key::Witness(_))
+                && (entry.unsendable_at.is_some() || entry.last.is_none())
         };
         self.entries.iter().filter(is_untried).count()
     }
@@ -327,8 +328,8 @@ impl Entry {
         let waits = Phase::Waiting { at: now };
         let phase = core::mem::replace(&mut self.phase, waits);
         let Phase::Running { began, made, .. } = phase else { return Vec::new() };
-        self.untried = (made == 0).then_some(began);
-        if self.untried.is_some() {
+        self.unsendable_at = (made == 0).then_some(began);
+        if self.unsendable_at.is_some() {
             // An old answer stays valid. An old failure must not justify a removal.
             self.last = self.last.filter(|last| last.answered);
             self.phase = Phase::Waiting { at: now + UNTRIED_RETRY };

@@ -26,7 +26,7 @@ pub struct Voter<'a> {
     pub suspect: bool,
     pub left: bool,
     /// A live member at this failed member's address, and since when both have been in these states.
-    pub successor: Option<(&'a Rc<str>, Instant)>,
+    pub replaced_by: Option<(&'a Rc<str>, Instant)>,
 }
 
 /// The input of [`Voters::update`].
@@ -62,7 +62,7 @@ pub struct Votes {
     /// The voters that are not alive, including `join` entries that were never reached. Sorted.
     pub missing: Vec<Rc<str>>,
     /// A voter that was never seen alive.
-    pub unseen: Option<Rc<str>>,
+    pub never_seen: Option<Rc<str>>,
     /// The voter with the lowest name was once seen alive and is now missing.
     pub lowest_name_missing: bool,
 }
@@ -237,11 +237,11 @@ impl Voters {
     /// nothing, or two nodes that advertise one address by mistake would each become the only voter.
     fn inherit(&mut self, now: Instant, view: &View<'_>) -> Option<Instant> {
         let mut again = None;
-        for (old, (successor, since)) in
-            view.members.iter().filter_map(|member| Some((member.name, member.successor?)))
+        for (old, (new, since)) in
+            view.members.iter().filter_map(|member| Some((member.name, member.replaced_by?)))
         {
             let votes = |name| self.voters.as_ref().map(|voters| has(voters, name));
-            if **successor == *view.me || votes(successor) == Some(true) || votes(old) == Some(false) {
+            if **new == *view.me || votes(new) == Some(true) || votes(old) == Some(false) {
                 continue;
             }
             let at = since + STABLE;
@@ -251,7 +251,7 @@ impl Voters {
             }
             self.drop(old);
             if let Some(voters) = &mut self.voters {
-                insert(voters, successor, Some(successor));
+                insert(voters, new, Some(new));
             }
         }
         again
@@ -279,7 +279,7 @@ impl Voters {
             alive: voters.len().saturating_sub(missing.len()),
             suspects,
             voters: voters.len(),
-            unseen: without(&awaited, &**self.seen).next().cloned(),
+            never_seen: without(&awaited, &**self.seen).next().cloned(),
             // An unreached `join` entry is not a node name, so its sort position means nothing.
             lowest_name_missing: missing
                 .first()

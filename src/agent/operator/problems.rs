@@ -39,10 +39,10 @@ impl Agent {
         }
         let mut problems = self.problems(now, members, status.waiting.as_deref());
         for handler in handlers {
-            if let Some(Waiting::FirstRun(unseen)) = handler.waiting {
-                let (name, app, unseen) =
-                    (&handler.config.name, handler.app.unwrap_or_default(), safe_text(unseen.to_string()));
-                problems.push((DEGRADED, format!("handler {name} for {app} does not run: {unseen}")));
+            if let Some(Waiting::FirstRun(wait)) = handler.waiting {
+                let (name, app, wait) =
+                    (&handler.config.name, handler.app.unwrap_or_default(), safe_text(wait.to_string()));
+                problems.push((DEGRADED, format!("handler {name} for {app} does not run: {wait}")));
             }
         }
         if let Some(text) = &mismatch {

@@ -211,7 +211,7 @@ fn a_dry_sync_and_why_name_a_node_that_was_never_seen() {
     assert_eq!(waits, unseen);
     let dry = synced(&mut world, r#"{"cmd":"sync","dry_run":true}"#).jobs.remove(0);
     assert_eq!((dry.here, dry.text), (true, format!("would run here despite this: {unseen}")));
-    let decision = delivery::Unseen::CheckResult { node: "n2".into() }.to_string();
+    let decision = delivery::FirstRunWait::CheckResult { node: "n2".into() }.to_string();
     assert!(decision.contains("`picored sync` to go ahead without it"), "{decision}");
     assert_eq!(synced(&mut world, r#"{"cmd":"sync"}"#).jobs.remove(0).add, ["192.0.2.1"]);
     assert_eq!(world.runs(), 1);

@@ -34,14 +34,14 @@ fn the_runner_stays_until_a_peer_has_a_greater_run_number() {
 fn the_first_run_waits_for_all_voters_or_for_sync() {
     for by_person in [false, true] {
         let mut scene = Scene::new(sync_one());
-        scene.unseen = Some("nyc1");
+        scene.never_seen = Some("nyc1");
         scene.run_for(secs(3_600));
         assert_eq!((scene.runs(), scene.tag_shown()), (vec![], "n:0:-".into()));
         assert!(waits_for(&scene).contains("nyc1, which was never seen alive"), "{}", waits_for(&scene));
         if by_person {
             scene.delivery.sync(scene.now, None, false);
         } else {
-            scene.unseen = None;
+            scene.never_seen = None;
         }
         scene.run_for(secs(3));
         let (_, run) = scene.only_run();
@@ -52,7 +52,7 @@ fn the_first_run_waits_for_all_voters_or_for_sync() {
 #[test]
 fn a_sync_that_allows_the_first_run_expires_after_ten_minutes() {
     let mut scene = Scene::new(sync_one());
-    (scene.unseen, scene.may_act) = (Some("nyc1"), Err(Reason::Settling));
+    (scene.never_seen, scene.may_act) = (Some("nyc1"), Err(Reason::Settling));
     scene.run_for(secs(60));
     scene.delivery.sync(scene.now, None, false);
     scene.may_act = Ok(());
@@ -83,7 +83,7 @@ fn the_first_run_needs_a_check_result_from_every_running_instance() {
 fn a_node_is_unable_until_it_knows_the_published_set() {
     let shown = format!("n:5:{}", goal_hash(&[1]));
     let mut scene = Scene::new(sync_one()).other("par1", &[("h.dns.web", &shown)]);
-    scene.unseen = Some("nyc1");
+    scene.never_seen = Some("nyc1");
     scene.run_for(secs(60));
     assert_eq!((scene.runs(), scene.tag_shown()), (vec![], "n:0:-".into()));
     scene.goal = Some(vec![1]);
@@ -109,7 +109,7 @@ fn asked(scene: &mut Scene) -> (usize, Instant) {
 }
 
 fn tried(last: Option<(Instant, Instant)>, answered: bool) -> Vec<Verified> {
-    vec![Verified { node: "n2".into(), last, answered, untried: None }]
+    vec![Verified { node: "n2".into(), last, answered, unsendable_at: None }]
 }
 
 #[test]
@@ -158,7 +158,8 @@ fn all_probes_of_a_round_count_until_it_ends() {
     scene.goal = Some(vec![1, 2, 3]);
     let mut scene = scene.settled();
     (scene.failed, scene.goal) = (vec![2, 3], Some(vec![1]));
-    let of = |n: u8, last| Verified { node: format!("n{n}").into(), last, answered: false, untried: None };
+    let of =
+        |n: u8, last| Verified { node: format!("n{n}").into(), last, answered: false, unsendable_at: None };
     scene.verified = vec![of(2, None), of(3, None)];
     scene.run_for(secs(3));
     let (_, since) = asked(&mut scene);
@@ -182,7 +183,12 @@ fn a_node_that_cannot_be_probed_is_not_waited_for() {
     scene.goal = Some(vec![1, 2, 3]);
     let mut scene = scene.settled();
     (scene.failed, scene.goal) = (vec![2, 3], Some(vec![1, 3]));
-    let of = |n: u8, last, untried| Verified { node: format!("n{n}").into(), last, answered: false, untried };
+    let of = |n: u8, last, unsendable_at| Verified {
+        node: format!("n{n}").into(),
+        last,
+        answered: false,
+        unsendable_at,
+    };
     scene.verified = vec![of(2, None, None), of(3, None, None)];
     scene.run_for(secs(3));
     let (_, since) = asked(&mut scene);

@@ -125,9 +125,9 @@ impl Scene {
         let members: Vec<Voter<'_>> = named
             .iter()
             .map(|(name, alive, left)| {
-                let successor = self.successors.iter().find(|(_, old, _)| old == name);
-                let successor = successor.map(|(successor, _, since)| (successor, at(*since)));
-                Voter { name, alive: *alive, suspect: false, left: *left, successor }
+                let replaced_by = self.successors.iter().find(|(_, old, _)| old == name);
+                let replaced_by = replaced_by.map(|(replaced_by, _, since)| (replaced_by, at(*since)));
+                Voter { name, alive: *alive, suspect: false, left: *left, replaced_by }
             })
             .collect();
         let (expected, targets, first_run_done) = (&self.expected, &self.targets, !self.no_record);
@@ -216,7 +216,7 @@ fn at_the_first_start_every_expected_or_known_node_votes() {
     let mut scene = Scene { expected: vec!["a".into(), "x".into()], ..Scene::default() };
     scene.targets = vec![Entry::Never("192.0.2.9:7946".into()), Entry::Reached("b".into())];
     let votes = scene.sees(0, "ABc");
-    assert_eq!((votes.alive, votes.voters, votes.unseen.as_deref()), (2, 5, Some("192.0.2.9:7946")));
+    assert_eq!((votes.alive, votes.voters, votes.never_seen.as_deref()), (2, 5, Some("192.0.2.9:7946")));
     assert_eq!(&*votes.missing_text(), "192.0.2.9:7946, c, x");
     scene.targets = vec![Entry::Reached("c".into()), Entry::Reached("b".into())];
     assert_eq!(scene.counts(1, "ABC"), (3, 4), "a reached join entry counts once, by name");
@@ -238,10 +238,10 @@ fn a_node_that_left_or_was_forgotten_loses_its_vote_at_once() {
 #[test]
 fn voters_do_not_shrink_before_the_first_run_and_all_must_be_seen() {
     let mut scene = Scene { no_record: true, ..Scene::default() };
-    assert_eq!(scene.sees(0, "ABc").unseen.as_deref(), Some("c"));
+    assert_eq!(scene.sees(0, "ABc").never_seen.as_deref(), Some("c"));
     assert_eq!(scene.counts(1_000, "ABc"), (2, 3));
-    assert_eq!(scene.sees(1_001, "ABC").unseen, None);
-    assert_eq!(scene.sees(1_002, "ABc").unseen, None, "c was seen earlier");
+    assert_eq!(scene.sees(1_001, "ABC").never_seen, None);
+    assert_eq!(scene.sees(1_002, "ABc").never_seen, None, "c was seen earlier");
     assert_eq!(scene.counts(2_000, "ABc"), (2, 3));
     assert_eq!(scene.voters.next_deadline(), None, "it would spin");
     scene.no_record = false;
@@ -257,7 +257,7 @@ fn the_voters_survive_a_restart() {
     let saved = serde_json::from_str(&text).expect("as it was written");
     let mut again = Scene { voters: Voters::restore(saved), ..Scene::default() };
     let votes = again.sees(0, "A");
-    assert_eq!((votes.alive, votes.voters, votes.unseen), (1, 3, None));
+    assert_eq!((votes.alive, votes.voters, votes.never_seen), (1, 3, None));
     assert_eq!(serde_json::from_str::<Saved>("{}").expect("an older file"), Saved::default());
 }
 
@@ -294,7 +294,7 @@ fn votes(alive: usize, missing: &[&str]) -> Votes {
         suspects: 0,
         voters: alive + missing.len(),
         missing,
-        unseen: None,
+        never_seen: None,
         lowest_name_missing: false,
     }
 }
@@ -446,5 +446,5 @@ fn before_the_first_run_vanished_names_are_remembered_only_if_expected() {
     let seen = scene.voters.saved().seen;
     assert_eq!(seen.iter().map(|name| &**name).collect::<Vec<_>>(), ["a", "w", "x", "y"]);
     let votes = scene.sees(100, "A");
-    assert_eq!(votes.unseen, None, "x and y were there");
+    assert_eq!(votes.never_seen, None, "x and y were there");
 }

@@ -1,7 +1,7 @@
 //! The stranger rule.
 
 use super::*;
-use crate::safety::stranger::Owner::{self, Known, ReportedFailed, Unknown};
+use crate::safety::stranger::AddressOwner::{self, Known, ReportedFailed, Unknown};
 use crate::safety::stranger::check;
 
 fn desiring(nodes: &[u8]) -> Decision {
@@ -13,7 +13,7 @@ fn withheld_for(node: &str) -> Decision {
 }
 
 /// Applies the rule while n1, n2 and n3 are published.
-fn checked(owners: [Owner; 3], mut decision: Decision) -> Decision {
+fn checked(owners: [AddressOwner; 3], mut decision: Decision) -> Decision {
     let published = set(&[1, 2, 3]);
     let owner = |address: &Address| owners[published.iter().position(|it| it == address).expect("published")];
     check(&published, owner, &mut decision);

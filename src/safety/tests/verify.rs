@@ -13,7 +13,7 @@ fn key(node: &str) -> Key {
 
 fn wanted(node: &str, since: u64, addrs: u8) -> Wanted {
     let targets = (1..=addrs).map(|n| Verify::Tcp { port: 443 }.target(ip(n))).collect();
-    Wanted { key: key(node), since: at(since), targets, live: vec![], every: VERIFY_EVERY }
+    Wanted { key: key(node), since: at(since), targets, healthy_peers: vec![], every: VERIFY_EVERY }
 }
 
 fn answer() -> Outcome {
@@ -183,7 +183,7 @@ fn a_witness_answer_ages_and_a_shorter_interval_counts_from_the_last_probe() {
             key: Key::Witness(0),
             since: at(0),
             targets,
-            live: vec![],
+            healthy_peers: vec![],
             every: Duration::from_secs(every),
         }
     };
@@ -207,13 +207,13 @@ fn a_probe_that_cannot_start_has_no_result_and_is_retried_soon() {
     assert!(!probes.handle_result(at(1), ids[0], &untried()));
     assert!(probes.handle_result(at(1), ids[1], &untried()));
     assert_eq!((probes.last(&key("b")), probes.next_deadline()), (None, Some(at(1) + UNTRIED_RETRY)));
-    assert_eq!(probes.untried(&key("b")), Some(at(0)));
+    assert_eq!(probes.unsendable_at(&key("b")), Some(at(0)));
     probes.handle_timeout(at(3));
     let (ids, _) = steps(&mut probes);
     probes.handle_result(at(3), ids[0], &untried());
     probes.handle_result(at(4), ids[1], &silence());
     let failed = LastProbe { began: at(3), ended: at(4), answered: false };
-    assert_eq!(probes.untried(&key("b")), None);
+    assert_eq!(probes.unsendable_at(&key("b")), None);
     assert_eq!(probes.last(&key("b")), Some(failed), "one address was within reach, and does not serve");
     probes.handle_timeout(at(33));
     let (ids, _) = steps(&mut probes);
@@ -233,7 +233,10 @@ fn a_witness_that_could_not_be_asked_is_not_silent() {
     let mut probes = EndpointProbes::default();
     let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))];
     let every = Duration::from_secs(10);
-    probes.want(at(0), vec![Wanted { key: Key::Witness(0), since: at(0), targets, live: vec![], every }]);
+    probes.want(
+        at(0),
+        vec![Wanted { key: Key::Witness(0), since: at(0), targets, healthy_peers: vec![], every }],
+    );
     assert_eq!(probes.witnesses_untried(), 1, "not yet");
     for (now, outcome, count) in [(0, untried(), 1), (2, silence(), 0), (12, untried(), 1), (14, answer(), 0)]
     {
@@ -277,7 +280,7 @@ fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
         let mut probes = EndpointProbes::default();
         let endpoint = wanted("b", 0, 1);
         let up = wanted("c", 0, 2).targets;
-        probes.want(at(0), vec![Wanted { live: up, ..endpoint }]);
+        probes.want(at(0), vec![Wanted { healthy_peers: up, ..endpoint }]);
         let id = steps(&mut probes).0[0];
         let mut is_over = probes.handle_result(at(0), id, &its);
         for (n, outcome) in live.iter().enumerate() {
@@ -294,7 +297,7 @@ fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
 #[test]
 fn the_comparison_skips_a_healthy_server_that_times_out() {
     let mut probes = EndpointProbes::default();
-    probes.want(at(0), vec![Wanted { live: wanted("c", 0, 1).targets, ..wanted("b", 0, 2) }]);
+    probes.want(at(0), vec![Wanted { healthy_peers: wanted("c", 0, 1).targets, ..wanted("b", 0, 2) }]);
     let ids = steps(&mut probes).0;
     assert!(
         !probes.handle_result(at(1), ids[0], &Outcome::Wrong("http 404".into())),
