@@ -20,7 +20,7 @@ use super::verify::Verify;
 use super::waiting::{FirstRunWait, Waiting};
 use super::world::{AppDecision, World};
 use super::{fetch, first_run};
-use crate::safety::addresses::Addresses;
+use crate::safety::addresses::{Addresses, contains};
 use crate::time::Instant;
 
 /// `picored sync` lapses if the run cannot start within this time.
@@ -218,6 +218,11 @@ impl Job {
                 self.calls.repeat_all(world.node, config.place, app, &desired);
             }
             self.calls.plan(&mut change, &desired, decision);
+            // min_up keeps doubtful addresses too. That is no reason to add a server that is out of service.
+            let out_of_service = app.addresses(|instance| !instance.is_in_service());
+            change
+                .add
+                .retain(|it| !out_of_service.contains(it) || contains(self.record().addresses(), it.addr));
         }
         Some(Plan { desired, change, withdraws: false })
     }

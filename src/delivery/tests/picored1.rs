@@ -239,6 +239,18 @@ fn a_server_that_left_after_a_lost_call_is_called_down() {
     assert_eq!(calls(&mut scene, 0).last().expect("a call"), "/bin/dns web 192.0.2.3 down");
 }
 
+/// Below `min_up`, the desired set includes every doubtful address.
+#[test]
+fn a_server_that_left_is_not_called_up_because_its_address_is_doubtful() {
+    let mut scene = Scene::new(config(Mode::Picored1, Place::One)).other("par1", &[("h.dns.web", "n:4:?")]);
+    (scene.left, scene.goal) = (vec![3], Some(vec![1, 2, 3]));
+    scene.run_for(secs(10));
+    assert_eq!(calls(&mut scene, 0), ["/bin/dns web 192.0.2.1 up", "/bin/dns web 192.0.2.2 up"]);
+    scene.goal = Some(vec![1, 2]);
+    scene.run_for(secs(10));
+    assert_eq!(calls(&mut scene, 0), ["/bin/dns web 192.0.2.3 down"]);
+}
+
 #[test]
 fn a_call_that_failed_before_an_upgrade_is_repaired() {
     let job = serde_json::json!({
