@@ -104,8 +104,9 @@ pub const HANDLER_QUEUE_AGE_MAX: Duration = Duration::from_secs(3_600);
 pub const PEER_RUNS_MAX: usize = MEMBERS_MAX;
 /// Nodes whose last run a record lists. Older runs count as known.
 pub const RECORD_RUNS_MAX: usize = 64;
-/// A tag whose run number is further ahead of the record is ignored, so that a broken peer cannot use up the numbers.
-pub const RUN_NUMBER_JUMP_MAX: u32 = 1_000_000;
+/// A peer's tag or record is ignored if its run number is further ahead, so that a broken peer cannot use up the numbers.
+/// A new node can still catch up with a cluster that has made a run every second for three years.
+pub const RUN_NUMBER_JUMP_MAX: u32 = 100_000_000;
 /// Peers that a node asks for their records when it starts. Asking all would take a million requests among 1,000 nodes.
 pub const FETCH_PEERS_MAX: usize = 8;
 /// Earlier published sets that the max_remove rule keeps apart for one job.

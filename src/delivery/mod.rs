@@ -139,9 +139,11 @@ impl Delivery {
                 let is_same = |it: &&SharedRecord| {
                     (&it.handler, &*it.kind, &it.app) == (&config.name, config.kind(), &job.app)
                 };
-                if let Some(found) = records.iter().flatten().find(is_same).filter(|it| it.record.is_valid())
+                if let Some(SharedRecord { record, .. }) = records.iter().flatten().find(is_same)
+                    && record.is_valid()
+                    && job.replica.is_plausible(record.greatest_number())
                 {
-                    job.merge(now, config, &found.record, &mut self.out);
+                    job.merge(now, config, record, &mut self.out);
                 }
             }
         }

@@ -40,11 +40,15 @@ impl Replica {
         self.record.run_of(&self.me)
     }
 
+    /// Whether to believe a run number from a peer.
+    pub fn is_plausible(&self, number: u32) -> bool {
+        number.saturating_sub(self.record.greatest_number()) <= RUN_NUMBER_JUMP_MAX
+    }
+
     pub fn handle_tag(&mut self, now: Instant, node: &Rc<str>, tag: Tag) {
         let run = RunEntry { number: tag.number, hash: tag.hash.value() };
         let is_new = !self.record.knows(node, run) && self.missing.get(node).is_none_or(|it| it.run < run);
-        let is_plausible = || (1..=self.record.greatest_number() + RUN_NUMBER_JUMP_MAX).contains(&run.number);
-        if is_new && is_plausible() && self.missing.len() < MEMBERS_MAX {
+        if is_new && run.number > 0 && self.is_plausible(run.number) && self.missing.len() < MEMBERS_MAX {
             self.missing.insert(node.clone(), MissingRun { run, lost_at: now + LOST_AFTER, asked_at: None });
         }
     }

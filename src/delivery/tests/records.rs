@@ -4,6 +4,8 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
+use crate::delivery::record::RunEntry;
+use crate::delivery::tag::NUMBER_MAX;
 use crate::limits::{FETCH_PEERS_MAX, RECORD_RUNS_MAX};
 use crate::safety::addresses::{contains, difference};
 
@@ -171,7 +173,10 @@ fn a_run_is_fetched_from_its_node_then_from_others_and_is_lost_after_ten_seconds
 fn broken_records_and_those_of_another_kind_of_handler_are_ignored() {
     let unsorted = Record { published: Some(set(&[2, 1])), ..first() };
     let all_known = Record { known_below: u32::MAX, ..first() };
+    let mut used_up = first();
+    used_up.add_run(&"nyc1".into(), RunEntry { number: NUMBER_MAX, hash: Some(1) });
     for bad in [
+        json("sync one", used_up),
         json("picored1 one", first()),
         json("sync one", unsorted),
         json("sync one", all_known),
