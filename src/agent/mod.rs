@@ -141,8 +141,10 @@ pub enum Action {
     Persist {
         text: String,
     },
-    /// Replace the process with the program that is now on disk.
-    Restart,
+    /// Restart in place. Only the operator's restart executes the program that is now on disk.
+    Restart {
+        by_operator: bool,
+    },
     /// Exit the process.
     Exit {
         code: u8,
@@ -410,7 +412,7 @@ impl Agent {
         self.begin_stop(now);
         self.finish(now);
     }
-    /// Stops like [`Agent::stop`], then executes the program on disk. Fails if the agent is already stopping or
+    /// Stops like [`Agent::stop`], then starts the running program again. Fails if the agent is already stopping or
     /// leaving, or if the keys in use are not stored.
     pub fn restart(&mut self, now: Instant) -> Result<(), String> {
         self.begin(now);

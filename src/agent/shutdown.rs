@@ -302,7 +302,11 @@ impl Agent {
             Shutdown::Leaving { left_behind, .. } => {
                 (left_behind.message(), left_behind.addrs, Action::Exit { code: 0 })
             }
-            Shutdown::Stopping { restart: true, .. } => ("restarts".into(), Vec::new(), Action::Restart),
+            Shutdown::Stopping { restart: true, .. } => (
+                "restarts".into(),
+                Vec::new(),
+                Action::Restart { by_operator: self.operator.asked_for_restart },
+            ),
             _ => ("stopped".into(), Vec::new(), Action::Exit { code: 0 }),
         };
         self.emit(event_text::ended(now, &message, published.is_empty()));

@@ -15,12 +15,10 @@ use rustix::fs::{Mode, statfs};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use super::children::STORE;
-use super::program::Program;
 use super::slots::{CONTROL, token};
 use super::unsent::Unsent;
 use super::{Driver, Slot, read_buffer, usage};
 use crate::agent::ClientId;
-use crate::control::Request;
 use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX, REQUEST_MAX};
 use crate::time::Instant;
 
@@ -294,9 +292,6 @@ impl Driver {
                 Ok(Some(line)) => {
                     let (rss_kib, descriptors) = usage::read();
                     client.asked = true;
-                    if let Ok(Request::Restart) = Request::parse(&line) {
-                        self.restart_as = Program::OnDisk;
-                    }
                     self.agent.handle_usage(rss_kib, descriptors);
                     self.agent.handle_log(now, super::log::problem());
                     self.agent.handle_request_by(now, id, uid, &line);

@@ -118,8 +118,6 @@ pub struct Driver {
     moves_to: Option<IpAddr>,
     last_rescan: Instant,
     notify: Notify,
-    /// An automatic restart must not pick up a program that the operator has not asked for yet.
-    restart_as: Program,
     exit: Option<End>,
 }
 
@@ -183,7 +181,6 @@ impl Driver {
             moves_to: None,
             last_rescan: clock::now(),
             notify,
-            restart_as: Program::Running,
             exit: None,
         }
     }
@@ -498,7 +495,8 @@ impl Driver {
             Action::Reload { client } => self.reload(now, Some(client)),
             Action::LogLevel { level } => ::log::set_max_level(level),
             Action::Persist { text } => self.store(now, text),
-            Action::Restart => self.end(now, End::Restart(self.restart_as)),
+            Action::Restart { by_operator: true } => self.end(now, End::Restart(Program::OnDisk)),
+            Action::Restart { by_operator: false } => self.end(now, End::Restart(Program::Running)),
             Action::Exit { code } => self.end(now, End::Exit(code)),
         }
     }

@@ -189,7 +189,7 @@ impl Play {
                 self.agent.handle_reload(now, Some(client), Err("no such file".into()))
             }
             Action::WriteKeys { id, keys, .. } => self.agent.handle_keys_written(now, id, keys, Ok(None)),
-            Action::Exit { .. } | Action::Restart => self.has_ended = true,
+            Action::Exit { .. } | Action::Restart { .. } => self.has_ended = true,
             Action::AttemptAbort { .. }
             | Action::AttemptKill { .. }
             | Action::Signal { .. }

@@ -341,7 +341,7 @@ impl World {
                 let result = self.nodes[index].disk.write(text);
                 self.later(index, 0, 2, Input::Persisted(result));
             }
-            Action::Restart => {
+            Action::Restart { .. } => {
                 self.nodes[index].exited = Some(0);
                 self.nodes[index].restarting = true;
             }

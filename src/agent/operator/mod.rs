@@ -22,6 +22,8 @@ pub struct Operator {
     pub test: Option<test_handler::Test>,
     /// `log-level` has overridden the configured level.
     pub level_changed: bool,
+    /// `picored restart` was accepted.
+    pub asked_for_restart: bool,
     /// Explains which tags did not fit into the metadata.
     pub tags_problem: Option<String>,
     /// Resource usage, as the driver last reported it.

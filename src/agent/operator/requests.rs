@@ -62,7 +62,11 @@ impl Agent {
                 self.begin_stop(now);
                 self.reply_ending(client);
             }
-            Request::Restart => self.begin_restart(now).map(|()| self.reply_ending(client))?,
+            Request::Restart => {
+                self.begin_restart(now)?;
+                self.operator.asked_for_restart = true;
+                self.reply_ending(client)
+            }
             Request::Leave => self.begin_leave(now).map(|()| self.reply_ending(client))?,
             Request::LogLevel { level } => self.set_log_level(now, client, control::level(&level)?),
             Request::Reload => self.actions.push_back(Action::Reload { client }),

@@ -193,6 +193,19 @@ fn unwritten_keys_stay_in_use_and_are_reported_and_retried() {
     assert_eq!(world.status().problems, [""; 0]);
 }
 
+#[test]
+fn a_refused_restart_does_not_make_a_later_one_run_a_new_program() {
+    let mut world = encrypted(Some("/k"));
+    world.query(&keys(&[OLD]), 1, "_serf_install-key", &NEW);
+    let (id, _, ring) = world.written().unwrap();
+    let refused = world.ask(r#"{"cmd":"restart"}"#);
+    assert!(refused[0].contains("not stored"), "{refused:?}");
+    world.agent.handle_keys_written(world.now, id, ring, Ok(None));
+    world.agent.restart(world.now).unwrap();
+    world.run_for(secs(10));
+    assert!(world.done.contains(&Action::Restart { by_operator: false }), "{:?}", world.done);
+}
+
 /// The keys in use may change again while the file is being written.
 #[test]
 fn only_the_written_keys_count_as_stored() {

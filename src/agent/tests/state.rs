@@ -154,7 +154,7 @@ fn a_restart_waits_for_the_run_answers_and_stores_before_it_begins() {
         "{replies:?}"
     );
     world.run_for(secs(5));
-    let is_restart = |action: &Action| *action == Action::Restart;
+    let is_restart = |action: &Action| *action == Action::Restart { by_operator: true };
     assert!(!world.done.iter().any(is_restart), "the run is not over");
     world.done.clear();
     world.agent.handle_exit(world.now, id.expect("it runs"), Exit::Code(0), b"");
@@ -169,7 +169,7 @@ fn a_restart_waits_for_the_run_answers_and_stores_before_it_begins() {
     let mut again = stored(vec![mail()], None);
     again.agent.restart(again.now).unwrap();
     again.drain();
-    assert_eq!(again.done.last(), Some(&Action::Restart));
+    assert_eq!(again.done.last(), Some(&Action::Restart { by_operator: false }));
 }
 
 #[test]
@@ -185,7 +185,8 @@ fn stop_overrides_a_pending_restart() {
     world.run_for(secs(60));
     world.agent.handle_exit(world.now, 1, Exit::Code(0), b"");
     world.drain();
-    assert!(world.done.contains(&Action::Exit { code: 0 }) && !world.done.contains(&Action::Restart));
+    assert!(world.done.contains(&Action::Exit { code: 0 }));
+    assert!(!world.done.iter().any(|action| matches!(action, Action::Restart { .. })));
 }
 
 #[test]
