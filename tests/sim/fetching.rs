@@ -16,9 +16,10 @@ fn a_large_cluster_fetches_a_new_record_without_another_run() {
     let mut world = World::new(1).nodes(nodes as usize).app("web");
     world.inspect_every = mins(10);
     world.start_all_within(millis(100) * nodes as u32);
-    world.expect_within(mins(20), "all are published", |world| {
+    let took = world.expect_within(mins(20), "all are published", |world| {
         world.outside.records("web").len() == nodes as usize
     });
+    say(&format!("{nodes} nodes were published {took:?} after the last one started"));
     world.run_for(mins(1));
     let (since, writes) = (world.now, world.outside.writes.len());
     world.set_health("n2", "web", Health::Down);
