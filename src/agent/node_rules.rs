@@ -321,10 +321,10 @@ fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
             return None;
         }
         let at = by_address.partition_point(|member| member.addr < old.addr);
-        let replaced_by = by_address.get(at).filter(|member| member.addr == old.addr)?;
-        // Count from the successor's last suspicion. A node that only refutes, and never answers at that address, must
+        let new = by_address.get(at).filter(|member| member.addr == old.addr)?;
+        // Count from the new member's last suspicion. A node that only refutes, and never answers at that address, must
         // not inherit the vote.
-        Some((&replaced_by.name, old.since.max(replaced_by.since)))
+        Some((&new.name, old.since.max(new.since)))
     };
     membership
         .members()

@@ -126,7 +126,7 @@ impl Scene {
             .iter()
             .map(|(name, alive, left)| {
                 let replaced_by = self.successors.iter().find(|(_, old, _)| old == name);
-                let replaced_by = replaced_by.map(|(replaced_by, _, since)| (replaced_by, at(*since)));
+                let replaced_by = replaced_by.map(|(new, _, since)| (new, at(*since)));
                 Voter { name, alive: *alive, suspect: false, left: *left, replaced_by }
             })
             .collect();
