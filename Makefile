@@ -80,6 +80,11 @@ bench: ## compare picored with Serf, memberlist, keepalived and monit (QUICK=1: 
 	@scripts/static
 	@scripts/bench
 
+failover: ## measure how soon addresses leave DNS, and count false removals (QUICK=1: a short run)
+	@scripts/setup failover
+	@$(if $(PICORED),,scripts/static)
+	@scripts/failover
+
 install: ## install on this machine (DESTDIR=, PREFIX=/usr/local); scripts/install HOST... uses ssh
 	@scripts/install-local "$(DESTDIR)" "$(PREFIX)"
 
@@ -87,4 +92,4 @@ help: ## print this list
 	@sed -n 's/^\([a-z]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
-.PHONY: all demo test interop acceptance soak supervision check sim fuzz static dist rss hot scale bench install help
+.PHONY: all demo test interop acceptance soak supervision check sim fuzz static dist rss hot scale bench failover install help

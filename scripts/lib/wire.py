@@ -1,4 +1,4 @@
-"""The networks of scripts/bench: one network namespace per node, joined by a bridge.
+"""The networks of scripts/bench and scripts/failover: one network namespace per node, joined by a bridge.
 
 The benchmark runs in its own network, mount and process namespaces (see `alone`). The kernel therefore removes all
 of its networks and processes when it ends.
@@ -124,15 +124,19 @@ class Wire:
     def lose(self, percent: int) -> None:
         """Makes each node drop this percentage of its incoming packets."""
         for i in self.spaces:
-            with self.within(i):
-                subprocess.run(
-                    ["nft", "-f", "-"],
-                    text=True,
-                    check=True,
-                    input="add table ip bench\n"
-                    "add chain ip bench in { type filter hook input priority 0; }\n"
-                    f"add rule ip bench in iif eth0 numgen random mod 100 < {percent} drop\n",
-                )
+            self.drop(i, f"numgen random mod 100 < {percent}")
+
+    def drop(self, i: int, packets: str | None) -> None:
+        """Makes node `i` drop the incoming packets that match this nftables expression, and no others."""
+        rules = (
+            "add table ip bench\n"
+            "add chain ip bench in { type filter hook input priority 0; }\n"
+            "flush chain ip bench in\n"
+        )
+        if packets:
+            rules += f"add rule ip bench in iif eth0 {packets} drop\n"
+        with self.within(i):
+            subprocess.run(["nft", "-f", "-"], input=rules, text=True, check=True)
 
     def sent(self) -> tuple[int, ...]:
         """Bytes and packets that all nodes sent, by the counters of the bridge's ports."""

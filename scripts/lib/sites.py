@@ -1,0 +1,335 @@
+"""The clusters of scripts/failover: three servers with nginx and picored, and a fourth with HAProxy and keepalived.
+
+All clusters update one BIND, each under its own name. Everything here needs the namespaces of `wire.alone`.
+"""
+
+import contextlib
+import itertools
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Mapping
+
+import peers
+import services
+import wire
+from daemon import Daemon
+from origin import ROOT
+from peers import ALIVE, FAILED
+
+SERVERS = (1, 2, 3)
+BALANCER = 4
+DNS = "10.77.0.53"
+POLL = 0.1
+# picored ignores failed checks for 30 s after its start.
+GRACE = 32
+
+# (time, server's name, ALIVE or FAILED), oldest first.
+Verdicts = list[tuple[float, str, str]]
+
+
+class Trouble(Exception):
+    """A cluster did not get to the point of its measurement, or picored said something wrong."""
+
+
+class Picored(peers.Picored):
+    """Has default settings, apart from those in `app`."""
+
+    def __init__(self, program: str, handler: Mapping[str, object], app: Mapping[str, object]) -> None:
+        self.program, self.handler, self.app = program, handler, app
+
+    def argv(self, node: peers.Node, join: list[str], drill: bool) -> list[str]:
+        web: dict[str, object] = {"checks": [{"http": "http://127.0.0.1:80/"}]}
+        config = {
+            "node": node.name,
+            "bind": f"{node.address}:{peers.PORT}",
+            "join": join,
+            "keys": [peers.KEY],
+            "apps": {"web": {**web, **self.app}},
+            "handlers": {"dns": self.handler},
+            "state": f"{node.folder}/state.json",
+            "control": f"{node.folder}/picored.sock",
+        }
+        path = node.folder / "picored.json"
+        path.touch(0o600)
+        path.write_text(json.dumps(config))
+        return [self.program, "-c", str(path), "run"]
+
+
+class Nginx(peers.Kind):
+    name = title = package = "nginx"
+
+    def version(self) -> str:
+        return peers.output(self.program, "-v").rpartition("/")[2]
+
+    def argv(self, node: peers.Node, join: list[str], drill: bool) -> list[str]:
+        (node.folder / "index.html").write_text("OK\n")
+        return services.nginx(self.program, node.folder, "80")
+
+
+class Haproxy(peers.Kind):
+    """Checks the servers by HTTP with its default timing: inter 2s, fall 3, rise 2."""
+
+    name, title, package = "haproxy", "HAProxy", "haproxy"
+
+    def version(self) -> str:
+        return peers.output(self.program, "-v").split()[2]
+
+    def argv(self, node: peers.Node, join: list[str], drill: bool) -> list[str]:
+        servers = "".join(f"server n{i} {address}:80 check\n" for i, address in enumerate(join, 1))
+        config = node.folder / "haproxy.cfg"
+        config.write_text(f"""
+            global
+                maxconn 16
+            listen web
+                bind 127.0.0.1:80
+                mode http
+                timeout connect 5s
+                timeout client 50s
+                timeout server 50s
+                option httpchk GET /
+                {servers}""")
+        return [self.program, "-db", "-f", str(config)]
+
+    @staticmethod
+    def said(line: str) -> tuple[str, str] | None:
+        found = re.search(r"Server web/(\w+) is (UP|DOWN)", line)
+        return (found[1], ALIVE if found[2] == "UP" else FAILED) if found else None
+
+
+class Keepalived(peers.Keepalived):
+    """Checks the servers with track scripts and their default timing: interval 1, timeout 1, fall 1, rise 1.
+    Its own HTTP_GET check needs IPVS, which some kernels lack."""
+
+    # curl would take too much CPU time, at a hundred checks a second.
+    CHECK = r"""#!/bin/bash
+        exec 3<>"/dev/tcp/$1/80" && printf 'GET / HTTP/1.0\r\n\r\n' >&3 && read -r _ code _ <&3 && ((code == 200))
+    """
+
+    def argv(self, node: peers.Node, join: list[str], drill: bool) -> list[str]:
+        argv = super().argv(node, join, drill)
+        check = node.folder / "check"
+        check.write_text(self.CHECK)
+        check.chmod(0o755)
+        scripts = "".join(f'vrrp_script n{i} {{\nscript "{check} {to}"\n}}\n' for i, to in enumerate(join, 1))
+        tracked = "".join(f"n{i}\n" for i in SERVERS)
+        (node.folder / "keepalived.conf").write_text(f"""
+            global_defs {{
+                script_user root
+            }}
+            {scripts}
+            vrrp_instance web {{
+                interface eth0
+                virtual_router_id 7
+                virtual_ipaddress {{
+                    {node.wire.address(200)}
+                }}
+                track_script {{
+                    {tracked}
+                }}
+            }}
+        """)
+        return [*argv, "--no-syslog"]
+
+    @staticmethod
+    def said(line: str) -> tuple[str, str] | None:
+        found = re.search(r"VRRP_Script\((\w+)\) (succeeded|failed|timed_out)", line)
+        return (found[1], ALIVE if found[2] == "succeeded" else FAILED) if found else None
+
+
+OTHERS = (Haproxy, Keepalived)
+
+
+class World:
+    """What the clusters share: BIND, the programs, and the free network numbers."""
+
+    def __init__(self, folder: pathlib.Path, program: str) -> None:
+        # If the calling shell ends while a server is suspended, the kernel sends SIGHUP to its whole process group.
+        os.setsid()
+        self.folder, self.listener = folder, peers.Listener()
+        # A copy, so that a build during the run changes nothing.
+        self.program = str(shutil.copy(program, folder / "picored"))
+        self.handler = services.install_handler("nsupdate", folder)
+        self.free = list(range(1, 255))
+        self.starting = threading.Lock()
+        wire.ip(f"link set lo up\naddr add {DNS}/32 dev lo\n")
+        argv, self.env = services.named(shutil.which("named") or "named", folder / "dns", DNS, 53, "zonesub")
+        subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+
+def resolve(name: str) -> set[str] | None:
+    """Returns the name's IPv4 addresses, or None if BIND does not answer. dig is too slow to poll with."""
+    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+    query = b"\0\0\0\0\0\1\0\0\0\0\0\0" + labels + b"\0\0\1\0\1"
+    with socket.socket(type=socket.SOCK_DGRAM) as udp:
+        udp.settimeout(1)
+        try:
+            udp.sendto(query, (DNS, 53))
+            reply = udp.recv(512)
+        except OSError:
+            return None
+    # RFC 1035, 4.1: the answers follow the question. With a compressed name each has 16 bytes, the address last.
+    ends = (len(query) + 16 * i for i in range(1, 1 + int.from_bytes(reply[6:8])))
+    return {socket.inet_ntoa(reply[end - 4 : end]) for end in ends}
+
+
+class Process(peers.Node):
+    """A program whose output goes to its cluster's log."""
+
+    def __init__(self, cluster: "Cluster", kind: peers.Kind, place: int) -> None:
+        folder = cluster.folder / kind.name
+        folder.mkdir(parents=True, exist_ok=True)
+        super().__init__(kind, cluster.wire, place, folder, cluster.world.listener, drill=False)
+        self.cluster = cluster
+
+    def heard(self, process: subprocess.Popen[bytes], line: str, now: float) -> None:
+        super().heard(process, line, now)
+        if self.place != BALANCER or self.kind.said(line):
+            self.cluster.log(f"{self.kind.name} {self.name}", line)
+
+
+class Cluster:
+    """`verdicts` has what each program said about the servers. For picored, those are the changes in DNS."""
+
+    def __init__(self, world: World, name: str, app: Mapping[str, object], compared: bool, log: pathlib.Path) -> None:
+        self.world, self.folder, self.name = world, world.folder / name, f"{name}.{services.ZONE}"
+        self.log_file, self.began, self.closed = log, time.monotonic(), False
+        handler = {"mode": "sync", "run": [world.handler], "env": dict(world.env, DNS_NAME=self.name)}
+        # One cluster at a time, so that the starts do not delay the clusters that are being measured.
+        with world.starting:
+            self.wire = wire.Wire(world.free.pop(0), BALANCER)
+            self._route_to_dns()
+            self.web = {i: Process(self, Nginx(ROOT), i) for i in SERVERS}
+            self.picored = {i: Process(self, Picored(world.program, handler, app), i) for i in SERVERS}
+            self.others = [Process(self, kind(ROOT), BALANCER) for kind in OTHERS if compared]
+            self.processes = [*self.web.values(), *self.picored.values(), *self.others]
+            for process in self.processes:
+                process.start([self.wire.address(i) for i in SERVERS])
+            time.sleep(0.2)
+        self.verdicts: dict[str, Verdicts] = {"picored": [], **{one.kind.title: one.said for one in self.others}}
+        self.watcher = threading.Thread(target=self._watch_dns, daemon=True)
+        self.watcher.start()
+
+    def _route_to_dns(self) -> None:
+        gateway = self.wire.address(254)
+        wire.ip(f"addr add {gateway}/24 dev b{self.wire.number}\n")
+        for i in SERVERS:
+            with self.wire.within(i):
+                wire.ip(f"route add {DNS} via {gateway}\n")
+
+    def _watch_dns(self) -> None:
+        known: set[str] = set()
+        while not self.closed:
+            if (found := resolve(self.name)) is not None and found != known:
+                for i in SERVERS:
+                    if (address := self.wire.address(i)) in found ^ known:
+                        state = ALIVE if address in found else FAILED
+                        self.verdicts["picored"].append((time.monotonic(), f"n{i}", state))
+                self.log("DNS", " ".join(sorted(found)))
+                known = found
+            time.sleep(POLL)
+
+    def settle(self) -> None:
+        """Waits until picored's `grace` is over and all servers are in DNS."""
+        time.sleep(GRACE)
+        self.check_running()
+        for i in SERVERS:
+            if self.wait(i, ALIVE, 0, time.monotonic() + 30, ["picored"])["picored"] is None:
+                raise Trouble(f"n{i} is not in DNS after the start")
+
+    def check_running(self) -> None:
+        for process in self.processes:
+            if process.process and process.has_ended():
+                raise Trouble(f"{process.kind.title} on {process.name} has ended: {' '.join(process.log[-2:])}")
+
+    # --- faults. Each returns the time at which it took effect. ---
+
+    def stop_web(self, i: int) -> float:
+        self.web[i].kill()
+        return self.log("FAULT", f"nginx on n{i} stops")
+
+    def start_web(self, i: int) -> float:
+        self.web[i].start([])
+        return self.log("FAULT", f"nginx on n{i} starts")
+
+    def kill_picored(self, i: int) -> float:
+        self.picored[i].kill()
+        return self.log("FAULT", f"picored on n{i} is killed")
+
+    def drop(self, i: int, packets: str | None) -> float:
+        self.wire.drop(i, packets)
+        return self.log("FAULT", f"n{i} drops incoming packets: {packets or 'none'}")
+
+    def power_off(self, i: int) -> float:
+        """Keeps the link up. Otherwise ARP would fail, and the others would get errors instead of silence."""
+        began = self.drop(i, "ip saddr 0.0.0.0/0")
+        self.kill_picored(i)
+        self.stop_web(i)
+        return began
+
+    def restart_web(self, i: int, seconds: float) -> None:
+        self.stop_web(i)
+        time.sleep(seconds)
+        self.start_web(i)
+
+    def stall(self, i: int, seconds: float) -> None:
+        for number, pause in ((signal.SIGSTOP, seconds), (signal.SIGCONT, 0)):
+            self.picored[i].signal(number)
+            self.web[i].signal(number)
+            self.log("FAULT", f"n{i} gets {number.name}")
+            time.sleep(pause)
+
+    # --- observations ---
+
+    def wait(self, i: int, state: str, since: float, until: float, programs: list[str]) -> dict[str, float | None]:
+        """Returns the seconds from `since` until each program reported this state of server `i`, or None."""
+
+        def took(verdicts: Verdicts) -> float | None:
+            return next((at - since for at, *said in verdicts if at >= since and said == [f"n{i}", state]), None)
+
+        while True:
+            times = {program: took(self.verdicts[program]) for program in programs}
+            if None not in times.values() or time.monotonic() > until:
+                return times
+            time.sleep(POLL)
+
+    def removals(self, program: str, since: float) -> int:
+        """Counts how often the program took any server out. keepalived repeats itself when the reason changes."""
+        states = (
+            [state for at, name, state in self.verdicts[program] if at >= since and name == f"n{i}"] for i in SERVERS
+        )
+        return sum(state == FAILED for of_one in states for state, _ in itertools.groupby(of_one))
+
+    def ask(self, i: int, *words: str) -> str:
+        """Runs a command of picored on server `i`, and logs its output."""
+        text = Daemon(self.world.program, str(self.picored[i].folder / "picored.json")).ask(*words)[1]
+        if "--json" not in words:
+            self.log(f"n{i}$", f"picored {' '.join(words)}\n{text}")
+        return text
+
+    def runner(self) -> int:
+        """The server that runs the handler."""
+        with contextlib.suppress(ValueError, LookupError, TypeError):
+            return int(json.loads(self.ask(1, "status", "--json"))["handlers"][0]["runner"][1:])
+        raise Trouble("picored status names no runner")
+
+    def log(self, source: str, text: str) -> float:
+        now = time.monotonic()
+        with self.log_file.open("a") as file:
+            file.write(f"{now - self.began:6.1f} {source}: {text}\n")
+        return now
+
+    def close(self) -> None:
+        self.closed = True
+        self.watcher.join()
+        for process in self.processes:
+            process.kill()
+        self.wire.close()
+        self.world.free.append(self.wire.number)
