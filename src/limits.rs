@@ -76,7 +76,12 @@ pub const TOMBSTONES_MAX: usize = 256;
 
 /// Attempts (checks, witnesses, verify) under way at once.
 pub const ATTEMPTS_MAX: usize = 64;
-/// Attempts for witnesses and failed nodes. This covers two nodes with the most addresses allowed.
+/// Servers that one node observes for an app with `outside`. It is two if every node is an observer. Each takes 10 bytes
+/// of the gossip metadata.
+pub const OBSERVED_MAX: usize = 4;
+/// Suspects that a node pings every second for the deadtime rule. The others wait until they are declared failed.
+pub const WATCHES_MAX: usize = 4;
+/// Attempts for witnesses and other nodes. This covers two nodes with the most addresses allowed.
 pub const VERIFY_TRIES_MAX: usize = 2 * ADDRESSES_PER_INSTANCE_MAX;
 /// Endpoints of `witness`.
 pub const WITNESSES_MAX: usize = 32;

@@ -19,17 +19,48 @@ pub struct Instance {
     pub forced: bool,
     /// The running node whose `m.NODE` tag puts this instance into maintenance.
     pub withdrawn_by: Option<Box<str>>,
-    /// When the member entered its state. `returned` is when it last came back after a failure.
+    /// When the member entered its state. `returned` is when it last came back after a failure or a silence.
     pub since: Instant,
     pub returned: Option<Instant>,
     /// The sorted addresses from `p.APP`, or else from `p`, or else the gossip address.
     pub addrs: Vec<IpAddr>,
+    /// Set by the safety rules, not read from its tags.
+    pub fault: Option<Fault>,
+}
+
+/// What other nodes have found wrong with an instance that announces itself as up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// The deadtime rule: neither its node nor its public endpoint answers.
+    Silent,
+    /// The outside rule: two observers cannot reach its public endpoint.
+    Unreachable,
+    /// The outside rule: one observer cannot reach it, and the other has no result.
+    MaybeUnreachable,
 }
 
 impl Instance {
     /// Whether its node is alive or suspected, and the app is up and not in maintenance.
-    pub fn is_good(&self) -> bool {
+    pub fn is_up(&self) -> bool {
         self.member.is_running() && self.app == AppState::Up && !self.in_maintenance()
+    }
+
+    /// Whether it is up, and other nodes have not proved otherwise.
+    pub fn is_good(&self) -> bool {
+        self.is_up() && !self.is_faulty()
+    }
+
+    pub fn is_faulty(&self) -> bool {
+        matches!(self.fault, Some(Fault::Silent | Fault::Unreachable))
+    }
+
+    /// Whether its own checks fail, or it is silent.
+    pub fn is_broken(&self) -> bool {
+        (self.member.is_running() && self.app == AppState::Down && !self.forced) || self.is_silent()
+    }
+
+    pub fn is_silent(&self) -> bool {
+        self.fault == Some(Fault::Silent)
     }
 
     /// Whether an operator set maintenance, on its own node or on another one.
@@ -119,6 +150,7 @@ fn instance<'t>(
         since: member.since,
         returned: member.returned,
         addrs: addrs.unwrap_or_else(|| vec![member.addr.ip().to_canonical()]),
+        fault: None,
     })
 }
 

@@ -50,7 +50,7 @@ _picored() {
     maint:--app) all="$(_picored_names apps)" ;;
     maint:--node) all="$(_picored_names members)" ;;
     maint:--for) all="15m 1h 8h 1d" ;;
-    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing" ;;
+    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable" ;;
     test-handler:--app) all="$(_picored_names apps)" ;;
     test-handler:--node) all="$(_picored_names members)" ;;
     esac

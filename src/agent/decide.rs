@@ -19,6 +19,7 @@ impl Agent {
             let mut histories = core::mem::take(&mut self.apps[index].removals);
             let app = self.decide_app(now, &self.apps[index], &mut histories);
             self.apps[index].removals = histories;
+            self.log_faults(now, index, &app);
             self.log_decision(now, index, &app);
             self.decisions.push(app);
         }
@@ -30,7 +31,9 @@ impl Agent {
 
     fn decide_app(&self, now: Instant, own: &OwnApp, histories: &mut Histories) -> AppDecision {
         let name = &own.app.config().name;
-        let instances = view::instances(name, self.membership.members());
+        let mut instances = view::instances(name, self.membership.members());
+        self.mark_unreachable(own, &mut instances);
+        self.mark_silent(now, own, &mut instances);
         let (mut before, mut by_handler) = (core::mem::take(histories), Vec::new());
         for (config, job) in self.delivery.jobs_of(name) {
             let mut decision = self.decide_job(now, own, &instances, Some(job));
@@ -159,6 +162,21 @@ impl Agent {
             found.is_some_and(|unset| unset.is_sure || !has_instance(published.unwrap_or_default(), instance))
         };
         all.iter().filter(is_private).collect()
+    }
+
+    /// Logs once why another node's instance is removed although it is up.
+    fn log_faults(&mut self, now: Instant, index: usize, app: &AppDecision) {
+        let has_fault = |node: &str| app.instance(node).is_some_and(|instance| instance.fault.is_some());
+        self.apps[index]
+            .logged_faults
+            .retain(|node| has_fault(node) || self.membership.watch_of(node).is_some());
+        for instance in app.instances.iter().filter(|instance| instance.is_faulty()) {
+            if instance.node != self.identity.node && !self.apps[index].logged_faults.contains(&instance.node)
+            {
+                self.apps[index].logged_faults.push(instance.node.clone());
+                self.emit(event_text::of_fault(now, &app.name, instance));
+            }
+        }
     }
 
     fn log_decision(&mut self, now: Instant, index: usize, app: &AppDecision) {

@@ -20,7 +20,11 @@ use crate::limits::{OUTPUT_MAX, REASON_MAX};
 use crate::membership::{self, KeyChange};
 use crate::safety::{Address, Reason};
 use crate::time::Instant;
+use crate::view::Instance;
 use crate::wire::crypt::KeyRing;
+
+/// What the deadtime rule has found.
+pub const SILENT: &str = "the server answers no pings, and nothing answers at its public address";
 
 /// How a membership event is logged.
 pub enum LogAs {
@@ -171,6 +175,31 @@ pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, wh
         .with("app", app)
         .with("node", &event.node)
         .with("addrs", &list(event.addrs.iter()))
+}
+
+/// The deadtime rule or the outside rule takes another node's instance out.
+pub fn of_fault(now: Instant, app: &str, instance: &Instance) -> Event {
+    let node = &instance.node;
+    let (kind, text) = match instance.is_silent() {
+        true => ("app-silent", format!("{app} is silent at {node}: {SILENT}")),
+        false => ("app-unreachable", format!("{app} is up at {node}, but its observers cannot reach it")),
+    };
+    Event::new(now, Level::Warn, kind, text).with("app", app).with("node", node)
+}
+
+/// One observer cannot reach this node's instance.
+pub fn not_reached(now: Instant, app: &str, text: &str) -> Event {
+    Event::new(now, Level::Warn, "outside-failed", format!("{app}: {text}")).with("app", app)
+}
+
+/// The observers cannot reach this node's instance, which `why` describes, or they can again.
+pub fn of_reachability(now: Instant, event: &Occurrence, why: Option<&str>) -> Event {
+    let app = event.app.as_deref().unwrap_or_default();
+    let (level, text) = match why.filter(|_| event.state == AppState::Down) {
+        Some(why) => (Level::Warn, format!("{app}: {why}")),
+        None => (Level::Info, format!("{app} is reachable from outside again")),
+    };
+    Event::new(now, level, event.kind.as_str(), text).with("app", app).with("node", &event.node)
 }
 
 /// A different safety rule, or none, now restricts the app's desired set.

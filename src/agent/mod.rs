@@ -3,7 +3,7 @@
 //!
 //! Start with `turn`, which runs after every input.
 //!
-//! - Inputs: `members`, `transitions`, `own_app` (checks), `probes`, `attempts`, `lateness`.
+//! - Inputs: `members`, `transitions`, `own_app` (checks), `probes`, `suspects`, `observer`, `attempts`, `lateness`.
 //! - Decisions: `node_rules` (whether this node may act), `decide` (the desired sets).
 //! - Outputs: `tags` (gossip), `state` (the state file).
 //! - Commands: `operator`, `overrides`, `reload`, `keys`, `shutdown`.
@@ -19,6 +19,7 @@ mod log_throttle;
 mod logging;
 mod members;
 mod node_rules;
+mod observer;
 mod operator;
 mod overrides;
 mod own_app;
@@ -27,6 +28,7 @@ pub mod reload;
 mod shutdown;
 mod similar_names;
 pub mod state;
+mod suspects;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -353,6 +355,12 @@ impl Agent {
         }
         self.finish(now);
     }
+    /// Takes the answer to [`Agent::poll_listener`]: whether a socket on this machine listens at `addr`.
+    pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool) {
+        self.begin(now);
+        self.apps.iter_mut().for_each(|own| own.app.handle_listener(now, addr, exists));
+        self.finish(now);
+    }
     /// A handler's run ended; `output` is the end of what it printed.
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: Exit, output: &[u8]) {
         self.begin(now);
@@ -395,9 +403,7 @@ impl Agent {
         }
         self.drain_checks();
         self.expire_overrides(now);
-        self.dirty |= [self.delivery.next_deadline(), self.rules.next_deadline(), self.hold_deadline()]
-            .into_iter()
-            .any(is_due);
+        self.dirty |= is_due(self.next_pass());
         self.update_self_check(now);
         while let Some(event) = self.log_throttle.poll(now) {
             self.log(&event);
@@ -443,6 +449,10 @@ impl Agent {
         }
         action.or_else(|| self.membership.poll_action().map(Action::Membership))
     }
+    /// Returns an address to look up for [`Agent::handle_listener`]. A driver that cannot do that need not call this.
+    pub fn poll_listener(&self, now: Instant) -> Option<SocketAddr> {
+        self.apps.iter().find_map(|own| own.app.poll_listener(now))
+    }
     /// Returns delivery's input, with the decisions of the last pass.
     fn world<'a>(&'a self, now: Instant, members: &'a [&'a Member]) -> World<'a> {
         let unix_now = self.wall.unix_secs(now);
@@ -469,9 +479,7 @@ impl Agent {
             self.membership.next_deadline(),
             checks,
             self.dirty.then(|| self.lateness.last_input()),
-            self.delivery.next_deadline(),
-            self.rules.next_deadline(),
-            self.hold_deadline(),
+            self.next_pass(),
             self.shutdown.deadline(),
             self.log_throttle.next_deadline(),
             self.operator.pings.deadline(),
@@ -480,6 +488,12 @@ impl Agent {
         ]);
         self.lateness.deadline.set(deadline);
         deadline
+    }
+
+    /// When a pass is due without any input.
+    fn next_pass(&self) -> Option<Instant> {
+        let watch = self.membership.next_watch_round();
+        earliest([self.delivery.next_deadline(), self.rules.next_deadline(), self.hold_deadline(), watch])
     }
 }
 

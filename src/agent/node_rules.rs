@@ -12,7 +12,7 @@ use crate::membership::{self, JoinEntry, Member, Membership, State};
 use crate::safety::quorum::{ProbeResults, Quorum, may_withdraw};
 use crate::safety::self_check::SelfCheck;
 use crate::safety::settle::Settle;
-use crate::safety::verify::{EndpointProbes, Key, LastProbe};
+use crate::safety::verify::{EndpointProbes, Key, LastProbe, Purpose};
 use crate::safety::voters::{Target, View, Voter, Voters, Votes};
 use crate::safety::{self, OnNoQuorum, Reason};
 use crate::time::{Instant, earliest};
@@ -165,7 +165,6 @@ impl NodeRules {
 impl Agent {
     /// Updates `may_act` and `may_withdraw`, and logs changes.
     pub(super) fn apply_node_rules(&mut self, now: Instant) {
-        self.rules.probes.handle_timeout(now);
         self.update_self_check(now);
         self.count_votes(now);
         // A seed node has no `join` targets, so it counts as joined before it knows any peer.
@@ -256,7 +255,7 @@ impl Agent {
         let apps = &self.apps;
         let tried = |node: &str| {
             let keys =
-                apps.iter().map(|own| Key::Node { app: own.app.config().name.clone(), node: node.into() });
+                apps.iter().map(|own| Key::node(&own.app.config().name, &node.into(), Purpose::Failed));
             let wanted: Vec<Option<LastProbe>> =
                 keys.filter(|key| probes.is_wanted(key)).map(|key| probes.last(&key)).collect();
             // One answering app is enough. The node counts as silent only after all its apps were probed.

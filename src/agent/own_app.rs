@@ -2,6 +2,7 @@
 
 use crate::agent::AppConfig;
 use crate::agent::attempts::Owner;
+use crate::agent::observer::Observer;
 use crate::agent::{Action, Agent};
 use crate::check::App;
 use crate::check::attempt::Outcome;
@@ -14,6 +15,7 @@ use crate::safety::{Address, Reason};
 use crate::time::Instant;
 use crate::view::Instance;
 use core::net::IpAddr;
+use std::rc::Rc;
 
 /// The max_remove history of each of an app's jobs, by handler.
 pub type Histories = Vec<(Box<str>, History)>;
@@ -29,6 +31,9 @@ pub struct OwnApp {
     pub removals: Histories,
     /// The decision as the log last reported it.
     pub logged: safety::Decision,
+    /// The nodes whose fault the log has reported.
+    pub logged_faults: Vec<Rc<str>>,
+    pub observer: Observer,
 }
 
 impl OwnApp {
@@ -43,6 +48,8 @@ impl OwnApp {
             announced,
             removals: Default::default(),
             logged: Default::default(),
+            logged_faults: Vec::new(),
+            observer: Observer::default(),
         }
     }
 

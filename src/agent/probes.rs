@@ -1,4 +1,5 @@
-//! Chooses the endpoints to probe: witnesses, and the apps of failed members. `safety::verify` makes the probes.
+//! Chooses the endpoints to probe: witnesses, and the apps of failed members. `suspects` and `observer` add theirs, and
+//! `safety::verify` makes the probes.
 
 use core::net::IpAddr;
 
@@ -10,15 +11,17 @@ use crate::delivery::{AppDecision, Verified};
 use crate::safety::addresses::has_instance;
 use crate::safety::decide::Probe;
 use crate::safety::verify::Step;
-use crate::safety::verify::{EndpointProbes, HEALTHY_PEERS_MAX, Key, LastProbe, VERIFY_EVERY, Wanted};
+use crate::safety::verify::{
+    EndpointProbes, HEALTHY_PEERS_MAX, Key, LastProbe, Purpose, VERIFY_EVERY, Wanted,
+};
 use crate::safety::voters::Target;
 use crate::time::Instant;
 use crate::view::Instance;
 
 impl Agent {
     /// Updates the list of endpoints to probe, and copies the results into the decisions.
-    pub(super) fn update_probes(&mut self, now: Instant) {
-        let mut wanted = self.witnesses();
+    pub(super) fn update_probes(&mut self, now: Instant, mut wanted: Vec<Wanted>) {
+        wanted.extend(self.witnesses());
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             wanted.extend(self.endpoints(own, app));
         }
@@ -46,16 +49,7 @@ impl Agent {
     }
 
     fn endpoints(&self, own: &OwnApp, app: &AppDecision) -> Vec<Wanted> {
-        let Some(verify) = &own.policy.verify else { return Vec::new() };
-        let targets =
-            |addrs: &mut dyn Iterator<Item = IpAddr>| addrs.map(|addr| verify.target(addr)).collect();
-        let endpoint = |node: &str, since, addrs: &mut dyn Iterator<Item = IpAddr>| Wanted {
-            key: Key::Node { app: app.name.clone(), node: node.into() },
-            since,
-            targets: targets(addrs),
-            healthy_peers: targets(&mut healthy_addrs(app, &self.identity.node)),
-            every: VERIFY_EVERY,
-        };
+        let me = &self.identity.node;
         // With exactly half of the votes, the quorum rule needs to know whether the other half still serves.
         let is_half = self.rules.config.quorum && self.rules.votes.is_half();
         let is_other_half =
@@ -68,15 +62,16 @@ impl Agent {
             (it.may_still_serve() && may_be_published(it))
                 || (is_other_half(&it.node) && it.withdrawn_by.is_none())
         });
-        let probed = probed.map(|it| endpoint(&it.node, it.since, &mut own_addrs(app, it)));
-        let mut wanted: Vec<Wanted> = probed.filter(|wanted| !wanted.targets.is_empty()).collect();
+        let mut wanted: Vec<Wanted> =
+            probed.filter_map(|it| endpoint(own, app, me, it, Purpose::Failed)).collect();
         // A `join` entry that was never reached is probed at its host. If its name does not resolve, the result stays open.
         for entry in self.membership.join_entries().filter(|_| is_half) {
             if let Target::Never(node) = self.join_entry(&entry)
                 && is_other_half(&node)
             {
                 let mut hosts = entry.addrs.iter().map(|addr| addr.ip().to_canonical());
-                wanted.push(endpoint(&node, self.rules.started, &mut hosts));
+                let key = Key::node(&app.name, &node.into(), Purpose::Failed);
+                wanted.extend(probe_of(own, app, me, key, self.rules.started, &mut hosts));
             }
         }
         wanted
@@ -101,9 +96,38 @@ impl Agent {
     }
 }
 
+/// The probe of an instance's public endpoint, if it has one. `me` is this node.
+pub fn endpoint(
+    own: &OwnApp,
+    app: &AppDecision,
+    me: &str,
+    instance: &Instance,
+    purpose: Purpose,
+) -> Option<Wanted> {
+    let key = Key::node(&app.name, &instance.node, purpose);
+    probe_of(own, app, me, key, instance.since, &mut own_addrs(app, instance))
+        .filter(|it| !it.targets.is_empty())
+}
+
+fn probe_of(
+    own: &OwnApp,
+    app: &AppDecision,
+    me: &str,
+    key: Key,
+    since: Instant,
+    addrs: &mut dyn Iterator<Item = IpAddr>,
+) -> Option<Wanted> {
+    let verify = own.policy.verify.as_ref()?;
+    let targets: Vec<_> = addrs.map(|addr| verify.target(addr)).collect();
+    // A suspected or observed server counts as good, but must not be compared with itself.
+    let peers = healthy_addrs(app, me).map(|addr| verify.target(addr)).filter(|peer| !targets.contains(peer));
+    let healthy_peers = peers.take(HEALTHY_PEERS_MAX).collect();
+    Some(Wanted { key, since, targets, healthy_peers, every: VERIFY_EVERY })
+}
+
 /// Returns the last probe that began after the node failed.
 fn last_probe(probes: &EndpointProbes, app: &str, i: &Instance) -> Option<LastProbe> {
-    let last = probes.last(&Key::Node { app: app.into(), node: i.node.clone() });
+    let last = probes.last(&Key::node(app, &i.node, Purpose::Failed));
     last.filter(|last| last.began >= i.since)
 }
 
@@ -129,12 +153,11 @@ fn healthy_addrs(decision: &AppDecision, me: &str) -> impl Iterator<Item = IpAdd
     let up = move |is_own: bool| {
         decision.instances.iter().filter(move |i| i.is_good() && (*i.node == *me) == is_own)
     };
-    up(false).chain(up(true)).filter_map(|i| i.addrs.first()).copied().take(HEALTHY_PEERS_MAX)
+    up(false).chain(up(true)).filter_map(|i| i.addrs.first()).copied()
 }
 
 fn verified(probes: &EndpointProbes, app: &str, instance: &Instance) -> Option<Verified> {
-    let key =
-        instance.may_still_serve().then(|| Key::Node { app: app.into(), node: instance.node.clone() })?;
+    let key = instance.may_still_serve().then(|| Key::node(app, &instance.node, Purpose::Failed))?;
     let last = last_probe(probes, app, instance);
     probes.is_wanted(&key).then(|| Verified {
         node: instance.node.clone(),

@@ -8,6 +8,7 @@ use crate::check::AppState;
 use crate::control::text::printable;
 use crate::delivery::{self, Delivery};
 use crate::limits::META_MAX;
+use crate::safety::outside;
 use crate::view;
 use crate::wire::serf;
 
@@ -98,6 +99,9 @@ pub fn longest(
     for (_, state) in tags.iter_mut().filter(|(name, _)| name.starts_with("a.")) {
         *state = LONGEST.into();
     }
+    tags.retain(|(name, _)| !name.starts_with("o."));
+    let observed = apps.iter().filter(|own| own.policy.outside.is_some());
+    tags.extend(observed.map(|own| (outside::key(&own.app.config().name), outside::longest_tag())));
     tags.extend(Delivery::tags_max(handlers));
     tags.extend(overrides.tags());
     tags.extend(identity.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())));
@@ -128,6 +132,10 @@ fn own_tags(identity: &Identity, apps: &[OwnApp], withdrawn: bool) -> Vec<(Strin
             let value = view::publish_tag(&own.publish, publish);
             tags.extend(value.map(|value| (format!("p.{name}"), value)));
         }
+    }
+    for own in apps {
+        let value = own.observer.observations.as_deref().map(outside::tag);
+        tags.extend(value.map(|value| (outside::key(&own.app.config().name), value)));
     }
     tags
 }

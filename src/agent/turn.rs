@@ -42,13 +42,17 @@ impl Agent {
     /// One pass from the members' tags to the handlers' runs. If it causes an event itself, the next pass is due at once.
     pub(super) fn run_pass(&mut self, now: Instant) {
         self.with_world(now, |delivery, world| delivery.read_tags(now, world));
+        self.rules.probes.handle_timeout(now);
+        self.count_observations();
         // Before the settle rule can pass, so that this node's first check results are no events (see `transitions`).
         self.update_tags(now);
         self.warn_of_similar_names(now);
         self.apply_node_rules(now);
         self.dirty = false;
         self.decide_sets(now);
-        self.update_probes(now);
+        self.report_reachability(now);
+        let wanted = [self.watch_suspects(now), self.observe(now)].concat();
+        self.update_probes(now, wanted);
         self.shorten_needless_holds(now);
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);

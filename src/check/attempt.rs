@@ -16,6 +16,17 @@ pub enum Target {
     Exec(Box<ExecTarget>),
 }
 
+impl Target {
+    /// The TCP address that the check connects to.
+    pub fn addr(&self) -> Option<SocketAddr> {
+        match self {
+            Self::Tcp(addr) => Some(*addr),
+            Self::Http(http) => Some(http.addr),
+            Self::Unix(_) | Self::Exec(_) => None,
+        }
+    }
+}
+
 /// An HTTP/1.1 GET request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HttpTarget {

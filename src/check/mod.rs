@@ -3,8 +3,10 @@
 pub mod attempt;
 mod hold;
 pub mod http;
+mod listener;
 pub mod schedule;
 
+use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::VecDeque;
 
@@ -14,6 +16,7 @@ use crate::rng::Rng;
 use crate::time::{Instant, earliest};
 use attempt::{Outcome, Target};
 use hold::Hold;
+use listener::Listener;
 use schedule::{Schedule, Step};
 
 /// The state of an app on one node, as its gossip tag reports it.
@@ -57,6 +60,10 @@ pub struct Config {
 pub struct CheckConfig {
     pub target: Target,
     pub interval: Duration,
+    /// Replaces `interval` while the verdict is about to change.
+    pub fastinter: Duration,
+    /// The check runs early when a listening socket disappears from this address, or returns to it.
+    pub listener: Option<SocketAddr>,
     pub timeout: Duration,
     pub rise: u16,
     pub fall: u16,
@@ -102,6 +109,7 @@ pub struct App {
 struct Check {
     number: usize,
     schedule: Schedule,
+    listener: Listener,
 }
 
 #[derive(Clone, Copy)]
@@ -148,7 +156,8 @@ impl App {
                 check
             } else {
                 self.next_number += 1;
-                Check { number: self.next_number - 1, schedule: Schedule::new(check, rng, now) }
+                let schedule = Schedule::new(check, rng, now);
+                Check { number: self.next_number - 1, schedule, listener: Listener::default() }
             };
             self.checks.push(found);
         }
@@ -191,6 +200,21 @@ impl App {
 
     pub fn poll_action(&mut self) -> Option<Action> {
         self.actions.pop_front()
+    }
+
+    /// Returns an address for which [`App::handle_listener`] is due. This has no deadline, so it causes no wake-up.
+    pub fn poll_listener(&self, now: Instant) -> Option<SocketAddr> {
+        let due = self.config.checks.iter().zip(&self.checks);
+        due.filter(|(_, check)| check.listener.is_due(now, &check.schedule)).find_map(|(it, _)| it.listener)
+    }
+
+    /// Takes whether a socket listens at `addr`.
+    pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool) {
+        for (config, check) in self.config.checks.iter().zip(&mut self.checks) {
+            if config.listener == Some(addr) && check.listener.update(now, exists) {
+                check.schedule.run_early(now, exists);
+            }
+        }
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {

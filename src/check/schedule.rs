@@ -41,6 +41,7 @@ pub enum Step {
 #[derive(Debug)]
 struct Timing {
     interval: Duration,
+    fastinter: Duration,
     timeout: Duration,
     rise: u16,
     fall: u16,
@@ -134,13 +135,27 @@ impl Schedule {
         match self.phase {
             Phase::Waiting { .. } => {}
             Phase::Running { started, .. } => {
+                let was_tried = !matches!(outcome, Outcome::NotTried(_));
                 self.count(now, outcome, counts);
-                let run_at = self.next_run(started, now);
+                let mut run_at = self.next_run(started, now);
+                // A timeout never gets here. An app that is only slow keeps the full interval to recover.
+                if was_tried && self.is_changing() {
+                    run_at = run_at.min(started + self.timing.fastinter).max(now);
+                }
                 self.phase = Phase::Waiting { run_at };
             }
             Phase::Ending { next_at, .. } | Phase::Killed { next_at, .. } => {
                 self.phase = Phase::Waiting { run_at: next_at.max(now) };
             }
+        }
+    }
+
+    /// Runs the check now if a result that `passes`, or fails, would be the first against the verdict. Later results keep
+    /// their distance, so `fall` failures always span the same time.
+    pub fn run_early(&mut self, now: Instant, passes: bool) {
+        let is_first = !self.is_changing() && passes != (self.state == AppState::Up);
+        if let (true, Phase::Waiting { run_at }) = (is_first, &mut self.phase) {
+            *run_at = now.min(*run_at);
         }
     }
 
@@ -205,6 +220,11 @@ impl Schedule {
         self.last.as_ref().map(|(at, outcome)| (*at, outcome))
     }
 
+    /// Whether the last results differ from the verdict, but are too few to change it.
+    fn is_changing(&self) -> bool {
+        (self.passes > 0 && self.state != AppState::Up) || (self.fails > 0 && self.state != AppState::Down)
+    }
+
     fn count(&mut self, now: Instant, outcome: Outcome, counts: bool) {
         if outcome.passed() {
             self.passes = self.passes.saturating_add(1);
@@ -241,6 +261,7 @@ impl Timing {
     fn new(config: &CheckConfig) -> Self {
         Self {
             interval: config.interval.max(INTERVAL_MIN),
+            fastinter: config.fastinter.max(INTERVAL_MIN),
             timeout: config.timeout,
             rise: config.rise.max(1),
             fall: config.fall.max(1),
@@ -267,7 +288,8 @@ mod tests {
 
     fn config(target: Target) -> CheckConfig {
         let secs = Duration::from_secs;
-        CheckConfig { target, interval: secs(10), timeout: secs(5), rise: 2, fall: 3 }
+        let (interval, fastinter) = (secs(10), secs(10));
+        CheckConfig { target, interval, fastinter, listener: None, timeout: secs(5), rise: 2, fall: 3 }
     }
 
     fn tcp() -> Target {

@@ -17,7 +17,8 @@ fn exec(program: &str) -> CheckConfig {
 }
 
 fn check(target: Target) -> CheckConfig {
-    CheckConfig { target, interval: secs(10), timeout: secs(5), rise: 2, fall: 3 }
+    let (interval, fastinter) = (secs(10), secs(10));
+    CheckConfig { target, interval, fastinter, listener: None, timeout: secs(5), rise: 2, fall: 3 }
 }
 
 fn config(checks: Vec<CheckConfig>) -> Config {
@@ -379,4 +380,80 @@ proptest! {
         prop_assert_eq!(world.app.state(), AppState::Up);
         prop_assert!(world.app.is_idle());
     }
+}
+
+fn fast() -> CheckConfig {
+    CheckConfig { fastinter: secs(3), listener: Some(([127, 0, 0, 1], 80).into()), ..tcp(80) }
+}
+
+impl World {
+    /// Runs for `time` and answers the lookups every 100 ms. Returns how many there were.
+    fn run_with_listener(&mut self, time: Duration, exists: bool) -> usize {
+        let (end, mut lookups) = (self.now + time, 0);
+        while self.now < end {
+            if let Some(addr) = self.app.poll_listener(self.now) {
+                self.app.handle_listener(self.now, addr, exists);
+                lookups += 1;
+            }
+            self.run_for(Duration::from_millis(100));
+        }
+        lookups
+    }
+
+    /// Runs until the check has failed once. Returns the time from then until the app is down.
+    fn time_to_fall(&mut self) -> Duration {
+        while self.app.checks().all(|check| check.fails == 0) {
+            self.run_for(Duration::from_millis(100));
+        }
+        let first = self.app.checks().find_map(|check| check.last_at).expect("it has run");
+        self.run_for(secs(60));
+        assert_eq!(self.app.state(), AppState::Down);
+        self.app.since().since(first)
+    }
+}
+
+#[test]
+fn fastinter_applies_after_a_failure_but_not_after_a_timeout() {
+    for (answer, time) in [(Some(false), secs(6)), (None, secs(20))] {
+        let mut world = World::up_after(vec![fast()], secs(5));
+        world.run_for(secs(30));
+        world.answer(&fast(), answer);
+        assert_eq!(world.time_to_fall(), time);
+    }
+}
+
+#[test]
+fn a_check_runs_at_once_when_its_listener_goes_and_when_it_returns() {
+    let mut world = World::up_after(vec![CheckConfig { interval: secs(600), ..fast() }], secs(5));
+    assert_eq!(world.run_with_listener(secs(10), true), 10);
+    let stopped = world.now;
+    world.answer(&fast(), Some(false));
+    world.run_with_listener(secs(30), false);
+    assert_eq!((world.app.state(), world.app.since().since(stopped)), (AppState::Down, secs(6)));
+    let started = world.now;
+    world.answer(&fast(), Some(true));
+    world.run_with_listener(secs(30), true);
+    assert_eq!((world.app.state(), world.app.since().since(started)), (AppState::Up, secs(3 + 15)));
+}
+
+#[test]
+fn a_listener_that_comes_and_goes_does_not_hasten_the_fall() {
+    let mut world = World::up_after(vec![CheckConfig { interval: secs(600), ..fast() }], secs(5));
+    world.run_with_listener(secs(1), true);
+    world.answer(&fast(), Some(false));
+    for second in 0..6 {
+        world
+            .run_with_listener(Duration::from_millis(if second == 5 { 900 } else { 1_000 }), second % 2 == 1);
+    }
+    assert_eq!(world.app.state(), AppState::Up);
+}
+
+#[test]
+fn a_check_that_passes_without_a_listener_causes_one_lookup_for_each_run() {
+    let mut world = World::up_after(vec![fast()], secs(30));
+    world.run_with_listener(secs(10), false);
+    let passes = |world: &World| world.app.checks().map(|check| check.passes).sum::<u16>();
+    let before = passes(&world);
+    assert_eq!(world.run_with_listener(secs(100), false), 10);
+    assert_eq!((world.app.state(), passes(&world) - before), (AppState::Up, 10));
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::check::attempt::Target;
 use crate::config::{Config, Problem, units};
-use crate::delivery::{self, EventKind};
+use crate::delivery;
 use crate::driver::{advertise, files};
 use crate::membership;
 use crate::safety::{MinUp, Verify};
@@ -51,7 +51,7 @@ fn cluster(config: &Config, note: Note<'_>) {
             || joins(config, ip)
     };
     for (index, witness) in agent.safety.witness.iter().enumerate() {
-        if let Some(addr) = addr_of(witness).filter(|addr| is_server(addr.ip())) {
+        if let Some(addr) = witness.addr().filter(|addr| is_server(addr.ip())) {
             let text = format!(
                 "{} is a server of this cluster. It reaches itself even when it is cut off, and would then \
                  remove the others from DNS; use an endpoint outside the cluster",
@@ -112,7 +112,7 @@ fn apps(config: &Config, note: Note<'_>) {
             note(format!("apps.{name}"), text.into());
         }
         for (index, check) in app.check.checks.iter().enumerate() {
-            if let Some(addr) = addr_of(&check.target).filter(|addr| is_another(*addr)) {
+            if let Some(addr) = check.target.addr().filter(|addr| is_another(*addr)) {
                 let text = format!(
                     "checks {}, another server: if that one fails, the app is down everywhere; check \
                      127.0.0.1 instead",
@@ -127,7 +127,8 @@ fn apps(config: &Config, note: Note<'_>) {
             }
         }
         // The default `verify` copies the check, which has had its own warning.
-        let asks_as_check = |port| app.check.checks.iter().any(|check| port_of(&check.target) == Some(port));
+        let asks_as_check =
+            |port| app.check.checks.iter().filter_map(|it| it.target.addr()).any(|it| it.port() == port);
         if matches!(app.policy.verify, Some(Verify::Http { port: 443, .. })) && !asks_as_check(443) {
             let text = "uses port 443 without TLS, which web servers refuse; use \"tcp://{addr}:443\"";
             note(format!("apps.{name}.verify"), text.into());
@@ -135,24 +136,11 @@ fn apps(config: &Config, note: Note<'_>) {
     }
 }
 
-fn addr_of(target: &Target) -> Option<SocketAddr> {
-    match target {
-        Target::Http(http) => Some(http.addr),
-        Target::Tcp(addr) => Some(*addr),
-        Target::Unix(_) | Target::Exec(_) => None,
-    }
-}
-
-fn port_of(target: &Target) -> Option<u16> {
-    addr_of(target).map(|addr| addr.port())
-}
-
 fn never_hears(handler: &delivery::Config) -> bool {
-    let of_apps = [EventKind::AppUp, EventKind::AppDown, EventKind::AppMaint];
     handler.mode == delivery::Mode::Event
         && handler.apps.is_empty()
         && !handler.events.is_empty()
-        && handler.events.iter().all(|event| of_apps.contains(event))
+        && handler.events.iter().all(|event| event.is_about_app())
 }
 
 /// Warns about a variable that the handler's script does not mention if it mentions a similar one.

@@ -10,8 +10,10 @@ use rustix::process::geteuid;
 
 use super::advice;
 use super::exit::{CONFIGURATION, DONE};
+use crate::check::CheckConfig;
 use crate::config::address::{show_addr, show_target};
-use crate::config::{self, Config, Problem};
+use crate::config::schema::FASTINTER_DEFAULT;
+use crate::config::{self, Config, Problem, units};
 use crate::control::text::typed;
 use crate::driver::advertise;
 use crate::driver::children::trampoline;
@@ -130,6 +132,9 @@ fn summary(path: &Path, config: &Config) -> String {
         let (name, checks) = (&app.check.name, app.check.checks.len());
         let plural = if checks == 1 { "check" } else { "checks" };
         push_line(&mut out, format_args!("  app       {name}: {checks} {plural}"));
+        if let Some(hint) = app.check.checks.iter().find_map(fastinter_hint) {
+            push_line(&mut out, format_args!("            {hint}"));
+        }
     }
     for handler in &config.agent.handlers {
         let (mode, place) = (handler.mode.as_str(), handler.place.as_str());
@@ -138,6 +143,16 @@ fn summary(path: &Path, config: &Config) -> String {
     }
     push_notes(&mut out, &config.notes);
     out
+}
+
+/// Says what the default `fastinter` would bring to a check that has none.
+fn fastinter_hint(check: &CheckConfig) -> Option<String> {
+    let fast = units::duration(FASTINTER_DEFAULT)?;
+    let gaps = u32::from(check.fall.saturating_sub(1));
+    let [now, then] = [check.interval, fast].map(|gap| units::show_duration(gap * gaps));
+    (check.fastinter == check.interval && fast < check.interval && gaps > 0).then(|| {
+        format!("down {now} after the first failed check; \"fastinter\": \"{FASTINTER_DEFAULT}\" would make it {then}")
+    })
 }
 
 /// Reads the file again, this time collecting the effective values.
@@ -186,11 +201,13 @@ mod tests {
         "peers": "memberlist", "tags": {"dc": "fra"}, "allow": ["192.0.2.0/24"], "publish": ["203.0.113.1"],
         "members": ["fra1"], "forget_after": "5h", "state": "/s/state.json", "control": "/c.sock",
         "apps": {
-          "db": { "checks": [], "all_down": ["203.0.113.9"], "min_up": "50%", "grace": "1s", "hold_up": "2s" },
+          "db": { "checks": [], "all_down": ["203.0.113.9"], "min_up": "50%", "grace": "1s", "hold_up": "2s",
+            "verify": "tcp://{addr}:1", "outside": "warn" },
           "web": { "interval": "9s", "timeout": "4s", "rise": 3, "fall": 4, "checks": [
             { "http": "http://[::1]:81/x?y", "host": "h", "status": [204], "body_equals": "" },
             { "http": "http://[::1]:82/", "body_contains": "b" }, { "http": "http://[::1]/", "body_equals": "e" },
-            { "tcp": "localhost:1", "interval": "1s", "timeout": "500ms", "rise": 1, "fall": 2 }, { "unix": "/s" },
+            { "tcp": "localhost:1", "interval": "1s", "timeout": "500ms", "rise": 1, "fall": 2 },
+            { "unix": "/s", "fastinter": "2s" },
             { "exec": ["/bin/true", "a b"], "warn_ok": true } ], "verify": "http://{addr}/v",
             "publish": ["2001:db8::1"] } },
         "handlers": {
@@ -201,7 +218,8 @@ mod tests {
           "script": { "run": ["/bin/true"], "mode": "serf", "events": ["member-join", "member-reap"] } },
         "safety": { "settle": "3s", "quorum": "off", "witness": ["tcp://192.0.2.9:53", "http://192.0.2.8/x"],
           "witness_min": 2, "half_delay": "1s", "minority_delay": "1h", "on_no_quorum": "withdraw_self",
-          "node_down_after": "1s", "max_remove": "50%" }, "log": { "level": "debug", "file": "/l", "max_size": "2MiB" } }"#;
+          "node_down_after": "1s", "deadtime": "9s", "max_remove": "50%" },
+        "log": { "level": "debug", "file": "/l", "max_size": "2MiB" } }"#;
 
     /// Returns, for each kind of object, its schema, its hidden keys and its occurrences in `root`.
     fn objects(root: &Value) -> [(&[Key], &[&str], Vec<&Value>); 6] {
@@ -209,7 +227,7 @@ mod tests {
         let checks = all("apps").into_iter().filter_map(|app| app["checks"].as_array()).flatten().collect();
         [
             (FILE, &["keys", "keys_file", "$schema"], vec![root]), // the last is only for editors
-            (APP, &["interval", "timeout", "rise", "fall"], all("apps")), // shown with each check
+            (APP, &["interval", "fastinter", "timeout", "rise", "fall"], all("apps")), // shown with each check
             (CHECK, &[], checks),
             (HANDLER, &["env", "env_file"], all("handlers")),
             (SAFETY, &[], vec![&root["safety"]]),

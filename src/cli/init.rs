@@ -47,10 +47,12 @@ const TEMPLATE: &str = r#"{
       "// without HTTPS": "Remove checks and verify above, and remove the // from the next two lines.",
       "//checks": [{ "http": "http://127.0.0.1:80/", "host": "www.example.com" }],
       "//verify": "tcp://{addr}:80",
-      "interval": "10s",
+      "// outside": "The other servers test the verify endpoint at this interval, and take this server out of DNS if they cannot reach it. \"warn\" only reports that.",
+      "//outside": "60s",
+      "// fastinter": "Checks run every 10s, and at this pace once one has failed. Three failures in a row take the server out, so a restart may last twice this long.",
+      "fastinter": "3s",
       "timeout": "5s",
-      "rise": 2,
-      "fall": 3
+      "rise": 2
     }
   },
 
@@ -74,7 +76,7 @@ const TEMPLATE: &str = r#"{
       "run": ["/etc/picored/handlers/mail", "root"],
       "mode": "event",
       "quorum": "off",
-      "events": ["app-up", "app-down", "node-failed", "node-joined", "no-quorum", "quorum", "handler-failing", "witness-failing"]
+      "events": ["app-up", "app-down", "app-unreachable", "app-reachable", "node-failed", "node-joined", "no-quorum", "quorum", "handler-failing", "witness-failing"]
     }
   },
 

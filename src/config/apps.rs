@@ -1,6 +1,6 @@
 //! The `apps` object: apps and their checks.
 
-use core::net::IpAddr;
+use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
 use super::schema::{APP, CHECK};
 use super::section::{Section, path};
-use super::{Programs, units};
+use super::{Programs, safety, units};
 use crate::agent::AppConfig;
 use crate::check;
 use crate::check::CheckConfig;
@@ -60,6 +60,7 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
     }
     let verify = verify(report, spot, &section, &checks);
     report.show("verify", show_verify(verify.as_ref()));
+    checks.iter_mut().for_each(|check| check.listener = listener(check, verify.as_ref()));
     let publish = addresses(report, &section, "publish");
     if publish.is_empty() {
         report.hide("publish");
@@ -70,6 +71,7 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
         policy: AppPolicy {
             min_up: min_up(report, &section),
             all_down: all_down(report, &section),
+            outside: safety::outside(report, &section, verify.is_some()),
             verify,
             hold_up,
         },
@@ -83,6 +85,10 @@ struct Defaults {
     /// `None` if the app does not set it.
     timeout: Option<Duration>,
     default_timeout: Duration,
+    /// `None` if the app does not set it.
+    fastinter: Option<Duration>,
+    /// `None` if the app sets its own tolerance.
+    default_fastinter: Option<Duration>,
     rise: u64,
     fall: u64,
 }
@@ -93,10 +99,17 @@ impl Defaults {
             interval: section.duration(report, "interval"),
             timeout: section.configured_duration(report, "timeout"),
             default_timeout: section.default_duration("timeout"),
+            fastinter: section.configured_duration(report, "fastinter"),
+            default_fastinter: (!sets_tolerance(section)).then(|| section.default_duration("fastinter")),
             rise: section.whole(report, "rise"),
             fall: section.whole(report, "fall"),
         }
     }
+}
+
+/// Whether the file says how long a failure may last. The default `fastinter` must not shorten that time.
+fn sets_tolerance(section: &Section<'_>) -> bool {
+    section.is_set("interval") || section.is_set("fall")
 }
 
 fn check(
@@ -107,6 +120,10 @@ fn check(
 ) -> Option<CheckConfig> {
     let section = Section::open(report, spot, CHECK);
     let interval = section.duration_or(report, "interval", defaults.interval);
+    let inherited = defaults.fastinter.or(defaults.default_fastinter.filter(|_| !sets_tolerance(&section)));
+    let fastinter = section.configured_duration(report, "fastinter").or(inherited);
+    let fastinter = fastinter.map_or(interval, |fastinter| fastinter.min(interval));
+    report.show("fastinter", units::show_duration(fastinter));
     // Only the built-in timeout shrinks to fit a short interval.
     let inherited = defaults.timeout.unwrap_or(defaults.default_timeout.min(interval));
     let timeout = section.duration_or(report, "timeout", inherited);
@@ -117,7 +134,15 @@ fn check(
     }
     let narrow = |n: u64| u16::try_from(n).unwrap_or(u16::MAX);
     let target = target(report, spot, &section, programs)?;
-    Some(CheckConfig { target, interval, timeout, rise: narrow(rise), fall: narrow(fall) })
+    let (rise, fall) = (narrow(rise), narrow(fall));
+    Some(CheckConfig { target, interval, fastinter, listener: None, timeout, rise, fall })
+}
+
+/// The address whose listener makes the check run early. A check without an address, such as `checks/https`, takes the
+/// port of `verify`. Only checks with a shorter `fastinter` have one, so that this one setting restores a fixed pace.
+fn listener(check: &CheckConfig, verify: Option<&Verify>) -> Option<SocketAddr> {
+    let addr = check.target.addr().or_else(|| verify?.target(Ipv4Addr::LOCALHOST.into()).addr());
+    addr.filter(|_| check.fastinter < check.interval)
 }
 
 fn longer_than_interval(report: &mut Report, spot: &Spot<'_>, timeout: Duration, interval: Duration) {
@@ -370,23 +395,14 @@ fn default_verify(
     section: &Section<'_>,
     checks: &[CheckConfig],
 ) -> Option<Verify> {
-    let port_of = |check: &CheckConfig| match &check.target {
-        Target::Http(http) => Some(http.addr.port()),
-        Target::Tcp(addr) => Some(addr.port()),
-        Target::Unix(_) | Target::Exec(_) => None,
-    };
-    let port = checks.iter().find_map(port_of);
+    let port = checks.iter().find_map(|check| check.target.addr()).map(|addr| addr.port());
     if port.is_none() {
         let text = "is not set and no check here has a port, so a failed node is removed without testing whether \
              it still serves; set it to something like \"tcp://{addr}:443\", or to \"off\"";
         report.note(spot.value.at, &section.path_of("verify"), text);
     }
     // Behind a proxy, the app's own port is not reachable from other servers.
-    let is_loopback = |check: &CheckConfig| match &check.target {
-        Target::Http(http) => http.addr.ip().is_loopback(),
-        Target::Tcp(addr) => addr.ip().is_loopback(),
-        Target::Unix(_) | Target::Exec(_) => false,
-    };
+    let is_loopback = |check: &CheckConfig| check.target.addr().is_some_and(|addr| addr.ip().is_loopback());
     if let Some(port) = port.filter(|port| ![80, 443].contains(port) && checks.iter().any(is_loopback)) {
         let text = format!(
             "is not set: while picored is down here, this server stays published only if port {port} of \

@@ -26,6 +26,8 @@ const EVENTS: &[&str] = &[
     "no-quorum",
     "handler-failing",
     "witness-failing",
+    "app-unreachable",
+    "app-reachable",
 ];
 const MEMBER_EVENTS: &[&str] =
     &["member-join", "member-leave", "member-failed", "member-update", "member-reap"];
@@ -78,6 +80,7 @@ fn handler(
         report.note(section.at, &section.path_of("quorum"), text);
     }
     let (env, secrets) = environment(report, section, read_secret);
+    let debounce = section.duration(report, "debounce");
     let config = Config {
         name: name.into(),
         run: section.spot("run").and_then(|spot| argv(report, &spot, programs)).unwrap_or_default(),
@@ -87,7 +90,8 @@ fn handler(
         events,
         member_events,
         timeout: section.duration(report, "timeout"),
-        debounce: section.duration(report, "debounce"),
+        debounce,
+        removal_debounce: if section.is_set("debounce") { debounce } else { Duration::ZERO },
         min_interval: match mode {
             // Events are not rate-limited by default.
             Mode::Event if !section.is_set("min_interval") => {

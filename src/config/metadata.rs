@@ -7,6 +7,7 @@ use crate::agent::{self, AppConfig};
 use crate::control::text::{cut, printable};
 use crate::delivery::Delivery;
 use crate::limits::META_MAX;
+use crate::safety::outside;
 
 /// The error message lists at most this many tags, preferring the largest.
 const PARTS_MAX: usize = 40;
@@ -71,6 +72,8 @@ fn longest(
             tags.push((format!("p.{}", app.check.name), addresses(&app.publish)));
         }
     }
+    let observed = apps.iter().filter(|app| app.policy.outside.is_some());
+    tags.extend(observed.map(|app| (outside::key(&app.check.name), outside::longest_tag())));
     tags.extend(handlers);
     tags.extend(operators.iter().map(|(name, value)| (name.to_string(), value.to_string())));
     tags

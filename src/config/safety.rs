@@ -1,4 +1,6 @@
-//! The `safety` object.
+//! The `safety` object, and an app's `outside`.
+
+use core::time::Duration;
 
 use super::file::{Kind, Spot};
 use super::report::Report;
@@ -7,9 +9,13 @@ use super::section::{Section, duration};
 use super::{address, units};
 use crate::check::attempt::Target;
 use crate::limits::WITNESSES_MAX;
+use crate::safety::outside::Outside;
 use crate::safety::{Config, OnNoQuorum};
 
+const SECOND_MILLIS: u64 = 1_000;
 const DAY_MILLIS: u64 = 86_400_000;
+/// The interval of `"outside": "warn"`.
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
     let section = file.child(report, "safety", SAFETY);
@@ -32,6 +38,7 @@ pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
         minority_delay,
         on_no_quorum,
         node_down_after: section.duration(report, "node_down_after"),
+        deadtime: deadtime(report, &section),
         settle: section.duration(report, "settle"),
         max_remove,
     }
@@ -47,6 +54,38 @@ pub fn note_no_witness(report: &mut Report, file: &Section<'_>, config: &Config,
         let at = file.spot("safety").map_or(file.at, |spot| spot.value.at);
         report.note(at, "safety.witness", text);
     }
+}
+
+/// The default is off if the file sets `node_down_after`, because it would shorten that tolerance.
+fn deadtime(report: &mut Report, section: &Section<'_>) -> Option<Duration> {
+    let deadtime = match section.spot("deadtime") {
+        Some(spot) if is_word(&spot, "off") => None,
+        Some(spot) => duration(report, &spot, SECOND_MILLIS, DAY_MILLIS),
+        None => (!section.is_set("node_down_after")).then(|| section.default_duration("deadtime")),
+    };
+    report.show("deadtime", deadtime.map_or("off".into(), units::show_duration));
+    deadtime
+}
+
+/// Reads an app's `outside`: `"off"`, `"warn"` or an interval.
+pub fn outside(report: &mut Report, app: &Section<'_>, has_verify: bool) -> Option<Outside> {
+    report.show("outside", "off");
+    let spot = app.spot("outside").filter(|spot| !is_word(spot, "off"))?;
+    if !has_verify {
+        report.at(&spot, "needs an endpoint to try; set \"verify\" to something like \"tcp://{addr}:443\"");
+    }
+    if is_word(&spot, "warn") {
+        report.show("outside", "warn");
+        return Some(Outside { interval: WARN_INTERVAL, removes: false });
+    }
+    let is_text_time = spot.value.text().is_some_and(|text| text.starts_with(|it: char| it.is_ascii_digit()));
+    if !is_text_time && !matches!(spot.value.kind, Kind::Number(_)) {
+        report.wrong_type(&spot, "\"off\", \"warn\" or an interval such as \"60s\"");
+        return None;
+    }
+    let interval = duration(report, &spot, SECOND_MILLIS, DAY_MILLIS)?;
+    report.show("outside", units::show_duration(interval));
+    Some(Outside { interval, removes: true })
 }
 
 fn share(report: &mut Report, spot: &Spot<'_>) -> Option<u8> {

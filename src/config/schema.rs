@@ -14,6 +14,8 @@ const DAY: u64 = 24 * HOUR;
 pub const STATE_DEFAULT: &str = "/var/lib/picored/state.json";
 /// Where the daemon listens for the command line.
 pub const CONTROL_DEFAULT: &str = "/run/picored.sock";
+/// The time between checks while a verdict is about to change.
+pub const FASTINTER_DEFAULT: &str = "3s";
 
 /// Linux's length limits for paths of files and of Unix sockets.
 const PATH_MAX: usize = 4_095;
@@ -61,15 +63,17 @@ pub const FILE: &[Key] = &[
     key("log", Object, ""),
 ];
 
-/// One app. The first four are defaults for its checks.
+/// One app. The first five are defaults for its checks.
 pub const APP: &[Key] = &[
     key("interval", Duration(100, DAY), "10s"),
+    key("fastinter", Duration(100, DAY), FASTINTER_DEFAULT),
     key("timeout", Duration(10, HOUR), "5s"),
     key("rise", Whole(1, 1_000), "2"),
     key("fall", Whole(1, 1_000), "3"),
     key("grace", Duration(0, DAY), "30s"),
     key("checks", List, ""),
     key("verify", Text { max: 512 }, ""),
+    key("outside", Other, "off"),
     key("hold_up", Duration(0, DAY), "15s"),
     key("min_up", Other, "1"),
     key("all_down", Other, "keep"),
@@ -89,6 +93,7 @@ pub const CHECK: &[Key] = &[
     key("warn_ok", Flag, "false"),
     // The defaults of these are the app's.
     key("interval", Duration(100, DAY), ""),
+    key("fastinter", Duration(100, DAY), ""),
     key("timeout", Duration(10, HOUR), ""),
     key("rise", Whole(1, 1_000), ""),
     key("fall", Whole(1, 1_000), ""),
@@ -121,6 +126,7 @@ pub const SAFETY: &[Key] = &[
     key("minority_delay", Other, "never"),
     key("on_no_quorum", Word(&["freeze", "withdraw_self"]), "freeze"),
     key("node_down_after", Duration(0, DAY), "5s"),
+    key("deadtime", Other, "8s"),
     key("settle", Duration(0, HOUR), "20s"),
     key("max_remove", Other, "off"),
 ];

@@ -115,7 +115,7 @@ fn the_example_is_parsed_as_written() {
         (Mode::Sync, Place::One, 4, Some("nobody"))
     );
     for told in [mail, chat] {
-        assert_eq!((told.mode, told.events.len(), told.apps.len()), (Mode::Event, 8, 1));
+        assert_eq!((told.mode, told.events.len(), told.apps.len()), (Mode::Event, 10, 1));
     }
     let programs: Vec<&str> = config.programs.iter().map(|program| program.text.as_str()).collect();
     assert_eq!(
@@ -354,7 +354,7 @@ fn each_wrong_value_of_a_handler_is_one_problem_at_its_place() {
     handler(
         r#""run": ["/x"], "mode": "event", "events": ["app-upp"]"#,
         "\"app-upp",
-        ".events[0]: \"app-upp\" is not one of \"app-up\", \"app-down\", \"app-maint\", \"node-joined\", \"node-failed\", \"node-left\", \"node-address\", \"quorum\", \"no-quorum\", \"handler-failing\", \"witness-failing\"; did you mean \"app-up\"?",
+        ".events[0]: \"app-upp\" is not one of \"app-up\", \"app-down\", \"app-maint\", \"node-joined\", \"node-failed\", \"node-left\", \"node-address\", \"quorum\", \"no-quorum\", \"handler-failing\", \"witness-failing\", \"app-unreachable\", \"app-reachable\"; did you mean \"app-up\"?",
     );
     handler(
         r#""run": ["/x"], "apps": []"#,
@@ -575,4 +575,74 @@ proptest! {
         let with = ["null", "[]", "{}", "\"\"", "-0.0", "18446744073709551616", "[[null]]", "{\"\": {}}", "\"\\u0000é\""][with];
         let _ = parse(&format!("{}{with}{}", &EXAMPLE[..at], &EXAMPLE[end..]));
     }
+}
+
+/// The `fastinter` in seconds and the listener of a check in an app. Both arguments are further keys.
+fn pace(app: &str, check: &str) -> (u64, Option<String>) {
+    let config =
+        good(&format!(r#"{{"insecure": true, "apps": {{"web": {{{app} "checks": [{{{check}}}]}}}}}}"#));
+    let check = &config.agent.apps[0].check.checks[0];
+    (check.fastinter.as_secs(), check.listener.map(|addr| addr.to_string()))
+}
+
+#[test]
+fn a_written_tolerance_turns_the_default_fastinter_and_the_listener_off() {
+    let (tcp, listener) = (r#""tcp": "127.0.0.1:80""#, Some("127.0.0.1:80".to_owned()));
+    let with = |more: &str| format!("{tcp}, {more}");
+    assert_eq!(pace(r#""rise": 3, "timeout": "2s","#, tcp), (3, listener.clone()));
+    assert_eq!(pace(r#""interval": "30s", "fall": 5,"#, tcp), (30, None));
+    assert_eq!(pace(r#""fall": 3,"#, tcp), (10, None));
+    assert_eq!(pace("", &with(r#""interval": "10s""#)), (10, None));
+    assert_eq!(pace("", &with(r#""fall": 9"#)), (10, None));
+    assert_eq!(pace(r#""fastinter": "10s","#, tcp), (10, None));
+    assert_eq!(pace(r#""fastinter": "4s","#, &with(r#""fall": 9"#)), (4, listener.clone()));
+    assert_eq!(pace(r#""fastinter": "4s","#, &with(r#""interval": "2s""#)), (2, None));
+    assert_eq!(pace(r#""fastinter": "4s","#, &with(r#""fastinter": "1s""#)), (1, listener));
+}
+
+#[test]
+fn a_check_without_an_address_follows_the_listener_of_verify() {
+    let exec = r#""exec": ["/x"]"#;
+    assert_eq!(pace(r#""verify": "tcp://{addr}:443","#, exec), (3, Some("127.0.0.1:443".into())));
+    assert_eq!(pace(r#""verify": "off","#, exec), (3, None));
+}
+
+#[test]
+fn a_written_node_down_after_or_debounce_holds_for_removals() {
+    let deadtime = |keys: &str| {
+        let config = good(&format!(r#"{{"insecure": true, "safety": {{{keys}}}}}"#));
+        config.agent.safety.deadtime.map(|time| time.as_secs())
+    };
+    assert_eq!([deadtime(""), deadtime(r#""deadtime": "off""#)], [Some(8), None]);
+    assert_eq!(deadtime(r#""node_down_after": "5s""#), None);
+    assert_eq!(deadtime(r#""node_down_after": "5s", "deadtime": "9s""#), Some(9));
+    let debounce = |keys: &str| {
+        let config = good(&format!(
+            r#"{{"insecure": true, "handlers": {{"h": {{{keys} "run": ["/x"]}}}}, "apps": {{"web": {{"checks": []}}}}}}"#
+        ));
+        let handler = &config.agent.handlers[0];
+        (handler.debounce.as_secs(), handler.removal_debounce.as_secs())
+    };
+    assert_eq!([debounce(""), debounce(r#""debounce": "3s","#)], [(3, 0), (3, 3)]);
+}
+
+#[test]
+fn outside_is_a_word_or_an_interval_and_needs_verify() {
+    let app = |value: &str| {
+        format!(r#""apps": {{"web": {{"checks": [{{"tcp": "127.0.0.1:80"}}], "outside": {value}}}}}"#)
+    };
+    let outside = |value: &str| {
+        let config = good(&format!(r#"{{"insecure": true, {}}}"#, app(value)));
+        config.agent.apps[0].policy.outside.map(|it| (it.interval.as_secs(), it.removes))
+    };
+    assert_eq!(
+        [r#""off""#, r#""warn""#, r#""2m""#].map(outside),
+        [None, Some((60, false)), Some((120, true))]
+    );
+    let wanted = "apps.web.outside: must be \"off\", \"warn\" or an interval such as \"60s\", not";
+    one(&app("true"), "true", &format!("{wanted} true or false"));
+    one(&app(r#""on""#), r#""on""#, &format!("{wanted} \"on\""));
+    let needs =
+        "apps.web.outside: needs an endpoint to try; set \"verify\" to something like \"tcp://{addr}:443\"";
+    one(r#""apps": {"web": {"checks": [], "outside": "warn"}}"#, r#""warn""#, needs);
 }

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::tag::Fnv;
+use crate::hash::Fnv;
 use crate::safety::addresses::Addresses;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -19,6 +19,8 @@ pub struct Config {
     pub member_events: Vec<MemberEvent>,
     pub timeout: Duration,
     pub debounce: Duration,
+    /// Replaces `debounce` when a run removes an instance that is known to be broken.
+    pub removal_debounce: Duration,
     pub min_interval: Duration,
     pub resync: Duration,
     /// `env` and the content of `env_file`, in that order.
@@ -140,10 +142,13 @@ pub enum EventKind {
     HandlerFailing,
     /// Too few witnesses answer.
     WitnessFailing,
+    /// The observers cannot reach this node's public endpoint, or can again.
+    AppUnreachable,
+    AppReachable,
 }
 
 impl EventKind {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::AppUp,
         Self::AppDown,
         Self::AppMaint,
@@ -155,6 +160,8 @@ impl EventKind {
         Self::NoQuorum,
         Self::HandlerFailing,
         Self::WitnessFailing,
+        Self::AppUnreachable,
+        Self::AppReachable,
     ];
     pub fn as_str(self) -> &'static str {
         match self {
@@ -169,7 +176,16 @@ impl EventKind {
             Self::NoQuorum => "no-quorum",
             Self::HandlerFailing => "handler-failing",
             Self::WitnessFailing => "witness-failing",
+            Self::AppUnreachable => "app-unreachable",
+            Self::AppReachable => "app-reachable",
         }
+    }
+
+    pub fn is_about_app(self) -> bool {
+        matches!(
+            self,
+            Self::AppUp | Self::AppDown | Self::AppMaint | Self::AppUnreachable | Self::AppReachable
+        )
     }
 }
 

@@ -13,9 +13,10 @@ use super::retry::RunResult;
 use super::run::{Run, RunInput};
 use super::run_state::RunState;
 use super::saved::{SavedEvent, SavedQueue};
-use super::tag::{Availability, Fnv, Hash, NUMBER_MAX, Tag};
+use super::tag::{Availability, Hash, NUMBER_MAX, Tag};
 use super::waiting::Waiting;
 use super::world::{AppDecision, Occurrence, World};
+use crate::hash::Fnv;
 use crate::limits::{HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
 use crate::safety::addresses::Addresses;
 use crate::time::Instant;
@@ -338,10 +339,10 @@ fn sync_handlers(config: &Config, all: &[Config]) -> Vec<(Box<str>, Box<str>)> {
     config.apps.iter().filter_map(|app| only_handler(app)).collect()
 }
 
-/// Only this node knows of a local event, so it delivers the event itself, whatever `where` says.
+/// Only this node raises a local event, so it delivers the event itself, whatever `where` says.
 fn is_local(event: &Occurrence) -> bool {
-    use EventKind::{HandlerFailing, NoQuorum, Quorum, WitnessFailing};
-    matches!(event.kind, Quorum | NoQuorum | HandlerFailing | WitnessFailing)
+    use EventKind::{AppReachable, AppUnreachable, HandlerFailing, NoQuorum, Quorum, WitnessFailing};
+    matches!(event.kind, Quorum | NoQuorum | HandlerFailing | WitnessFailing | AppUnreachable | AppReachable)
 }
 
 /// An app event's incarnation may be off by one. When the runner's own app changes, it raises its incarnation for the app's

@@ -20,8 +20,10 @@ use super::verify::Verify;
 use super::waiting::{FirstRunWait, Waiting};
 use super::world::{AppDecision, World};
 use super::{fetch, first_run};
-use crate::safety::addresses::{Addresses, contains};
+use crate::membership::{Member, State};
+use crate::safety::addresses::{Addresses, contains, has_instance};
 use crate::time::Instant;
+use crate::view::Instance;
 
 /// `picored sync` lapses if the run cannot start within this time.
 const MANUAL_MAX: Duration = Duration::from_secs(600);
@@ -134,7 +136,8 @@ impl Job {
             self.calls.requested_by_sync.clear();
         }
         let first_run = self.update_availability(turn, handler, app);
-        let runner = self.state.runner(config, turn.world, self.tag());
+        let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
+        let runner = self.state.runner_without(config, turn.world, self.tag(), is_silent);
         let plan = self.plan(turn.world, config, app, runner);
         self.watch_mismatch(turn, config, plan.as_ref(), runner);
 
@@ -285,7 +288,10 @@ impl Job {
         let continues = self.state.last.as_ref().is_some_and(|last| due_since <= last.started);
         let is_call = config.mode == Mode::Picored1;
         let is_untried_call = is_call && self.calls.has_untried(&plan.change);
-        let debounce = Waiting::Debounce { until: due_since + config.debounce };
+        let is_urgent =
+            app.instances.iter().any(|it| it.is_broken() && has_instance(&plan.change.remove, it));
+        let debounce = if is_urgent { config.removal_debounce } else { config.debounce };
+        let debounce = Waiting::Debounce { until: due_since + debounce };
         let timers = [
             Some(debounce).filter(|_| !continues && !self.is_sync_pending()),
             self.state.backoff().filter(|_| !is_untried_call && !self.is_sync_pending()),
@@ -417,6 +423,14 @@ impl Job {
     /// Whether a `picored sync --force` is in effect.
     pub fn is_forced(&self, now: Instant) -> bool {
         self.manual.as_ref().is_some_and(|manual| now < manual.until && manual.force)
+    }
+
+    /// Whether this node would make the run that removes another node, if all suspects failed.
+    pub fn would_remove(&self, config: &Config, world: &World<'_>) -> bool {
+        let is_suspect = |member: &Member| member.state == State::Suspect;
+        config.place == Place::All
+            || (config.place.is_one()
+                && self.state.runner_without(config, world, self.tag(), is_suspect) == Some(world.node))
     }
 
     pub fn record(&self) -> &Record {

@@ -10,6 +10,7 @@ use super::retry::{FAILURES_MAX, RetryState, RunResult};
 use super::tag::{self, Availability, Tag};
 use super::waiting::Waiting;
 use super::world::World;
+use crate::membership::Member;
 use crate::time::Instant;
 
 pub struct RunState {
@@ -53,7 +54,18 @@ impl RunState {
 
     /// Elects the runner from the running members' tags and this node's `own`.
     pub fn runner<'a>(&self, config: &Config, world: &World<'a>, own: Tag) -> Option<&'a str> {
-        let running = world.others().filter(|member| member.state.is_running());
+        self.runner_without(config, world, own, |_| false)
+    }
+
+    /// Elects the runner as if some members had failed.
+    pub fn runner_without<'a>(
+        &self,
+        config: &Config,
+        world: &World<'a>,
+        own: Tag,
+        is_out: impl Fn(&Member) -> bool,
+    ) -> Option<&'a str> {
+        let running = world.others().filter(|member| member.state.is_running() && !is_out(member));
         let tags = running.filter_map(|member| Some((&*member.name, Tag::of(member, &self.key)?)));
         tag::runner(&config.name, tags.chain([(world.node, own)]))
     }

@@ -3,6 +3,7 @@
 use core::fmt;
 use core::net::IpAddr;
 
+use crate::hash::Fnv;
 use crate::membership::Member;
 use crate::wire::serf;
 
@@ -137,32 +138,7 @@ pub fn set_hash(addrs: impl Iterator<Item = IpAddr>) -> u32 {
             IpAddr::V6(v6) => hash.write(&[6]).write(&v6.octets()),
         };
     }
-    hash.0
-}
-
-/// FNV-1a with 32 bits (RFC 9923).
-pub struct Fnv(u32);
-
-impl Fnv {
-    pub fn start() -> Self {
-        Self(0x811c_9dc5)
-    }
-
-    pub fn write(&mut self, bytes: &[u8]) -> &mut Self {
-        for &byte in bytes {
-            self.0 = (self.0 ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-        }
-        self
-    }
-
-    /// Writes the bytes and an end mark, so that `ab`, `c` differs from `a`, `bc`.
-    pub fn field(&mut self, bytes: &[u8]) -> &mut Self {
-        self.write(bytes).write(&[0xff])
-    }
-
-    pub fn hash(&self) -> u32 {
-        self.0
-    }
+    hash.hash()
 }
 
 #[cfg(test)]

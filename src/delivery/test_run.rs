@@ -149,7 +149,7 @@ fn app_of<'a>(config: &'a Config, test: Option<&str>) -> Result<Option<&'a str>,
 }
 
 fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Option<&Member>) -> Occurrence {
-    let is_of_app = matches!(kind, EventKind::AppUp | EventKind::AppDown | EventKind::AppMaint);
+    let is_of_app = kind.is_about_app();
     let instance = app.and_then(|app| app.instances.iter().find(|there| *there.node == *node));
     let addrs = match (instance.filter(|_| is_of_app), member) {
         (Some(instance), _) => instance.addrs.clone(),
@@ -157,7 +157,9 @@ fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Op
         (None, None) => Vec::new(),
     };
     let state = match kind {
-        EventKind::AppUp | EventKind::NodeJoined | EventKind::Quorum => AppState::Up,
+        EventKind::AppUp | EventKind::AppReachable | EventKind::NodeJoined | EventKind::Quorum => {
+            AppState::Up
+        }
         EventKind::AppMaint => AppState::Maint,
         _ => AppState::Down,
     };

@@ -46,7 +46,9 @@ impl Verify {
         let now = turn.now;
         let is_affected =
             |it: &&Instance| published.is_none_or(|set| has_instance(set, it)) || has_instance(desired, it);
-        let failed = app.instances.iter().filter(|instance| instance.may_still_serve()).filter(is_affected);
+        // The deadtime rule has just probed a silent member.
+        let failed = app.instances.iter().filter(|it| it.may_still_serve() && !it.is_silent());
+        let failed = failed.filter(is_affected);
         let probes: Vec<&Verified> = failed
             .filter_map(|instance| app.verified.iter().find(|probe| probe.node == instance.node))
             .collect();

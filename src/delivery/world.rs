@@ -96,6 +96,10 @@ impl AppDecision {
         found.map_or(&self.overall, |(_, decision)| decision)
     }
 
+    pub fn instance(&self, node: &str) -> Option<&Instance> {
+        self.instances.get(self.instances.binary_search_by(|it| (*it.node).cmp(node)).ok()?)
+    }
+
     /// The addresses of the instances that match `filter`.
     pub fn addresses(&self, filter: impl Fn(&Instance) -> bool) -> Vec<Address> {
         addresses::sorted(

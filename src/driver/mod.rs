@@ -15,6 +15,7 @@ pub mod disk;
 pub mod files;
 mod jobs;
 pub mod keyfile;
+mod listeners;
 mod loading;
 pub mod lock;
 pub mod log;
@@ -54,6 +55,7 @@ use attempts::Attempt;
 use children::{Child, Purpose};
 use control::{Client, Control};
 use disk::Disk;
+use listeners::Listeners;
 use loading::{KeysToWrite, Loading, ReadRequest};
 use net::Sockets;
 use notify::Notify;
@@ -92,6 +94,7 @@ pub struct Driver {
     poll: Poll,
     signals: Signals,
     sockets: Sockets,
+    listeners: Option<Listeners>,
     control: Control,
     slots: Slots<Slot>,
     trampoline: PathBuf,
@@ -160,6 +163,7 @@ impl Driver {
             agent,
             poll,
             signals,
+            listeners: Listeners::open(sockets.local),
             sockets,
             control,
             slots: Slots::new(),
@@ -236,6 +240,7 @@ impl Driver {
                 self.handle_event(now, event);
             }
             self.handle_readiness(now);
+            self.look_up_listeners(now);
             self.handle_timeouts(now);
             self.slots.release_closed();
             // Feed the watchdog only after a complete turn.
@@ -420,6 +425,13 @@ impl Driver {
                      picored cannot restart: {error}"
                 );
             }
+        }
+    }
+
+    fn look_up_listeners(&mut self, now: Instant) {
+        while let (Some(listeners), Some(addr)) = (&self.listeners, self.agent.poll_listener(now)) {
+            self.agent.handle_listener(now, addr, listeners.exists(addr));
+            self.drain(now);
         }
     }
 

@@ -63,7 +63,7 @@ pub struct Member {
     pub since: Instant,
     /// It has been reported alive, or has answered, since this process started.
     pub heard: bool,
-    /// When it last came back after failing.
+    /// When it last came back after failing, or after a silence of several seconds.
     pub returned: Option<Instant>,
     pub(super) source: Source,
     /// The system refused to send the last datagram to it.

@@ -5,7 +5,7 @@
 //! implements one part of it:
 //!
 //! - `rules`: how alive, suspect and dead messages change the member table
-//! - `probe`, `enquiry`: failure detection, and pings that check a doubtful claim
+//! - `probe`, `enquiry`, `watch`: failure detection, pings that check a doubtful claim, and extra pings of suspects
 //! - `join`, `sync`: finding the cluster, and exchanging tables
 //! - `serf`, `queries`: intents and leaving; user events, queries and key changes
 //! - `operator`: `picored ping` and `picored join`
@@ -37,6 +37,7 @@ mod target;
 mod tests;
 mod transmit;
 mod versions;
+mod watch;
 
 use core::net::{IpAddr, SocketAddr};
 use std::collections::VecDeque;
@@ -60,6 +61,7 @@ pub use probe::Evidence;
 pub use rules::NotForgotten;
 pub use saved::{Saved, Saving, stamp};
 pub use target::{IS_THERE, JoinEntry, THIS_MACHINE};
+pub use watch::Watch;
 
 /// The state machine. After each input, drain `poll_transmit`, `poll_action` and `poll_event`.
 pub struct Membership {
@@ -72,6 +74,7 @@ pub struct Membership {
 
     prober: probe::Prober,
     enquiries: Vec<enquiry::Enquiry>,
+    watches: Vec<Watch>,
     own_name: enquiry::OwnName,
     sync: sync::SyncSchedule,
     joins: join::Joins,
@@ -109,6 +112,7 @@ impl Membership {
             file: None,
             prober: probe::Prober::new(now, config.timing.probe_interval, &mut rng),
             enquiries: Vec::new(),
+            watches: Vec::new(),
             own_name: enquiry::OwnName::default(),
             sync: sync::SyncSchedule::new(now, config.timing.push_pull_interval, &mut rng),
             joins: join::Joins::new(&config, now),
@@ -181,7 +185,7 @@ impl Membership {
             Message::Ping(ping) => self.handle_ping(now, from, &ping),
             Message::IndirectPing(request) => self.handle_indirect_ping(now, from, &request),
             Message::Ack(ack) => self.handle_ack(now, ack.seq),
-            Message::Nack { seq } => self.handle_nack(seq),
+            Message::Nack { seq } => self.handle_nack(now, seq),
             Message::Suspect(claim) => self.handle_suspect(now, &claim),
             Message::Dead(claim) => self.handle_dead(now, &claim),
             Message::Alive(alive) => self.handle_alive(now, &alive),
@@ -300,6 +304,7 @@ impl Membership {
         }
         self.prober.handle_pause();
         self.enquiries.clear();
+        self.watches.clear();
     }
 
     /// Runs after every input.

@@ -275,6 +275,7 @@ impl Membership {
             let node = probe.node.clone();
             self.end_challenge(now, &node);
             self.mark_heard(&node);
+            self.end_watch(&node);
             if self.table.get(&node).is_some_and(|m| m.state == State::Suspect) {
                 // With UDP blocked, only a push/pull can carry the suspicion and its refutation.
                 self.ask_for_table(now, &node);
@@ -340,12 +341,13 @@ impl Membership {
             self.prober.awareness.apply(-1);
             self.end_challenge(now, &probe.node);
             self.mark_heard(&probe.node);
+            self.end_watch(&probe.node);
             self.suspect_answered(now, &probe.node);
             match probe.seq == seq {
                 true => self.note_udp(&probe.node, true),
                 false => self.udp_missed(probe),
             }
-        } else if self.ping_answered(now, seq) {
+        } else if self.ping_answered(now, seq) || self.watches.iter_mut().any(|watch| watch.handle_ack(seq)) {
         } else if let Some(at) = self.prober.relays.iter().position(|relay| relay.seq == seq) {
             let relay = self.prober.relays.swap_remove(at);
             let asker = self.pinger(relay.requester, "");
@@ -369,10 +371,11 @@ impl Membership {
     }
 
     /// A relay is reachable, but the target did not answer it.
-    pub(super) fn handle_nack(&mut self, seq: u32) {
+    pub(super) fn handle_nack(&mut self, now: Instant, seq: u32) {
         if let Some(probe) = self.prober.probe.as_mut().filter(|probe| probe.relayed_seq == Some(seq)) {
             probe.nacks = (probe.nacks + 1).min(probe.nacks_wanted);
         } else {
+            self.watches.iter_mut().for_each(|watch| watch.handle_nack(now, seq));
             self.ping_nacked(seq);
         }
     }

@@ -19,6 +19,9 @@ use crate::wire::{self, Alive, Claim, Message, serf};
 /// leaving (5 s each), the next probe and a slow prober's second attempt.
 const LEAVE_TIME: Duration = Duration::from_secs(30);
 
+/// A suspect that refutes within this time of its first unanswered ping does not count as [`Member::returned`].
+const SILENCE_SHORT: Duration = Duration::from_secs(4);
+
 /// Why a member is not forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotForgotten {
@@ -186,11 +189,15 @@ impl Membership {
     /// Accepts an alive message, gossips it and reports what changed. `known` is false for a new member.
     fn apply_alive_as(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16, known: bool) {
         self.broadcast(alive.node, &Message::Alive(*alive));
+        let probe_interval = self.config.timing.probe_interval;
         let Some(member) = self.table.get_mut(alive.node) else { return };
         let (before, addr_before, was_heard) = (member.state, member.addr, member.heard);
         let new_meta = *member.meta != *alive.meta;
         if known {
-            if before == State::Dead {
+            // A suspicion begins one probe interval after the first unanswered ping.
+            let was_silent =
+                before == State::Suspect && now.since(member.since) + probe_interval > SILENCE_SHORT;
+            if before == State::Dead || was_silent {
                 member.returned = Some(now);
             }
             // A leave intent from before its return no longer applies.
@@ -204,6 +211,7 @@ impl Membership {
             self.table.invalidate_count();
         }
         self.enquiries.retain(|enquiry| *enquiry.node != *node);
+        self.watches.retain(|watch| watch.node != node);
         if known && addr_before != to {
             self.events.push_back(Event::Moved { node: node.clone(), from: addr_before, to });
         }

@@ -9,7 +9,7 @@ use super::{AllDown, AppPolicy, Decision, MinUp, Reason};
 use crate::check::AppState;
 use crate::membership::State;
 use crate::time::{Instant, earliest};
-use crate::view::Instance;
+use crate::view::{Fault, Instance};
 
 /// Everything that a decision depends on.
 #[derive(Clone, Copy)]
@@ -100,15 +100,20 @@ impl Facts<'_> {
         }
     }
 
-    /// A member that has returned from a failure is added only after `hold_up`.
+    /// An instance is not added while it is in doubt, and after a return only when `hold_up` has passed. So a node that
+    /// lacks the evidence for a removal does not undo it.
     fn choose_up(&self, instance: &Instance) -> Choice {
         // If the published set is unknown, holding the address back might remove it.
-        let is_unpublished = || self.published.is_some_and(|set| !has_instance(set, instance));
-        match instance.returned.map(|at| at + self.policy.hold_up) {
-            Some(until) if until > self.now && is_unpublished() => {
-                Choice::Hold(Reason::JustBack { node: instance.node.clone() }, Some(until))
-            }
-            _ => Choice::Publish,
+        let is_published = self.published.is_none_or(|set| has_instance(set, instance));
+        let held_until = instance.returned.map(|at| at + self.policy.hold_up).filter(|&at| at > self.now);
+        let node = instance.node.clone();
+        match instance.fault {
+            Some(Fault::Silent | Fault::Unreachable) => Choice::Remove,
+            _ if is_published => Choice::Publish,
+            Some(Fault::MaybeUnreachable) => Choice::Hold(Reason::NotReached { node }, None),
+            None if instance.member == State::Suspect => Choice::Hold(Reason::Suspected { node }, None),
+            None if held_until.is_some() => Choice::Hold(Reason::JustBack { node }, held_until),
+            None => Choice::Publish,
         }
     }
 
@@ -117,6 +122,7 @@ impl Facts<'_> {
         let (node, down_at) = (instance.node.clone(), instance.since + self.node_down_after);
         match (self.probe)(instance) {
             Probe::Answered => Choice::Hold(Reason::StillServes { node }, None),
+            _ if instance.is_silent() => Choice::Remove,
             _ if down_at > self.now => Choice::Hold(Reason::JustFailed { node }, Some(down_at)),
             Probe::Pending => Choice::Hold(Reason::NotTried { node }, None),
             Probe::Failed => Choice::Remove,

@@ -2,11 +2,14 @@
 //!
 //! - Whether this node may act: [`settle`], [`self_check`], and [`quorum`] with the witness rule.
 //! - Which addresses are desired: [`decide`] (verify, hold and min_up), then [`stranger`] and [`max_remove`].
+//! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
 
 pub mod addresses;
+pub mod deadtime;
 pub mod decide;
 pub mod max_remove;
+pub mod outside;
 pub mod quorum;
 mod reason;
 pub mod self_check;
@@ -38,6 +41,8 @@ pub struct Config {
     pub minority_delay: Option<Duration>,
     pub on_no_quorum: OnNoQuorum,
     pub node_down_after: Duration,
+    /// `None` turns the rule off.
+    pub deadtime: Option<Duration>,
     pub settle: Duration,
     /// The percentage of addresses that may be removed within 5 min. `None` turns the rule off.
     pub max_remove: Option<u8>,
@@ -54,6 +59,7 @@ impl Default for Config {
             minority_delay: None,
             on_no_quorum: OnNoQuorum::Freeze,
             node_down_after: Duration::from_secs(5),
+            deadtime: Some(Duration::from_secs(8)),
             settle: Duration::from_secs(20),
             max_remove: None,
         }
@@ -77,6 +83,8 @@ pub struct AppPolicy {
     pub verify: Option<Verify>,
     /// How long a member must be back after a failure before its address is published again.
     pub hold_up: Duration,
+    /// `None` turns the rule off. It needs `verify`.
+    pub outside: Option<outside::Outside>,
 }
 
 /// An app's public endpoint, without the address.

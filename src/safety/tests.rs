@@ -42,6 +42,7 @@ fn instance(node: u8, member: State, app: AppState) -> Instance {
         app,
         forced: false,
         withdrawn_by: None,
+        fault: None,
         since: crate::time::Instant::ZERO,
         returned: None,
         addrs: vec![ip(node)],
@@ -53,7 +54,7 @@ fn set(nodes: &[u8]) -> Addresses {
 }
 
 fn policy(min_up: MinUp, all_down: AllDown) -> AppPolicy {
-    AppPolicy { min_up, all_down, verify: None, hold_up: core::time::Duration::ZERO }
+    AppPolicy { min_up, all_down, verify: None, outside: None, hold_up: core::time::Duration::ZERO }
 }
 
 fn keep_one() -> AppPolicy {
@@ -68,7 +69,7 @@ fn member_and_app_state_decide_each_address() {
     // (member, app) -> whether it is desired (if published, if unpublished)
     for (member, app, (if_published, if_unpublished)) in [
         (State::Alive, Up, yes),
-        (State::Suspect, Up, yes),
+        (State::Suspect, Up, (true, false)),
         (State::Alive, Unknown, (true, false)),
         (State::Suspect, Unknown, (true, false)),
         (State::Alive, Down, no),

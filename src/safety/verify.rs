@@ -1,5 +1,5 @@
-//! Schedules probes of witnesses and of missing nodes' public endpoints, for the witness, quorum and verify rules. Each
-//! endpoint is probed at once and then at its interval.
+//! Schedules the probes that the safety rules need: of witnesses, and of other nodes' public endpoints. Each endpoint is
+//! probed at once and then at its interval.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -29,7 +29,27 @@ pub enum Key {
     Node {
         app: Box<str>,
         node: Rc<str>,
+        purpose: Purpose,
     },
+}
+
+/// Why a node's app is probed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Purpose {
+    /// The node has failed or is missing.
+    Failed,
+    /// One of the deadtime rule's overlapping probes.
+    Suspect(u32),
+    /// The outside rule's regular probe.
+    Observed,
+    /// The observed node does not answer. This probe goes to other servers, to see whether they do.
+    Control,
+}
+
+impl Key {
+    pub fn node(app: &str, node: &Rc<str>, purpose: Purpose) -> Self {
+        Self::Node { app: app.into(), node: node.clone(), purpose }
+    }
 }
 
 /// An endpoint to probe.
@@ -165,7 +185,8 @@ impl EndpointProbes {
     /// nothing. A probe that another run waits for is never aborted, so every request completes.
     pub fn refresh(&mut self, now: Instant, app: &str, since: Instant) {
         for entry in &mut self.entries {
-            if matches!(&entry.wanted.key, Key::Node { app: of, .. } if **of == *app) {
+            if matches!(&entry.wanted.key, Key::Node { app: of, purpose: Purpose::Failed, .. } if **of == *app)
+            {
                 self.steps.extend(entry.ask(now, since));
             }
         }

@@ -175,6 +175,10 @@ impl Voters {
         Saved { voters: self.voters.clone(), seen: self.seen.clone() }
     }
 
+    pub fn has_vote(&self, name: &str) -> bool {
+        self.voters.as_ref().is_none_or(|voters| has(voters, name))
+    }
+
     /// Removes the vote of a node that left or was forgotten.
     pub fn drop(&mut self, name: &str) {
         match &mut self.voters {

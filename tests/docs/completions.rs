@@ -365,5 +365,5 @@ fn all_levels_and_events_are_completed() {
     let picored::config::section::Type::Word(words) = levels.of else { panic!("words") };
     assert_eq!(words.join(" "), LEVELS);
     // `test-handler` takes only the `EventKind` names, not Serf's member events.
-    assert_eq!(EventKind::ALL.len() + MemberEvent::ALL.len(), 16);
+    assert_eq!(EventKind::ALL.len() + MemberEvent::ALL.len(), 18);
 }

@@ -427,12 +427,13 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
         ("CONFIG_FILE_MAX", n(CONFIG_FILE_MAX), "{} bytes in the configuration"),
         ("STATE_FILE_MAX", n(STATE_FILE_MAX), "{} bytes in the state file"),
         ("OVERRIDES_MAX", n(OVERRIDES_MAX), "{} forced states and maintenance requests"),
+        ("OBSERVED_MAX", n(OBSERVED_MAX), "{} servers that one node observes"),
         ("TOMBSTONES_MAX", n(TOMBSTONES_MAX), "{} forgotten names"),
     ]
 }
 
 /// Internal limits, which the manual need not list.
-const INSIDE: [&str; 35] = [
+const INSIDE: [&str; 36] = [
     "INCARNATION_MAX",
     "LAMPORT_MAX",
     "USER_MESSAGES_MAX",
@@ -448,6 +449,7 @@ const INSIDE: [&str; 35] = [
     "QUERY_RESPONSE_MAX",
     "KEY_QUERIES_MAX",
     "RELAYS_MAX",
+    "WATCHES_MAX",
     "REPLIES_MAX",
     "RESOLVES_MAX",
     "TRIES_MAX",

@@ -157,6 +157,11 @@ fn by_hand(table: &str, key: &Key) -> Option<Members> {
             let day = Duration::from_secs(86_400);
             members([("anyOf", json!([{ "const": "never" }, ref_to(&duration_name(Duration::ZERO, day))]))])
         }
+        ("safety", "deadtime") | ("app", "outside") => {
+            let words = if key.name == "outside" { json!(["off", "warn"]) } else { json!(["off"]) };
+            let duration = duration_name(Duration::from_secs(1), Duration::from_secs(86_400));
+            members([("anyOf", json!([{ "enum": words }, ref_to(&duration)]))])
+        }
         ("safety", "max_remove") => members([("anyOf", json!([{ "const": "off" }, string(&p::percent())]))]),
         _ => return None,
     })

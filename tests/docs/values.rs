@@ -75,7 +75,8 @@ fn problems(text: &str) -> Vec<String> {
 
 /// Errors that the schema cannot detect. They involve several keys, overlong patterns, files, or JSON
 /// notation such as 1.0 and duplicate keys.
-const BEYOND_A_SCHEMA: [&str; 21] = [
+const BEYOND_A_SCHEMA: [&str; 22] = [
+    "needs an endpoint to try",
     "appears twice",
     "again; remove it",
     "must be shorter than probe_interval",
@@ -272,7 +273,10 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
         "minority_delay" => vec![json!("5m")],
         "witness" => vec![json!(["http://192.0.2.1:80/x"])],
         "http" => vec![json!("http://localhost:8080?x")],
-        "interval" | "timeout" | "rise" | "fall" => vec![json!(7)],
+        "outside" => vec![json!("warn"), json!("60s")],
+        "deadtime" => vec![json!("off")],
+        "debounce" => vec![json!("3s")],
+        "interval" | "fastinter" | "timeout" | "rise" | "fall" => vec![json!(7)],
         "label" => vec![json!("blue")],
         "where" => vec![json!("all"), json!("self")],
         "quorum" => vec![json!("off")],

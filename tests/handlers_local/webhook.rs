@@ -115,6 +115,13 @@ fn each_template_says_what_happened() {
         let ended = json(&hook.last());
         assert_eq!((&ended["event_action"], &ended["dedup_key"]), (&"resolve".into(), &began["dedup_key"]));
         assert_eq!(hook.last().header("authorization"), "", "the key is in the text");
+        // A server that is reachable again may still be down, so that is another incident.
+        let [lost, found] = ["app-unreachable", "app-reachable"].map(|event| {
+            assert_eq!(run(hook.handler(shell, "ok", "pagerduty").env("PICORED_EVENT", event)).0, 0);
+            json(&hook.last())
+        });
+        assert_eq!((&lost["event_action"], &found["event_action"]), (&"trigger".into(), &"resolve".into()));
+        assert!(lost["dedup_key"] == found["dedup_key"] && lost["dedup_key"] != began["dedup_key"]);
 
         // JSON goes to the root path, with the topic in the body: https://docs.ntfy.sh/publish/#publish-as-json
         let got = post("ok/my_topic", "ntfy");

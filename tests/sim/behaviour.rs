@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use crate::node::Health;
-use crate::table::{Detection, kill_and_watch};
+use crate::table::{Detection, kill_and_watch, quantile};
 use crate::world::World;
-use crate::{mins, secs};
+use crate::{failover, mins, secs};
 
 const KILLS: usize = 12;
 
@@ -66,14 +66,39 @@ fn runs(table: &mut String) {
     let _ = writeln!(table, "{CHANGES} changes of one app, 3 nodes: {runs} runs");
 }
 
+fn failover_times(table: &mut String) {
+    type Measure = fn(&mut World, &str) -> Duration;
+    let cases: [(&str, Measure); 4] = [
+        ("app stops,", failover::app_stops),
+        ("app hangs,", failover::app_hangs),
+        ("server dies,", failover::server_dies),
+        ("app returns,", failover::app_returns),
+    ];
+    table.push_str("Until the handler starts, with the defaults | with the timing of version 0.1:\n");
+    for ((what, measure), nodes) in cases.iter().flat_map(|case| [3, 5, 20].map(|nodes| (case, nodes))) {
+        let [now, before] = [false, true].map(|patient| {
+            let times = failover::times(nodes, patient, *measure);
+            [0.0, 0.5, 1.0].map(|part| format!("{:>7}", tenths(quantile(&times, part)))).concat()
+        });
+        let _ = writeln!(table, "{what:<12} {nodes:>2} nodes, s:{now} |{before}");
+    }
+    let troubles: [(&str, _, failover::Trouble); 2] =
+        [("restarts", [5, 20], failover::restart), ("pauses", [8, 30], failover::stall)];
+    for (what, [from, to], trouble) in troubles {
+        let [now, before] =
+            [false, true].map(|patient| failover::troubles([secs(from), secs(to)], patient, trouble));
+        let _ = writeln!(table, "200 {what} of {from} to {to} s, 3 nodes, removals: {now} | {before}");
+    }
+}
+
 #[test]
 fn the_table_of_the_behaviour_is_the_kept_one() {
-    let mut table =
-        String::from("From simulations with seed 1. first, last to know: least, median, greatest.\n");
+    let mut table = String::from("From simulations with fixed seeds. Times: least, median, greatest.\n");
     [3, 10, 50].into_iter().for_each(|nodes| detection(&mut table, nodes));
     [10, 20, 30].into_iter().for_each(|percent| alarms(&mut table, percent));
     [3, 10, 50].into_iter().for_each(|nodes| traffic(&mut table, nodes));
     runs(&mut table);
+    failover_times(&mut table);
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sim/table.txt");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(path, &table).expect("the table can be written");

@@ -236,6 +236,9 @@ impl World {
         let Some(mut agent) = self.nodes[index].agent.take() else { return };
         let mut buffer = std::mem::take(&mut self.buffer);
         let mut actions = 0;
+        while let Some(addr) = agent.poll_listener(now) {
+            agent.handle_listener(now, addr, self.nodes[index].listens(addr));
+        }
         loop {
             buffer.clear();
             while let Some(to) = agent.poll_transmit(now, &mut buffer) {

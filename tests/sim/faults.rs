@@ -12,12 +12,13 @@ use crate::{millis, secs};
 type Step = fn(&mut World);
 
 /// The fault classes with their weights.
-const CLASSES: [(u32, Step); 16] = [
+const CLASSES: [(u32, Step); 17] = [
     (6, crash_or_start),
     (2, restart_with_other_memory),
     (3, freeze_or_thaw),
     (4, cut_or_heal),
     (2, block_or_heal),
+    (2, change_firewall),
     (2, change_network),
     (5, change_health),
     (4, change_handler),
@@ -145,6 +146,15 @@ fn block_or_heal(world: &mut World) {
             world.block_gossip(&name);
         }
         false => world.heal(),
+    }
+}
+
+fn change_firewall(world: &mut World) {
+    let (from, to) = (any(world), any(world));
+    match world.rng.below(3) {
+        0 => world.block_apps(&world.nodes[to].name.clone()),
+        1 => drop(world.net.firewalls.insert((from, to))),
+        _ => world.net.firewalls.clear(),
     }
 }
 

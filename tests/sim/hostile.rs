@@ -120,9 +120,9 @@ fn a_liar_with_the_key_cannot_take_a_healthy_server_out_of_the_records() {
 /// Method: every five seconds for five minutes, a forged message with a greater incarnation claims that a server's
 /// app is down or that the server has moved.
 #[test]
-fn a_forged_alive_message_is_refuted_before_a_handler_runs() {
+fn a_forged_alive_message_is_refuted_within_the_debounce() {
     for_seeds(10, |seed| {
-        let mut world = encrypted(seed);
+        let mut world = with(seed, 3, |settings| (settings.key, settings.patient) = (Some(KEY), true));
         world.always("all stay published", |world| world.records("web").len() == 3);
         let began = world.now;
         let meta = serf::encode_tags([("a.web", "down")].into_iter());

@@ -86,6 +86,8 @@ pub struct Net {
     cuts: BTreeSet<(usize, usize)>,
     /// Like `cuts`, but only for the gossip port.
     blocked: BTreeSet<(usize, usize)>,
+    /// Connections from the first to the apps of the second are dropped.
+    pub firewalls: BTreeSet<(usize, usize)>,
     pub streams: BTreeMap<u64, Stream>,
     streams_made: u64,
     rng: Rng,
@@ -101,6 +103,7 @@ impl Net {
             link: Link::default(),
             cuts: BTreeSet::new(),
             blocked: BTreeSet::new(),
+            firewalls: BTreeSet::new(),
             streams: BTreeMap::new(),
             streams_made: 0,
             rng: Rng::new(seed),
@@ -121,6 +124,7 @@ impl Net {
     pub fn heal(&mut self) {
         self.cuts.clear();
         self.blocked.clear();
+        self.firewalls.clear();
     }
 
     pub fn block_gossip(&mut self, from: usize, to: usize) {

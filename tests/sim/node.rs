@@ -111,6 +111,8 @@ pub struct Tried {
     pub answered: bool,
     /// When a probe last succeeded.
     pub answered_at: Option<Instant>,
+    /// Failures in a row.
+    pub failures: u32,
 }
 
 /// How many recent log lines an inspection searches.

@@ -64,7 +64,7 @@ impl World {
             return Some((delay, Outcome::Pass("connected".into())));
         }
         let node = &self.nodes[there];
-        if !node.powered || node.suspended || node.no_uplink {
+        if !node.powered || node.suspended || node.no_uplink || self.net.firewalls.contains(&(from, there)) {
             return None;
         }
         let app = usize::from(addr.port().checked_sub(APP_PORT)?);
@@ -96,13 +96,23 @@ impl World {
         if let Some(addr) = ended.public {
             let before = node.tried.get(&addr).and_then(|tried| tried.answered_at);
             let answered_at = if answered { Some(now) } else { before };
-            node.tried.insert(addr, Tried { ended: now, answered, answered_at });
+            let failures =
+                if answered { 0 } else { node.tried.get(&addr).map_or(0, |tried| tried.failures) + 1 };
+            node.tried.insert(addr, Tried { ended: now, answered, answered_at, failures });
+            if failures >= 3 {
+                self.failed_thrice.insert((addr, index));
+            }
         }
         Some(ended)
     }
 }
 
 impl crate::node::Node {
+    /// Whether the kernel would find a listener at this local address.
+    pub fn listens(&self, addr: SocketAddr) -> bool {
+        self.health.get(usize::from(addr.port() - APP_PORT)).is_some_and(|health| *health != Health::Down)
+    }
+
     /// Returns the result of a local check, or `None` if it hangs.
     fn probe(&self, target: &Target) -> Option<Outcome> {
         match target {

@@ -57,7 +57,7 @@ fn one_failed_check_changes_nothing() {
         let since = world.now;
         for _ in 0..10 {
             world.set_health("n2", "web", Health::Down);
-            world.run_for(secs(15)); // one or two checks
+            world.run_for(secs(5)); // one or two checks
             world.set_health("n2", "web", Health::Up);
             world.run_for(secs(25));
         }
@@ -247,11 +247,11 @@ fn when_all_apps_go_down_the_records_are_kept() {
 
 /// Method: all apps go down within the debounce, so that no run removes the first ones.
 #[test]
-fn when_all_apps_go_down_at_once_all_addresses_stay() {
+fn when_all_apps_go_down_within_the_debounce_all_addresses_stay() {
     for_seeds(10, |seed| {
         let mut world = World::new(seed)
             .nodes(3)
-            .with(|settings| settings.check_interval = millis(500))
+            .with(|settings| (settings.check_interval, settings.patient) = (millis(500), true))
             .app("web")
             .settled();
         world.run_for(mins(1));

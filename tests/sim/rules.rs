@@ -27,6 +27,8 @@ const TRIED_AGAIN: Duration = secs(30);
 const WITNESSED: Duration = secs(30);
 /// `node_down_after`.
 const DOWN_AFTER: Duration = secs(5);
+/// `deadtime`.
+const DEADTIME: Duration = secs(8);
 /// `hold_up`.
 const HOLD_UP: Duration = secs(15);
 /// A run is known everywhere after three gossip rounds. Before that, the runners of two apps may start
@@ -192,7 +194,9 @@ impl Case<'_> {
             let everybody = self.told.members.iter().filter(counts);
             // A failed node is never added, even if it answers.
             let may_be_in = everybody.flat_map(|shown| {
-                let in_reach = |addr: &&IpAddr| shown.is_running() || self.was_published(**addr);
+                let is_faulty = |addr| self.is_silent(world, shown, addr) || self.is_unreachable(world, addr);
+                let in_reach =
+                    |addr: &&IpAddr| (shown.is_running() || self.was_published(**addr)) && !is_faulty(**addr);
                 shown.addrs.iter().filter(in_reach).copied().collect::<Vec<_>>()
             });
             let may_be_in: Vec<IpAddr> = may_be_in.collect();
@@ -237,8 +241,12 @@ impl Case<'_> {
         }
         let running: Vec<&Shown> = holders.clone().filter(|shown| shown.is_running()).collect();
         if !running.is_empty() {
-            let stays = |shown: &&&Shown| ["up", "unknown"].contains(&&*shown.app);
-            return match running.iter().any(|shown| stays(&shown)) {
+            let stays = |shown: &&Shown| {
+                ["up", "unknown"].contains(&&*shown.app)
+                    && !self.is_silent(world, shown, addr)
+                    && !self.is_unreachable(world, addr)
+            };
+            return match running.iter().any(stays) {
                 true => Err("whose owner runs and is not down"),
                 false => Ok(()),
             };
@@ -246,6 +254,9 @@ impl Case<'_> {
         for shown in
             holders.filter(|shown| shown.member == "failed" && shown.app != "down" && shown.app != "maint")
         {
+            if self.is_silent(world, shown, addr) {
+                continue;
+            }
             let node = &world.nodes[self.index];
             let failed_at = node.last_noted("node-failed", &shown.node);
             if failed_at.is_some_and(|at| at >= node.started && world.now.since(at) < DOWN_AFTER) {
@@ -264,6 +275,25 @@ impl Case<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The deadtime rule: the owner was suspected long enough ago, and its endpoint has not answered for as long.
+    fn is_silent(&self, world: &World, shown: &Shown, addr: IpAddr) -> bool {
+        let node = &world.nodes[self.index];
+        let Some(suspected) = node.last_noted("node-suspect", &shown.node) else { return false };
+        let quiet_since = world.now - (DEADTIME - node.timing.probe_interval);
+        let is_mute = |tried: Tried| tried.ended > suspected && tried.answered_at < Some(quiet_since);
+        shown.member != "alive"
+            && world.now.since(suspected) + node.timing.probe_interval >= DEADTIME
+            && self.tried(world, addr).is_some_and(is_mute)
+    }
+
+    /// The outside rule: two nodes have failed to reach the address three times in a row.
+    fn is_unreachable(&self, world: &World, addr: IpAddr) -> bool {
+        let app = world.settings.apps.iter().position(|app| *app == self.told.app).expect("the app is known");
+        let endpoint = SocketAddr::new(addr, app_port(app));
+        self.settings.outside.is_some_and(|outside| outside.removes)
+            && world.failed_thrice.iter().filter(|(failed, _)| *failed == endpoint).count() >= 2
     }
 
     /// The longest time between the ends of a round's first and last probe. Probes wait for their turn, and
@@ -295,6 +325,8 @@ impl Case<'_> {
             let may_be_lost = |start: &Start| {
                 start.by != name && (world.disturbed_at + CALM > start.at || !world.net.is_whole())
             };
+            // An address that such a run was to remove is doubtful too, if its end is unknown.
+            let has = |start: &Start| start.told.addrs.contains(&addr) || start.told.remove.contains(&addr);
             // A withdrawal or a single call settles only its own addresses.
             let is_partial = !success.told.quorum || success.told.call.is_some();
             // A node that lost its state may have lost runs with it.
@@ -304,7 +336,7 @@ impl Case<'_> {
             success.told.addrs.contains(&addr)
                 || may_be_forgotten
                 || (is_partial && success.record.doubtful.iter().any(|it| it.addr == addr))
-                || unknown.any(|start| start.told.addrs.contains(&addr) || may_be_lost(start))
+                || unknown.any(|start| has(start) || may_be_lost(start))
         })
     }
 

@@ -9,6 +9,7 @@ use picored::check::attempt::{ExecTarget, Target};
 use picored::check::{self, CheckConfig};
 use picored::delivery::{self, Mode, Place};
 use picored::membership::{self, Timing};
+use picored::safety::outside::Outside;
 use picored::safety::{self, AllDown, AppPolicy, MinUp, OnNoQuorum, Verify};
 use picored::wire::crypt::{Key, KeyRing};
 
@@ -37,6 +38,7 @@ pub struct Settings {
     pub all_down: AllDown,
     /// Enables the verify rule.
     pub verify: bool,
+    pub outside: Option<Outside>,
     /// Each node publishes an IPv6 address, too.
     pub dual_stack: bool,
     /// One `sync` handler named `dns` for all apps.
@@ -47,6 +49,8 @@ pub struct Settings {
     pub exec: bool,
     pub resync: Duration,
     pub check_interval: Duration,
+    /// The timing of version 0.1: no `fastinter`, no `deadtime`, and a `debounce` for every change.
+    pub patient: bool,
     pub joins: Joins,
     /// Every node lists all nodes in `members`.
     pub members: bool,
@@ -73,12 +77,14 @@ impl Default for Settings {
             min_up: MinUp::Count(1),
             all_down: AllDown::Keep,
             verify: true,
+            outside: None,
             dual_stack: false,
             handler: true,
             handlers: Vec::new(),
             exec: false,
             resync: mins(10),
             check_interval: secs(10),
+            patient: false,
             joins: Joins::First(3),
             members: false,
             quorum: true,
@@ -190,6 +196,7 @@ impl Settings {
             witness: (0..self.witnesses).map(|index| Target::Tcp(witness_address(index))).collect(),
             witness_min: self.witness_min,
             max_remove: self.max_remove,
+            deadtime: safety::Config::default().deadtime.filter(|_| !self.patient),
             ..safety::Config::default()
         }
     }
@@ -210,6 +217,8 @@ impl Settings {
                 false => Target::Tcp(app_target(index)),
             },
             interval: self.check_interval,
+            fastinter: if self.patient { self.check_interval } else { self.check_interval.min(secs(3)) },
+            listener: (!self.patient).then(|| app_target(index)),
             timeout: secs(5),
             rise: 2,
             fall: 3,
@@ -226,6 +235,7 @@ impl Settings {
                 all_down: self.all_down.clone(),
                 verify: self.verify.then(|| Verify::Tcp { port: app_port(index) }),
                 hold_up: secs(15),
+                outside: self.outside.filter(|_| self.verify),
             },
             publish: Vec::new(),
         }
@@ -245,6 +255,7 @@ impl Settings {
             member_events: Vec::new(),
             timeout: secs(30),
             debounce: secs(3),
+            removal_debounce: secs(if self.patient { 3 } else { 0 }),
             min_interval: secs(5),
             resync: self.resync,
             env: Vec::new(),

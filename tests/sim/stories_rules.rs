@@ -307,7 +307,7 @@ fn the_last_of_two_restarts_after_the_other_was_forgotten_and_runs_nothing() {
 /// Fails two of five nodes. One refuses connections, and the other is silent, so its probe takes 5 s. Returns the
 /// runner, which is waiting for that probe, the refusing node, and another node.
 fn waits_for_a_try(seed: u64) -> (World, String, String, String) {
-    let world = World::new(seed).nodes(5).app("web").app("mail");
+    let world = World::new(seed).nodes(5).app("web").app("mail").with(|settings| settings.patient = true);
     let mut world = with_handler(world, |handler| handler.debounce = mins(1));
     never_empty(&mut world);
     let first = runner(&world);

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use picored::delivery::{Config, Place};
+use picored::safety::outside::Outside;
 use picored::safety::{AllDown, MinUp, OnNoQuorum};
 
 use crate::disk::Memory;
@@ -28,8 +29,8 @@ pub fn cluster(seed: u64) -> World {
     let resync = mins(2 + world.rng.below(9) as u64);
     let first = 1 + world.rng.below(3.min(nodes));
     let joins = if world.rng.chance(0.2) { Joins::Chain } else { Joins::First(first) };
-    let [members, quorum, withdraw, witness, verify, hosts] =
-        [0.3, 0.9, 0.2, 0.5, 0.9, 0.2].map(|part| world.rng.chance(part));
+    let [members, quorum, withdraw, witness, verify, hosts, outside, patient] =
+        [0.3, 0.9, 0.2, 0.5, 0.9, 0.2, 0.3, 0.2].map(|part| world.rng.chance(part));
     let min_up = [MinUp::Count(1), MinUp::Count(2), MinUp::Percent(50)][world.rng.below(3)];
     let list = AllDown::Fallback(vec!["192.0.2.99".parse().expect("an address")]);
     let keep = || AllDown::Keep;
@@ -42,6 +43,8 @@ pub fn cluster(seed: u64) -> World {
         settings.quorum = quorum;
         settings.witnesses = if witness { 2 } else { 0 };
         settings.verify = verify;
+        settings.outside = outside.then_some(Outside { interval: secs(30), removes: true });
+        settings.patient = patient;
         settings.min_up = min_up;
         settings.all_down = all_down;
         if withdraw {

@@ -64,6 +64,8 @@ pub struct World {
     pub maint: BTreeSet<(String, String, String)>,
     /// Each node and app that was ever withdrawn.
     pub ever_withdrawn: BTreeSet<(String, String)>,
+    /// Each endpoint, and the node whose probes of it have ever failed three times in a row.
+    pub failed_thrice: BTreeSet<(SocketAddr, usize)>,
     always: Vec<Always>,
     /// The datagrams that an eavesdropper recorded: (from, to, bytes).
     pub overheard: Option<Vec<(SocketAddr, SocketAddr, Vec<u8>)>>,
@@ -95,6 +97,7 @@ impl World {
             forgotten: BTreeSet::new(),
             maint: BTreeSet::new(),
             ever_withdrawn: BTreeSet::new(),
+            failed_thrice: BTreeSet::new(),
             always: Vec::new(),
             overheard: None,
         }
@@ -360,6 +363,14 @@ impl World {
             self.net.block_gossip(index, other);
             self.net.block_gossip(other, index);
         }
+    }
+
+    /// Drops all connections to this node's apps. Gossip and its own checks still work.
+    pub fn block_apps(&mut self, name: &str) {
+        let index = self.index(name);
+        self.net
+            .firewalls
+            .extend((0..self.nodes.len()).filter(|&from| from != index).map(|from| (from, index)));
     }
 
     /// Nothing passes between the named nodes and the others.

@@ -3,13 +3,15 @@
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
-use crate::agent::Agent;
 use crate::agent::log_throttle::Kind;
+use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::control::text::duration;
 use crate::control::{self, target_text};
-use crate::delivery::{HandlerStatus, Waiting};
+use crate::delivery::{AppDecision, HandlerStatus, Waiting};
 use crate::membership::{IS_THERE, JoinEntry, Member, State};
+use crate::safety::Reason;
+use crate::safety::addresses::has_instance;
 use crate::time::Instant;
 use crate::view::Instance;
 use crate::wire;
@@ -81,6 +83,11 @@ impl Agent {
             let text = "some servers in \"join\" have not been reached since the start";
             problems.push((DEGRADED, if why.is_empty() { text.into() } else { format!("{text} ({why})") }));
         }
+        for (own, app) in self.apps.iter().zip(&self.decisions) {
+            problems.extend(
+                self.faults(own, app).into_iter().map(|text| (DEGRADED, format!("{}: {text}", app.name))),
+            );
+        }
         problems.extend(self.rules.witnesses().problem().map(|text| (DEGRADED, text)));
         problems.extend(self.published_by_others().map(|text| (DEGRADED, text)));
         problems.extend(self.state_problem().map(|text| (DEGRADED, text)));
@@ -95,6 +102,19 @@ impl Agent {
         problems
             .extend(self.log_throttle.recent(now, Kind::Conflict).map(|text| (DEGRADED, text.to_owned())));
         problems
+    }
+
+    /// Describes the instances that announce themselves as up, but do not answer other nodes.
+    fn faults(&self, own: &OwnApp, app: &AppDecision) -> Vec<String> {
+        let reports = self.reports(own);
+        let text = |instance: &Instance| {
+            let is_out = || app.overall.desired.as_ref().is_some_and(|set| !has_instance(set, instance));
+            match instance.member == State::Suspect && instance.is_up() && is_out() {
+                true => Some(Reason::Suspected { node: instance.node.clone() }.to_string()),
+                false => self.unreachable_text(own, &reports, instance),
+            }
+        };
+        app.instances.iter().filter_map(text).collect()
     }
 
     /// Explains why this node makes no changes. Omits the advice during a mismatch, when following it would do harm.

@@ -1,5 +1,6 @@
 //! The command `why`. It explains for each known address whether it is published, and why.
 
+use crate::agent::event_text::SILENT;
 use crate::agent::operator::problems::without_advice;
 use crate::agent::operator::requests::LINE_MAX;
 use crate::agent::{Agent, ClientId, OwnApp};
@@ -81,6 +82,7 @@ impl Agent {
         let mut known = difference(&in_sets, &decision.addresses(|_| true));
         known.extend(decision.instances.iter().flat_map(addresses::of));
         known.sort_unstable();
+        let reports = self.reports(own);
         let why = |entry: &Address| {
             let (publish, by_handler) = (
                 publish.map(|set| contains(set, entry.addr)),
@@ -88,6 +90,10 @@ impl Agent {
             );
             let shown = same(by_handler.iter().map(|(_, shown)| *shown));
             let mut why = self.why_address(now, own, decision, entry, publish);
+            let instance = decision.instance(&entry.node);
+            if let Some(text) = instance.and_then(|it| self.unreachable_text(own, &reports, it)) {
+                why.push_str(&format!("; {text}"));
+            }
             let late = by_handler.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
             let late: Vec<&str> = late.map(|(name, _)| *name).collect();
             if !late.is_empty() {
@@ -107,8 +113,7 @@ impl Agent {
         entry: &Address,
         publish: Option<bool>,
     ) -> String {
-        let at = decision.instances.binary_search_by(|there| there.node.cmp(&entry.node));
-        let Some(instance) = at.ok().and_then(|at| decision.instances.get(at)) else {
+        let Some(instance) = decision.instance(&entry.node) else {
             return match entry.node.is_empty() {
                 true => "a fallback address of `all_down`".into(),
                 false => format!("{} no longer has this app", entry.node),
@@ -159,6 +164,7 @@ impl Agent {
             AppState::Down => "down: its checks fail".into(),
         };
         match instance.member {
+            _ if instance.is_silent() => format!("silent: {SILENT}"),
             State::Dead => {
                 let tried = decision.verified.iter().find(|tried| tried.node == instance.node);
                 format!(
@@ -196,6 +202,7 @@ impl Agent {
 /// Whether the instance's state alone would publish it. `None` means that it stays as it is.
 fn implied_by_state(instance: &Instance) -> Option<bool> {
     match instance.app {
+        _ if instance.is_faulty() => Some(false),
         AppState::Up if instance.member.is_running() => Some(true),
         AppState::Unknown if instance.member.is_running() => None,
         AppState::Up | AppState::Unknown if instance.member == State::Dead => None,

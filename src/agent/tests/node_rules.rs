@@ -196,7 +196,7 @@ fn an_app_with_restarted_checks_waits_for_their_result() {
     world.attempts_hang = true;
     world.reload(new);
     with_members(&mut world, 1);
-    world.run_for(secs(4));
+    world.run_for(Duration::from_millis(500)); // before it is suspected
     assert_eq!((world.runs(), world.waiting()), (0, String::new()));
     let why = world.ask(r#"{"cmd":"why"}"#).concat();
     assert!(why.contains("the checks of web have no result here yet"), "{why}");
@@ -214,6 +214,13 @@ fn expected_members_follow_the_configuration() {
     assert_eq!(votes(&mut world), (1, 2));
 }
 
+/// The peers answer no pings, so they are probed seldom and need not vote.
+fn with_mute_peers(handler: delivery::Config) -> Config {
+    let mut config = config(vec![handler]);
+    (config.safety.quorum, config.membership.timing.probe_interval) = (false, secs(600));
+    config
+}
+
 fn fail(world: &mut World, node: &str) {
     hear(world, &Message::Dead(Claim { node, from: "n9", incarnation: 1 }));
 }
@@ -221,10 +228,8 @@ fn fail(world: &mut World, node: &str) {
 /// The run that would remove the node does not end before the restart.
 #[test]
 fn no_rule_keeps_a_forgotten_node_after_a_restart() {
-    // The peer answers no pings, and a suspect's vote does not count.
     let stored = |saved| {
-        let mut config = config(vec![dns()]);
-        config.safety.quorum = false;
+        let config = with_mute_peers(dns());
         World::of(Agent::with_state(config, Seed::from_u64(7), Instant::ZERO, secs(1_800_000_000), saved))
     };
     let mut world = stored(None);
@@ -246,8 +251,7 @@ fn no_rule_keeps_a_forgotten_node_after_a_restart() {
 /// Renaming a node causes no run, so the published set may keep the old name for a long time.
 #[test]
 fn a_renamed_node_is_kept_though_its_old_name_was_forgotten() {
-    let mut config = config(vec![delivery::Config { place: Place::All, ..dns() }]);
-    config.safety.quorum = false;
+    let config = with_mute_peers(delivery::Config { place: Place::All, ..dns() });
     let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
     world.run_for(secs(30));
     with_member(&mut world, "n000", 10);

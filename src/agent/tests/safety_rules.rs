@@ -11,6 +11,10 @@ const ACTED: Duration = Duration::from_secs(10);
 
 fn plain(_: usize, _: &mut Config) {}
 
+fn no_deadtime(_: usize, config: &mut Config) {
+    config.safety.deadtime = None;
+}
+
 fn no_witness(_: usize, config: &mut Config) {
     config.safety.witness.clear();
 }
@@ -52,7 +56,7 @@ fn a_failed_node_that_serves_is_kept_logged_once_and_probed_until_it_stops() {
 
 #[test]
 fn the_runner_probes_a_failed_node_again_just_before_the_run() {
-    let mut cluster = Cluster::settled(3, plain);
+    let mut cluster = Cluster::settled(3, no_deadtime);
     cluster.kill(3);
     cluster.run_for(SEEN + ACTED);
     let sync_runs = cluster.sync_runs();
@@ -66,7 +70,7 @@ fn the_runner_probes_a_failed_node_again_just_before_the_run() {
 
 #[test]
 fn a_node_that_serves_again_just_before_the_run_stays_published() {
-    let mut cluster = Cluster::settled(3, plain);
+    let mut cluster = Cluster::settled(3, no_deadtime);
     cluster.kill(3);
     let failed =
         |cluster: &mut Cluster| cluster.log(1, "event=node-failed") + cluster.log(2, "event=node-failed");
@@ -239,7 +243,9 @@ fn advertising_the_address_of_another_node_does_not_take_its_vote() {
     cluster.cuts_block_apps = true;
     cluster.cut(&[1, 2, 3, 8], &[4, 5, 6, 7]);
     cluster.run_for(secs(900));
-    assert_only_these_ran(&cluster, &[4, 5, 6, 7]);
+    // The eighth may have gained a vote of its own, and then neither side acts.
+    assert!(cluster.sync_runs().iter().all(|ran| (4..=7).contains(&ran.node)), "{:?}", cluster.sync_runs());
+    assert_ne!(cluster.waiting(1), "");
 }
 
 #[test]

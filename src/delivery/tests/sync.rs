@@ -61,7 +61,12 @@ fn a_newer_set_never_kills_a_run_and_obsolete_ones_are_dropped() {
 
 #[test]
 fn runs_are_min_interval_apart() {
-    let mut scene = Scene::new(Config { min_interval: secs(60), debounce: secs(0), ..sync_one() });
+    let mut scene = Scene::new(Config {
+        min_interval: secs(60),
+        debounce: secs(0),
+        removal_debounce: secs(0),
+        ..sync_one()
+    });
     scene.look();
     let (id, _) = scene.only_run();
     scene.end(id, 0);

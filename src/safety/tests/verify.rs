@@ -8,7 +8,7 @@ use crate::safety::verify::{
 };
 
 fn key(node: &str) -> Key {
-    Key::Node { app: "web".into(), node: node.into() }
+    Key::node("web", &node.into(), crate::safety::verify::Purpose::Failed)
 }
 
 fn wanted(node: &str, since: u64, addrs: u8) -> Wanted {

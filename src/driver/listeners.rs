@@ -1,0 +1,91 @@
+//! Asks the kernel whether a TCP socket listens at an address, through sock_diag(7). This needs no privileges, and the
+//! listener does not notice it.
+
+use core::net::{IpAddr, SocketAddr};
+use std::os::fd::OwnedFd;
+
+use rustix::net::{
+    AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with,
+};
+
+/// linux/sock_diag.h: the type of the request, and of a reply that describes a socket.
+const SOCK_DIAG_BY_FAMILY: u16 = 20;
+/// A `nlmsghdr` (linux/netlink.h) and an `inet_diag_req_v2` (linux/inet_diag.h).
+const REQUEST_SIZE: usize = 16 + 56;
+
+pub struct Listeners(OwnedFd);
+
+impl Listeners {
+    /// `known` is the address of a listener that exists. Returns `None` if the kernel does not find it, because then
+    /// netlink is forbidden or the module `tcp_diag` is missing.
+    pub fn open(known: SocketAddr) -> Option<Self> {
+        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK; // the kernel answers synchronously
+        let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG));
+        socket.ok().map(Self).filter(|listeners| listeners.exists(known))
+    }
+
+    /// Whether a connection to `addr` would find a listener, including one on a wildcard address.
+    pub fn exists(&self, addr: SocketAddr) -> bool {
+        let mut reply = [0; 6]; // the length and the type; the kernel discards the rest
+        send(&self.0, &request(addr), SendFlags::empty()).is_ok()
+            && recv(&self.0, &mut reply, RecvFlags::empty()).is_ok()
+            && reply[4..] == SOCK_DIAG_BY_FAMILY.to_ne_bytes()
+    }
+}
+
+/// Without `NLM_F_DUMP`, the kernel looks up this one socket as it does for a packet, instead of listing all.
+fn request(addr: SocketAddr) -> [u8; REQUEST_SIZE] {
+    let (is_request, tcp) = (1u16, 6);
+    let family = if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
+    let mut bytes = [0; REQUEST_SIZE];
+    bytes[..4].copy_from_slice(&(REQUEST_SIZE as u32).to_ne_bytes());
+    bytes[4..6].copy_from_slice(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
+    bytes[6..8].copy_from_slice(&is_request.to_ne_bytes());
+    bytes[16..18].copy_from_slice(&[family.as_raw() as u8, tcp]);
+    bytes[24..26].copy_from_slice(&addr.port().to_be_bytes()); // idiag_sport
+    match addr.ip() {
+        IpAddr::V4(ip) => bytes[28..32].copy_from_slice(&ip.octets()), // idiag_src
+        IpAddr::V6(ip) => bytes[28..44].copy_from_slice(&ip.octets()),
+    }
+    bytes[64..].fill(0xff); // INET_DIAG_NOCOOKIE
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn a_listener_is_found_until_it_closes() {
+        let known = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listeners = Listeners::open(known.local_addr().unwrap()).expect("the kernel has sock_diag");
+        let cases = [
+            ("127.0.0.71", "127.0.0.71", true),
+            ("127.0.0.71", "127.0.0.72", false),
+            ("0.0.0.0", "127.0.0.71", true),
+            ("::", "::1", true),
+            ("::1", "::1", true),
+        ];
+        for (bound, asked, is_found) in cases {
+            let (bound, asked): (IpAddr, IpAddr) = (bound.parse().unwrap(), asked.parse().unwrap());
+            let listener = match TcpListener::bind((bound, 0)) {
+                Err(_) if bound.is_ipv6() => continue, // this machine has no IPv6
+                listener => listener.unwrap(),
+            };
+            let addr = SocketAddr::new(asked, listener.local_addr().unwrap().port());
+            assert_eq!(listeners.exists(addr), is_found, "{bound} at {addr}");
+            // An open connection on the same port is no listener.
+            let _connection = TcpStream::connect(addr).map(|client| (client, listener.accept()));
+            // A child process of another test may hold a copy of the descriptor.
+            rustix::net::shutdown(&listener, rustix::net::Shutdown::Read).unwrap();
+            assert!(!listeners.exists(addr), "{bound} at {addr}");
+        }
+    }
+
+    #[test]
+    fn lookups_are_off_if_the_known_listener_is_not_found() {
+        assert!(Listeners::open("127.0.0.1:0".parse().unwrap()).is_none());
+    }
+}

@@ -1,0 +1,26 @@
+//! The short hash that tags use to identify sets, events and names.
+
+/// FNV-1a with 32 bits (RFC 9923).
+pub struct Fnv(u32);
+
+impl Fnv {
+    pub fn start() -> Self {
+        Self(0x811c_9dc5)
+    }
+
+    pub fn write(&mut self, bytes: &[u8]) -> &mut Self {
+        for &byte in bytes {
+            self.0 = (self.0 ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        }
+        self
+    }
+
+    /// Writes the bytes and an end mark, so that `ab`, `c` differs from `a`, `bc`.
+    pub fn field(&mut self, bytes: &[u8]) -> &mut Self {
+        self.write(bytes).write(&[0xff])
+    }
+
+    pub fn hash(&self) -> u32 {
+        self.0
+    }
+}

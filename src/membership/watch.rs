@@ -1,0 +1,122 @@
+//! Pings chosen suspects every second, directly and through relays, for the deadtime rule in `safety`. These pings affect
+//! neither the suspicion nor the health score. memberlist has no equivalent.
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::Membership;
+use super::member::State;
+use super::probe::NACK_FROM;
+use super::transmit::Outgoing;
+use crate::time::Instant;
+
+/// The time between two rounds of pings.
+const ROUND: Duration = Duration::from_secs(1);
+/// The relays of one round. The rule needs nacks from a majority, so it works with up to about 30 voters.
+const RELAYS: usize = 8;
+
+/// What the pings have shown about one suspect. It is dropped when the member refutes, or this process stalls.
+#[derive(Clone, Debug)]
+pub struct Watch {
+    pub node: Rc<str>,
+    pub since: Instant,
+    /// When the first of the unanswered pings was sent.
+    pub silent_since: Instant,
+    /// The member has answered, so the pings have stopped.
+    pub answered: bool,
+    relays: Vec<Relay>,
+    next_round: Instant,
+    /// All direct pings share one number, so a late ack counts too.
+    seq: u32,
+}
+
+/// A member that was asked to ping the suspect. Its own number identifies its answers.
+#[derive(Clone, Debug)]
+struct Relay {
+    node: Rc<str>,
+    seq: u32,
+    nacked_at: Option<Instant>,
+}
+
+impl Watch {
+    /// The relays that have reported since `since` that they get no answer either.
+    pub fn nacks_since(&self, since: Instant) -> impl Iterator<Item = &str> {
+        self.relays.iter().filter(move |relay| relay.nacked_at >= Some(since)).map(|relay| &*relay.node)
+    }
+
+    /// Returns whether the ack belongs to this watch.
+    pub(super) fn handle_ack(&mut self, seq: u32) -> bool {
+        let is_ours = self.seq == seq || self.relays.iter().any(|relay| relay.seq == seq);
+        self.answered |= is_ours;
+        is_ours
+    }
+
+    pub(super) fn handle_nack(&mut self, now: Instant, seq: u32) {
+        self.relays.iter_mut().filter(|relay| relay.seq == seq).for_each(|relay| relay.nacked_at = Some(now));
+    }
+}
+
+impl Membership {
+    /// Replaces the watched members, and sends the pings that are due. Call it again at [`Membership::next_watch_round`].
+    pub fn watch(&mut self, now: Instant, nodes: &[Rc<str>]) {
+        if nodes.is_empty() {
+            return self.watches.clear();
+        }
+        self.begin_input(now);
+        let mut before = core::mem::take(&mut self.watches);
+        for node in nodes {
+            let kept = before.iter().position(|watch| watch.node == *node).map(|at| before.swap_remove(at));
+            let mut watch = kept.unwrap_or_else(|| self.new_watch(now, node));
+            if !watch.answered && watch.next_round <= now {
+                watch.next_round = now + ROUND;
+                self.ping_watched(&mut watch);
+            }
+            self.watches.push(watch);
+        }
+        self.finish_input(now);
+    }
+
+    pub fn next_watch_round(&self) -> Option<Instant> {
+        self.watches.iter().filter(|watch| !watch.answered).map(|watch| watch.next_round).min()
+    }
+
+    pub fn watch_of(&self, node: &str) -> Option<&Watch> {
+        self.watches.iter().find(|watch| *watch.node == *node)
+    }
+
+    /// Ends the pings, because the member has shown some sign of life.
+    pub fn end_watch(&mut self, node: &str) {
+        self.watches.iter_mut().filter(|watch| *watch.node == *node).for_each(|watch| watch.answered = true);
+    }
+
+    fn new_watch(&mut self, now: Instant, node: &Rc<str>) -> Watch {
+        // A suspicion follows a probe that failed. A watch that begins later knows nothing about the time before it.
+        let follows_probe = self.table.get(node).is_some_and(|member| member.since == now);
+        Watch {
+            node: node.clone(),
+            since: now,
+            silent_since: if follows_probe { now - self.config.timing.probe_interval } else { now },
+            answered: false,
+            relays: Vec::new(),
+            next_round: now,
+            seq: self.prober.next_seq(),
+        }
+    }
+
+    fn ping_watched(&mut self, Watch { node, seq, relays, .. }: &mut Watch) {
+        let Some(member) = self.table.get(node) else { return };
+        let (addr, target, suspect) = (member.addr, member.addr_bytes(), Some(member.incarnation));
+        self.send(Outgoing::Ping { to: addr, node: node.clone(), seq: *seq, suspect });
+        let me = &self.config.node;
+        let picked = self.table.pick(&mut self.rng, RELAYS, |m| {
+            m.state == State::Alive && m.name != *me && m.vsn[1] >= NACK_FROM
+        });
+        for (name, to) in picked.iter().map(|relay| (relay.name.clone(), relay.addr)).collect::<Vec<_>>() {
+            let known = relays.iter().find(|relay| relay.node == name).map(|relay| relay.seq);
+            let seq = known.unwrap_or_else(|| self.prober.next_seq());
+            relays.extend(known.is_none().then_some(Relay { node: name, seq, nacked_at: None }));
+            let (node, port) = (node.clone(), addr.port());
+            self.send(Outgoing::IndirectPing { to, node, target, port, seq, nack: true });
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! The outside rule: two observers probe each server's public endpoint. The server loses its addresses if both fail.
+//!
+//! An observer keeps one [`Observation`] for each of its servers, and announces their marks in the tag `o.APP`. Every
+//! node reads these tags as [`Reports`], so all reach the same verdict.
+
+use core::fmt::Write as _;
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::verify::LastProbe;
+use crate::hash::Fnv;
+use crate::limits::OBSERVED_MAX;
+use crate::membership::Member;
+use crate::time::Instant;
+use crate::view::{Fault, Instance};
+use crate::wire::serf;
+
+/// The observers of one server.
+const OBSERVERS: usize = 2;
+/// The failed probes in a row after which an observer reports a server.
+const FAILURES: u32 = 3;
+
+/// An app's `outside` setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outside {
+    pub interval: Duration,
+    /// False for `"warn"`.
+    pub removes: bool,
+}
+
+/// An observer's opinion of one server. In the tag it follows the hash of the server's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+enum Mark {
+    Answers = b'+',
+    /// It has not answered yet, but fewer than [`FAILURES`] probes were made.
+    FirstFailed = b'?',
+    /// [`FAILURES`] probes in a row failed.
+    Fails = b'-',
+    /// They failed while another server answers. That rules out a filter at the observer, and a wrong `verify`.
+    FailsAlone = b'!',
+}
+
+/// What this node knows about one server that it observes.
+pub struct Observation {
+    pub node: Rc<str>,
+    pub since: Instant,
+    /// When the first of the current failures ended.
+    pub failing_since: Option<Instant>,
+    failures: u32,
+    /// When a server that was reported began to answer again.
+    answers_since: Option<Instant>,
+    last: Option<LastProbe>,
+    mark: Option<Mark>,
+}
+
+impl Observation {
+    pub fn new(node: Rc<str>, now: Instant) -> Self {
+        Self {
+            node,
+            since: now,
+            failing_since: None,
+            failures: 0,
+            answers_since: None,
+            last: None,
+            mark: None,
+        }
+    }
+
+    /// Takes the last probe, which may have been taken before. A failure counts only if this node `is_healthy`.
+    /// `other_answers` is true if another server answers.
+    pub fn update(&mut self, probe: LastProbe, is_healthy: bool, other_answers: bool, hold_up: Duration) {
+        if self.last.replace(probe) == Some(probe) || !(probe.answered || is_healthy) {
+            return;
+        }
+        if probe.answered {
+            (self.failures, self.failing_since) = (0, None);
+            let answered_for = probe.ended.since(*self.answers_since.get_or_insert(probe.ended));
+            if !self.mark.is_some_and(Mark::is_failure) || answered_for >= hold_up {
+                self.mark = Some(Mark::Answers);
+            }
+            return;
+        }
+        (self.failures, self.answers_since) = (self.failures.saturating_add(1), None);
+        self.failing_since.get_or_insert(probe.ended);
+        self.mark = match self.failures >= FAILURES {
+            true => Some(if other_answers { Mark::FailsAlone } else { Mark::Fails }),
+            false => self.mark.or(Some(Mark::FirstFailed)),
+        };
+    }
+
+    /// The time between probes. It shrinks while the server does not answer.
+    pub fn interval(&self, outside: &Outside) -> Duration {
+        let is_well = self.failures == 0 && self.mark == Some(Mark::Answers);
+        if is_well { outside.interval } else { outside.interval / FAILURES }
+    }
+}
+
+impl Mark {
+    fn is_failure(self) -> bool {
+        matches!(self, Self::Fails | Self::FailsAlone)
+    }
+}
+
+/// The name of an app's tag. A node that announces it is available as an observer.
+pub fn key(app: &str) -> String {
+    format!("o.{app}")
+}
+
+/// The value of the tag, such as `1a2b3c4d+,5e6f7a8b!`.
+pub fn tag(observations: &[Observation]) -> String {
+    let mut tag = String::new();
+    for (node, mark) in observations.iter().filter_map(|it| Some((&it.node, it.mark?))) {
+        let comma = if tag.is_empty() { "" } else { "," };
+        let _ = write!(tag, "{comma}{:08x}{}", id(node), char::from(mark as u8));
+    }
+    tag
+}
+
+/// A value of the greatest length that [`tag`] returns.
+pub fn longest_tag() -> String {
+    ["00000000+"; OBSERVED_MAX].join(",")
+}
+
+/// Names are hashed, so that the tag has a known size.
+fn id(node: &str) -> u32 {
+    Fnv::start().write(node.as_bytes()).hash()
+}
+
+/// The instances that `me` observes. A server's observers are the next two in the order of names, wrapping around.
+/// `observers` is sorted.
+pub fn assigned<'a>(me: &str, observers: &[&str], instances: &'a [Instance]) -> Vec<&'a Instance> {
+    let is_mine = |instance: &&Instance| {
+        let (before, after) = observers.split_at(observers.partition_point(|it| **it <= *instance.node));
+        after.iter().chain(before).filter(|it| ***it != *instance.node).take(OBSERVERS).any(|it| *it == me)
+    };
+    instances.iter().filter(|instance| instance.is_up()).filter(is_mine).take(OBSERVED_MAX).collect()
+}
+
+/// One mark from an observer's tag.
+struct Report<'a> {
+    id: u32,
+    mark: Mark,
+    observer: &'a str,
+}
+
+/// The marks of all running observers of one app, sorted by server.
+pub struct Reports<'a>(Vec<Report<'a>>);
+
+/// What the reports about one server add up to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Reachable,
+    Undecided,
+    Unreachable,
+}
+
+impl<'a> Reports<'a> {
+    pub fn read(app: &str, members: impl Iterator<Item = &'a Member>) -> Self {
+        let (key, mut reports) = (key(app), Vec::new());
+        for member in members.filter(|member| member.state.is_running() && member.heard) {
+            let entries = serf::tag(&member.meta, &key).unwrap_or_default().split(',').take(OBSERVED_MAX);
+            reports.extend(entries.filter_map(|entry| Report::parse(&member.name, entry)));
+        }
+        reports.sort_by_key(|report| report.id);
+        reports.dedup_by_key(|report| (report.id, report.observer));
+        Self(reports)
+    }
+
+    /// One answer outweighs any number of failures.
+    pub fn verdict(&self, node: &str) -> Verdict {
+        if self.about(node).any(|report| report.mark == Mark::Answers) {
+            Verdict::Reachable
+        } else if self.about(node).filter(|report| report.mark.is_failure()).count() >= OBSERVERS {
+            Verdict::Unreachable
+        } else {
+            Verdict::Undecided
+        }
+    }
+
+    /// The effect on the server's addresses. They stay out while one observer restarts or is replaced.
+    pub fn fault(&self, node: &str) -> Option<Fault> {
+        match self.verdict(node) {
+            _ if self.about(node).all(|report| report.mark != Mark::FailsAlone) => None,
+            Verdict::Reachable => None,
+            Verdict::Undecided => Some(Fault::MaybeUnreachable),
+            Verdict::Unreachable => Some(Fault::Unreachable),
+        }
+    }
+
+    /// The first observer that does not reach the server.
+    pub fn complaint(&self, node: &str) -> Option<&'a str> {
+        self.about(node).find(|report| report.mark != Mark::Answers).map(|report| report.observer)
+    }
+
+    fn about(&self, node: &str) -> impl Iterator<Item = &Report<'a>> {
+        let id = id(node);
+        let first = self.0.partition_point(|report| report.id < id);
+        self.0.iter().skip(first).take_while(move |report| report.id == id)
+    }
+}
+
+impl<'a> Report<'a> {
+    /// Returns `None` for an entry that this version does not know.
+    fn parse(observer: &'a str, entry: &str) -> Option<Self> {
+        let (id, mark) = entry.split_at_checked(8)?;
+        let marks = [Mark::Answers, Mark::FirstFailed, Mark::Fails, Mark::FailsAlone];
+        let mark = marks.into_iter().find(|known| mark.as_bytes() == [*known as u8])?;
+        Some(Self { id: u32::from_str_radix(id, 16).ok()?, mark, observer })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOLD_UP: Duration = Duration::from_secs(30);
+
+    /// The marks after probes that are 20 s apart. `a` answers, `f` fails, and `u` fails while this node is unhealthy.
+    fn marks(probes: &str, other_answers: bool) -> String {
+        let mut observation = Observation::new("par1".into(), Instant::ZERO);
+        let mark = |(nth, result): (u32, char)| {
+            let at = Instant::ZERO + Duration::from_secs(20) * nth;
+            let probe = LastProbe { began: at, ended: at, answered: result == 'a' };
+            (0..2).for_each(|_| observation.update(probe, result != 'u', other_answers, HOLD_UP));
+            observation.mark.map_or(' ', |mark| char::from(mark as u8))
+        };
+        (0..).zip(probes.chars()).map(mark).collect()
+    }
+
+    #[test]
+    fn three_failures_in_a_row_are_reported_until_the_server_has_answered_for_hold_up() {
+        assert_eq!(marks("affaffafff", true), "+++++++++!");
+        assert_eq!(marks("fff", false), "??-");
+        assert_eq!(marks("fa", true), "?+");
+        assert_eq!(marks("fffaafaaa", true), "??!!!!!!+");
+        assert_eq!(marks("uuuafuuuf", true), "   ++++++");
+    }
+
+    #[test]
+    fn the_tags_of_two_observers_give_the_verdict() {
+        let observer = |name: &str, marks: &str| {
+            let value: Vec<String> = marks.chars().map(|mark| format!("{:08x}{mark}", id("par1"))).collect();
+            let mut member = Member::new(name, ([192, 0, 2, 1], 7946).into(), Instant::ZERO);
+            member.meta = serf::encode_tags([("o.web", &*value.join(","))].into_iter()).into();
+            member
+        };
+        for (first, second, verdict, fault) in [
+            ("!", "-", Verdict::Unreachable, Some(Fault::Unreachable)),
+            ("-", "-", Verdict::Unreachable, None),
+            ("!", "+", Verdict::Reachable, None),
+            ("!", "?", Verdict::Undecided, Some(Fault::MaybeUnreachable)),
+            ("!!", "", Verdict::Undecided, Some(Fault::MaybeUnreachable)),
+            ("?", "?", Verdict::Undecided, None),
+            ("-", "é", Verdict::Undecided, None),
+        ] {
+            let members = [observer("fra1", first), observer("nyc1", second)];
+            let reports = Reports::read("web", members.iter());
+            assert_eq!(
+                (reports.verdict("par1"), reports.fault("par1")),
+                (verdict, fault),
+                "{first} {second}"
+            );
+            assert_eq!((reports.verdict("fra1"), reports.fault("fra1")), (Verdict::Undecided, None));
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! How soon an address leaves DNS with the default settings, and which troubles must not remove one.
+
+use std::time::Duration;
+
+use crate::node::Health;
+use crate::table::quantile;
+use crate::world::{Down, World};
+use crate::{for_seeds, hours, millis, mins, say, secs};
+
+/// The failures behind each median.
+const FAILURES: u64 = 20;
+
+/// A cluster that is past `grace`, at a random point of its intervals.
+fn cluster(seed: u64, nodes: usize) -> World {
+    cluster_with(seed, nodes, false)
+}
+
+fn cluster_with(seed: u64, nodes: usize, patient: bool) -> World {
+    at_rest(World::new(seed).nodes(nodes).app("web").with(|settings| settings.patient = patient))
+}
+
+pub fn at_rest(world: World) -> World {
+    let mut world = world.settled();
+    let pause = mins(2) + world.rng.duration_below(secs(30));
+    world.run_for(pause);
+    world
+}
+
+pub fn runner(world: &World) -> String {
+    world.outside.last_writer("web").expect("it has run").to_owned()
+}
+
+/// Runs until `node` is in DNS, or is not. Returns the time from now to the start of that run, because the simulated
+/// handler's own time is arbitrary.
+pub fn time_until(world: &mut World, node: &str, is_published: bool) -> Duration {
+    let since = world.now;
+    let is_done = |world: &mut World| world.records("web").iter().any(|it| it == node) == is_published;
+    world.expect_within(mins(5), "DNS follows", is_done);
+    world.outside.starts.iter().rfind(|start| start.told.is_sync()).expect("it has run").at.since(since)
+}
+
+/// Counts the writes that removed an address since the cluster was complete.
+pub fn removals(world: &World) -> usize {
+    world.outside.writes.windows(2).filter(|two| two[1].addrs.len() < two[0].addrs.len()).count()
+}
+
+pub fn assert_no_removal(world: &World) {
+    assert_eq!(removals(world), 0, "{}", world.blame(&world.outside.history("web").join("\n")));
+}
+
+/// The sorted times of [`FAILURES`] new clusters. In every third, the runner is the victim.
+pub fn times(nodes: usize, patient: bool, measure: fn(&mut World, &str) -> Duration) -> Vec<Duration> {
+    let of_seed = |seed| {
+        let mut world = cluster_with(seed, nodes, patient);
+        let runner = runner(&world);
+        let mut names = world.names();
+        names.retain(|name| (*name == runner) == (seed % 3 == 0));
+        let victim = names[world.rng.below(names.len())].clone();
+        measure(&mut world, &victim)
+    };
+    let mut times: Vec<Duration> = (1..=FAILURES).map(of_seed).collect();
+    times.sort_unstable();
+    times
+}
+
+pub fn app_stops(world: &mut World, node: &str) -> Duration {
+    world.set_health(node, "web", Health::Down);
+    time_until(world, node, false)
+}
+
+pub fn app_hangs(world: &mut World, node: &str) -> Duration {
+    world.set_health(node, "web", Health::Hang);
+    time_until(world, node, false)
+}
+
+pub fn app_returns(world: &mut World, node: &str) -> Duration {
+    app_stops(world, node);
+    let pause = secs(30) + world.rng.duration_below(secs(10));
+    world.run_for(pause);
+    world.set_health(node, "web", Health::Up);
+    time_until(world, node, true)
+}
+
+pub fn server_dies(world: &mut World, node: &str) -> Duration {
+    world.crash(node, Down::Machine);
+    let time = time_until(world, node, false);
+    let writes = world.outside.writes.len();
+    world.run_for(mins(3));
+    assert_eq!(world.outside.writes.len(), writes, "{}", world.blame("one run was not enough"));
+    assert_eq!(world.count("handler-differs") + world.count("handler-overlap"), 0);
+    time
+}
+
+#[test]
+fn the_medians_meet_their_goals() {
+    for nodes in [3, 5] {
+        let median = |measure| quantile(&times(nodes, false, measure), 0.5);
+        let (stopped, dead, back) = (median(app_stops), median(server_dies), median(app_returns));
+        assert!(stopped <= secs(8) && dead <= secs(11) && back <= secs(25), "{stopped:?} {dead:?} {back:?}");
+    }
+}
+
+#[test]
+fn when_all_apps_stop_at_once_only_the_first_addresses_go() {
+    for_seeds(20, |seed| {
+        let mut world = cluster(seed, 3);
+        world.names().iter().for_each(|name| world.set_health(name, "web", Health::Down));
+        world.run_for(mins(5));
+        assert!(removals(&world) <= 1 && !world.records("web").is_empty(), "{}", world.picture());
+    });
+}
+
+#[test]
+fn a_silent_runner_is_replaced_before_it_is_declared_failed() {
+    for_seeds(10, |seed| {
+        let mut world = cluster(seed, 3);
+        let runner = runner(&world);
+        world.crash(&runner, Down::Machine);
+        time_until(&mut world, &runner, false);
+        assert_eq!((world.failures(), world.count("app-silent")), (0, 1), "{}", world.picture());
+        world.run_for(secs(1));
+        for other in world.names().iter().filter(|name| **name != runner) {
+            let status = world.ask(world.index(other), r#"{"cmd":"status"}"#);
+            assert_eq!(
+                status["problems"][0],
+                format!("web: {runner} does not answer: not published until it does")
+            );
+        }
+    });
+}
+
+#[test]
+fn every_node_removes_a_silent_server_from_its_own_table() {
+    let mut world = World::new(1).nodes(3).app("web").with(|settings| settings.handler = false);
+    let hosts =
+        picored::delivery::Config { place: picored::delivery::Place::All, ..world.settings.handler() };
+    world.settings.handlers.push(hosts);
+    let mut world = at_rest(world);
+    world.crash("n3", Down::Machine);
+    let shortened = |world: &mut World| world.outside.own.values().filter(|set| set.len() == 2).count() == 2;
+    world.expect_within(mins(1), "both tables follow", shortened);
+    assert_eq!(world.failures(), 0);
+}
+
+#[test]
+fn deadtime_also_works_where_the_failure_is_declared_sooner() {
+    for_seeds(5, |seed| {
+        let lan = World::new(seed).with(|settings| settings.timing = picored::config::profile::timing("lan"));
+        let mut world = at_rest(lan.nodes(3).app("web"));
+        let time = server_dies(&mut world, "n2");
+        assert!((secs(8)..secs(12)).contains(&time), "{time:?}");
+    });
+}
+
+#[test]
+fn a_server_that_paused_returns_after_hold_up_and_is_given_more_time_for_an_hour() {
+    for_seeds(5, |seed| {
+        let mut world = cluster(seed, 3);
+        let pause = |world: &mut World| {
+            world.suspend("n2");
+            time_until(world, "n2", false);
+            let was_early = world.view(0).iter().any(|seen| seen.name == "n2" && seen.is(&["suspect"]));
+            world.thaw("n2");
+            assert!(time_until(world, "n2", true) >= secs(15), "{}", world.blame("back too soon"));
+            was_early
+        };
+        assert!(pause(&mut world));
+        world.run_for(mins(55));
+        assert!(!pause(&mut world));
+        world.run_for(mins(61));
+        assert!(pause(&mut world));
+    });
+}
+
+#[test]
+fn two_servers_and_apps_without_verify_wait_for_the_failure() {
+    let two = World::new(1).nodes(2).with(|settings| settings.witnesses = 1);
+    let unverified = World::new(1).nodes(3).with(|settings| settings.verify = false);
+    for (world, earliest) in [(two, secs(30)), (unverified, secs(20))] {
+        let mut world = at_rest(world.app("web"));
+        assert!(server_dies(&mut world, "n2") >= earliest);
+    }
+}
+
+pub type Trouble = fn(&mut World, &str, Duration);
+
+/// Applies 200 troubles that last from `shortest` to `longest`. Each hits a new cluster, because the caution after
+/// one would protect against the next. Returns how many removed an address.
+pub fn troubles([shortest, longest]: [Duration; 2], patient: bool, trouble: Trouble) -> usize {
+    let removes = |seed: &u64| {
+        let mut world = cluster_with(*seed, 3, patient);
+        let (victim, time) = (world.rng.below(3), shortest + world.rng.duration_below(longest - shortest));
+        trouble(&mut world, &format!("n{}", victim + 1), time);
+        world.run_for(mins(1));
+        removals(&world) > 0
+    };
+    (1..=200).filter(removes).count()
+}
+
+pub fn restart(world: &mut World, node: &str, time: Duration) {
+    world.set_health(node, "web", Health::Down);
+    world.run_for(time);
+    world.set_health(node, "web", Health::Up);
+}
+
+pub fn stall(world: &mut World, node: &str, time: Duration) {
+    world.suspend(node);
+    world.run_for(time);
+    world.thaw(node);
+}
+
+#[test]
+fn short_restarts_remove_nothing() {
+    assert_eq!(troubles([secs(1), secs(5)], false, restart), 0);
+}
+
+#[test]
+fn short_stalls_remove_nothing() {
+    assert_eq!(troubles([millis(500), secs(8)], false, stall), 0);
+}
+
+#[test]
+fn a_day_of_packet_loss_removes_nothing() {
+    for_seeds(1, |seed| {
+        for (nodes, loss) in [(3, 0.1), (3, 0.3), (5, 0.1), (5, 0.3)] {
+            let mut world = cluster(seed, nodes).loss(loss);
+            world.inspect_every = mins(10);
+            world.run_for(hours(24));
+            say(&format!("  {nodes} nodes, loss {loss}: {} suspicions", world.count("node-suspect")));
+            assert_no_removal(&world);
+        }
+    });
+}
+
+#[test]
+fn a_link_that_is_cut_one_way_causes_no_run() {
+    for nodes in [3, 5] {
+        let names = cluster(1, nodes).names();
+        for (from, to) in names.iter().flat_map(|from| names.iter().map(move |to| (from, to))) {
+            let mut world = cluster(1, nodes);
+            let since = world.now;
+            world.cut_one_way(from, to);
+            world.run_for(mins(3));
+            assert_eq!(world.outside.starts_since(since).count(), 0, "{from} to {to}: {}", world.picture());
+        }
+    }
+}
+
+/// Goal: the runner's side of a new partition removes no suspect if it is the smaller one.
+/// Method: that side still reaches DNS, and suspects the others only one by one.
+#[test]
+fn a_minority_removes_no_suspect_before_it_notices_the_partition() {
+    for_seeds(10, |seed| {
+        for (nodes, minority) in [(3, 1), (5, 1), (5, 2), (7, 3)] {
+            let mut world = cluster(seed, nodes);
+            let (mut side, runner, since) = (world.names(), runner(&world), world.now);
+            side.sort_by_key(|name| *name != runner);
+            side.truncate(minority);
+            world.partition(&side.iter().map(String::as_str).collect::<Vec<_>>());
+            world.run_for(mins(3));
+            for start in world.outside.starts_since(since).filter(|start| side.contains(&start.by)) {
+                let mut removed =
+                    start.told.members.iter().filter(|it| start.told.remove.contains(&it.addrs[0]));
+                assert!(removed.all(|it| it.member == "failed"), "{}", world.blame("a false removal"));
+            }
+            assert!(world.count("app-silent") > 0, "{}", world.blame("the majority did not use the rule"));
+        }
+    });
+}
+
+#[test]
+fn a_server_that_serves_stays_when_its_picored_dies() {
+    for_seeds(20, |seed| {
+        let mut world = cluster(seed, 3).loss(if seed % 2 == 0 { 0.1 } else { 0.0 });
+        world.crash(&format!("n{}", seed % 3 + 1), Down::Process);
+        world.run_for(mins(2));
+        assert_no_removal(&world);
+    });
+}

@@ -1,0 +1,157 @@
+//! The outside rule: a server that is well inside, but that nobody reaches.
+
+use picored::delivery::{Config, EventKind, Mode};
+use picored::safety::outside::Outside;
+
+use crate::failover::{assert_no_removal, at_rest, removals, runner, time_until};
+use crate::world::{Down, World};
+use crate::{for_seeds, hours, mins, secs};
+
+/// A cluster with `"outside": "60s"` or `"warn"`, and a handler for the rule's events.
+fn unstarted(seed: u64, nodes: usize, removes: bool) -> World {
+    let mut world = World::new(seed).nodes(nodes).app("web");
+    world.settings.outside = Some(Outside { interval: secs(60), removes });
+    let events = vec![EventKind::AppUnreachable, EventKind::AppReachable];
+    let mail = Config { name: "mail".into(), mode: Mode::Event, events, ..world.settings.handler() };
+    world.settings.handlers.push(mail);
+    world
+}
+
+fn cluster(seed: u64, nodes: usize) -> World {
+    at_rest(unstarted(seed, nodes, true))
+}
+
+fn mails(world: &World) -> Vec<String> {
+    let mails = world.outside.starts.iter().filter(|start| start.told.handler == "mail");
+    mails.map(|start| format!("{} {} {}", start.told.event, start.told.app, start.told.node)).collect()
+}
+
+/// The replies to `status` and `why`.
+fn texts(world: &mut World, node: &str) -> [String; 2] {
+    let index = world.index(node);
+    [r#"{"cmd":"status"}"#, r#"{"cmd":"why"}"#].map(|request| world.ask(index, request).to_string())
+}
+
+fn assert_says(world: &mut World, node: &str, text: &str) {
+    let replies = texts(world, node);
+    assert!(replies.iter().all(|reply| reply.contains(text)), "{text}: {replies:#?}");
+}
+
+#[test]
+fn a_server_behind_a_dropped_port_leaves_within_two_minutes_and_returns_after_hold_up() {
+    for_seeds(10, |seed| {
+        for nodes in [3, 5] {
+            let mut world = cluster(seed, nodes);
+            world.block_apps("n2");
+            let time = time_until(&mut world, "n2", false);
+            assert!((secs(40)..=mins(2)).contains(&time), "{time:?}");
+            world.run_for(mins(5));
+            assert_says(&mut world, "n2", "the others cannot reach tcp 10.0.0.2:8000 here");
+            assert_says(&mut world, "n1", "the others cannot reach n2 at tcp 10.0.0.2:8000");
+            assert_eq!(world.count("app-unreachable"), nodes, "each log has it once");
+            world.heal();
+            assert!((secs(15)..mins(1)).contains(&time_until(&mut world, "n2", true)));
+            world.run_for(mins(2));
+            assert_eq!(mails(&world), ["app-unreachable web n2", "app-reachable web n2"]);
+            assert!(texts(&mut world, "n2").iter().all(|reply| !reply.contains("cannot reach")));
+            assert_eq!(removals(&world), 1);
+        }
+    });
+}
+
+#[test]
+fn warn_reports_and_removes_nothing() {
+    let mut world = at_rest(unstarted(1, 3, false));
+    world.block_apps("n2");
+    world.run_for(mins(10));
+    assert_says(&mut world, "n2", "the others cannot reach");
+    assert_eq!(mails(&world), ["app-unreachable web n2"]);
+    assert_no_removal(&world);
+}
+
+#[test]
+fn a_forgotten_firewall_shows_within_seconds_and_does_not_delay_the_first_run() {
+    let mut world = unstarted(1, 3, true);
+    world.block_apps("n2");
+    let mut world = world.settled();
+    assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
+    world.run_for(secs(6));
+    assert_says(&mut world, "n2", "cannot reach tcp 10.0.0.2:8000 here");
+    assert!(world.count("outside-failed") > 0 && mails(&world).is_empty(), "{}", world.picture());
+}
+
+#[test]
+fn a_firewall_that_bans_one_observer_removes_nobody() {
+    for nodes in [2, 3, 5] {
+        let mut world = cluster(1, nodes);
+        world.net.firewalls.insert((1, 0));
+        world.run_for(mins(30));
+        assert_says(&mut world, "n1", "n2 cannot reach");
+        assert_no_removal(&world);
+        assert_eq!(mails(&world), [""; 0]);
+    }
+}
+
+#[test]
+fn an_observer_that_reaches_nobody_removes_nobody() {
+    for bad in [&[0][..], &[0, 1]] {
+        let mut world = cluster(1, 3);
+        world.net.firewalls.extend(bad.iter().flat_map(|&from| (0..3).map(move |to| (from, to))));
+        world.run_for(mins(30));
+        assert_no_removal(&world);
+    }
+}
+
+/// For example, `verify` names a port that is closed everywhere.
+#[test]
+fn an_endpoint_that_answers_nowhere_is_reported_and_removes_nobody() {
+    for_seeds(5, |seed| {
+        let mut world = cluster(seed, 5);
+        world.names().iter().for_each(|name| world.block_apps(name));
+        world.run_for(mins(30));
+        assert_eq!(mails(&world).len(), 5);
+        assert_no_removal(&world);
+    });
+}
+
+#[test]
+fn two_unreachable_servers_of_three_both_leave_unless_min_up_keeps_them() {
+    for (min_up, fewest) in [(1, 1), (3, 3)] {
+        let world =
+            unstarted(1, 3, true).with(|settings| settings.min_up = picored::safety::MinUp::Count(min_up));
+        let mut world = at_rest(world);
+        ["n1", "n2"].iter().for_each(|name| world.block_apps(name));
+        world.run_for(mins(10));
+        assert_eq!(world.records("web").len(), fewest, "{}", world.picture());
+    }
+}
+
+#[test]
+fn an_unreachable_server_stays_out_while_an_observer_restarts() {
+    for_seeds(5, |seed| {
+        let mut world = cluster(seed, 3);
+        let victim = if runner(&world) == "n1" { "n2" } else { "n1" };
+        world.block_apps(victim);
+        time_until(&mut world, victim, false);
+        world.run_for(mins(1));
+        let since = world.now;
+        for observer in world.names().iter().filter(|name| *name != victim) {
+            world.crash(observer, Down::Process);
+            world.start(observer);
+            world.run_for(mins(3));
+        }
+        assert_eq!(world.outside.starts_since(since).count(), 0, "{}", world.picture());
+    });
+}
+
+#[test]
+fn a_day_of_packet_loss_removes_nobody() {
+    for_seeds(1, |seed| {
+        for loss in [0.1, 0.3] {
+            let mut world = cluster(seed, 3).loss(loss);
+            world.inspect_every = mins(10);
+            world.run_for(hours(24));
+            assert_no_removal(&world);
+        }
+    });
+}
