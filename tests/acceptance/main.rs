@@ -34,6 +34,7 @@ mod world;
 
 mod churn;
 mod cuts;
+mod early;
 mod lost;
 mod outages;
 mod reboots;
