@@ -35,8 +35,6 @@ pub enum Fault {
     Silent,
     /// The outside rule: two observers cannot reach its public endpoint.
     Unreachable,
-    /// The outside rule: one observer cannot reach it, and the other has no result.
-    MaybeUnreachable,
 }
 
 impl Instance {
@@ -45,18 +43,9 @@ impl Instance {
         self.member.is_running() && self.app == AppState::Up && !self.in_maintenance()
     }
 
-    /// Whether it is up, and other nodes have not proved otherwise.
+    /// Whether it is up, and other nodes have found no fault.
     pub fn is_good(&self) -> bool {
-        self.is_up() && !self.is_faulty()
-    }
-
-    pub fn is_faulty(&self) -> bool {
-        matches!(self.fault, Some(Fault::Silent | Fault::Unreachable))
-    }
-
-    /// Whether its own checks fail, or it is silent.
-    pub fn is_broken(&self) -> bool {
-        (self.member.is_running() && self.app == AppState::Down && !self.forced) || self.is_silent()
+        self.is_up() && self.fault.is_none()
     }
 
     pub fn is_silent(&self) -> bool {

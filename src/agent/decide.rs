@@ -170,7 +170,7 @@ impl Agent {
         self.apps[index]
             .logged_faults
             .retain(|node| has_fault(node) || self.membership.watch_of(node).is_some());
-        for instance in app.instances.iter().filter(|instance| instance.is_faulty()) {
+        for instance in app.instances.iter().filter(|instance| instance.fault.is_some()) {
             if instance.node != self.identity.node && !self.apps[index].logged_faults.contains(&instance.node)
             {
                 self.apps[index].logged_faults.push(instance.node.clone());

@@ -1,26 +1,37 @@
 //! This node's two parts in the outside rule (`safety::outside`): it observes other servers, and it tells the operator
 //! what the observers say about this one.
 
+use std::rc::Rc;
+
 use crate::agent::probes::endpoint;
 use crate::agent::{Agent, OwnApp, event_text};
 use crate::check::AppState;
 use crate::delivery::{AppDecision, EventKind, Occurrence};
+use crate::membership::{Member, Membership};
 use crate::safety::Reason;
 use crate::safety::outside::{self, Observation, Reports, Verdict};
 use crate::safety::verify::{Key, Purpose, Wanted};
 use crate::time::Instant;
-use crate::view::Instance;
+use crate::view::{Fault, Instance};
 use crate::wire::serf;
 
 /// The outside rule's state for one app.
 #[derive(Default)]
 pub struct Observer {
     /// `None` while this node is not an observer.
-    pub observations: Option<Vec<Observation>>,
+    observations: Option<Vec<Observation>>,
+    /// The servers that the rule has removed, and that no observer has reached since.
+    removed: Vec<Rc<str>>,
     /// The last warning about this node's own instance.
     warning: Option<String>,
     /// `app-unreachable` was raised, and `app-reachable` not yet.
     is_unreachable: bool,
+}
+
+impl Observer {
+    pub fn tag(&self) -> Option<String> {
+        self.observations.as_deref().map(|observations| outside::tag(observations, &self.removed))
+    }
 }
 
 impl Agent {
@@ -33,7 +44,7 @@ impl Agent {
                 let last = |purpose| {
                     self.rules.probes.last(&Key::node(&own.app.config().name, &observation.node, purpose))
                 };
-                let other_answers = last(Purpose::Control).is_some_and(|probe| probe.answered);
+                let other_answers = last(Purpose::OtherServers).is_some_and(|probe| probe.answered);
                 if let Some(probe) = last(Purpose::Observed) {
                     observation.update(probe, is_healthy, other_answers, own.policy.hold_up);
                 }
@@ -41,10 +52,31 @@ impl Agent {
         }
     }
 
+    /// Updates each app's list of removed servers from the reports.
+    pub(super) fn read_reports(&mut self) {
+        let membership = &self.membership;
+        for own in &mut self.apps {
+            let before = core::mem::take(&mut own.observer.removed);
+            if own.policy.outside.is_some_and(|outside| outside.removes) {
+                let reports = Reports::read(&own.app.config().name, membership.members());
+                let is_removed = |node: &&Rc<str>| match reports.verdict(node) {
+                    Verdict::Remove => true,
+                    Verdict::Reachable => false,
+                    Verdict::Undecided | Verdict::Warn => before.contains(node),
+                };
+                own.observer.removed =
+                    membership.members().map(|it| &it.name).filter(is_removed).cloned().collect();
+            }
+        }
+    }
+
+    /// Marks the removed instances. `picored app up` overrides the rule, and so does the lack of any observer.
     pub(super) fn mark_unreachable(&self, own: &OwnApp, instances: &mut [Instance]) {
-        if own.policy.outside.is_some_and(|outside| outside.removes) {
-            let reports = self.reports(own);
-            instances.iter_mut().filter(|it| it.is_up()).for_each(|it| it.fault = reports.fault(&it.node));
+        for instance in instances.iter_mut().filter(|it| own.observer.removed.contains(&it.node)) {
+            let observers = observers(&self.membership, &self.identity.node, &own.app.config().name);
+            if instance.is_up() && !instance.forced && observers.iter().any(|it| **it != *instance.node) {
+                instance.fault = Some(Fault::Unreachable);
+            }
         }
     }
 
@@ -57,16 +89,13 @@ impl Agent {
             if own.policy.outside.is_none() || !is_connected {
                 continue;
             }
-            let key = outside::key(&app.name);
-            let observers = self.membership.members().filter(|member| {
-                *member.name == *me || (member.state.is_running() && serf::tag(&member.meta, &key).is_some())
-            });
-            let observers: Vec<&str> = observers.map(|member| &*member.name).collect();
+            let observers = observers(&self.membership, me, &app.name);
+            let reports = Reports::read(&app.name, self.membership.members());
             let mut observations = Vec::new();
             for instance in outside::assigned(me, &observers, &app.instances) {
                 let kept = before.iter().position(|it| it.node == instance.node).map(|at| before.remove(at));
                 let observation = kept.unwrap_or_else(|| Observation::new(instance.node.clone(), now));
-                wanted.extend(probes(own, app, me, instance, &observation).into_iter().flatten());
+                wanted.extend(probes(own, app, me, &reports, instance, &observation).into_iter().flatten());
                 observations.push(observation);
             }
             own.observer.observations = Some(observations);
@@ -88,7 +117,7 @@ impl Agent {
             let observer = &mut self.apps[index].observer;
             let is_new = core::mem::replace(&mut observer.warning, warning.clone()) != warning;
             let (kind, state) = match (verdict, observer.is_unreachable) {
-                (Verdict::Unreachable, false) => (EventKind::AppUnreachable, AppState::Down),
+                (Verdict::Warn | Verdict::Remove, false) => (EventKind::AppUnreachable, AppState::Down),
                 (Verdict::Reachable, true) => (EventKind::AppReachable, AppState::Up),
                 (_, is_unreachable) => {
                     if let Some(text) = warning.filter(|_| is_new && !is_unreachable) {
@@ -97,7 +126,7 @@ impl Agent {
                     continue;
                 }
             };
-            observer.is_unreachable = verdict == Verdict::Unreachable;
+            observer.is_unreachable = kind == EventKind::AppUnreachable;
             let event =
                 Occurrence { kind, app: Some(name), node: node.clone(), addrs, state, incarnation: 0 };
             self.emit(event_text::of_reachability(now, &event, warning.as_deref()));
@@ -116,12 +145,11 @@ impl Agent {
         reports: &Reports<'_>,
         instance: &Instance,
     ) -> Option<String> {
-        let observer = reports.complaint(&instance.node).filter(|_| instance.is_up())?;
-        let (who, advice) = match reports.verdict(&instance.node) {
-            Verdict::Unreachable => {
-                ("the others", "check the firewall, and the address that the app listens on")
-            }
-            _ => (observer, "check the firewalls of both servers"),
+        let verdict = instance.is_up().then(|| reports.verdict(&instance.node))?;
+        let is_removed = instance.fault == Some(Fault::Unreachable);
+        let (who, advice) = match is_removed || matches!(verdict, Verdict::Warn | Verdict::Remove) {
+            true => ("the others", "check the firewall, and the address that the app listens on"),
+            false => (reports.complaint(&instance.node)?, "check the firewalls of both servers"),
         };
         let target = own.policy.outside.and(own.policy.verify.as_ref())?.target(*instance.addrs.first()?);
         Some(match instance.node == self.identity.node {
@@ -131,31 +159,41 @@ impl Agent {
     }
 }
 
-/// The probe of an observed server. While it fails, a second probe asks other servers.
+/// The nodes that can observe `app`, sorted. This node is always among them.
+fn observers<'a>(membership: &'a Membership, me: &str, app: &str) -> Vec<&'a str> {
+    let key = outside::key(app);
+    let announces = |member: &Member| member.state.is_running() && serf::tag(&member.meta, &key).is_some();
+    membership.members().filter(|it| *it.name == *me || announces(it)).map(|it| &*it.name).collect()
+}
+
+/// The probe of an observed server. While it fails, a second probe asks servers that are known to be reachable.
 fn probes(
     own: &OwnApp,
     app: &AppDecision,
     me: &str,
+    reports: &Reports<'_>,
     instance: &Instance,
-    of: &Observation,
+    observation: &Observation,
 ) -> [Option<Wanted>; 2] {
     let (Some(outside), Some(verify)) = (&own.policy.outside, &own.policy.verify) else {
         return [None, None];
     };
-    let every = of.interval(outside);
+    let every = observation.interval(outside, own.policy.hold_up);
     let probe = endpoint(own, app, me, instance, Purpose::Observed);
-    let control = of.failing_since.map(|since| {
-        let others = app.instances.iter().filter(|it| it.is_good() && *it.node != *me && it.node != of.node);
-        let addrs = others.flat_map(|it| &it.addrs).take(CONTROL_ADDRESSES_MAX);
-        let key = Key::node(&app.name, &of.node, Purpose::Control);
-        let targets = addrs.map(|addr| verify.target(*addr)).collect();
+    let second = observation.failing_since.map(|since| {
+        let others =
+            app.instances.iter().filter(|it| it.is_good() && *it.node != *me && it.node != instance.node);
+        let addrs =
+            others.filter(|it| reports.verdict(&it.node) == Verdict::Reachable).flat_map(|it| &it.addrs);
+        // An answer over IPv4 says nothing about this node's IPv6.
+        let addrs = addrs.filter(|addr| instance.addrs.iter().any(|it| it.is_ipv4() == addr.is_ipv4()));
+        let targets = addrs.take(OTHER_ADDRESSES_MAX).map(|addr| verify.target(*addr)).collect();
+        let key = Key::node(&app.name, &instance.node, Purpose::OtherServers);
         Wanted { key, since, targets, healthy_peers: Vec::new(), every }
     });
-    [
-        probe.map(|probe| Wanted { since: of.since, every, ..probe }),
-        control.filter(|it| !it.targets.is_empty()),
-    ]
+    let first = probe.map(|probe| Wanted { since: observation.since, every, ..probe });
+    [first, second.filter(|it| !it.targets.is_empty())]
 }
 
-/// The most addresses that a control probe tries. One answer is enough.
-const CONTROL_ADDRESSES_MAX: usize = 4;
+/// The most addresses of other servers that one probe tries. One answer is enough.
+const OTHER_ADDRESSES_MAX: usize = 4;

@@ -64,13 +64,13 @@ impl Agent {
             job.record().possibly_published().is_some_and(|set| has_instance(&set, instance))
                 && job.would_remove(config, &self.world(now, &members))
         };
-        let in_doubt = app.instances.iter().filter(move |instance| self.is_in_doubt(now, instance));
-        in_doubt.filter(move |it| {
+        let suspects = app.instances.iter().filter(move |instance| self.deadtime_applies(now, instance));
+        suspects.filter(move |it| {
             self.delivery.jobs_of(&app.name).any(|(config, job)| would_remove(it, config, job))
         })
     }
 
-    fn is_in_doubt(&self, now: Instant, instance: &Instance) -> bool {
+    fn deadtime_applies(&self, now: Instant, instance: &Instance) -> bool {
         self.deadtime(now).applies(instance, self.membership.watch_of(&instance.node).is_some())
     }
 
@@ -80,7 +80,7 @@ impl Agent {
     }
 
     fn watch_of(&self, now: Instant, instance: &Instance) -> Option<&Watch> {
-        self.membership.watch_of(&instance.node).filter(|_| self.is_in_doubt(now, instance))
+        self.membership.watch_of(&instance.node).filter(|_| self.deadtime_applies(now, instance))
     }
 
     /// Combines the overlapping probes of one app of a suspect.

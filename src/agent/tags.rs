@@ -134,8 +134,7 @@ fn own_tags(identity: &Identity, apps: &[OwnApp], withdrawn: bool) -> Vec<(Strin
         }
     }
     for own in apps {
-        let value = own.observer.observations.as_deref().map(outside::tag);
-        tags.extend(value.map(|value| (outside::key(&own.app.config().name), value)));
+        tags.extend(own.observer.tag().map(|value| (outside::key(&own.app.config().name), value)));
     }
     tags
 }

@@ -49,6 +49,7 @@ impl Agent {
         self.warn_of_similar_names(now);
         self.apply_node_rules(now);
         self.dirty = false;
+        self.read_reports();
         self.decide_sets(now);
         self.report_reachability(now);
         let wanted = [self.watch_suspects(now), self.observe(now)].concat();

@@ -150,8 +150,8 @@ impl Schedule {
         }
     }
 
-    /// Runs the check now if a result that `passes`, or fails, would be the first against the verdict. Later results keep
-    /// their distance, so `fall` failures always span the same time.
+    /// Runs the check now, because it will probably differ from the verdict: `passes` is the expected result. Only the first
+    /// run of a streak may come early, so that `fall` failures always span the same time.
     pub fn run_early(&mut self, now: Instant, passes: bool) {
         let is_first = !self.is_changing() && passes != (self.state == AppState::Up);
         if let (true, Phase::Waiting { run_at }) = (is_first, &mut self.phase) {

@@ -49,7 +49,7 @@ const TEMPLATE: &str = r#"{
       "//verify": "tcp://{addr}:80",
       "// outside": "The other servers test the verify endpoint at this interval, and take this server out of DNS if they cannot reach it. \"warn\" only reports that.",
       "//outside": "60s",
-      "// fastinter": "Checks run every 10s, and at this pace once one has failed. Three failures in a row take the server out, so a restart may last twice this long.",
+      "// fastinter": "Checks run every 10s, and at this pace once one has failed. Three failures in a row take the server out, so a restart may last twice this long. Raise it if restarts take longer.",
       "fastinter": "3s",
       "timeout": "5s",
       "rise": 2

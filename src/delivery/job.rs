@@ -20,6 +20,7 @@ use super::verify::Verify;
 use super::waiting::{FirstRunWait, Waiting};
 use super::world::{AppDecision, World};
 use super::{fetch, first_run};
+use crate::check::AppState;
 use crate::membership::{Member, State};
 use crate::safety::addresses::{Addresses, contains, has_instance};
 use crate::time::Instant;
@@ -288,8 +289,7 @@ impl Job {
         let continues = self.state.last.as_ref().is_some_and(|last| due_since <= last.started);
         let is_call = config.mode == Mode::Picored1;
         let is_untried_call = is_call && self.calls.has_untried(&plan.change);
-        let is_urgent =
-            app.instances.iter().any(|it| it.is_broken() && has_instance(&plan.change.remove, it));
+        let is_urgent = app.instances.iter().any(|it| is_broken(it) && has_instance(&plan.change.remove, it));
         let debounce = if is_urgent { config.removal_debounce } else { config.debounce };
         let debounce = Waiting::Debounce { until: due_since + debounce };
         let timers = [
@@ -494,4 +494,10 @@ impl Job {
             self.state.adopt_orphan(now, unix_now, config, started);
         }
     }
+}
+
+/// Whether the instance's own checks fail, or it is silent. Both verdicts have already taken their time.
+fn is_broken(instance: &Instance) -> bool {
+    (instance.member.is_running() && instance.app == AppState::Down && !instance.forced)
+        || instance.is_silent()
 }

@@ -30,7 +30,7 @@ pub struct Watch {
     seq: u32,
 }
 
-/// A member that was asked to ping the suspect. Its own number identifies its answers.
+/// A member that was asked to ping the suspect. Each relay has its own sequence number, which shows who sent a nack.
 #[derive(Clone, Debug)]
 struct Relay {
     node: Rc<str>,

@@ -17,7 +17,7 @@ use crate::view::Instance;
 /// second apart, and each repeats after as many seconds.
 pub const PROBES: u32 = 3;
 /// A member that has returned is exempt for this long, because a server that pauses once tends to pause again.
-const CAUTION: Duration = Duration::from_secs(3_600);
+const EXEMPT_AFTER_RETURN: Duration = Duration::from_secs(3_600);
 /// How long a nack counts. A node that has just been cut off must not act on an earlier one.
 const NACK_AGE_MAX: Duration = Duration::from_secs(3);
 
@@ -32,16 +32,16 @@ pub struct Deadtime<'a> {
 impl Deadtime<'_> {
     /// Whether the rule applies to the instance. `is_watched` is true if it applied in the last pass.
     pub fn applies(&self, instance: &Instance, is_watched: bool) -> bool {
-        let is_in_doubt = match instance.member {
+        let is_suspect = match instance.member {
             State::Suspect => true,
             // A fast profile declares the failure before `deadtime` is over. The rules verify and hold take over later.
             State::Dead => is_watched && self.now < instance.since + self.config.node_down_after,
             State::Alive | State::Left => false,
         };
-        is_in_doubt
+        is_suspect
             && self.config.deadtime.is_some()
             && instance.effective() == AppState::Up
-            && instance.returned.is_none_or(|at| self.now.since(at) >= CAUTION)
+            && instance.returned.is_none_or(|at| self.now.since(at) >= EXEMPT_AFTER_RETURN)
             && self.votes.has_unsuspected_majority()
     }
 

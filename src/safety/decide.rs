@@ -9,7 +9,7 @@ use super::{AllDown, AppPolicy, Decision, MinUp, Reason};
 use crate::check::AppState;
 use crate::membership::State;
 use crate::time::{Instant, earliest};
-use crate::view::{Fault, Instance};
+use crate::view::Instance;
 
 /// Everything that a decision depends on.
 #[derive(Clone, Copy)]
@@ -100,20 +100,19 @@ impl Facts<'_> {
         }
     }
 
-    /// An instance is not added while it is in doubt, and after a return only when `hold_up` has passed. So a node that
-    /// lacks the evidence for a removal does not undo it.
+    /// A member that has returned is added only after `hold_up`. A suspect is not added at all, because another node may
+    /// have found it silent.
     fn choose_up(&self, instance: &Instance) -> Choice {
         // If the published set is unknown, holding the address back might remove it.
         let is_published = self.published.is_none_or(|set| has_instance(set, instance));
         let held_until = instance.returned.map(|at| at + self.policy.hold_up).filter(|&at| at > self.now);
         let node = instance.node.clone();
-        match instance.fault {
-            Some(Fault::Silent | Fault::Unreachable) => Choice::Remove,
+        match instance.member {
+            _ if instance.fault.is_some() => Choice::Remove,
             _ if is_published => Choice::Publish,
-            Some(Fault::MaybeUnreachable) => Choice::Hold(Reason::NotReached { node }, None),
-            None if instance.member == State::Suspect => Choice::Hold(Reason::Suspected { node }, None),
-            None if held_until.is_some() => Choice::Hold(Reason::JustBack { node }, held_until),
-            None => Choice::Publish,
+            State::Suspect => Choice::Hold(Reason::Suspected { node }, None),
+            _ if held_until.is_some() => Choice::Hold(Reason::JustBack { node }, held_until),
+            _ => Choice::Publish,
         }
     }
 

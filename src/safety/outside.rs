@@ -1,7 +1,8 @@
 //! The outside rule: two observers probe each server's public endpoint. The server loses its addresses if both fail.
 //!
 //! An observer keeps one [`Observation`] for each of its servers, and announces their marks in the tag `o.APP`. Every
-//! node reads these tags as [`Reports`], so all reach the same verdict.
+//! node reads these tags as [`Reports`], so all reach the same verdict. A removal is remembered until an observer gets an
+//! answer, so it outlasts a restart of the app or of an observer.
 
 use core::fmt::Write as _;
 use core::time::Duration;
@@ -12,7 +13,7 @@ use crate::hash::Fnv;
 use crate::limits::OBSERVED_MAX;
 use crate::membership::Member;
 use crate::time::Instant;
-use crate::view::{Fault, Instance};
+use crate::view::Instance;
 use crate::wire::serf;
 
 /// The observers of one server.
@@ -38,7 +39,9 @@ enum Mark {
     /// [`FAILURES`] probes in a row failed.
     Fails = b'-',
     /// They failed while another server answers. That rules out a filter at the observer, and a wrong `verify`.
-    FailsAlone = b'!',
+    FailsWhileOthersAnswer = b'!',
+    /// The rule has removed it, and no observer has got an answer since.
+    Removed = b'x',
 }
 
 /// What this node knows about one server that it observes.
@@ -67,7 +70,7 @@ impl Observation {
         }
     }
 
-    /// Takes the last probe, which may have been taken before. A failure counts only if this node `is_healthy`.
+    /// Counts the probe, unless it is the same as in the last call. A failure counts only if this node `is_healthy`.
     /// `other_answers` is true if another server answers.
     pub fn update(&mut self, probe: LastProbe, is_healthy: bool, other_answers: bool, hold_up: Duration) {
         if self.last.replace(probe) == Some(probe) || !(probe.answered || is_healthy) {
@@ -75,7 +78,7 @@ impl Observation {
         }
         if probe.answered {
             (self.failures, self.failing_since) = (0, None);
-            let answered_for = probe.ended.since(*self.answers_since.get_or_insert(probe.ended));
+            let answered_for = probe.began.since(*self.answers_since.get_or_insert(probe.began));
             if !self.mark.is_some_and(Mark::is_failure) || answered_for >= hold_up {
                 self.mark = Some(Mark::Answers);
             }
@@ -84,21 +87,25 @@ impl Observation {
         (self.failures, self.answers_since) = (self.failures.saturating_add(1), None);
         self.failing_since.get_or_insert(probe.ended);
         self.mark = match self.failures >= FAILURES {
-            true => Some(if other_answers { Mark::FailsAlone } else { Mark::Fails }),
+            true => Some(if other_answers { Mark::FailsWhileOthersAnswer } else { Mark::Fails }),
             false => self.mark.or(Some(Mark::FirstFailed)),
         };
     }
 
-    /// The time between probes. It shrinks while the server does not answer.
-    pub fn interval(&self, outside: &Outside) -> Duration {
-        let is_well = self.failures == 0 && self.mark == Some(Mark::Answers);
-        if is_well { outside.interval } else { outside.interval / FAILURES }
+    /// The time between probes. It shrinks while the server does not answer, or has just begun to.
+    pub fn interval(&self, outside: &Outside, hold_up: Duration) -> Duration {
+        let short = outside.interval / FAILURES;
+        match (self.answers_since, self.mark) {
+            (None, _) => short,
+            (Some(_), Some(Mark::Answers)) => outside.interval,
+            (Some(_), _) => short.min(hold_up),
+        }
     }
 }
 
 impl Mark {
     fn is_failure(self) -> bool {
-        matches!(self, Self::Fails | Self::FailsAlone)
+        matches!(self, Self::Fails | Self::FailsWhileOthersAnswer)
     }
 }
 
@@ -107,10 +114,12 @@ pub fn key(app: &str) -> String {
     format!("o.{app}")
 }
 
-/// The value of the tag, such as `1a2b3c4d+,5e6f7a8b!`.
-pub fn tag(observations: &[Observation]) -> String {
+/// The value of the tag, such as `1a2b3c4d+,5e6f7a8b!`. `removed` lists the servers that the rule has removed.
+pub fn tag(observations: &[Observation], removed: &[Rc<str>]) -> String {
     let mut tag = String::new();
-    for (node, mark) in observations.iter().filter_map(|it| Some((&it.node, it.mark?))) {
+    for Observation { node, mark, .. } in observations {
+        let stays_removed = *mark != Some(Mark::Answers) && removed.contains(node);
+        let Some(mark) = stays_removed.then_some(Mark::Removed).or(*mark) else { continue };
         let comma = if tag.is_empty() { "" } else { "," };
         let _ = write!(tag, "{comma}{:08x}{}", id(node), char::from(mark as u8));
     }
@@ -152,7 +161,10 @@ pub struct Reports<'a>(Vec<Report<'a>>);
 pub enum Verdict {
     Reachable,
     Undecided,
-    Unreachable,
+    /// Its observers cannot reach it, but they reach no other server either.
+    Warn,
+    /// Its observers cannot reach it.
+    Remove,
 }
 
 impl<'a> Reports<'a> {
@@ -169,22 +181,16 @@ impl<'a> Reports<'a> {
 
     /// One answer outweighs any number of failures.
     pub fn verdict(&self, node: &str) -> Verdict {
-        if self.about(node).any(|report| report.mark == Mark::Answers) {
+        let has = |mark| self.about(node).any(|report| report.mark == mark);
+        let failures = self.about(node).filter(|report| report.mark.is_failure()).count();
+        if has(Mark::Answers) {
             Verdict::Reachable
-        } else if self.about(node).filter(|report| report.mark.is_failure()).count() >= OBSERVERS {
-            Verdict::Unreachable
+        } else if has(Mark::Removed) || (failures >= OBSERVERS && has(Mark::FailsWhileOthersAnswer)) {
+            Verdict::Remove
+        } else if failures >= OBSERVERS {
+            Verdict::Warn
         } else {
             Verdict::Undecided
-        }
-    }
-
-    /// The effect on the server's addresses. They stay out while one observer restarts or is replaced.
-    pub fn fault(&self, node: &str) -> Option<Fault> {
-        match self.verdict(node) {
-            _ if self.about(node).all(|report| report.mark != Mark::FailsAlone) => None,
-            Verdict::Reachable => None,
-            Verdict::Undecided => Some(Fault::MaybeUnreachable),
-            Verdict::Unreachable => Some(Fault::Unreachable),
         }
     }
 
@@ -204,7 +210,8 @@ impl<'a> Report<'a> {
     /// Returns `None` for an entry that this version does not know.
     fn parse(observer: &'a str, entry: &str) -> Option<Self> {
         let (id, mark) = entry.split_at_checked(8)?;
-        let marks = [Mark::Answers, Mark::FirstFailed, Mark::Fails, Mark::FailsAlone];
+        let marks =
+            [Mark::Answers, Mark::FirstFailed, Mark::Fails, Mark::FailsWhileOthersAnswer, Mark::Removed];
         let mark = marks.into_iter().find(|known| mark.as_bytes() == [*known as u8])?;
         Some(Self { id: u32::from_str_radix(id, 16).ok()?, mark, observer })
     }
@@ -245,23 +252,20 @@ mod tests {
             member.meta = serf::encode_tags([("o.web", &*value.join(","))].into_iter()).into();
             member
         };
-        for (first, second, verdict, fault) in [
-            ("!", "-", Verdict::Unreachable, Some(Fault::Unreachable)),
-            ("-", "-", Verdict::Unreachable, None),
-            ("!", "+", Verdict::Reachable, None),
-            ("!", "?", Verdict::Undecided, Some(Fault::MaybeUnreachable)),
-            ("!!", "", Verdict::Undecided, Some(Fault::MaybeUnreachable)),
-            ("?", "?", Verdict::Undecided, None),
-            ("-", "é", Verdict::Undecided, None),
+        for (first, second, verdict) in [
+            ("!", "-", Verdict::Remove),
+            ("x", "", Verdict::Remove),
+            ("-", "-", Verdict::Warn),
+            ("!", "+", Verdict::Reachable),
+            ("x", "+", Verdict::Reachable),
+            ("!", "?", Verdict::Undecided),
+            ("!!", "", Verdict::Undecided),
+            ("-", "é", Verdict::Undecided),
         ] {
             let members = [observer("fra1", first), observer("nyc1", second)];
             let reports = Reports::read("web", members.iter());
-            assert_eq!(
-                (reports.verdict("par1"), reports.fault("par1")),
-                (verdict, fault),
-                "{first} {second}"
-            );
-            assert_eq!((reports.verdict("fra1"), reports.fault("fra1")), (Verdict::Undecided, None));
+            assert_eq!(reports.verdict("par1"), verdict, "{first} {second}");
+            assert_eq!(reports.verdict("fra1"), Verdict::Undecided);
         }
     }
 }

@@ -51,8 +51,6 @@ pub enum Reason {
     JustBack { node: Rc<str> },
     /// Hold: the node is suspected and not published.
     Suspected { node: Rc<str> },
-    /// Outside: the node is not published, and none of its observers reaches it.
-    NotReached { node: Rc<str> },
     /// The node has a private address and no `publish` setting, while others have public addresses.
     PrivateAddress { node: Rc<str> },
     /// Stranger: the server is published, but this node never saw it alive.
@@ -222,7 +220,6 @@ impl fmt::Display for Reason {
                 write!(f, "{node} has just returned: not published until \"hold_up\" has passed")
             }
             Self::Suspected { node } => write!(f, "{node} does not answer: not published until it does"),
-            Self::NotReached { node } => write!(f, "{node} is not published until an observer reaches it"),
             Self::PrivateAddress { node } => {
                 write!(
                     f,

@@ -42,8 +42,8 @@ pub enum Purpose {
     Suspect(u32),
     /// The outside rule's regular probe.
     Observed,
-    /// The observed node does not answer. This probe goes to other servers, to see whether they do.
-    Control,
+    /// The observed node does not answer. This probe shows whether other servers do.
+    OtherServers,
 }
 
 impl Key {
@@ -353,7 +353,13 @@ impl Entry {
         if self.unsendable_at.is_some() {
             // An old answer stays valid. An old failure must not justify a removal.
             self.last = self.last.filter(|last| last.answered);
-            self.phase = Phase::Waiting { at: now + UNTRIED_RETRY };
+            // An observer may lack a route for good, and nothing waits for its result.
+            let is_observer = matches!(
+                self.wanted.key,
+                Key::Node { purpose: Purpose::Observed | Purpose::OtherServers, .. }
+            );
+            self.phase =
+                Phase::Waiting { at: now + if is_observer { self.wanted.every } else { UNTRIED_RETRY } };
             return phase.aborts();
         }
         self.asked = self.asked.filter(|&asked| asked > began);

@@ -3,7 +3,7 @@
 use picored::delivery::{Config, EventKind, Mode};
 use picored::safety::outside::Outside;
 
-use crate::failover::{assert_no_removal, at_rest, removals, runner, time_until};
+use crate::failover::{assert_no_removal, at_rest, removals, restart, stall, time_until};
 use crate::world::{Down, World};
 use crate::{for_seeds, hours, mins, secs};
 
@@ -127,21 +127,44 @@ fn two_unreachable_servers_of_three_both_leave_unless_min_up_keeps_them() {
 }
 
 #[test]
-fn an_unreachable_server_stays_out_while_an_observer_restarts() {
+fn an_unreachable_server_stays_out_until_it_answers() {
+    let troubles: [fn(&mut World); 4] = [
+        |world| {
+            for observer in ["n2", "n3"] {
+                world.crash(observer, Down::Process);
+                world.start(observer);
+                world.run_for(secs(2));
+            }
+        },
+        |world| world.crash("n3", Down::Machine),
+        |world| restart(world, "n1", secs(20)),
+        |world| stall(world, "n2", secs(6)),
+    ];
     for_seeds(5, |seed| {
-        let mut world = cluster(seed, 3);
-        let victim = if runner(&world) == "n1" { "n2" } else { "n1" };
-        world.block_apps(victim);
-        time_until(&mut world, victim, false);
-        world.run_for(mins(1));
-        let since = world.now;
-        for observer in world.names().iter().filter(|name| *name != victim) {
-            world.crash(observer, Down::Process);
-            world.start(observer);
-            world.run_for(mins(3));
+        for trouble in troubles {
+            let mut world = cluster(seed, 3);
+            world.block_apps("n1");
+            time_until(&mut world, "n1", false);
+            world.run_for(secs(10));
+            let writes = world.outside.writes.len();
+            trouble(&mut world);
+            world.run_for(mins(5));
+            let n1 = world.node("n1").addr.ip();
+            let added = world.outside.writes[writes..].iter().any(|write| write.addrs.contains(&n1));
+            assert!(!added, "{}", world.picture());
+            world.heal();
+            time_until(&mut world, "n1", true);
         }
-        assert_eq!(world.outside.starts_since(since).count(), 0, "{}", world.picture());
     });
+}
+
+#[test]
+fn forcing_the_app_up_overrides_the_observers() {
+    let mut world = cluster(1, 3);
+    world.block_apps("n1");
+    time_until(&mut world, "n1", false);
+    world.say(0, r#"{"cmd":"app","app":"web","to":"up"}"#);
+    assert!(time_until(&mut world, "n1", true) < secs(10));
 }
 
 #[test]

@@ -202,7 +202,7 @@ impl Agent {
 /// Whether the instance's state alone would publish it. `None` means that it stays as it is.
 fn implied_by_state(instance: &Instance) -> Option<bool> {
     match instance.app {
-        _ if instance.is_faulty() => Some(false),
+        _ if instance.fault.is_some() => Some(false),
         AppState::Up if instance.member.is_running() => Some(true),
         AppState::Unknown if instance.member.is_running() => None,
         AppState::Up | AppState::Unknown if instance.member == State::Dead => None,
