@@ -297,6 +297,20 @@ mod tests {
     }
 
     #[test]
+    fn an_app_with_its_own_tolerance_is_told_what_fastinter_would_bring() {
+        let said = |keys: &str| {
+            let app = format!(r#"{{ {keys} "checks": [{{ "tcp": "127.0.0.1:80" }}] }}"#);
+            let text = format!(r#"{{ "insecure": true, "node": "a", "apps": {{ "web": {app} }} }}"#);
+            check_config(&File::new("hint", &text).0, false).0
+        };
+        let hint = "down 2m after the first failed check; \"fastinter\": \"3s\" would make it 12s\n";
+        assert!(said(r#""interval": "30s", "fall": 5,"#).contains(hint));
+        for keys in ["", r#""interval": "2s","#, r#""fall": 1,"#, r#""fall": 5, "fastinter": "4s","#] {
+            assert!(!said(keys).contains("fastinter"), "{keys}");
+        }
+    }
+
+    #[test]
     fn a_log_that_nobody_would_read_is_noted() {
         let said = |name, text| check_config(&File::new(name, text).0, false);
         let (without, code) = said("nowhere", r#"{ "insecure": true, "node": "a" }"#);
