@@ -321,9 +321,10 @@ impl Case<'_> {
                     start.told.lc == known.number && known.hash.is_none() && start.by != success.by;
                 start.at > success.at || start.told.lc > known.number || had_not_ended
             });
-            // The Lost run rule: after a fault, the set that another node published may be unknown to all.
+            // The Lost run rule: after a fault, the set that another process published may be unknown to all.
             let may_be_lost = |start: &Start| {
-                start.by != name && (world.disturbed_at + CALM > start.at || !world.net.is_whole())
+                let is_own = start.by == name && start.at >= world.nodes[self.index].started;
+                !is_own && (world.disturbed_at + CALM > start.at || !world.net.is_whole())
             };
             // An address that such a run was to remove is doubtful too, if its end is unknown.
             let has = |start: &Start| start.told.addrs.contains(&addr) || start.told.remove.contains(&addr);
