@@ -1,9 +1,11 @@
 //! Computes the decision of every job from its record, and logs how the apps' decisions change.
 
+use core::time::Duration;
+
 use crate::agent::own_app::Histories;
 use crate::agent::probes::probe_result;
 use crate::agent::{Agent, OwnApp, event_text};
-use crate::delivery::{AppDecision, Job, Place};
+use crate::delivery::{AppDecision, Job, Place, Record};
 use crate::membership::State;
 use crate::safety::addresses::{self, Address, Addresses, has_instance, union};
 use crate::safety::decide::{Facts, decide, withdrawal};
@@ -36,7 +38,9 @@ impl Agent {
         self.mark_silent(now, own, &mut instances);
         let (mut before, mut by_handler) = (core::mem::take(histories), Vec::new());
         for (config, job) in self.delivery.jobs_of(name) {
-            let mut decision = self.decide_job(now, own, &instances, Some(job));
+            // The record of a `where: self` job does not show which other server holds the place.
+            let has_record = own.policy.backup.is_none() || config.place != Place::SelfOnly;
+            let mut decision = self.decide_job(now, own, &instances, has_record.then_some(job));
             if config.place.is_one()
                 && !job.is_manual(now)
                 && let Some(published) =
@@ -44,8 +48,9 @@ impl Agent {
             {
                 stranger::check(&published, |address| self.owner(&instances, address), &mut decision);
             }
-            // `sync --force` skips the rule, which also clears the history.
+            // `sync --force` skips the rule, which also clears the history. A switch to a backup must not be held up.
             if let Some(percent) = self.rules.config.max_remove.filter(|_| !job.is_forced(now))
+                && own.policy.backup.is_none()
                 && let Some(published) =
                     self.without_forgotten(now, &instances, job.record().published.clone())
             {
@@ -77,7 +82,7 @@ impl Agent {
         union(&published, &others).into()
     }
 
-    /// Without a job, the decision only serves `status` and the log.
+    /// Without a job, the last decision counts as published.
     fn decide_job(&self, now: Instant, own: &OwnApp, all: &[Instance], job: Option<&Job>) -> Decision {
         let published = job.map_or(own.logged.desired.clone(), |job| job.record().possibly_published());
         let published = self.without_forgotten(now, all, published);
@@ -96,11 +101,17 @@ impl Agent {
                 ..Decision::default()
             };
         }
+        let incumbents = own.shared_record(&self.delivery).and_then(Record::possibly_published);
+        // Without a job, each node decides about itself. One that has returned does not know it, and takes its place at
+        // once, so its backup must not wait for `hold_up` either.
+        let skips_hold = own.policy.backup.is_some() && job.is_none();
         let facts = Facts {
             now,
             instances,
             published: published.as_deref(),
+            incumbents: incumbents.as_deref().unwrap_or_default(),
             policy: &own.policy,
+            hold_up: if skips_hold { Duration::ZERO } else { own.policy.hold_up },
             node_down_after: self.rules.config.node_down_after,
             probe: &|instance| probe_result(&self.rules.probes, own, instance),
         };
@@ -232,5 +243,6 @@ fn combine(first: Decision, second: Decision) -> Decision {
         (_, None) => return first,
     };
     let (guard, until) = (first.guard.or(second.guard), earliest([first.until, second.until]));
-    Decision { desired, guard, held: [first.held, second.held].concat(), until, ..Decision::default() }
+    let held = [first.held, second.held].concat();
+    Decision { desired, guard, held, backups: first.backups, until, withdrawal: None }
 }

@@ -8,7 +8,7 @@ use crate::check::App;
 use crate::check::attempt::Outcome;
 use crate::check::attempt::Target;
 use crate::check::{self, AppState};
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, Record};
 use crate::rng::Rng;
 use crate::safety::{self, max_remove::History};
 use crate::safety::{Address, Reason};
@@ -61,6 +61,12 @@ impl OwnApp {
         }
         let sets = jobs.filter_map(|(_, job)| job.record().possibly_published());
         sets.reduce(|all, set| safety::addresses::union(&all, &set).into())
+    }
+
+    /// The record of the app's first shared job. Unlike other records, it is the same on all nodes.
+    pub fn shared_record<'a>(&self, delivery: &'a Delivery) -> Option<&'a Record> {
+        let mut jobs = delivery.jobs().filter(|(_, job)| job.app == self.app.config().name);
+        jobs.find(|(config, _)| config.place.is_one()).map(|(_, job)| job.record())
     }
 
     /// Whether the local instance has no check result yet.

@@ -82,6 +82,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
             all_down: AllDown::Keep,
             verify: None,
             outside: None,
+            backup: None,
             hold_up: secs(15),
         },
         publish: Vec::new(),

@@ -72,6 +72,7 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
             min_up: min_up(report, &section),
             all_down: all_down(report, &section),
             outside: safety::outside(report, &section, verify.is_some()),
+            backup: safety::backup(report, &section),
             verify,
             hold_up,
         },

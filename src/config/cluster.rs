@@ -201,10 +201,17 @@ fn note_joins_only_itself(
 }
 
 fn members(report: &mut Report, root: &Section<'_>, node: &str) -> Vec<Box<str>> {
+    let names = node_names(report, root, "members");
+    note_not_a_member(report, root, &names, node);
+    names
+}
+
+/// Reads a list of node names.
+pub fn node_names(report: &mut Report, section: &Section<'_>, key: &str) -> Vec<Box<str>> {
     let mut names: Vec<Box<str>> = Vec::new();
     // Grouped by the lowercase first label, which similar names share.
     let mut known: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for spot in limited(report, root, "members") {
+    for spot in limited(report, section, key) {
         let Some(text) = spot.text(report, 300) else { continue };
         if let Err(why) = address::node_name(text) {
             report.at(&spot, why);
@@ -226,8 +233,7 @@ fn members(report: &mut Report, root: &Section<'_>, node: &str) -> Vec<Box<str>>
         known.push(text);
         names.push(text.into());
     }
-    note_not_a_member(report, root, &names, node);
-    report.show_list("members", &names);
+    report.show_list(key, &names);
     names
 }
 

@@ -1,4 +1,4 @@
-//! The `safety` object, and an app's `outside`.
+//! The `safety` object, and an app's `outside` and `publish_max`.
 
 use core::time::Duration;
 
@@ -6,9 +6,10 @@ use super::file::{Kind, Spot};
 use super::report::Report;
 use super::schema::SAFETY;
 use super::section::{Section, duration};
-use super::{address, units};
+use super::{address, cluster, units};
 use crate::check::attempt::Target;
 use crate::limits::WITNESSES_MAX;
+use crate::safety::backup::Backup;
 use crate::safety::outside::Outside;
 use crate::safety::{Config, OnNoQuorum};
 
@@ -86,6 +87,17 @@ pub fn outside(report: &mut Report, app: &Section<'_>, has_verify: bool) -> Opti
     let interval = duration(report, &spot, SECOND_MILLIS, DAY_MILLIS)?;
     report.show("outside", units::show_duration(interval));
     Some(Outside { interval, removes: true })
+}
+
+/// Reads an app's `publish_max` and `prefer`.
+pub fn backup(report: &mut Report, app: &Section<'_>) -> Option<Backup> {
+    if !app.is_set("publish_max") {
+        let text = "has no effect, because all healthy servers are published; add \"publish_max\": 1";
+        app.spot("prefer").iter().for_each(|spot| report.at(spot, text));
+        return None;
+    }
+    let publish_max = usize::try_from(app.whole(report, "publish_max")).unwrap_or(usize::MAX);
+    Some(Backup { publish_max, prefer: cluster::node_names(report, app, "prefer") })
 }
 
 fn share(report: &mut Report, spot: &Spot<'_>) -> Option<u8> {

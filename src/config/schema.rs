@@ -3,6 +3,7 @@
 //! `tests/docs` compares the manual page and the JSON Schema with these tables.
 
 use super::section::{Key, Type};
+use crate::limits::MEMBERS_MAX;
 use Type::{Duration, Flag, List, Object, Other, Path, Size, Text, Whole, Word};
 
 const SECOND: u64 = 1_000;
@@ -77,6 +78,8 @@ pub const APP: &[Key] = &[
     key("hold_up", Duration(0, DAY), "15s"),
     key("min_up", Other, "1"),
     key("all_down", Other, "keep"),
+    key("publish_max", Whole(1, MEMBERS_MAX as u64), ""),
+    key("prefer", List, ""),
     key("publish", List, ""),
 ];
 

@@ -243,7 +243,8 @@ impl EventQueue {
         let handler = self.sync_handlers.iter().find(|(name, _)| *name == app.name);
         let decision = handler.map(|(_, handler)| app.decision_for(handler));
         let desired = decision.and_then(|decision| Some((decision.desired.clone()?, decision.guard())));
-        desired.unwrap_or_else(|| (app.addresses(Instance::is_good).into(), ""))
+        let is_backup = |it: &Instance| app.overall.backups.iter().any(|(backup, _)| backup.node == it.node);
+        desired.unwrap_or_else(|| (app.addresses(|it| it.is_good() && !is_backup(it)).into(), ""))
     }
 
     pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {

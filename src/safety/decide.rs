@@ -1,4 +1,4 @@
-//! Computes the desired set of one app: the verify and hold rules for each address, then min_up for the whole set.
+//! Computes the desired set of one app: the verify and hold rules for each address, then min_up and backup for the whole set.
 //!
 //! Below `min_up` nothing is removed, not even the address of a node that left, unless `all_down` is `empty` or a list.
 
@@ -18,7 +18,11 @@ pub struct Facts<'a> {
     pub instances: &'a [Instance],
     /// The addresses that may be published now; `None` if unknown.
     pub published: Option<&'a [Address]>,
+    /// What the whole cluster knows as published. The backup rule leaves these servers in place if it can.
+    pub incumbents: &'a [Address],
     pub policy: &'a AppPolicy,
+    /// How long a member that has returned is not added.
+    pub hold_up: Duration,
     pub node_down_after: Duration,
     /// The result of probing a failed member's public endpoint.
     pub probe: &'a dyn Fn(&Instance) -> Probe,
@@ -45,12 +49,16 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
     let (set, mut decision) = facts.each_address();
     let (good, needed) = (facts.count_good(&set), facts.policy.min_up.of(facts.instances));
     (decision.desired, decision.guard) = if good >= needed {
-        let mut reasons = decision.held.iter().map(|(_, reason)| reason);
-        (Some(set.into()), reasons.find(|reason| !reason.guard().is_empty()).cloned())
+        (Some(set.as_slice().into()), None)
     } else {
         let (desired, guard) = facts.below_min_up(&set, &decision.held, good, needed);
         (desired.map(Into::into), Some(guard))
     };
+    if let Some(backup) = &facts.policy.backup {
+        backup.limit(&set, facts.incumbents, &mut decision);
+    }
+    let mut reasons = decision.held.iter().map(|(_, reason)| reason);
+    decision.guard = decision.guard.or_else(|| reasons.find(|reason| !reason.guard().is_empty()).cloned());
     decision
 }
 
@@ -105,7 +113,7 @@ impl Facts<'_> {
     fn choose_up(&self, instance: &Instance) -> Choice {
         // If the published set is unknown, holding the address back might remove it.
         let is_published = self.published.is_none_or(|set| has_instance(set, instance));
-        let held_until = instance.returned.map(|at| at + self.policy.hold_up).filter(|&at| at > self.now);
+        let held_until = instance.returned.map(|at| at + self.hold_up).filter(|&at| at > self.now);
         let node = instance.node.clone();
         match instance.member {
             _ if instance.fault.is_some() => Choice::Remove,

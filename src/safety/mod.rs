@@ -1,11 +1,12 @@
 //! The safety rules. A rule that prevents a change returns a [`Reason`]. `src/README.md` explains each rule.
 //!
 //! - Whether this node may act: [`settle`], [`self_check`], and [`quorum`] with the witness rule.
-//! - Which addresses are desired: [`decide`] (verify, hold and min_up), then [`stranger`] and [`max_remove`].
+//! - Which addresses are desired: [`decide`] (verify, hold and min_up), then [`backup`], [`stranger`] and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
 
 pub mod addresses;
+pub mod backup;
 pub mod deadtime;
 pub mod decide;
 pub mod max_remove;
@@ -85,6 +86,8 @@ pub struct AppPolicy {
     pub hold_up: Duration,
     /// `None` turns the rule off. It needs `verify`.
     pub outside: Option<outside::Outside>,
+    /// `None` publishes every good server.
+    pub backup: Option<backup::Backup>,
 }
 
 /// An app's public endpoint, without the address.
@@ -145,6 +148,8 @@ pub struct Decision {
     pub guard: Option<Reason>,
     /// Addresses that stay as they are, published or not, and why.
     pub held: Vec<(Address, Reason)>,
+    /// Addresses that only `publish_max` keeps out.
+    pub backups: Vec<(Address, Reason)>,
     /// What `withdraw_self` publishes now, if it applies.
     pub withdrawal: Option<Addresses>,
     /// When a hold ends, so that the decision must be made again.

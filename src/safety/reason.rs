@@ -53,6 +53,8 @@ pub enum Reason {
     Suspected { node: Rc<str> },
     /// The node has a private address and no `publish` setting, while others have public addresses.
     PrivateAddress { node: Rc<str> },
+    /// Backup: these servers fill `publish_max`.
+    Backup { first: Rc<[Rc<str>]> },
     /// Stranger: the server is published, but this node never saw it alive.
     Stranger { node: Rc<str> },
     /// min_up with `keep`: the published addresses stay.
@@ -226,6 +228,10 @@ impl fmt::Display for Reason {
                     "{node} has only a private address while others have public ones: not published; set \
                      \"publish\" on {node}"
                 )
+            }
+            Self::Backup { first } => {
+                let verb = if first.len() == 1 { "comes" } else { "come" };
+                write!(f, "backup: {} {verb} first", first.join(", "))
             }
             Self::Stranger { node } => write!(
                 f,

@@ -1,5 +1,6 @@
 //! Helpers for the tests of the safety rules, and tests of min_up.
 
+mod backup;
 mod decide;
 mod node_rules;
 mod stranger;
@@ -23,7 +24,8 @@ fn case<'a>(
     tried: &'a dyn Fn(&Instance) -> Probe,
 ) -> Facts<'a> {
     let node_down_after = Duration::from_secs(5);
-    Facts { now: at(100), instances, published, policy, node_down_after, probe: tried }
+    let (incumbents, hold_up) = (published.unwrap_or_default(), policy.hold_up);
+    Facts { now: at(100), instances, published, incumbents, policy, hold_up, node_down_after, probe: tried }
 }
 
 /// The instant `secs` seconds after time zero.
@@ -54,7 +56,14 @@ fn set(nodes: &[u8]) -> Addresses {
 }
 
 fn policy(min_up: MinUp, all_down: AllDown) -> AppPolicy {
-    AppPolicy { min_up, all_down, verify: None, outside: None, hold_up: core::time::Duration::ZERO }
+    AppPolicy {
+        min_up,
+        all_down,
+        verify: None,
+        outside: None,
+        backup: None,
+        hold_up: core::time::Duration::ZERO,
+    }
 }
 
 fn keep_one() -> AppPolicy {

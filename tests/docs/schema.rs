@@ -84,7 +84,7 @@ fn by_hand(table: &str, key: &Key) -> Option<Members> {
         ("", "join") => {
             list_of(json!({ "type": "string", "maxLength": 300, "pattern": p::join_target() }), MEMBERS_MAX)
         }
-        ("", "members") => {
+        ("", "members") | ("app", "prefer") => {
             list_of(json!({ "type": "string", "maxLength": 128, "pattern": "^[A-Za-z0-9.-]+$" }), MEMBERS_MAX)
         }
         ("", "keys") => {
@@ -247,7 +247,10 @@ fn object(table: &Table, durations: &mut BTreeMap<Duration, Vec<Duration>>) -> M
 fn together(table: &str) -> Members {
     match table {
         "" => members([("not", json!({ "required": ["keys", "keys_file"] }))]),
-        "app" => members([("required", json!(["checks"]))]),
+        "app" => members([
+            ("required", json!(["checks"])),
+            ("dependentRequired", json!({ "prefer": ["publish_max"] })),
+        ]),
         "check" => members([
             (
                 "oneOf",

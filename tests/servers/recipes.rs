@@ -16,6 +16,23 @@ const NYC1: &str = "192.0.2.5";
 const SERVERS: [(&str, &str); 3] = [("fra1", FRA1), ("par1", PAR1), ("nyc1", NYC1)];
 
 #[test]
+fn the_backup_replaces_the_primary_until_it_is_back() {
+    let [keys, maint] = recipe("Run a primary and backups");
+    let Some(mut cluster) = Cluster::start(&[]) else { return };
+    cluster.add("apps/web", keys);
+    let [fra1, par1, nyc1] = cluster.servers();
+    cluster.wait_for_dns(&[FRA1]);
+    assert!(nyc1.run("picored why").contains("up; backup: fra1 comes first"));
+
+    fra1.run(maint);
+    assert_eq!(cluster.dig("www.example.com A"), [PAR1]);
+    par1.run("service nginx stop");
+    cluster.wait_for_dns(&[NYC1]);
+    fra1.run("picored maint off");
+    cluster.wait_for_dns(&[FRA1]);
+}
+
+#[test]
 fn the_heartbeat_stops_when_a_node_is_critical_or_not_running() {
     let [crontab, force_down] = recipe("Send a heartbeat");
     let Some(cluster) = Cluster::start(&["cron", "faketime"]) else { return };
@@ -234,10 +251,11 @@ impl Cluster {
         self.net.at("services")
     }
 
-    /// Adds an entry from the page to `apps` or `handlers` on all servers.
+    /// Adds entries from the page to an object, such as `apps/web`, on all servers.
     fn add(&mut self, section: &str, entry: &str) {
         let mut entry = serde_json::from_str(&format!("{{{entry}}}")).expect("the entry is JSON");
-        self.config[section].as_object_mut().expect("the README has this section").append(&mut entry);
+        let section = self.config.pointer_mut(&format!("/{section}")).and_then(Value::as_object_mut);
+        section.expect("the README has this section").append(&mut entry);
         self.configure("picored reload");
         self.wait_until_healthy();
     }

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use picored::membership::State;
 use picored::safety::AllDown;
+use picored::safety::backup::Backup;
 use picored::wire::serf;
 use serde_json::Value;
 
@@ -204,7 +205,9 @@ impl World {
         self.outside.own.iter().filter(|((by, ..), _)| running(by)).all(|((_, _, app), addrs)| {
             let names = self.names_of(addrs);
             let good = self.good(app);
-            names == good || good.len() < self.settings.needed(self.nodes.len())
+            let count = self.settings.backup.as_ref().map_or(usize::MAX, |it| it.publish_max).min(good.len());
+            (names.len() == count && names.iter().all(|name| good.contains(name)))
+                || good.len() < self.settings.needed(self.nodes.len())
         })
     }
 
@@ -232,10 +235,24 @@ impl World {
             is_there && !((heard || !node.gone_for_good) && self.is_withdrawn(&node.name, app))
         };
         let known = self.nodes.iter().filter(counts).count();
+        let are_the_first = |backup: &Backup| {
+            let place =
+                |name: &String| backup.prefer.iter().position(|it| **it == **name).unwrap_or(usize::MAX);
+            let mut first = good.clone();
+            first.sort_by_key(|name| (place(name), !records.contains(name)));
+            first.iter().take(backup.publish_max).all(|name| records.contains(name))
+                && records.iter().filter(|name| self.names().contains(name)).count() <= backup.publish_max
+        };
         if good.len() >= self.settings.needed(known) {
-            return records == good;
+            let only_good = records.iter().all(|name| good.contains(name));
+            return self
+                .settings
+                .backup
+                .as_ref()
+                .map_or(records == good, |it| only_good && are_the_first(it));
         }
         match &self.settings.all_down {
+            AllDown::Keep | AllDown::All if self.settings.backup.as_ref().is_some_and(are_the_first) => true,
             // Nothing can be kept if nothing was published, or if no node remembers it.
             AllDown::Keep => {
                 records.is_empty()

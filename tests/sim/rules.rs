@@ -70,9 +70,12 @@ pub fn judge(world: &mut World, index: usize, told: &Told) {
     let shadow = format!("{:?}\n  stored: {}", world.nodes[index].shadow, stored.unwrap_or_default());
     let what = format!("{} runs without quorum: {told:?}\n  {shadow}", case.name(world));
     assert!(allowed, "{}", world.blame(&what));
-    case.enough_are_left(world);
+    let is_full = case.fills_publish_max(world);
+    if !is_full {
+        case.enough_are_left(world);
+    }
     case.each_addition_is_justified(world);
-    if !withdraws {
+    if !withdraws && !is_full {
         case.each_removal_is_justified(world);
     }
     case.maintenance_is_set_by_an_operator(world);
@@ -174,6 +177,16 @@ impl Case<'_> {
         let told = self.told;
         let stays = told.addrs.contains(&addr) && !told.add.contains(&addr);
         told.has_previous && (stays || told.remove.contains(&addr))
+    }
+
+    /// The backup rule. A server may lose its place to another one, as long as every place is taken.
+    fn fills_publish_max(&self, world: &World) -> bool {
+        let Some(backup) = &self.settings.backup else { return false };
+        let is_in = |node: &&Node| self.told.addrs.iter().any(|addr| node.had(*addr));
+        let count = world.nodes.iter().filter(is_in).count();
+        let what = format!("{} publishes {count} servers: {:?}", self.name(world), self.told);
+        assert!(count <= backup.publish_max || self.withdraws_itself(), "{}", world.blame(&what));
+        count == backup.publish_max
     }
 
     /// The min_up rule.

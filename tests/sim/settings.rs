@@ -9,6 +9,7 @@ use picored::check::attempt::{ExecTarget, Target};
 use picored::check::{self, CheckConfig};
 use picored::delivery::{self, Mode, Place};
 use picored::membership::{self, Timing};
+use picored::safety::backup::Backup;
 use picored::safety::outside::Outside;
 use picored::safety::{self, AllDown, AppPolicy, MinUp, OnNoQuorum, Verify};
 use picored::wire::crypt::{Key, KeyRing};
@@ -39,6 +40,7 @@ pub struct Settings {
     /// Enables the verify rule.
     pub verify: bool,
     pub outside: Option<Outside>,
+    pub backup: Option<Backup>,
     /// Each node publishes an IPv6 address, too.
     pub dual_stack: bool,
     /// One `sync` handler named `dns` for all apps.
@@ -78,6 +80,7 @@ impl Default for Settings {
             all_down: AllDown::Keep,
             verify: true,
             outside: None,
+            backup: None,
             dual_stack: false,
             handler: true,
             handlers: Vec::new(),
@@ -236,6 +239,7 @@ impl Settings {
                 verify: self.verify.then(|| Verify::Tcp { port: app_port(index) }),
                 hold_up: secs(15),
                 outside: self.outside.filter(|_| self.verify),
+                backup: self.backup.clone(),
             },
             publish: Vec::new(),
         }

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use picored::delivery::{Config, Place};
+use picored::safety::backup::Backup;
 use picored::safety::outside::Outside;
 use picored::safety::{AllDown, MinUp, OnNoQuorum};
 
@@ -22,7 +23,11 @@ pub const QUIET_AFTER: Duration = mins(15);
 pub const QUIET_FOR: Duration = mins(5);
 
 pub fn cluster(seed: u64) -> World {
-    let mut world = World::new(seed);
+    cluster_with(seed, None)
+}
+
+fn cluster_with(seed: u64, backup: Option<Backup>) -> World {
+    let mut world = World::new(seed).with(|settings| settings.backup = backup);
     let nodes = 2 + world.rng.below(6);
     let apps = 1 + world.rng.below(2);
     let key = world.rng.chance(0.3).then_some([3; 16]);
@@ -145,8 +150,7 @@ fn restarts_change_nothing(world: &mut World) {
     assert!(world.records_are_right(), "{}", world.full_picture());
 }
 
-fn story(seed: u64) {
-    let mut world = cluster(seed);
+fn story(mut world: World) {
     let mut faults = Faults::draw(&mut world);
     let time = mins(3 + world.rng.below(10) as u64);
     play(&mut world, &mut faults, time);
@@ -167,7 +171,15 @@ fn story(seed: u64) {
 /// Goal: after any sequence of faults, the cluster reaches the right state and stays there.
 #[test]
 fn swarm() {
-    for_seeds(100, story);
+    for_seeds(100, |seed| story(cluster(seed)));
+}
+
+#[test]
+fn swarm_with_backups() {
+    for_seeds(40, |seed| {
+        let prefer = ["n2", "n1"].into_iter().take(seed as usize % 3).map(Into::into).collect();
+        story(cluster_with(seed, Some(Backup { publish_max: 1 + seed as usize % 2, prefer })));
+    });
 }
 
 /// The same seed gives the same history.

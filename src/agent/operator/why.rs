@@ -127,6 +127,9 @@ impl Agent {
         if let Some((_, reason)) = decision.overall.held.iter().find(|(held, _)| held.addr == entry.addr) {
             return format!("{state}: {reason}");
         }
+        if let Some((_, reason)) = decision.overall.backups.iter().find(|(backup, _)| backup == entry) {
+            return format!("{state}; {reason}");
+        }
         match (implied_by_state(instance), publish) {
             _ if !instance.member.is_running() && is_others() => {
                 format!("{state}; a running node now has this address, so its checks decide")

@@ -1,0 +1,43 @@
+//! The backup rule: of the servers that could be published, only the first `publish_max` are.
+
+use std::rc::Rc;
+
+use super::addresses::{Address, contains};
+use super::{Decision, Reason};
+
+/// An app's `publish_max` and `prefer`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Backup {
+    pub publish_max: usize,
+    pub prefer: Vec<Box<str>>,
+}
+
+impl Backup {
+    /// Moves the surplus servers from the desired set to `decision.backups`.
+    ///
+    /// `usable` are the addresses that the rules before min_up would publish. Their servers come first. Ties are broken by
+    /// `prefer`, then in favour of the `incumbents`, then by name.
+    pub(super) fn limit(&self, usable: &[Address], incumbents: &[Address], decision: &mut Decision) {
+        let Some(desired) = &decision.desired else { return };
+        let rank = |it: &&Address| {
+            let place = self.prefer.iter().position(|name| **name == *it.node).unwrap_or(usize::MAX);
+            (!contains(usable, it.addr), place, !contains(incumbents, it.addr), it.node.clone())
+        };
+        // Fallback addresses belong to no server.
+        let mut ranked: Vec<&Address> = desired.iter().filter(|it| !it.node.is_empty()).collect();
+        ranked.sort_by_key(rank);
+        let mut first: Vec<Rc<str>> = Vec::new();
+        for address in ranked {
+            if first.len() < self.publish_max && !first.contains(&address.node) {
+                first.push(address.node.clone());
+            }
+        }
+        let stays = |it: &Address| it.node.is_empty() || first.contains(&it.node);
+        let (kept, backups): (Vec<_>, Vec<_>) = desired.iter().cloned().partition(stays);
+        decision.desired = Some(kept.into());
+        decision.held.retain(|(held, _)| !contains(&backups, held.addr));
+        let reason = Reason::Backup { first: first.into() };
+        let backups = backups.into_iter().filter(|it| contains(usable, it.addr));
+        decision.backups = backups.map(|address| (address, reason.clone())).collect();
+    }
+}

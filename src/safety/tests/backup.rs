@@ -1,0 +1,57 @@
+//! The backup rule.
+
+use super::*;
+use crate::safety::backup::Backup;
+use AppState::{Down, Unknown, Up};
+
+fn at_most(publish_max: usize, prefer: &[&str]) -> AppPolicy {
+    let prefer = prefer.iter().map(|&name| name.into()).collect();
+    AppPolicy { backup: Some(Backup { publish_max, prefer }), ..keep_one() }
+}
+
+fn alive(states: &[AppState]) -> Vec<Instance> {
+    (1..).zip(states).map(|(node, state)| instance(node, State::Alive, *state)).collect()
+}
+
+fn desired(states: &[AppState], published: &[u8], policy: &AppPolicy) -> Addresses {
+    decide(&alive(states), Some(&set(published)), policy).desired.expect("a set")
+}
+
+#[test]
+fn the_order_is_prefer_then_published_then_name() {
+    assert_eq!(desired(&[Up; 4], &[2], &at_most(1, &["n4", "n3"])), set(&[4]));
+    assert_eq!(desired(&[Up, Up, Up, Down], &[4], &at_most(1, &["n4", "n3"])), set(&[3]));
+    assert_eq!(desired(&[Up; 4], &[2], &at_most(2, &["n4"])), set(&[2, 4]));
+    assert_eq!(desired(&[Up; 4], &[3], &at_most(1, &[])), set(&[3]));
+    assert_eq!(desired(&[Up, Up, Down, Up], &[3], &at_most(1, &["gone"])), set(&[1]));
+    assert_eq!(desired(&[Up; 2], &[], &at_most(3, &[])), set(&[1, 2]));
+}
+
+#[test]
+fn a_server_without_a_check_result_keeps_its_place_but_takes_none() {
+    assert_eq!(desired(&[Unknown, Up], &[1], &at_most(1, &["n1"])), set(&[1]));
+    assert_eq!(desired(&[Unknown, Up], &[2], &at_most(1, &["n1"])), set(&[2]));
+}
+
+#[test]
+fn below_min_up_the_limit_holds_and_a_good_server_comes_first() {
+    let two_up = AppPolicy { min_up: MinUp::Count(2), ..at_most(1, &["n1"]) };
+    assert_eq!(desired(&[Down, Up], &[1], &two_up), set(&[2]));
+    assert_eq!(desired(&[Down, Down], &[2], &at_most(1, &["n1"])), set(&[2]));
+    let all = AppPolicy { all_down: AllDown::All, ..at_most(1, &[]) };
+    assert_eq!(desired(&[Down, Down], &[2], &all), set(&[2]));
+    let fallback = AppPolicy { all_down: AllDown::Fallback(vec![ip(8), ip(9)]), ..at_most(1, &[]) };
+    assert_eq!(desired(&[Down, Down], &[2], &fallback).len(), 2);
+}
+
+#[test]
+fn a_server_counts_once_however_many_addresses_it_has() {
+    let mut instances = alive(&[Up; 3]);
+    instances[1].addrs.push(ip(20));
+    let decision = decide(&instances, None, &at_most(2, &["n2", "n3"]));
+    let addrs: Vec<IpAddr> = decision.desired.expect("a set").iter().map(|it| it.addr).collect();
+    assert_eq!(addrs, [ip(2), ip(3), ip(20)]);
+    let [(backup, reason)] = &decision.backups[..] else { panic!("{:?}", decision.backups) };
+    assert_eq!((backup.addr, &*reason.to_string()), (ip(1), "backup: n2, n3 come first"));
+    assert_eq!(decision.guard, None);
+}
