@@ -137,6 +137,8 @@ pub struct WhyApp {
     /// The safety rule that changed the desired set.
     pub guard: Option<String>,
     pub addresses: Vec<WhyAddress>,
+    /// The answer of `picored holds`. Older versions have none.
+    pub holds: Option<bool>,
     pub jobs: Vec<WhyJob>,
 }
 

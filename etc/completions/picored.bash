@@ -73,10 +73,11 @@ _picored() {
         esac
     elif [[ -z $option ]]; then
         case ${words[0]-}:${#words[@]} in
-        :0 | help:1) all="run init check-config status members events ping join forget why app maint sync test-handler leave stop restart reload log-level keygen help" ;;
+        :0 | help:1) all="run init check-config status members events ping join forget why holds app maint sync test-handler leave stop restart reload log-level keygen help" ;;
         ping:1) all="$(_picored_names members)" ;;
         forget:1) all="$(_picored_names members)" ;;
         why:1) all="$(_picored_names apps)" ;;
+        holds:1) all="$(_picored_names apps)" ;;
         app:1) all="$(_picored_names apps)" ;;
         app:2) all="up down auto" ;;
         maint:1) all="on off" ;;

@@ -10,7 +10,7 @@ use crate::delivery::secrets::{self, Secrets};
 use crate::membership::Changeable;
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
-use crate::{check, delivery, safety};
+use crate::{delivery, safety};
 
 /// The settings that can change at run time, and the names of those that differ.
 #[derive(Clone, Debug, PartialEq)]
@@ -140,8 +140,7 @@ impl Agent {
             self.apps.push(own);
         }
         for mut own in old {
-            let nothing = check::Config { checks: Vec::new(), ..own.app.config().clone() };
-            own.app.reconfigure(nothing, &mut self.rng, now);
+            own.app.reconfigure(own.app.config().unserved(), &mut self.rng, now);
             self.removed_apps.push(own);
         }
         self.drain_checks();

@@ -74,6 +74,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
         check: check::Config {
             name: "web".into(),
             checks: vec![check],
+            always_up: false,
             grace: Duration::ZERO,
             hold_up: secs(15),
         },

@@ -47,12 +47,25 @@ impl AppState {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
     pub name: Box<str>,
-    /// Empty if this node does not serve the app.
     pub checks: Vec<CheckConfig>,
+    /// This node serves the app although it has no checks.
+    pub always_up: bool,
     /// Failures do not count for this long after the start.
     pub grace: Duration,
     /// A returning instance must be stable this long; doubles with each flap within 10 min, to 10 min at most.
     pub hold_up: Duration,
+}
+
+impl Config {
+    /// Whether this node serves the app.
+    pub fn is_served(&self) -> bool {
+        self.always_up || !self.checks.is_empty()
+    }
+
+    /// The same app on a node that does not serve it.
+    pub fn unserved(&self) -> Self {
+        Self { checks: Vec::new(), always_up: false, ..self.clone() }
+    }
 }
 
 /// One check.
@@ -121,7 +134,7 @@ struct Forced {
 impl App {
     pub fn new(config: Config, rng: &mut Rng, now: Instant) -> Self {
         let mut app = Self {
-            config: Config { checks: Vec::new(), ..config.clone() },
+            config: config.unserved(),
             checks: Vec::new(),
             retired: Vec::new(),
             next_number: 0,
@@ -245,7 +258,7 @@ impl App {
     }
     /// Whether this node serves the app. If not, [`App::state`] is unknown.
     pub fn has_instance(&self) -> bool {
-        !self.checks.is_empty()
+        self.config.is_served()
     }
     /// Whether all attempts have ended, so that a removed app can be dropped.
     pub fn is_idle(&self) -> bool {
@@ -275,6 +288,7 @@ impl App {
             return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }
         match self.checks.iter().map(|check| &check.schedule).min_by_key(|schedule| weight(schedule)) {
+            None if self.config.always_up => "always up".into(),
             None => "no checks here".into(),
             Some(schedule) => describe(schedule),
         }
@@ -332,7 +346,7 @@ impl App {
         let any = |state| self.checks.iter().any(|check| check.schedule.state() == state);
         if any(AppState::Down) {
             AppState::Down
-        } else if any(AppState::Unknown) || self.checks.is_empty() {
+        } else if any(AppState::Unknown) || !self.has_instance() {
             AppState::Unknown
         } else {
             AppState::Up

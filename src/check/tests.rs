@@ -22,7 +22,7 @@ fn check(target: Target) -> CheckConfig {
 }
 
 fn config(checks: Vec<CheckConfig>) -> Config {
-    Config { name: "web".into(), checks, grace: Duration::ZERO, hold_up: secs(15) }
+    Config { name: "web".into(), checks, always_up: false, grace: Duration::ZERO, hold_up: secs(15) }
 }
 
 /// An app with simulated targets.

@@ -107,7 +107,8 @@ fn apps(config: &Config, note: Note<'_>) {
         let name = &app.check.name;
         let is_told =
             |handler: &delivery::Config| handler.mode == delivery::Mode::Serf || handler.apps.contains(name);
-        if !handlers.iter().any(is_told) {
+        // An app with `publish_max` may exist only for `picored holds`.
+        if !handlers.iter().any(is_told) && app.policy.backup.is_none() {
             let text = "has no handler, so nothing happens when it fails; add it to a handler's \"apps\"";
             note(format!("apps.{name}"), text.into());
         }

@@ -130,8 +130,12 @@ fn summary(path: &Path, config: &Config) -> String {
     );
     for app in &config.agent.apps {
         let (name, checks) = (&app.check.name, app.check.checks.len());
-        let plural = if checks == 1 { "check" } else { "checks" };
-        push_line(&mut out, format_args!("  app       {name}: {checks} {plural}"));
+        let checks = match checks {
+            0 if app.check.always_up => "always up".into(),
+            1 => "1 check".into(),
+            count => format!("{count} checks"),
+        };
+        push_line(&mut out, format_args!("  app       {name}: {checks}"));
         if let Some(hint) = app.check.checks.iter().find_map(fastinter_hint) {
             push_line(&mut out, format_args!("            {hint}"));
         }

@@ -8,7 +8,7 @@ use crate::cli::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, 
 use crate::cli::withdraw::{self, Withdrawn};
 use crate::cli::{complain, exit, has_colour, plan, print, print_then, render, screen, write_failed};
 use crate::control::text::visible;
-use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, TestResult, Trying};
+use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, TestResult, Trying, Why};
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRYING_CLIENTS_MAX};
 
 /// How long `restart` waits for the new process to respond.
@@ -70,6 +70,17 @@ fn show_reply(socket: &Path, request: &Request, json: bool) -> Result<u8, Failur
         _ => (render::done(&reply.parse()?), exit::DONE),
     };
     Ok(print_then(&if json { reply.line + "\n" } else { text }, code))
+}
+
+/// Prints nothing unless there is no answer. Then cron mails the error, because the job might never run.
+pub fn holds(socket: &Path, app: String) -> u8 {
+    let why = reply_to(socket, &Request::Why { app: Some(app) }).and_then(|reply| reply.parse::<Why>());
+    match why.map(|why| why.apps.first().and_then(|app| app.holds)) {
+        Ok(Some(holds)) => return exit::done_if(holds),
+        Ok(None) => complain("the running daemon is too old for this command; run `picored restart`"),
+        Err(failure) => complain(&failure.text),
+    }
+    exit::REFUSED
 }
 
 /// Reports a failure of `status`. Nagios expects it on the first line of standard output.

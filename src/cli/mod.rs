@@ -101,6 +101,9 @@ enum Command {
     Keygen {
         from_raw: Option<String>,
     },
+    Holds {
+        app: String,
+    },
     /// A request to the daemon.
     Ask(Request),
 }
@@ -141,6 +144,9 @@ fn perform(invocation: Invocation) -> u8 {
                 exit::REFUSED
             }
         },
+        Command::Holds { app } => {
+            commands::holds(&socket.unwrap_or_else(|| client::named(&config).control), app)
+        }
         Command::Ask(request) => ask_daemon(request, socket, json, &config),
     }
 }
@@ -360,6 +366,10 @@ fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
         "maint" => return maint(words, args),
         "why" | "sync" | "test-handler" | "log-level" => {
             return handler_command(name, words, args);
+        }
+        "holds" => {
+            let [app] = words else { return Err("usage: picored holds APP".into()) };
+            return Ok(Command::Holds { app: app.clone() });
         }
         "ping" | "join" | "forget" => return member_command(name, words),
         _ => {}
@@ -582,6 +592,7 @@ mod tests {
             let words = match command.name {
                 "app" => "app web up",
                 "maint" => "maint off",
+                "holds" => "holds web",
                 "test-handler" => "test-handler dns",
                 "log-level" => "log-level info",
                 "join" => "join par1 [2001:db8::7]:7947",

@@ -42,6 +42,9 @@ fn why_app(out: &mut String, app: &WhyApp, colour: bool) {
     if let Some(guard) = &app.guard {
         labelled(out, "  safety", guard);
     }
+    if let Some(holds) = app.holds {
+        labelled(out, "  holds", if holds { "yes, on this server" } else { "not on this server" });
+    }
     for job in &app.jobs {
         why_job(out, job);
     }
@@ -164,6 +167,7 @@ mod tests {
             records: vec![("fra1".into(), "i:41:00c0ffee".into()); 9],
         };
         let app = WhyApp {
+            holds: None,
             name: "web".into(),
             guard: Some("only 1 of at least 2 up: nothing is removed".into()),
             addresses: vec![address],

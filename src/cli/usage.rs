@@ -10,7 +10,7 @@ pub struct Help {
 }
 
 /// All commands of this version.
-pub const COMMANDS: [Help; 20] = [
+pub const COMMANDS: [Help; 21] = [
     Help {
         name: "run",
         arguments: "[--cron]",
@@ -129,12 +129,24 @@ Exit codes: 0 forgotten, 1 refused, 64 usage, 69 no daemon, 71 system error.",
         text: "  WANTED     whether the address should be published
   PUBLISHED  whether the handlers have published it, as far as this node knows
   safety     a safety rule that holds back a change
+  holds      the answer of `picored holds` on this server
   handler    the node that runs the handler, and what it is waiting for
   runs       each node's last run, as state:number:hash of the addresses
 
   --json  print one line of JSON
 
 Exit codes: 0 shown, 1 no such app, 64 usage, 69 no daemon, 71 system error.",
+    },
+    Help {
+        name: "holds",
+        arguments: "APP",
+        summary: "tell by the exit code whether this server is published",
+        text: "Succeeds if this server is published for APP and this node may make changes.
+With \"publish_max\": 1, that selects one server for a job in /etc/crontab:
+  0 3 * * * root picored holds nightly && /usr/local/bin/backup
+APP needs no handler. Only errors, such as an unknown app, are printed.
+
+Exit codes: 0 yes, 1 no or an error, 64 usage.",
     },
     Help {
         name: "app",

@@ -17,6 +17,9 @@ use crate::check::attempt::{Body, ExecTarget, HttpTarget, Target};
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, APPS_MAX, CHECKS_MAX, HTTP_BODY_MAX, MEMBERS_MAX};
 use crate::safety::{AllDown, AppPolicy, MinUp, Verify};
 
+/// The value of `checks` for an app that is up whenever its node runs.
+const ALWAYS_UP: &str = "always_up";
+
 /// All apps, sorted by name.
 pub fn read(report: &mut Report, root: &Section<'_>, programs: &mut Programs) -> Vec<AppConfig> {
     let Some(apps) = &root.spot("apps") else { return Vec::new() };
@@ -39,26 +42,21 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
     let section = Section::open(report, spot, APP);
     // These values are shown with each check, not with the app.
     let (defaults, _) = report.capture(|report| Defaults::read(report, &section));
-    let spots = section.list(report, "checks");
     if !section.is_set("checks") && matches!(spot.value.kind, Kind::Object(_)) {
-        report.at(spot, "has no checks; if this node does not serve the app, write \"checks\": []");
+        let text = "has no checks; write \"checks\": [] if this node does not serve the app, or \"checks\": \
+                    \"always_up\" if there is nothing to check";
+        report.at(spot, text);
     }
-    if let Some(spot) = spots.get(CHECKS_MAX) {
-        report.at(spot, format!("there are {} checks; at most {CHECKS_MAX} are allowed", spots.len()));
-    }
-    let (mut checks, mut shown) = (Vec::new(), Vec::new());
-    for spot in spots.iter().take(CHECKS_MAX) {
-        let (check, values) = report.capture(|report| check(report, spot, &defaults, programs));
-        checks.extend(check);
-        shown.push(values);
-    }
-    report.show("checks", shown);
+    let always_up = section.spot("checks").is_some_and(|spot| spot.value.text() == Some(ALWAYS_UP));
+    report.show("checks", ALWAYS_UP);
+    let mut checks = if always_up { Vec::new() } else { checks(report, &section, &defaults, programs) };
     let shared =
         |check: &CheckConfig| (Some(check.timeout), check.interval) == (defaults.timeout, defaults.interval);
     if let (Some(check), Some(spot)) = (checks.iter().find(|check| shared(check)), section.spot("timeout")) {
         longer_than_interval(report, &spot, check.timeout, check.interval);
     }
-    let verify = verify(report, spot, &section, &checks);
+    let has_verify = !always_up || section.is_set("verify");
+    let verify = has_verify.then(|| verify(report, spot, &section, &checks)).flatten();
     report.show("verify", show_verify(verify.as_ref()));
     checks.iter_mut().for_each(|check| check.listener = listener(check, verify.as_ref()));
     let publish = addresses(report, &section, "publish");
@@ -66,8 +64,9 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
         report.hide("publish");
     }
     let hold_up = section.duration(report, "hold_up");
+    let grace = section.duration(report, "grace");
     AppConfig {
-        check: check::Config { name: name.into(), checks, grace: section.duration(report, "grace"), hold_up },
+        check: check::Config { name: name.into(), checks, always_up, grace, hold_up },
         policy: AppPolicy {
             min_up: min_up(report, &section),
             all_down: all_down(report, &section),
@@ -78,6 +77,32 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs
         },
         publish,
     }
+}
+
+fn checks(
+    report: &mut Report,
+    app: &Section<'_>,
+    defaults: &Defaults,
+    programs: &mut Programs,
+) -> Vec<CheckConfig> {
+    let spots = match app.spot("checks") {
+        Some(spot) if spot.value.text().is_some() => {
+            report.wrong_type(&spot, "a list of checks, or \"always_up\"");
+            Vec::new()
+        }
+        _ => app.list(report, "checks"),
+    };
+    if let Some(spot) = spots.get(CHECKS_MAX) {
+        report.at(spot, format!("there are {} checks; at most {CHECKS_MAX} are allowed", spots.len()));
+    }
+    let (mut checks, mut shown) = (Vec::new(), Vec::new());
+    for spot in spots.iter().take(CHECKS_MAX) {
+        let (check, values) = report.capture(|report| check(report, spot, defaults, programs));
+        checks.extend(check);
+        shown.push(values);
+    }
+    report.show("checks", shown);
+    checks
 }
 
 /// The app's defaults for its checks.

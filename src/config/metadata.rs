@@ -66,7 +66,7 @@ fn longest(
     if !publish.is_empty() {
         tags.push(("p".into(), addresses(publish)));
     }
-    for app in apps.iter().filter(|app| !app.check.checks.is_empty()) {
+    for app in apps.iter().filter(|app| app.check.is_served()) {
         tags.push((format!("a.{}", app.check.name), "unknown!".into()));
         if !app.publish.is_empty() {
             tags.push((format!("p.{}", app.check.name), addresses(&app.publish)));

@@ -181,7 +181,7 @@ fn read(
 /// because it is used for experiments.
 pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<String> {
     let is_published = agent.publish.is_empty()
-        && agent.apps.iter().any(|app| app.publish.is_empty() && !app.check.checks.is_empty())
+        && agent.apps.iter().any(|app| app.publish.is_empty() && app.check.is_served())
         && agent.handlers.iter().any(|handler| handler.mode.publishes());
     (is_published && address::is_private(advertise) && !advertise.is_loopback()).then(|| {
         format!(

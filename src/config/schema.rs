@@ -72,7 +72,7 @@ pub const APP: &[Key] = &[
     key("rise", Whole(1, 1_000), "2"),
     key("fall", Whole(1, 1_000), "3"),
     key("grace", Duration(0, DAY), "30s"),
-    key("checks", List, ""),
+    key("checks", Other, ""),
     key("verify", Text { max: 512 }, ""),
     key("outside", Other, "off"),
     key("hold_up", Duration(0, DAY), "15s"),

@@ -264,7 +264,11 @@ fn each_wrong_value_of_an_app_is_one_problem_at_its_place() {
     let check = |inside: &str, mark: &str, want: &str| {
         app(&format!("\"checks\": [{{{inside}}}]"), mark, &format!(".checks[0]{want}"));
     };
-    app("", "{}", ": has no checks; if this node does not serve the app, write \"checks\": []");
+    app(
+        "",
+        "{}",
+        ": has no checks; write \"checks\": [] if this node does not serve the app, or \"checks\": \"always_up\" if there is nothing to check",
+    );
     app(
         r#""checks": [{"unix": "/s"}, {"unix": "/t"}], "timeout": "11s""#,
         "\"11s",

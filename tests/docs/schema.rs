@@ -106,7 +106,8 @@ fn by_hand(table: &str, key: &Key) -> Option<Members> {
         ("", "handlers") => named(p::NAME, ref_to("handler")),
         ("", "safety" | "log") => members([("$ref", json!(format!("#/$defs/{}", key.name)))]),
         ("app", "checks") => {
-            members([("type", json!("array")), ("maxItems", json!(CHECKS_MAX)), ("items", ref_to("check"))])
+            let list = json!({ "type": "array", "maxItems": CHECKS_MAX, "items": ref_to("check") });
+            members([("anyOf", json!([list, { "const": "always_up" }]))])
         }
         ("app", "verify") => text(512, p::verify()),
         ("app", "min_up") => members([(

@@ -274,6 +274,7 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
         "witness" => vec![json!(["http://192.0.2.1:80/x"])],
         "http" => vec![json!("http://localhost:8080?x")],
         "outside" => vec![json!("warn"), json!("60s")],
+        "checks" => vec![json!("always_up")],
         "publish_max" => vec![json!(1)],
         "prefer" => vec![json!(["fra1", "par1"])],
         "deadtime" => vec![json!("off")],

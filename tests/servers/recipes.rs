@@ -33,6 +33,29 @@ fn the_backup_replaces_the_primary_until_it_is_back() {
 }
 
 #[test]
+fn the_nightly_job_runs_on_one_server() {
+    let [app, crontab, maint] = recipe("Run a job on one server");
+    let Some(mut cluster) = Cluster::start(&[]) else { return };
+    cluster.add("apps", app);
+    let job = crontab.replace("0 3 * * * root ", "").replace("/usr/local/bin/backup", "echo ran");
+    let outputs = || cluster.servers().map(|server| server.code(&job).1);
+    assert_eq!(outputs(), ["", "ran\n", ""]);
+    let [fra1, par1, _] = cluster.servers();
+    assert!(par1.run("picored why nightly").contains("yes, on this server"));
+    assert!(!par1.run("picored check-config").contains("warnings"));
+
+    par1.run(maint);
+    wait_for("fra1 to take over", || (outputs() == ["ran\n", "", ""]).then_some(()));
+    assert_eq!(cluster.dig("www.example.com A").len(), 3);
+    assert_eq!(
+        fra1.code("picored holds nigthly"),
+        (1, "picored: no app nigthly here; did you mean nightly?\n".into())
+    );
+    fra1.run("picored stop");
+    assert_eq!(fra1.code("picored holds nightly").0, 1);
+}
+
+#[test]
 fn the_heartbeat_stops_when_a_node_is_critical_or_not_running() {
     let [crontab, force_down] = recipe("Send a heartbeat");
     let Some(cluster) = Cluster::start(&["cron", "faketime"]) else { return };

@@ -15,6 +15,7 @@ mod failover;
 mod faults;
 mod fetching;
 mod handlers;
+mod holds;
 mod hostile;
 mod invariants;
 mod model;

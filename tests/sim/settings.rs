@@ -230,6 +230,7 @@ impl Settings {
             check: check::Config {
                 name: self.apps[index].as_str().into(),
                 checks: vec![check],
+                always_up: false,
                 grace: secs(30),
                 hold_up: secs(15),
             },

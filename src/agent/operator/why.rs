@@ -58,8 +58,23 @@ impl Agent {
             name: decision.name.to_string(),
             guard: decision.overall.guard.as_ref().map(ToString::to_string),
             addresses: self.why_addresses(now, own, decision),
+            holds: Some(self.holds(own, decision)),
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }
+    }
+
+    /// `picored holds`: whether this node may act and is published for the app.
+    fn holds(&self, own: &OwnApp, decision: &AppDecision) -> bool {
+        let me = &self.identity.node;
+        let set = match own.shared_record(&self.delivery) {
+            Some(record) => record.published.as_deref(),
+            // Each node has its own memory of what min_up keeps, so only a good instance can be sure.
+            None if decision.instance(me).is_some_and(Instance::is_good) => {
+                decision.overall.desired.as_deref()
+            }
+            None => None,
+        };
+        self.rules.may_act.is_ok() && set.unwrap_or_default().iter().any(|address| address.node == *me)
     }
 
     /// Returns for each handler whether it has published `entry`, if that is known. Handlers with `where: self` count
