@@ -42,6 +42,12 @@ pub struct Done {
     pub message: String,
 }
 
+/// The reply to `take-turn` while the node has to wait.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct NotYet {
+    pub waiting: String,
+}
+
 /// The reply to `reload`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -21,7 +21,7 @@ _picored() {
         word=${COMP_WORDS[i]}
         ((i += 1))
         case $word in
-        -c | --config | --socket | --app | --event | --for | --from-raw | --join | --lines | --node | --reason | -n)
+        -c | --config | --socket | --app | --event | --for | --from-raw | --join | --lines | --node | --reason | --wait | -n)
             # --config=FILE comes as three words.
             [[ ${COMP_WORDS[i]} == = ]] && ((i += 1))
             option=$word
@@ -50,6 +50,7 @@ _picored() {
     maint:--app) all="$(_picored_names apps)" ;;
     maint:--node) all="$(_picored_names members)" ;;
     maint:--for) all="15m 1h 8h 1d" ;;
+    maint:--wait) all="15m 1h 8h 1d" ;;
     test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable" ;;
     test-handler:--app) all="$(_picored_names apps)" ;;
     test-handler:--node) all="$(_picored_names members)" ;;
@@ -65,7 +66,7 @@ _picored() {
         ping) all="--json $global" ;;
         why) all="--json $global" ;;
         app) all="--for $global" ;;
-        maint) all="--app --node --for --reason $global" ;;
+        maint) all="--app --node --for --reason --wait $global" ;;
         sync) all="--dry-run --force --json $global" ;;
         test-handler) all="--event --app --node --json $global" ;;
         keygen) all="--from-raw $global" ;;

@@ -463,6 +463,11 @@ pub fn maint_off(now: Instant, node: &str, app: Option<&str>, by: &str) -> Event
     about_apps(Event::new(now, Level::Info, "maint-over", text), node, app).with("by", by)
 }
 
+pub fn turn_over(now: Instant, entry: &Override, own: &str, why: &str) -> Event {
+    let text = format!("{} no longer in maintenance: {why}", apps_of(own, entry.app.as_deref()));
+    about_apps(Event::new(now, Level::Info, "maint-over", text), own, entry.app.as_deref())
+}
+
 pub fn override_expired(now: Instant, entry: &Override, own: &str) -> Event {
     let node = entry.node.as_deref().unwrap_or(own);
     let what = apps_of(node, entry.app.as_deref());

@@ -27,7 +27,10 @@ impl Agent {
     }
 
     fn log_member_event(&mut self, now: Instant, event: &membership::Event) {
+        let is_sync = matches!(event, membership::Event::Synced { error: None, .. });
         match event_text::of_membership(now, event) {
+            // The push/pulls of a claim are no news.
+            _ if is_sync && self.operator.overrides.claim.is_some() => {}
             event_text::LogAs::Event(event) => self.emit(event),
             event_text::LogAs::Throttled(kind, text) => {
                 let event = self.log_throttle.hit(now, kind, 1, || text);
@@ -81,7 +84,10 @@ impl Agent {
                 self.dirty = true;
             }
             Gossip::LeaveDone => self.shutdown.leave_done(),
-            Gossip::Tried { id, result } => self.handle_ping_result(id, result),
+            Gossip::Tried { id, result } => {
+                self.operator.overrides.claim.iter_mut().for_each(|claim| claim.handle_result(id, &result));
+                self.handle_ping_result(id, result);
+            }
             _ => {}
         }
     }

@@ -7,9 +7,15 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::agent::operator::Claim;
 use crate::check::AppState;
 use crate::limits::OVERRIDES_MAX;
 use crate::time::{Date, Instant, earliest};
+
+/// This node claims the turn of a rolling maintenance.
+pub const CLAIM_TAG: &str = "t.claim";
+/// When this node's turn ends at the latest, in seconds since 1970.
+pub const UNTIL_TAG: &str = "t.until";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Override {
@@ -25,6 +31,16 @@ pub struct Override {
     pub at: u64,
     pub by: Box<str>,
     pub reason: Box<str>,
+    /// Set for the maintenance of `maint on --wait`.
+    pub turn: Option<Turn>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Turn {
+    Taken,
+    /// picored has started anew since. The maintenance ends when the app is up.
+    Rebooted,
 }
 
 impl Override {
@@ -49,6 +65,9 @@ pub struct Scope<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct Overrides {
     entries: Vec<Override>,
+    pub claim: Option<Claim>,
+    /// The next process comes from `picored restart`, which is no reboot.
+    pub is_restarting: bool,
 }
 
 impl Overrides {
@@ -60,6 +79,11 @@ impl Overrides {
         }
         self.entries.push(entry);
         true
+    }
+
+    /// Removes and returns the matching overrides.
+    pub fn remove(&mut self, matches: impl Fn(&Override) -> bool) -> Vec<Override> {
+        self.entries.extract_if(.., |entry| matches(entry)).collect()
     }
 
     /// Removes the forced state of `app`, but not its maintenance. Returns false if it was not forced.
@@ -83,14 +107,12 @@ impl Overrides {
 
     /// Removes and returns the expired overrides.
     pub fn expire(&mut self, now: Instant) -> Vec<Override> {
-        let (over, rest) =
-            core::mem::take(&mut self.entries).into_iter().partition(|entry| entry.is_over(now));
-        self.entries = rest;
-        over
+        self.remove(|entry| entry.is_over(now))
     }
 
     pub fn deadline(&self) -> Option<Instant> {
-        earliest(self.entries.iter().map(|entry| entry.until.map(|(at, _)| at)))
+        let ends = self.entries.iter().map(|entry| entry.until.map(|(at, _)| at));
+        earliest(ends.chain([self.claim.as_ref().map(|claim| claim.until)]))
     }
 
     /// Returns the override that decides the state of this node's `app`.
@@ -101,9 +123,13 @@ impl Overrides {
         entries().find(|entry| entry.state == AppState::Maint).or_else(|| entries().next())
     }
 
-    /// Returns the `m.NODE` tags, which announce maintenance of other nodes.
+    /// Returns the tags of a rolling maintenance, and the `m.NODE` tags, which announce maintenance of other nodes.
     pub fn tags(&self) -> Vec<(String, String)> {
         let mut tags: Vec<(String, String)> = Vec::new();
+        tags.extend(self.claim.as_ref().map(|_| (CLAIM_TAG.into(), "1".into())));
+        let turns = self.entries.iter().filter(|entry| entry.turn.is_some());
+        let until = turns.filter_map(|entry| Some(entry.at.saturating_add(entry.until?.1.as_secs()))).max();
+        tags.extend(until.map(|until| (UNTIL_TAG.into(), until.to_string())));
         for entry in &self.entries {
             let Some(node) = &entry.node else { continue };
             let (name, app) = (format!("m.{node}"), entry.app.as_deref().unwrap_or("*"));
@@ -125,10 +151,7 @@ impl Overrides {
 
     /// Removes and returns the overrides of local apps that no longer exist.
     pub fn drop_orphaned(&mut self, has: impl Fn(&str) -> bool) -> Vec<Override> {
-        let stays = |entry: &Override| entry.node.is_some() || entry.app.as_deref().is_none_or(&has);
-        let (rest, lost) = core::mem::take(&mut self.entries).into_iter().partition(stays);
-        self.entries = rest;
-        lost
+        self.remove(|entry| entry.node.is_none() && entry.app.as_deref().is_some_and(|app| !has(app)))
     }
 
     pub fn saved(&self, date: Date) -> Saved {
@@ -141,6 +164,7 @@ impl Overrides {
             at: entry.at,
             by: entry.by.clone(),
             reason: entry.reason.clone(),
+            turn: entry.turn.map(|turn| if self.is_restarting { turn } else { Turn::Rebooted }),
         };
         Saved { entries: self.entries.iter().map(saved).collect() }
     }
@@ -154,9 +178,9 @@ impl Overrides {
                 let left = date.left(until).min(time);
                 (now + left, time)
             });
-            let SavedOverride { node, app, at, by, reason, .. } = saved;
+            let SavedOverride { node, app, at, by, reason, turn, .. } = saved;
             let is_valid = state == AppState::Maint || node.is_none() && app.is_some();
-            is_valid.then_some(Override { node, app, state, until, at, by, reason })
+            is_valid.then_some(Override { node, app, state, until, at, by, reason, turn })
         };
         let mut overrides = Self::default();
         for entry in saved.entries.into_iter().filter_map(entry).filter(|entry| !entry.is_over(now)) {
@@ -195,4 +219,7 @@ struct SavedOverride {
     by: Box<str>,
     #[serde(skip_serializing_if = "str::is_empty")]
     reason: Box<str>,
+    /// What the next process assumes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    turn: Option<Turn>,
 }

@@ -81,11 +81,17 @@ struct Announced {
     state: AppState,
     is_forced: bool,
     is_held: bool,
+    is_healthy: bool,
 }
 
 impl Announced {
     pub fn of(app: &App) -> Self {
-        Self { state: app.state(), is_forced: app.is_forced(), is_held: app.is_held() }
+        Self {
+            state: app.state(),
+            is_forced: app.is_forced(),
+            is_held: app.is_held(),
+            is_healthy: app.is_healthy(),
+        }
     }
 }
 

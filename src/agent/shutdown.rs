@@ -318,6 +318,7 @@ impl Agent {
             // The connection closes only when the process exits, so the client cannot continue too early.
             self.actions.push_back(Action::Reply { client, line: line.clone(), last: false });
         }
+        self.operator.overrides.is_restarting = matches!(last, Action::Restart { .. });
         self.persist_changes(now);
         self.actions.push_back(last);
     }

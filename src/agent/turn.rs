@@ -44,6 +44,7 @@ impl Agent {
         self.with_world(now, |delivery, world| delivery.read_tags(now, world));
         self.rules.probes.handle_timeout(now);
         self.count_observations();
+        self.end_turns(now);
         // Before the settle rule can pass, so that this node's first check results are no events (see `transitions`).
         self.update_tags(now);
         self.warn_of_similar_names(now);

@@ -247,6 +247,11 @@ impl App {
         self.hold.until().is_some()
     }
 
+    /// Whether the app would be up without an override.
+    pub fn is_healthy(&self) -> bool {
+        self.hold.shown() == AppState::Up
+    }
+
     /// Drops the flap penalty. When no other instance is up, an unstable one is better than none.
     pub fn shorten_hold(&mut self, now: Instant) {
         self.hold.shorten();

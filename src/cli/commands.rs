@@ -21,7 +21,7 @@ const PING_TIMEOUT: Duration =
 
 /// Runs the command and returns its exit code.
 pub fn ask(socket: &Path, request: &Request, json: bool, config: &Path) -> u8 {
-    let result = match request {
+    finish(match request {
         Request::Status { .. } => {
             Ok(show_reply(socket, request, json).unwrap_or_else(|failure| no_status(&failure.text, json)))
         }
@@ -40,7 +40,11 @@ pub fn ask(socket: &Path, request: &Request, json: bool, config: &Path) -> u8 {
         Request::Leave | Request::Stop => wait_for_exit(socket, request),
         Request::Restart => restart(socket, request, RESTART_TIMEOUT),
         _ => show_reply(socket, request, json),
-    };
+    })
+}
+
+/// Prints the failure, if there is one, and returns the exit code.
+pub fn finish(result: Result<u8, Failure>) -> u8 {
     result.unwrap_or_else(|failure| {
         complain(&failure.text);
         failure.code

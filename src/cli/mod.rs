@@ -16,6 +16,7 @@ mod table;
 pub mod usage;
 mod withdraw;
 
+use core::time::Duration;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -104,6 +105,11 @@ enum Command {
     Holds {
         app: String,
     },
+    /// `maint on --wait`.
+    TakeTurn {
+        request: Request,
+        wait: Duration,
+    },
     /// A request to the daemon.
     Ask(Request),
 }
@@ -128,6 +134,7 @@ fn perform(invocation: Invocation) -> u8 {
             }
         };
     }
+    let control = || socket.clone().unwrap_or_else(|| client::named(&config).control);
     match command {
         Command::Help(name) => print(&usage::help(name.and_then(usage::command))),
         Command::Version => print(&format!("picored {}\n", env!("CARGO_PKG_VERSION"))),
@@ -144,20 +151,15 @@ fn perform(invocation: Invocation) -> u8 {
                 exit::REFUSED
             }
         },
-        Command::Holds { app } => {
-            commands::holds(&socket.unwrap_or_else(|| client::named(&config).control), app)
+        Command::Holds { app } => commands::holds(&control(), app),
+        Command::TakeTurn { request, wait } => {
+            commands::finish(withdraw::in_turn(&control(), &request.with_operator(login()), wait))
         }
         Command::Ask(request) => ask_daemon(request, socket, json, &config),
     }
 }
 
-fn ask_daemon(mut request: Request, socket: Option<PathBuf>, json: bool, config: &Path) -> u8 {
-    if let Request::Maint { reason: Some(reason), .. } = &mut request
-        && reason.len() > REASON_MAX
-    {
-        *reason = cut(reason, REASON_MAX).into();
-        complain(&format!("the reason was shortened to {REASON_MAX} bytes"));
-    }
+fn ask_daemon(request: Request, socket: Option<PathBuf>, json: bool, config: &Path) -> u8 {
     // After a restart the daemon runs this program, and would exit if it rejects the configuration.
     let has_config = socket.is_none() || config.exists();
     let named = client::named(config);
@@ -250,7 +252,7 @@ impl RawArgs {
 
 /// The options of each command: command, long name, short name, and whether it takes a value. Tests compare
 /// the manual and the completions with this table.
-pub const OPTIONS: [(&str, &str, Option<char>, bool); 18] = [
+pub const OPTIONS: [(&str, &str, Option<char>, bool); 19] = [
     ("run", "cron", None, false),
     ("init", "node", None, true),
     ("init", "join", None, true),
@@ -263,6 +265,7 @@ pub const OPTIONS: [(&str, &str, Option<char>, bool); 18] = [
     ("maint", "node", None, true),
     ("maint", "for", None, true),
     ("maint", "reason", None, true),
+    ("maint", "wait", None, true),
     ("sync", "dry-run", None, false),
     ("sync", "force", None, false),
     ("test-handler", "event", None, true),
@@ -411,16 +414,17 @@ fn app(words: &[String], time: Option<String>) -> Result<Command, String> {
     if time.is_some() && to == ForceTo::Auto {
         return Err("--for cannot be used with auto".into());
     }
-    let for_secs = for_secs(time.as_deref())?;
+    let for_secs = seconds("for", time)?;
     Ok(Command::Ask(Request::App { app: app.clone(), to, for_secs, by: None }))
 }
 
-fn for_secs(time: Option<&str>) -> Result<Option<u64>, String> {
-    let Some(text) = time else { return Ok(None) };
+/// Parses the value of an option that takes a duration.
+fn seconds(option: &str, value: Option<String>) -> Result<Option<u64>, String> {
+    let Some(text) = &value else { return Ok(None) };
     match parse_duration(text).map(|time| time.as_secs()) {
         Some(secs) if (1..=FOR_MAX_SECS).contains(&secs) => Ok(Some(secs)),
-        Some(_) => Err("--for: must be from 1 s to a year".into()),
-        None => Err(format!("--for {}: expected a duration such as 90s, 15m, 2h or 1d", typed(text))),
+        Some(_) => Err(format!("--{option}: must be from 1 s to a year")),
+        None => Err(format!("--{option} {}: expected a duration such as 90s, 15m, 2h or 1d", typed(text))),
     }
 }
 
@@ -430,16 +434,29 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
         [word] if word == "off" => Switch::Off,
         _ => {
             return Err(
-                "usage: picored maint on|off [--app A] [--node N] [--for TIME] [--reason TEXT]".into()
+                "usage: picored maint on|off [--app A] [--node N] [--for TIME] [--reason TEXT] [--wait TIME]"
+                    .into(),
             );
         }
     };
-    let (for_secs, reason) = (for_secs(args.value("for").as_deref())?, args.value("reason"));
-    if to == Switch::Off && (for_secs.is_some() || reason.is_some()) {
-        return Err("--for and --reason cannot be used with off".into());
+    let (for_secs, wait) = (seconds("for", args.value("for"))?, seconds("wait", args.value("wait"))?);
+    let (app, node, mut reason) = (args.value("app"), args.value("node"), args.value("reason"));
+    if to == Switch::Off && (for_secs.is_some() || reason.is_some() || wait.is_some()) {
+        return Err("--for, --reason and --wait cannot be used with off".into());
     }
-    let (app, node) = (args.value("app"), args.value("node"));
-    Ok(Command::Ask(Request::Maint { to, exact: false, app, node, for_secs, reason, by: None }))
+    if let Some(reason) = reason.as_mut().filter(|reason| reason.len() > REASON_MAX) {
+        *reason = cut(reason, REASON_MAX).into();
+        complain(&format!("the reason was shortened to {REASON_MAX} bytes"));
+    }
+    match wait.map(Duration::from_secs) {
+        None => Ok(Command::Ask(Request::Maint { to, exact: false, app, node, for_secs, reason, by: None })),
+        Some(_) if node.is_some() => {
+            Err("--wait cannot be used with --node; run the command on that server".into())
+        }
+        Some(wait) => {
+            Ok(Command::TakeTurn { request: Request::TakeTurn { app, for_secs, reason, by: None }, wait })
+        }
+    }
 }
 
 /// `why [APP]`, `sync [HANDLER]`, `test-handler NAME`, `log-level L`.
@@ -611,6 +628,9 @@ mod tests {
         assert!(error("maint").starts_with("usage: "));
         assert!(error("maint sideways").starts_with("usage: "));
         assert!(error("maint off --for 1h").contains("cannot be used with off"));
+        assert!(error("maint off --wait 1h").contains("cannot be used with off"));
+        assert!(error("maint on --wait 1h --node par1").contains("run the command on that server"));
+        assert!(error("maint on --wait 0").contains("--wait: must be from 1 s"));
         assert!(error("maint on --for soon").contains("15m"));
         assert!(error("why a b").starts_with("usage: "));
         assert!(error("sync a b").starts_with("usage: "));

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::cli::client::{Failure, reply_to};
 use crate::cli::{exit, print, render};
-use crate::control::text::visible;
+use crate::control::text::{duration, visible};
 use crate::control::{Instance, Members, Request, Status, Switch, Why, WhyAddress, WhyJob};
 
 /// Allows for gossip, the handler's debounce and one run.
@@ -17,6 +17,9 @@ const WAIT_MAX: Duration = Duration::from_secs(20);
 /// The time for a simultaneous command on another node to become known here.
 const GOSSIP_DELAY: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(50);
+/// For waits that may take an hour.
+const SLOW_POLL: Duration = Duration::from_millis(300);
+const CANCELLED: &str = ". The maintenance was cancelled; try again later";
 
 /// The scope of the maintenance. The defaults are all apps and this node.
 #[derive(Clone, Copy)]
@@ -25,36 +28,84 @@ pub struct Withdrawn<'a> {
     pub node: Option<&'a str>,
 }
 
+/// An address that is still published.
+struct Kept {
+    text: String,
+    /// Waiting longer would not help, and the maintenance would do harm.
+    should_cancel: bool,
+}
+
 /// Succeeds once the addresses are removed, so that `picored maint on && poweroff` is safe.
 pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result<u8, Failure> {
     print(&render::done(&reply_to(socket, request)?.parse()?));
+    let Some(Kept { mut text, should_cancel }) = await_removal(socket, what, WAIT_MAX)? else {
+        return Ok(exit::DONE);
+    };
+    if should_cancel {
+        cancel(socket, what)?;
+        text.push_str(CANCELLED);
+    }
+    Err(Failure::new(exit::REFUSED, text))
+}
+
+/// `maint on --wait`. If it fails, no reboot follows, so it leaves no maintenance behind.
+pub fn in_turn(socket: &Path, request: &Request, wait: Duration) -> Result<u8, Failure> {
+    let (start, mut printed) = (Instant::now(), String::new());
+    loop {
+        let reply = reply_to(socket, request)?;
+        let Some(waiting) = reply.value["waiting"].as_str().map(visible) else {
+            print(&render::done(&reply.parse()?));
+            break;
+        };
+        if start.elapsed() >= wait {
+            let text = format!("gave up after {}: {waiting}", duration(wait));
+            return Err(Failure::new(exit::REFUSED, text));
+        }
+        if waiting != printed {
+            printed = waiting.into_owned();
+            print(&format!("waiting: {printed}\n"));
+        }
+        std::thread::sleep(SLOW_POLL);
+    }
+    let app = if let Request::TakeTurn { app, .. } = request { app.clone() } else { None };
+    let patience = wait.saturating_sub(start.elapsed()).max(WAIT_MAX);
+    let failure = match await_removal(socket, Withdrawn { app: app.as_deref(), node: None }, patience) {
+        Ok(None) => return Ok(exit::DONE),
+        Ok(Some(kept)) => Failure::new(exit::REFUSED, kept.text),
+        Err(failure) => failure,
+    };
+    reply_to(socket, &Request::CancelTurn { app })?;
+    Err(Failure::new(failure.code, failure.text + CANCELLED))
+}
+
+fn await_removal(socket: &Path, what: Withdrawn<'_>, patience: Duration) -> Result<Option<Kept>, Failure> {
     let (start, mut waited, mut needed_since) = (Instant::now(), false, None);
     loop {
         let why: Why = reply_to(socket, &Request::Why { app: None })?.require("apps")?.parse()?;
         let node = what.node.unwrap_or(&why.node);
         let Some((app, remaining)) = still_published(socket, &why, what.app, node)? else {
-            return Ok(if waited { print("no longer published\n") } else { exit::DONE });
+            if waited {
+                print("no longer published\n");
+            }
+            return Ok(None);
         };
         let instances = instances(socket, app)?;
         let another_cancels = instances.iter().any(|other| is_kept_in_maint(other) && *other.node > *node);
         let is_needed = is_desired(remaining) && !another_cancels;
         needed_since = is_needed.then(|| needed_since.unwrap_or_else(Instant::now));
-        if start.elapsed() >= WAIT_MAX || needed_since.is_some_and(|since| since.elapsed() >= GOSSIP_DELAY) {
+        if start.elapsed() >= patience || needed_since.is_some_and(|since| since.elapsed() >= GOSSIP_DELAY) {
             let (address, reason) = (&remaining.address, why.waiting.as_ref().unwrap_or(&remaining.why));
             let state = if remaining.shown == Some(true) { "is" } else { "may be" };
-            let mut text = format!("{address} {state} still published: {reason} (see `picored why`)");
+            let text = format!("{address} {state} still published: {reason} (see `picored why`)");
             // The maintenance stays in force if the removal only waits for a handler, if the node has
             // failed anyway, or if it is the app's only server.
             let runs = instances.iter().any(|instance| instance.node == node && is_running(instance));
             let is_blocked = is_desired(remaining) || (why.waiting.is_some() && runs);
-            if is_blocked && instances.iter().any(|other| other.node != node) {
-                cancel(socket, what)?;
-                text.push_str(". The maintenance was cancelled; try again later");
-            }
-            return Err(Failure::new(exit::REFUSED, visible(&text).into_owned()));
+            let should_cancel = is_blocked && instances.iter().any(|other| other.node != node);
+            return Ok(Some(Kept { text: visible(&text).into_owned(), should_cancel }));
         }
         waited = true;
-        std::thread::sleep(POLL);
+        std::thread::sleep(if start.elapsed() < WAIT_MAX { POLL } else { SLOW_POLL });
     }
 }
 

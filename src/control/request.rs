@@ -44,6 +44,17 @@ pub enum Request {
         reason: Option<String>,
         by: Option<String>,
     },
+    /// `maint on --wait`. The client repeats it until the reply is no longer [`super::NotYet`].
+    TakeTurn {
+        app: Option<String>,
+        for_secs: Option<u64>,
+        reason: Option<String>,
+        by: Option<String>,
+    },
+    /// Ends the maintenance that `take-turn` began.
+    CancelTurn {
+        app: Option<String>,
+    },
     /// Explains why each address of one app, or of all apps, is or is not published.
     Why {
         app: Option<String>,
@@ -104,13 +115,16 @@ impl Request {
         let fields = value.as_object_mut().ok_or_else(|| invalid("not a JSON object"))?;
         fields.retain(|_, field| !field.is_null());
         let mut request = Self::deserialize(&value).map_err(|error| invalid(&error.to_string()))?;
-        if let Self::App { for_secs, by, .. } | Self::Maint { for_secs, by, .. } = &mut request {
+        if let Self::App { for_secs, by, .. }
+        | Self::Maint { for_secs, by, .. }
+        | Self::TakeTurn { for_secs, by, .. } = &mut request
+        {
             if for_secs.is_some_and(|secs| !(1..=FOR_MAX_SECS).contains(&secs)) {
                 return Err(format!("\"for_secs\" must be at least 1 and at most {FOR_MAX_SECS}"));
             }
             shorten(by, BY_MAX);
         }
-        if let Self::Maint { reason, .. } = &mut request {
+        if let Self::Maint { reason, .. } | Self::TakeTurn { reason, .. } = &mut request {
             shorten(reason, REASON_MAX);
         }
         Ok(request)
@@ -118,7 +132,7 @@ impl Request {
 
     /// Adds the operator's name, if this kind of request carries one.
     pub fn with_operator(mut self, operator: Option<String>) -> Self {
-        if let Self::App { by, .. } | Self::Maint { by, .. } = &mut self {
+        if let Self::App { by, .. } | Self::Maint { by, .. } | Self::TakeTurn { by, .. } = &mut self {
             *by = operator;
             shorten(by, BY_MAX);
         }

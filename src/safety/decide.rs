@@ -184,7 +184,7 @@ impl Facts<'_> {
 
 impl MinUp {
     /// The number of good instances needed. A percentage needs at least one, even if all are in maintenance.
-    pub(super) fn of(self, instances: &[Instance]) -> usize {
+    pub fn of(self, instances: &[Instance]) -> usize {
         match self {
             Self::Count(count) => usize::try_from(count).unwrap_or(usize::MAX),
             Self::Percent(percent) => {

@@ -57,7 +57,7 @@ fn value(command: &str, long: &str, has_value: bool) -> Option<What> {
         (_, "node") => What::Members,
         (_, "app") => What::Apps,
         (_, "event") => What::Events,
-        (_, "for") => What::Words(TIMES),
+        (_, "for" | "wait") => What::Words(TIMES),
         (command, long) => panic!("{command} --{long}: say here how its value is completed"),
     })
 }
@@ -76,6 +76,7 @@ fn description(command: &str, long: &str) -> &'static str {
         ("maint", "app") => "apply to this app only",
         ("maint", "node") => "apply to another node",
         ("maint", "reason") => "set the reason that status shows",
+        ("maint", "wait") => "take turns with the other servers, and wait this long",
         ("sync", "dry-run") => "only show what would change",
         ("sync", "force") => "override max_remove once",
         ("test-handler", "event") => "pass this event to the handler",

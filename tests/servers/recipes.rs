@@ -42,7 +42,10 @@ fn the_nightly_job_runs_on_one_server() {
     assert_eq!(outputs(), ["", "ran\n", ""]);
     let [fra1, par1, _] = cluster.servers();
     assert!(par1.run("picored why nightly").contains("yes, on this server"));
-    assert!(!par1.run("picored check-config").contains("warnings"));
+    assert!(
+        !par1.run("picored check-config").contains("apps.nightly"),
+        "it needs neither verify nor a handler"
+    );
 
     par1.run(maint);
     wait_for("fra1 to take over", || (outputs() == ["ran\n", "", ""]).then_some(()));
@@ -53,6 +56,44 @@ fn the_nightly_job_runs_on_one_server() {
     );
     fra1.run("picored stop");
     assert_eq!(fra1.code("picored holds nightly").0, 1);
+}
+
+#[test]
+fn three_servers_that_ask_at_once_reboot_one_after_the_other() {
+    let [crontab, by_hand] = recipe("Reboot one server at a time");
+    let Some(cluster) = Cluster::start(&[]) else { return };
+    let job = crontab.replace("0 4 * * * root ", "").replace("sleep 60 && reboot", "touch /run/turn");
+    cluster.servers().iter().for_each(|server| _ = server.run("touch /run/reboot-required"));
+    cluster.servers().iter().for_each(|server| _ = server.run(&format!("({job}) >/run/job 2>&1 &")));
+    let with_turn =
+        || SERVERS.into_iter().filter(|(name, _)| cluster.net.at(name).try_run("test -e /run/turn"));
+    for _ in SERVERS {
+        let (name, address) = wait_for("a server to get its turn", || with_turn().next());
+        let server = cluster.net.at(name);
+        let published = cluster.dig("www.example.com A");
+        assert!(published.len() == 2 && !published.contains(&address.into()), "{name}: {published:?}");
+
+        // Neither an upgrade of picored nor a start without nginx ends the turn.
+        server.run("picored restart");
+        wait_for("a passed check", || {
+            server.code("picored status --json").1.contains("\"passed\"").then_some(())
+        });
+        server.run("service nginx stop; picored stop; picored run --cron");
+        wait_for("a failed check", || {
+            server.code("picored status --json").1.contains("failed: ").then_some(())
+        });
+        assert!(server.run("picored why --json").contains("its turn to reboot"));
+        assert_eq!(with_turn().count(), 1);
+        server.run("rm /run/turn; service nginx start");
+    }
+    cluster.wait_for_dns(&[FRA1, PAR1, NYC1]);
+    cluster.wait_until_healthy();
+
+    let [fra1, par1, _] = cluster.servers();
+    assert_eq!(fra1.run("cat /run/job"), "", "cron would mail any output");
+    fra1.run(by_hand);
+    let (code, said) = par1.code(&by_hand.replace("1h", "1s"));
+    assert!(code == 1 && said.contains("gave up after 1s: fra1 is in maintenance for web"), "{said}");
 }
 
 #[test]

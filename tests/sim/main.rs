@@ -27,6 +27,7 @@ mod outside;
 mod person;
 mod public;
 mod records;
+mod rolling;
 mod rules;
 mod scale;
 mod scenarios;

@@ -88,6 +88,8 @@ pub struct Net {
     blocked: BTreeSet<(usize, usize)>,
     /// Connections from the first to the apps of the second are dropped.
     pub firewalls: BTreeSet<(usize, usize)>,
+    /// All UDP is lost, but TCP works.
+    pub drops_datagrams: bool,
     pub streams: BTreeMap<u64, Stream>,
     streams_made: u64,
     rng: Rng,
@@ -104,6 +106,7 @@ impl Net {
             cuts: BTreeSet::new(),
             blocked: BTreeSet::new(),
             firewalls: BTreeSet::new(),
+            drops_datagrams: false,
             streams: BTreeMap::new(),
             streams_made: 0,
             rng: Rng::new(seed),
@@ -150,7 +153,8 @@ impl Net {
     pub fn datagram(&mut self, now: Instant, from: usize, to: usize, len: usize) -> [Option<Instant>; 2] {
         self.datagrams += 1;
         self.bytes += len as u64;
-        if len > DATAGRAM_MAX || self.is_shut(from, to) || self.chance(self.link.loss) {
+        if self.drops_datagrams || len > DATAGRAM_MAX || self.is_shut(from, to) || self.chance(self.link.loss)
+        {
             return [None; 2];
         }
         let second = self.chance(self.link.duplicates).then(|| now + self.delay(true));

@@ -46,7 +46,7 @@ impl World {
         }
     }
 
-    fn command(&mut self, index: usize, request: &Value) -> Said {
+    pub fn command(&mut self, index: usize, request: &Value) -> Said {
         self.nodes[index].minute.reasons += 1;
         self.disturb();
         let client = self.say(index, &request.to_string());

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::agent::operator::Claim;
 use crate::agent::overrides::{Override, Scope};
 use crate::agent::{Agent, ClientId, event_text, tags};
 use crate::check::AppState;
@@ -44,6 +45,7 @@ impl Agent {
     }
 
     pub(crate) fn expire_overrides(&mut self, now: Instant) {
+        self.dirty |= self.operator.overrides.claim.take_if(|claim| claim.until <= now).is_some();
         let over = self.operator.overrides.expire(now);
         if over.is_empty() {
             return;
@@ -102,7 +104,7 @@ impl Agent {
             Some(state) => {
                 self.own_instance(name)?;
                 let entry = self.new_override(now, state, time, (by, ""));
-                self.set_override(Override { app: Some(name.into()), ..entry })?;
+                self.set_overrides(&[Override { app: Some(name.into()), ..entry }], None)?;
             }
         }
         self.emit(event_text::forced(now, name, to.as_str(), time, by));
@@ -142,18 +144,11 @@ impl Agent {
         scope: Scope<'_>,
         asked: &MaintRequest<'_>,
     ) -> Result<String, String> {
-        match (scope.node, scope.app) {
-            (None, Some(app)) => self.own_instance(app)?,
-            (None, None) if !self.apps.iter().any(|own| own.app.has_instance()) => {
-                return Err("this node serves no app, so there is nothing to put into maintenance".into());
-            }
-            (Some(node), app) => self.can_withdraw(node, app)?,
-            (None, None) => {}
-        }
+        self.check_scope(scope)?;
         let time = asked.time.unwrap_or(Duration::from_secs(MAINT_SECS));
         let entry = self.new_override(now, AppState::Maint, Some(time), (asked.by, asked.reason));
         let entry = Override { node: scope.node.map(Into::into), app: scope.app.map(Into::into), ..entry };
-        self.set_override(entry.clone())?;
+        self.set_overrides(core::slice::from_ref(&entry), None)?;
         self.emit(event_text::maint_on(now, &entry, &self.identity.node));
         self.apply_overrides(now);
         let what = subject(scope.node, scope.app);
@@ -241,6 +236,18 @@ impl Agent {
         found.collect()
     }
 
+    /// Checks that there is something to put into maintenance.
+    pub(super) fn check_scope(&self, scope: Scope<'_>) -> Result<(), String> {
+        match (scope.node, scope.app) {
+            (None, Some(app)) => self.own_instance(app),
+            (None, None) if !self.apps.iter().any(|own| own.app.has_instance()) => {
+                Err("this node serves no app, so there is nothing to put into maintenance".into())
+            }
+            (Some(node), app) => self.can_withdraw(node, app),
+            (None, None) => Ok(()),
+        }
+    }
+
     /// Checks that `node` is a member and that the app name is valid in a tag.
     fn can_withdraw(&self, node: &str, app: Option<&str>) -> Result<(), String> {
         if self.membership.member(node).is_none() {
@@ -269,7 +276,7 @@ impl Agent {
         }
     }
 
-    fn new_override(
+    pub(super) fn new_override(
         &self,
         now: Instant,
         state: AppState,
@@ -284,13 +291,15 @@ impl Agent {
             at: self.wall.unix_secs(now),
             by: by.into(),
             reason: reason.into(),
+            turn: None,
         }
     }
 
-    /// Adds the override if both the list and the gossip metadata have room for it.
-    fn set_override(&mut self, entry: Override) -> Result<(), String> {
+    /// Adds the overrides and replaces the claim, if both the list and the gossip metadata have room for them.
+    pub(super) fn set_overrides(&mut self, entries: &[Override], claim: Option<Claim>) -> Result<(), String> {
         let mut overrides = self.operator.overrides.clone();
-        if !overrides.insert(entry) {
+        overrides.claim = claim;
+        if !entries.iter().all(|entry| overrides.insert(entry.clone())) {
             return Err(format!("{OVERRIDES_MAX} overrides (`maint`, `app`) are already set; end one first"));
         }
         let configs: Vec<_> = self.delivery.configs().cloned().collect();
@@ -299,7 +308,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Returns the `m.NODE` tags, which announce maintenance of other nodes.
+    /// Returns the tags that the overrides need.
     pub fn maintenance_tags(&self) -> Vec<(String, String)> {
         self.operator.overrides.tags()
     }

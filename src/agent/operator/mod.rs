@@ -4,6 +4,7 @@ mod maintenance;
 mod pings;
 mod problems;
 mod requests;
+mod rolling;
 mod status;
 mod sync;
 mod test_handler;
@@ -11,6 +12,7 @@ mod why;
 
 use crate::agent::ClientId;
 use crate::agent::overrides::Overrides;
+pub use rolling::Claim;
 
 /// The state that commands set or show.
 #[derive(Default)]

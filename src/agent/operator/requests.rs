@@ -49,6 +49,18 @@ impl Agent {
                 };
                 self.answer_maint(now, client, to == Switch::On, &asked);
             }
+            Request::TakeTurn { app, for_secs, reason, by } => {
+                let asked = MaintRequest {
+                    app: app.as_deref(),
+                    node: None,
+                    exact: false,
+                    time: for_secs.map(Duration::from_secs),
+                    reason: reason.as_deref().unwrap_or_default(),
+                    by: &operator(by.as_deref(), uid),
+                };
+                self.answer_turn(now, client, &asked)?;
+            }
+            Request::CancelTurn { app } => self.cancel_turn(now, client, app.as_deref()),
             Request::Sync { handler, dry_run, force } => {
                 self.answer_sync(now, client, handler.as_deref(), (dry_run, force));
             }

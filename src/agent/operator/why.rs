@@ -3,6 +3,7 @@
 use crate::agent::event_text::SILENT;
 use crate::agent::operator::problems::without_advice;
 use crate::agent::operator::requests::LINE_MAX;
+use crate::agent::overrides::UNTIL_TAG;
 use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};
@@ -174,6 +175,9 @@ impl Agent {
         let by = found.map(|entry| &*entry.by).filter(|by| !by.is_empty());
         let by = by.map_or(String::new(), |by| format!(" by {by}"));
         let app = match instance.app {
+            AppState::Maint if self.tag(instance, UNTIL_TAG).is_some() => {
+                format!("in maintenance{by}: its turn to reboot")
+            }
             AppState::Maint => format!("in maintenance{by}"),
             state if instance.forced => format!("forced {}{by}", state.as_str()),
             AppState::Unknown => "no check result yet".into(),

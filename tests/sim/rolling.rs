@@ -1,0 +1,130 @@
+//! `maint on --wait`: the servers take turns.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::failover::at_rest;
+use crate::node::Health;
+use crate::world::{Down, World};
+use crate::{for_seeds, millis, mins, secs};
+
+fn cluster(seed: u64, nodes: usize) -> World {
+    at_rest(World::new(seed).nodes(nodes).app("web"))
+}
+
+/// Sends the requests at the same instant, as the command line does once per round. Returns the replies.
+fn ask<const N: usize>(world: &mut World, names: [&str; N]) -> [Value; N] {
+    ask_all(world, &names.map(str::to_owned)).try_into().expect("one for each")
+}
+
+fn ask_all(world: &mut World, names: &[String]) -> Vec<Value> {
+    let request = json!({"cmd": "take-turn", "for_secs": 3_600});
+    world.ever_withdrawn.extend(names.iter().map(|name| (name.clone(), "web".into())));
+    let said: Vec<_> = names.iter().map(|name| world.command(world.index(name), &request)).collect();
+    world.run_for(millis(300));
+    let reply = |said| {
+        let mut reply = None;
+        world.expect_within(secs(5), "a reply", |world| {
+            reply = world.reply_to(said);
+            reply.is_some()
+        });
+        reply.expect("it has come")
+    };
+    said.into_iter().map(reply).collect()
+}
+
+/// Repeats the requests until a node gets the turn, or the time is over. Returns all that got it in that round.
+fn winners(world: &mut World, names: &[String], time: Duration) -> Vec<String> {
+    let end = world.now + time;
+    while world.now < end {
+        let replies = names.iter().zip(ask_all(world, names));
+        let won: Vec<String> =
+            replies.filter(|(_, it)| it["message"].is_string()).map(|it| it.0.clone()).collect();
+        if !won.is_empty() {
+            return won;
+        }
+    }
+    Vec::new()
+}
+
+fn gets_turn(world: &mut World, name: &str, time: Duration) -> bool {
+    !winners(world, &[name.into()], time).is_empty()
+}
+
+#[test]
+fn servers_that_ask_at_once_reboot_one_after_the_other() {
+    for_seeds(30, |seed| {
+        let nodes = 2 + seed as usize % 4;
+        let mut world = cluster(seed, nodes);
+        world.always("at most one is out", move |world| world.records("web").len() + 1 >= nodes);
+        world.net.link.loss = if seed % 3 == 0 { 0.1 } else { 0.0 };
+        let mut waiting = world.names();
+        while !waiting.is_empty() {
+            let won = winners(&mut world, &waiting, mins(5));
+            let [name] = &won[..] else { panic!("{}", world.blame(&format!("{won:?} got the turn"))) };
+            waiting.retain(|other| other != name);
+            assert_eq!(winners(&mut world, &waiting, secs(20)), [""; 0]);
+            assert!(!world.records("web").contains(name));
+            world.crash(name, Down::Machine);
+            world.set_health(name, "web", Health::Down);
+            let away = secs(2) + world.rng.duration_below(mins(1));
+            world.run_for(away);
+            world.start(name);
+            assert_eq!(winners(&mut world, &waiting, mins(1)), [""; 0], "{name}'s app is not up yet");
+            world.set_health(name, "web", Health::Up);
+        }
+        world.expect_within(mins(2), "all are back", |world| world.records("web").len() == nodes);
+    });
+}
+
+#[test]
+fn only_one_gets_the_turn_even_if_no_gossip_arrives() {
+    for_seeds(20, |seed| {
+        let mut world = cluster(seed, 3);
+        world.net.drops_datagrams = true;
+        assert!(gets_turn(&mut world, "n3", secs(3)));
+        assert!(!gets_turn(&mut world, "n1", secs(3)));
+    });
+}
+
+#[test]
+fn a_server_that_never_comes_back_keeps_its_turn_until_its_time_is_over() {
+    let mut world = cluster(1, 3);
+    assert!(gets_turn(&mut world, "n2", secs(5)));
+    world.run_for(secs(10));
+    world.crash("n2", Down::Machine);
+    world.run_for(mins(58));
+    assert_eq!(ask(&mut world, ["n1"])[0]["waiting"], "n2 is in maintenance for web, and is not running");
+    assert!(gets_turn(&mut world, "n1", mins(3)));
+}
+
+#[test]
+fn the_last_good_server_waits_and_one_without_quorum_is_refused() {
+    let mut world = cluster(1, 3);
+    ["n2", "n3"].iter().for_each(|name| world.set_health(name, "web", Health::Down));
+    world.run_for(mins(1));
+    assert_eq!(ask(&mut world, ["n1"])[0]["waiting"], "web is up on 0 other servers, and min_up is 1");
+    world.partition(&["n1"]);
+    world.run_for(mins(2));
+    assert!(ask(&mut world, ["n1"])[0]["error"].as_str().is_some_and(|text| text.starts_with("no quorum")));
+}
+
+#[test]
+fn an_abandoned_claim_ends_by_itself() {
+    let mut world = cluster(1, 3);
+    ask(&mut world, ["n1"]);
+    assert!(!gets_turn(&mut world, "n2", secs(3)));
+    assert!(gets_turn(&mut world, "n2", secs(6)));
+}
+
+#[test]
+fn a_reboot_does_not_end_an_earlier_maintenance() {
+    let mut world = cluster(1, 3);
+    world.maint("n1", "n1", "web", true);
+    assert!(gets_turn(&mut world, "n1", secs(5)));
+    world.crash("n1", Down::Machine);
+    world.start("n1");
+    world.run_for(mins(5));
+    assert_eq!(world.records("web"), ["n2", "n3"]);
+}
