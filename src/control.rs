@@ -143,6 +143,8 @@ pub struct WhyApp {
     /// The safety rule that changed the desired set.
     pub guard: Option<String>,
     pub addresses: Vec<WhyAddress>,
+    /// This node does not serve the app.
+    pub not_served: bool,
     /// The answer of `picored holds`. Older versions have none.
     pub holds: Option<bool>,
     pub jobs: Vec<WhyJob>,

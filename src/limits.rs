@@ -89,6 +89,8 @@ pub const WITNESSES_MAX: usize = 32;
 pub const CHILDREN_MAX: usize = 64;
 /// Configured apps. As with handlers, the gossip metadata usually fills up first.
 pub const APPS_MAX: usize = 32;
+/// Entries of `nodes`. The file is read once for each of them.
+pub const NODES_MAX: usize = 128;
 /// Configured handlers.
 pub const HANDLERS_MAX: usize = 16;
 /// Checks of one app.

@@ -21,7 +21,7 @@ _picored() {
         word=${COMP_WORDS[i]}
         ((i += 1))
         case $word in
-        -c | --config | --socket | --app | --event | --for | --from-raw | --join | --lines | --node | --reason | --wait | -n)
+        -c | --config | --socket | --app | --event | --for | --from-raw | --join | --lines | --node | --nodes | --reason | --wait | -n)
             # --config=FILE comes as three words.
             [[ ${COMP_WORDS[i]} == = ]] && ((i += 1))
             option=$word
@@ -58,7 +58,7 @@ _picored() {
     if [[ -z $option && $cur == -* ]]; then
         case ${words[0]-} in
         run) all="--cron $global" ;;
-        init) all="--node --join $global" ;;
+        init) all="--node --join --nodes $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --json $global" ;;
         members) all="--json $global" ;;

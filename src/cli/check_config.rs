@@ -29,10 +29,16 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
         Ok(loaded) => loaded,
         Err(error) => return (error_text(&error), CONFIGURATION),
     };
+    let mut problems: Vec<Problem> = programs.into_iter().map(|(problem, _)| problem).collect();
+    if let Some(unlisted) = config.unlisted.take() {
+        let is_server = path == Path::new(super::CONFIG_DEFAULT) || Path::new(&*config.control).exists();
+        // A workstation need not be listed, nor have the programs.
+        problems = Vec::new();
+        if is_server { &mut problems } else { &mut config.notes }.push(unlisted);
+    }
     config.notes.extend(logs_nowhere(&config));
     config.notes.extend(publishes_private(&config));
     config.notes.extend(advice::notes(&config));
-    let mut problems: Vec<Problem> = programs.into_iter().map(|(problem, _)| problem).collect();
     // The daemon does not start if the state path names something other than a file.
     let state = StateFile::new(Path::new(&*config.state).into()).problem();
     problems.extend(state.map(|text| Problem { line: 0, column: 0, path: String::new(), text }));
@@ -128,6 +134,9 @@ fn summary(path: &Path, config: &Config) -> String {
         &mut out,
         format_args!("  join      {}", if join.is_empty() { "none".into() } else { join.join(", ") }),
     );
+    if !member.members.is_empty() {
+        push_line(&mut out, format_args!("  members   {}", member.members.join(", ")));
+    }
     for app in &config.agent.apps {
         let (name, checks) = (&app.check.name, app.check.checks.len());
         let checks = match checks {
@@ -230,7 +239,7 @@ mod tests {
         let all = |key: &str| root[key].as_object().into_iter().flat_map(Map::values).collect::<Vec<_>>();
         let checks = all("apps").into_iter().filter_map(|app| app["checks"].as_array()).flatten().collect();
         [
-            (FILE, &["keys", "keys_file", "$schema"], vec![root]), // the last is only for editors
+            (FILE, &["keys", "keys_file", "nodes", "$schema"], vec![root]), // `nodes` shows in other keys
             (APP, &["interval", "fastinter", "timeout", "rise", "fall"], all("apps")), // shown with each check
             (CHECK, &[], checks),
             (HANDLER, &["env", "env_file"], all("handlers")),

@@ -1,27 +1,72 @@
 //! `init`: a starter configuration. `keygen`: a gossip key.
 
+use core::net::IpAddr;
+
+use crate::config::address;
+use crate::control::text::typed;
 use crate::driver::files::INSTALL_HANDLERS;
 use crate::wire::base64;
+
+/// The servers of `--nodes`, with their addresses.
+pub type Nodes = Vec<(String, Vec<IpAddr>)>;
+
+/// Parses entries such as `fra1=203.0.113.10`. A name may come again with another address.
+pub fn nodes(entries: &[String]) -> Result<Nodes, String> {
+    let mut nodes = Nodes::new();
+    for entry in entries {
+        let wrong = |why: String| format!("--nodes {}: {why}", typed(entry));
+        let (name, addr) = entry.split_once('=').ok_or_else(|| wrong("write NAME=ADDRESS".into()))?;
+        address::node_name(name).map_err(wrong)?;
+        let addr = address::public_ip(addr).map_err(wrong)?;
+        if nodes.iter().any(|(_, addrs)| addrs.contains(&addr)) {
+            return Err(wrong("this address is listed twice".into()));
+        }
+        match nodes.iter_mut().find(|(known, _)| known == name) {
+            Some((_, addrs)) => addrs.push(addr),
+            None => nodes.push((name.into(), vec![addr])),
+        }
+    }
+    Ok(nodes)
+}
 
 /// Returns a valid, commented configuration with a fresh key. `node` defaults to the host name.
 ///
 /// # Panics
 ///
 /// Panics if the kernel provides no random bytes.
-pub fn init(node: Option<&str>, join: &[String]) -> String {
+pub fn init(node: Option<&str>, join: &[String], nodes: &Nodes) -> String {
     let quote = |text: &str| serde_json::to_string(&serde_json::Value::from(text)).unwrap_or_default();
     let node = match node {
         Some(node) => format!("\"node\": {},", quote(node)),
         None => "\"//node\": \"fra1\",".into(),
     };
     let join: Vec<String> = join.iter().map(|peer| quote(peer)).collect();
+    let entry = |(name, addrs): &(String, Vec<IpAddr>)| {
+        let addrs: Vec<String> = addrs.iter().map(|addr| format!("\"{addr}\"")).collect();
+        format!("\"{name}\": {{ \"publish\": [{}] }}", addrs.join(", "))
+    };
+    let servers = match nodes.is_empty() {
+        true => JOIN.replace("@JOIN@", &join.join(", ")),
+        false => NODES.replace("@NODES@", &nodes.iter().map(entry).collect::<Vec<_>>().join(",\n    ")),
+    };
     let key = keygen(None).expect("the kernel gives random bytes");
     TEMPLATE
         .replace("@INSTALL@", INSTALL_HANDLERS)
         .replace("@NODE@", &node)
-        .replace("@JOIN@", &join.join(", "))
+        .replace("@SERVERS@", &servers)
         .replace("@KEY@", &quote(&key))
 }
+
+const JOIN: &str = r#""// join": "The addresses or host names of all servers, including this one. A server missing from this list can lose its DNS record.",
+  "join": [@JOIN@],
+
+  "// publish": "This server's addresses in DNS. Default: the address at which the other servers reach it. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
+  "//publish": ["203.0.113.10", "2001:db8::10"],"#;
+
+const NODES: &str = r#""// nodes": "All servers by host name, with their addresses in DNS. The others reach a server at its first one. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
+  "nodes": {
+    @NODES@
+  },"#;
 
 const TEMPLATE: &str = r#"{
   "// picored": "Keys that begin with // are comments. Test this file with `picored check-config`. It contains a secret key: chmod 600.",
@@ -29,14 +74,10 @@ const TEMPLATE: &str = r#"{
   "// node": "This server's name in the cluster. Default: the host name.",
   @NODE@
 
-  "// join": "The addresses or host names of all servers, including this one. A server missing from this list can lose its DNS record.",
-  "join": [@JOIN@],
+  @SERVERS@
 
   "// keys": "Gossip keys, the same on all servers. The first one encrypts; all of them decrypt.",
   "keys": [@KEY@],
-
-  "// publish": "This server's addresses in DNS. Default: the address at which the other servers reach it. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
-  "//publish": ["203.0.113.10", "2001:db8::10"],
 
   "apps": {
     "web": {
@@ -111,12 +152,12 @@ mod tests {
 
     /// Returns the starter file with the example domain replaced.
     fn init(node: Option<&str>, join: &[String]) -> String {
-        super::init(node, join).replace("example.com", "tiny.test")
+        super::init(node, join, &Nodes::new()).replace("example.com", "tiny.test")
     }
 
     #[test]
     fn init_prints_a_valid_configuration_with_placeholders() {
-        let config = parse(&super::init(None, &[]));
+        let config = parse(&super::init(None, &[], &Nodes::new()));
         let [note] = config.notes.as_slice() else { panic!("{:?}", config.notes) };
         assert_eq!(note.path, "apps.web.checks[0].exec[1]");
         assert!(note.text.contains("example.com, and so do 2 more places: write your own"), "{}", note.text);
@@ -137,6 +178,20 @@ mod tests {
         let config = parse(&init(Some("fra1"), &["198.51.100.7".into(), "par1.example.net".into()]));
         assert_eq!(config.agent.membership.node.as_ref(), "fra1");
         assert_eq!(config.agent.membership.join.len(), 2);
+    }
+
+    #[test]
+    fn init_writes_one_file_for_all_nodes() {
+        let list = |text: &str| nodes(&text.split(',').map(str::to_owned).collect::<Vec<_>>());
+        let all = list("host1=203.0.113.10,par1=198.51.100.7,host1=2001:db8::10").unwrap();
+        let config = parse(&super::init(None, &[], &all));
+        assert_eq!((config.agent.publish, config.agent.membership.join.len()), (all[0].1.clone(), 2));
+        assert_eq!((all[0].1.len(), config.advertise), (2, "203.0.113.10:7946".parse().ok()));
+        for wrong in
+            ["203.0.113.10", "a b=203.0.113.10", "fra1=fra1", "a=192.0.2.1,b=192.0.2.1", "=192.0.2.1"]
+        {
+            assert!(list(wrong).unwrap_err().starts_with("--nodes "), "{wrong}");
+        }
     }
 
     #[test]

@@ -95,6 +95,7 @@ enum Command {
     Init {
         node: Option<String>,
         join: Vec<String>,
+        nodes: init::Nodes,
     },
     CheckConfig {
         show: bool,
@@ -139,7 +140,7 @@ fn perform(invocation: Invocation) -> u8 {
         Command::Help(name) => print(&usage::help(name.and_then(usage::command))),
         Command::Version => print(&format!("picored {}\n", env!("CARGO_PKG_VERSION"))),
         Command::Run { cron } => run::run(&config, cron),
-        Command::Init { node, join } => print(&init::init(node.as_deref(), &join)),
+        Command::Init { node, join, nodes } => print(&init::init(node.as_deref(), &join, &nodes)),
         Command::CheckConfig { show } => {
             let (text, code) = check_config::check_config(&config, show);
             print(&text).max(code)
@@ -244,6 +245,13 @@ impl RawArgs {
         self.value(option).is_some()
     }
 
+    /// The comma-separated values of an option that may be repeated.
+    fn list(&self, option: &str) -> Vec<String> {
+        let lists = self.options.iter().filter(|(long, _)| *long == option);
+        let items = lists.flat_map(|(_, list)| list.split(','));
+        items.map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
+    }
+
     /// The last value wins if an option is repeated.
     fn value(&self, option: &str) -> Option<String> {
         self.options.iter().rfind(|(long, _)| *long == option).map(|(_, value)| value.clone())
@@ -252,10 +260,11 @@ impl RawArgs {
 
 /// The options of each command: command, long name, short name, and whether it takes a value. Tests compare
 /// the manual and the completions with this table.
-pub const OPTIONS: [(&str, &str, Option<char>, bool); 19] = [
+pub const OPTIONS: [(&str, &str, Option<char>, bool); 20] = [
     ("run", "cron", None, false),
     ("init", "node", None, true),
     ("init", "join", None, true),
+    ("init", "nodes", None, true),
     ("check-config", "show", None, false),
     ("status", "verbose", Some('v'), false),
     ("events", "follow", Some('f'), false),
@@ -382,7 +391,12 @@ fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
     }
     Ok(match name {
         "run" => Command::Run { cron: args.has("cron") },
-        "init" => Command::Init { node: args.value("node"), join: peers(args) },
+        "init" if args.has("nodes") && args.has("join") => return Err("use either --nodes or --join".into()),
+        "init" => Command::Init {
+            node: args.value("node"),
+            join: args.list("join"),
+            nodes: init::nodes(&args.list("nodes"))?,
+        },
         "check-config" => Command::CheckConfig { show: args.has("show") },
         "keygen" => Command::Keygen { from_raw: args.value("from-raw") },
         "status" => Command::Ask(Request::Status { verbose: args.has("verbose") }),
@@ -398,12 +412,6 @@ fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
         }
         other => return Err(unknown(other)),
     })
-}
-
-fn peers(args: &RawArgs) -> Vec<String> {
-    let lists = args.options.iter().filter(|(long, _)| *long == "join");
-    let peers = lists.flat_map(|(_, list)| list.split(','));
-    peers.map(str::trim).filter(|peer| !peer.is_empty()).map(str::to_owned).collect()
 }
 
 fn app(words: &[String], time: Option<String>) -> Result<Command, String> {
@@ -549,7 +557,7 @@ mod tests {
         let join = vec!["a".to_owned(), "b".into(), "c".into()];
         assert_eq!(
             asked("init --node n --join a,b --join c"),
-            Command::Init { node: Some("n".into()), join }
+            Command::Init { node: Some("n".into()), join, nodes: Vec::new() }
         );
         assert_eq!(
             asked("app web down --for 15m"),

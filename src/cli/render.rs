@@ -25,7 +25,7 @@ pub fn why(why: &Why, colour: bool) -> String {
 
 fn why_app(out: &mut String, app: &WhyApp, colour: bool) {
     push_line(out, "");
-    push_line(out, &visible(&app.name));
+    push_line(out, &[&*visible(&app.name), if app.not_served { " (not served here)" } else { "" }].concat());
     let mut table = Table::new(&["ADDRESS", "NODE", "WANTED", "PUBLISHED", "WHY"]);
     for address in &app.addresses {
         table.cell(&address.address);
@@ -167,6 +167,7 @@ mod tests {
             records: vec![("fra1".into(), "i:41:00c0ffee".into()); 9],
         };
         let app = WhyApp {
+            not_served: false,
             holds: None,
             name: "web".into(),
             guard: Some("only 1 of at least 2 up: nothing is removed".into()),

@@ -26,16 +26,19 @@ Exit codes: 0 stopped, 71 system error, 75 already running, 78 configuration.",
     },
     Help {
         name: "init",
-        arguments: "[--node NAME] [--join ADDR,...]",
+        arguments: "[--nodes NAME=ADDR,...] [--join ADDR,...] [...]",
         summary: "print a starter configuration with a new gossip key",
-        text: "  --node NAME      this node's name (default: the host name)
-  --join ADDR,...  the addresses of all servers; may be repeated
+        text: "  --nodes NAME=ADDR,...  the host names and public addresses of all servers;
+                         repeat a name to add its IPv6 address
+  --join ADDR,...        instead of --nodes: only the addresses of all servers
+  --node NAME            this node's name (default: the host name)
 
 Run it once and copy the file, because all servers need the same key:
-  (umask 077; picored init --join 203.0.113.10,198.51.100.7 > picored.json)
+  umask 077
+  picored init --nodes fra1=203.0.113.10,par1=198.51.100.7 > picored.json
 Edit the file before you move it to /etc: cron starts picored once it is there.
 
-Exit codes: 0 printed.",
+Exit codes: 0 printed, 64 usage.",
     },
     Help {
         name: "check-config",
@@ -243,9 +246,9 @@ Exit codes: 0 done, 1 refused, 69 no daemon, 71 system error, 78 problems.",
         arguments: "",
         summary: "reload the configuration (same as SIGHUP)",
         text: "If the file has an error, nothing changes. These keys take effect at once: apps,
-handlers, safety, publish, keys, join, members, allow, forget_after, tags, log.
-Other changes are listed and need a restart. A handler runs only if it is new,
-its addresses have changed, or it had given up on this node.
+handlers, safety, publish, keys, join, members, nodes, allow, forget_after,
+tags, log. Other changes are listed and need a restart. A handler runs only if
+it is new, its addresses have changed, or it had given up on this node.
 
 Exit codes: 0 done, 1 refused, 69 no daemon, 71 system error.",
     },

@@ -9,7 +9,7 @@ use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
 use super::schema::{APP, CHECK};
 use super::section::{Section, path};
-use super::{Programs, safety, units};
+use super::{Programs, Reader, safety, units};
 use crate::agent::AppConfig;
 use crate::check;
 use crate::check::CheckConfig;
@@ -21,25 +21,47 @@ use crate::safety::{AllDown, AppPolicy, MinUp, Verify};
 const ALWAYS_UP: &str = "always_up";
 
 /// All apps, sorted by name.
-pub fn read(report: &mut Report, root: &Section<'_>, programs: &mut Programs) -> Vec<AppConfig> {
-    let Some(apps) = &root.spot("apps") else { return Vec::new() };
-    let members = apps.members(report).unwrap_or_default();
-    if members.len() > APPS_MAX {
-        report.at(apps, format!("there are {} apps; at most {APPS_MAX} are allowed", members.len()));
+pub fn read(
+    report: &mut Report,
+    root: &Section<'_>,
+    reader: &Reader<'_>,
+    programs: &mut Programs,
+) -> Vec<AppConfig> {
+    let apps = root.spot("apps");
+    let members = apps.as_ref().and_then(|apps| apps.members(report)).unwrap_or_default();
+    if let Some(apps) = apps.filter(|_| members.len() > APPS_MAX) {
+        report.at(&apps, format!("there are {} apps; at most {APPS_MAX} are allowed", members.len()));
     }
+    let names: Vec<&str> = members.iter().map(|(name, ..)| *name).collect();
+    let served = reader.entry.and_then(|entry| entry.apps(report, &names));
     let mut read = Vec::new();
     for (name, at, spot) in members.iter().take(APPS_MAX) {
         if let Err(why) = address::plain_name(name) {
             report.problem(*at, &spot.path, why);
         }
-        read.push(report.nested(name, |report| app(report, name, spot, programs)));
+        read.push(report.nested(name, |report| {
+            if served.as_ref().is_none_or(|served| served.contains(name)) {
+                return app(report, name, spot, reader, programs);
+            }
+            // The checks still give `verify` its default, but their programs need not exist here.
+            let app = app(report, name, spot, reader, &mut Programs(Vec::new()));
+            report.show_list("checks", [""; 0]);
+            AppConfig { check: app.check.unserved(), ..app }
+        }));
     }
     read.sort_by(|a, b| a.check.name.cmp(&b.check.name));
     read
 }
 
-fn app(report: &mut Report, name: &str, spot: &Spot<'_>, programs: &mut Programs) -> AppConfig {
+fn app(
+    report: &mut Report,
+    name: &str,
+    spot: &Spot<'_>,
+    reader: &Reader<'_>,
+    programs: &mut Programs,
+) -> AppConfig {
     let section = Section::open(report, spot, APP);
+    reader.nodes.check_names(report, &section, "prefer");
     // These values are shown with each check, not with the app.
     let (defaults, _) = report.capture(|report| Defaults::read(report, &section));
     if !section.is_set("checks") && matches!(spot.value.kind, Kind::Object(_)) {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
 use super::section::Section;
-use super::{ReadSecret, address, apps, keys, profile};
+use super::{ReadSecret, Reader, address, apps, keys, profile};
 use crate::limits::MEMBERS_MAX;
 use crate::membership::{Cidr, Config, Target};
 
@@ -52,13 +52,13 @@ fn note_unclear(report: &mut Report, spot: &Spot<'_>, text: &str) {
     }
 }
 
-/// Reads the settings of the membership layer.
+/// Reads the settings of the membership layer. `nodes` may supply a default for `advertise`.
 pub fn read(
     report: &mut Report,
     root: &Section<'_>,
-    default_node: &str,
+    reader: &Reader<'_>,
     bind: &[SocketAddr],
-    advertise: Option<SocketAddr>,
+    advertise: &mut Option<SocketAddr>,
     secrets_allowed: &Result<(), String>,
     read_secret: ReadSecret<'_>,
 ) -> Config {
@@ -72,8 +72,10 @@ pub fn read(
     let readable = (!root.is_set("bind") || bind.len() == 1)
         && root.spot("insecure").is_none_or(|spot| matches!(spot.value.kind, Kind::Bool(_)));
     if readable && !keys_given && !insecure && bind.iter().any(|addr| !addr.ip().is_loopback()) {
-        let at = root.spot("bind").map_or(root.at, |spot| spot.value.at);
-        report.problem(at, if root.is_set("bind") { "bind" } else { "keys_file" }, NO_KEYS);
+        match root.spot("bind") {
+            Some(spot) => report.at(&spot, NO_KEYS),
+            None => report.problem(root.at, "keys_file", NO_KEYS),
+        }
     }
     let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
     let unspecified: IpAddr = match bind {
@@ -81,9 +83,18 @@ pub fn read(
         _ => Ipv6Addr::UNSPECIFIED.into(),
     };
     let allow = allow(report, root);
-    let node = node(report, root, default_node);
-    let join = join(report, root, &allow);
-    note_joins_only_itself(report, root, &join, &node, advertise);
+    let join = if root.is_set("join") { join(report, root, &allow) } else { reader.nodes.join() };
+    if let Some(spot) = root.spot("allow").filter(|_| !root.is_set("join")) {
+        join.iter().for_each(|target| check_allowed(report, &spot, target, &allow));
+    }
+    report.show_list("join", join.iter().map(address::show_target));
+    if advertise.is_none() {
+        let is_heard = |addr: &SocketAddr| addr.is_ipv4() || unspecified.is_ipv6();
+        *advertise = reader.entry.and_then(|entry| entry.joined_at(&join, port)).filter(is_heard);
+        advertise.iter().for_each(|addr| report.show("advertise", address::show_addr(addr)));
+    }
+    note_joins_only_itself(report, root, &join, reader.name, *advertise);
+    report.show("node", reader.name);
     Config {
         cluster: name(report, root, "cluster"),
         advertise: advertise.unwrap_or(SocketAddr::new(unspecified, port)),
@@ -92,8 +103,8 @@ pub fn read(
         delegate_versions: if root.word(report, "peers") == "memberlist" { [0, 0, 0] } else { [2, 5, 5] },
         timing: profile::read(report, root),
         join,
-        members: members(report, root, &node),
-        node: node.into(),
+        members: members(report, root, reader),
+        node: reader.name.into(),
         allow,
         forget_after: root.duration(report, "forget_after"),
     }
@@ -102,7 +113,8 @@ pub fn read(
 const NO_KEYS: &str = "the address is not loopback and there are no keys, so anybody could join; set \"keys_file\" or \
      \"keys\" (`picored keygen` makes one), or \"insecure\": true";
 
-fn node(report: &mut Report, root: &Section<'_>, default_node: &str) -> Box<str> {
+/// The value of `node`, or else the host name.
+pub fn node(report: &mut Report, root: &Section<'_>, default_node: &str) -> Box<str> {
     let given = root.text(report, "node");
     if given.is_none() && root.is_set("node") {
         return default_node.into();
@@ -114,7 +126,6 @@ fn node(report: &mut Report, root: &Section<'_>, default_node: &str) -> Box<str>
             None => report.problem(root.at, "node", format!("the host name {why}; set \"node\"")),
         }
     }
-    report.show("node", node);
     node.into()
 }
 
@@ -153,14 +164,7 @@ fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> 
             Ok(target) => target,
         };
         match &target {
-            Target::Addr(addr) => {
-                if !allow.is_empty() && !allow.iter().any(|network| network.contains(addr.ip())) {
-                    report.at(
-                        &spot,
-                        format!("{} is not in \"allow\", so its answers would be dropped", addr.ip()),
-                    );
-                }
-            }
+            Target::Addr(_) => check_allowed(report, &spot, &target, allow),
             Target::Name { host, port } => {
                 // Ignore case and a trailing dot.
                 let bare = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
@@ -176,8 +180,14 @@ fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> 
         }
         targets.push(target);
     }
-    report.show_list("join", targets.iter().map(address::show_target));
     targets
+}
+
+fn check_allowed(report: &mut Report, spot: &Spot<'_>, target: &Target, allow: &[Cidr]) {
+    let Target::Addr(addr) = target else { return };
+    if !allow.is_empty() && !allow.iter().any(|network| network.contains(addr.ip())) {
+        report.at(spot, format!("{} is not in \"allow\", so its answers would be dropped", addr.ip()));
+    }
 }
 
 fn note_joins_only_itself(
@@ -200,9 +210,12 @@ fn note_joins_only_itself(
     }
 }
 
-fn members(report: &mut Report, root: &Section<'_>, node: &str) -> Vec<Box<str>> {
-    let names = node_names(report, root, "members");
-    note_not_a_member(report, root, &names, node);
+fn members(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec<Box<str>> {
+    let mut names = node_names(report, root, "members");
+    names.retain(|name| reader.nodes.find(name, false).is_none());
+    names.extend(reader.nodes.names().map(Into::into));
+    note_not_a_member(report, root, &names, reader.name);
+    report.show_list("members", &names);
     names
 }
 

@@ -12,6 +12,7 @@ mod file;
 mod handlers;
 pub mod keys;
 mod metadata;
+mod nodes;
 pub mod profile;
 pub mod reload;
 mod report;
@@ -24,10 +25,12 @@ pub mod units;
 
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
+use std::collections::BTreeMap;
 
 use crate::agent;
 use file::Spot;
-use report::Report;
+use nodes::{Node, Nodes};
+use report::{Report, quoted};
 use schema::{FILE, LOG};
 use section::Section;
 
@@ -74,6 +77,8 @@ pub struct Config {
     pub notes: Vec<Problem>,
     /// The programs for the driver to check. Each `text` is a program's path.
     pub programs: Vec<Problem>,
+    /// This machine is not in `nodes`. The daemon refuses that, but `check-config` may run on a workstation.
+    pub unlisted: Option<Problem>,
 }
 
 /// The `log` part.
@@ -104,9 +109,8 @@ impl Config {
             vec![Problem { line: e.line, column: e.column, path: String::new(), text: e.text }]
         })?;
         let mut report = Report::default();
-        let root = Section::open(&mut report, &Spot { path: String::new(), value: &value }, FILE);
         let mut programs = Programs(Vec::new());
-        let checked = read(&mut report, &root, default_node, &secrets_allowed, read_secret, &mut programs);
+        let checked = read(&mut report, &value, default_node, &secrets_allowed, read_secret, &mut programs);
         examples::note(&mut report, &value);
         let good = report.is_good();
         let (problems, notes) = report.finish(text);
@@ -126,23 +130,68 @@ pub fn effective_values(
     let value = file::parse(text).ok()?;
     let mut report = Report::default();
     report.shown = Some(serde_json::Map::new());
-    let root = Section::open(&mut report, &Spot { path: String::new(), value: &value }, FILE);
-    read(&mut report, &root, default_node, &Ok(()), read_secret, &mut Programs(Vec::new()));
+    read(&mut report, &value, default_node, &Ok(()), read_secret, &mut Programs(Vec::new()));
     report.is_good().then(|| report.shown.into())
 }
 
+/// Reads the file for this machine, and checks it for every other entry of `nodes`.
 fn read(
     report: &mut Report,
-    root: &Section<'_>,
-    default_node: &str,
+    file: &file::Value<'_>,
+    host_name: &str,
     secrets_allowed: &Result<(), String>,
     read_secret: ReadSecret<'_>,
     programs: &mut Programs,
 ) -> Config {
-    let (bind, advertise) = cluster::addresses(report, root);
-    let membership =
-        cluster::read(report, root, default_node, &bind, advertise, secrets_allowed, read_secret);
-    let apps = report.nested("apps", |report| apps::read(report, root, programs));
+    let root = Section::open(report, &Spot { path: String::new(), value: file }, FILE);
+    let nodes = Nodes::read(report, &root);
+    let name = cluster::node(report, &root, host_name);
+    let own = nodes.find(&name, !root.is_set("node"));
+    let mut secrets = BTreeMap::new();
+    let mut read_once =
+        |path: &str| secrets.entry(path.to_owned()).or_insert_with(|| read_secret(path)).clone();
+    let mut read_for = |report: &mut Report, entry: Option<&Node<'_>>, programs: &mut Programs| {
+        let reader = Reader { name: entry.map_or(&name, |entry| entry.name), entry, nodes: &nodes };
+        read_node(report, &root, &reader, secrets_allowed, &mut read_once, programs)
+    };
+    // A machine that is not listed shows the first entry's settings.
+    let mut config = read_for(report, own.or(nodes.iter().next()), programs);
+    for entry in nodes.iter() {
+        let mut other = Report::default();
+        read_for(&mut other, Some(entry), &mut Programs(Vec::new()));
+        report.merge(other);
+    }
+    if own.is_none() && nodes.iter().next().is_some() {
+        let text = format!(
+            "does not list this machine, {}, so picored would not start here; add it, change the host name, \
+             or set \"node\" in this machine's copy",
+            quoted(&name)
+        );
+        config.unlisted = Some(Problem { line: 0, column: 0, path: "nodes".into(), text });
+    }
+    config
+}
+
+/// The node for which the file is read.
+struct Reader<'a> {
+    name: &'a str,
+    entry: Option<&'a Node<'a>>,
+    nodes: &'a Nodes<'a>,
+}
+
+fn read_node(
+    report: &mut Report,
+    common: &Section<'_>,
+    reader: &Reader<'_>,
+    secrets_allowed: &Result<(), String>,
+    read_secret: ReadSecret<'_>,
+    programs: &mut Programs,
+) -> Config {
+    let overlaid = reader.entry.map(|entry| common.overlaid(&entry.section));
+    let root = overlaid.as_ref().unwrap_or(common);
+    let (bind, mut advertise) = cluster::addresses(report, root);
+    let membership = cluster::read(report, root, reader, &bind, &mut advertise, secrets_allowed, read_secret);
+    let apps = report.nested("apps", |report| apps::read(report, root, reader, programs));
     let handlers =
         report.nested("handlers", |report| handlers::read(report, root, &apps, programs, read_secret));
     let agent = agent::Config {
@@ -151,7 +200,7 @@ fn read(
         handlers,
         safety: report.nested("safety", |report| safety::read(report, root)),
         publish: apps::addresses(report, root, "publish"),
-        tags: report.nested("tags", |report| tags(report, root)),
+        tags: report.nested("tags", |report| all_tags(report, root, reader.entry)),
         // Any error is already reported.
         keys_file: root.text(&mut Report::default(), "keys_file").map(Into::into),
     };
@@ -160,7 +209,7 @@ fn read(
     if let Some(text) = advertise.and_then(|addr| private_default(&agent, addr.ip())) {
         report.note(root.at, "publish", text);
     }
-    check_metadata(report, root, &agent);
+    check_metadata(report, root, reader.entry, &agent);
     root.text(report, "$schema"); // only editors use it
     report.hide("$schema");
     Config {
@@ -174,6 +223,7 @@ fn read(
         agent,
         notes: Vec::new(),
         programs: Vec::new(),
+        unlisted: None,
     }
 }
 
@@ -189,6 +239,15 @@ pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<Strin
              private; list the public address, or this one if you want it published"
         )
     })
+}
+
+/// The common tags and the node's own, which win.
+fn all_tags(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>) -> Vec<(Box<str>, Box<str>)> {
+    let mut all = tags(report, root);
+    let own = entry.map(|entry| tags(report, &entry.section)).unwrap_or_default();
+    all.retain(|(name, _)| own.iter().all(|(other, _)| other != name));
+    all.extend(own);
+    all
 }
 
 /// Reads the operator's tags and rejects the names that picored reserves.
@@ -215,14 +274,12 @@ fn tags(report: &mut Report, root: &Section<'_>) -> Vec<(Box<str>, Box<str>)> {
     tags
 }
 
-fn check_metadata(report: &mut Report, root: &Section<'_>, agent: &agent::Config) {
-    if let Some(text) = metadata::problem(agent, &agent.tags) {
-        let spot = ["apps", "handlers", "tags"].into_iter().find_map(|name| root.spot(name));
-        report.problem(
-            spot.as_ref().map_or(root.at, |spot| spot.value.at),
-            spot.as_ref().map_or("", |s| &s.path),
-            text,
-        );
+fn check_metadata(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>, agent: &agent::Config) {
+    let Some(text) = metadata::problem(agent, &agent.tags) else { return };
+    match (entry, ["apps", "handlers", "tags"].into_iter().find_map(|name| root.spot(name))) {
+        (Some(entry), _) => report.problem(entry.section.at, &entry.section.path, text),
+        (None, Some(spot)) => report.at(&spot, text),
+        (None, None) => report.problem(root.at, "", text),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Collects errors, warnings and effective values while the configuration is read.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
@@ -22,6 +23,7 @@ pub struct Report {
     pub shown: Option<Map<String, Value>>,
 }
 
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Found {
     at: usize,
     path: String,
@@ -115,6 +117,15 @@ impl Report {
         let outer = self.shown.as_mut().map(core::mem::take);
         let result = read(self);
         (result, core::mem::replace(&mut self.shown, outer).into())
+    }
+
+    /// Adds the problems and notes of `other` that are new.
+    pub fn merge(&mut self, other: Self) {
+        for (ours, mut theirs) in [(&mut self.problems, other.problems), (&mut self.notes, other.notes)] {
+            let known: BTreeSet<&Found> = ours.iter().collect();
+            theirs.retain(|found| !known.contains(found));
+            ours.append(&mut theirs);
+        }
     }
 
     pub fn is_good(&self) -> bool {

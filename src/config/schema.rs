@@ -37,6 +37,7 @@ pub const FILE: &[Key] = &[
     key("publish", List, ""),
     key("join", List, ""),
     key("members", List, ""),
+    key("nodes", Object, ""),
     key("profile", Word(&["picored", "lan", "wan", "local"]), "picored"),
     // The defaults of these are the profile's.
     key("probe_interval", Duration(100, HOUR), ""),
@@ -62,6 +63,15 @@ pub const FILE: &[Key] = &[
     key("state", Path { max: PATH_MAX }, STATE_DEFAULT),
     key("control", Path { max: SOCKET_PATH_MAX }, CONTROL_DEFAULT),
     key("log", Object, ""),
+];
+
+/// One entry of `nodes`.
+pub const NODE: &[Key] = &[
+    key("publish", List, ""),
+    key("advertise", Text { max: 64 }, ""),
+    key("bind", Text { max: 64 }, ""),
+    key("tags", Object, ""),
+    key("apps", List, ""),
 ];
 
 /// One app. The first five are defaults for its checks.
@@ -148,8 +158,10 @@ mod tests {
 
     #[test]
     fn every_default_is_of_its_type_and_in_its_range() {
-        for key in
-            [FILE, APP, CHECK, HANDLER, SAFETY, LOG].into_iter().flatten().filter(|k| !k.default.is_empty())
+        for key in [FILE, NODE, APP, CHECK, HANDLER, SAFETY, LOG]
+            .into_iter()
+            .flatten()
+            .filter(|k| !k.default.is_empty())
         {
             let good = match &key.of {
                 Flag => matches!(key.default, "true" | "false"),
@@ -169,7 +181,7 @@ mod tests {
 
     #[test]
     fn no_table_has_a_key_twice() {
-        for table in [FILE, APP, CHECK, HANDLER, SAFETY, LOG] {
+        for table in [FILE, NODE, APP, CHECK, HANDLER, SAFETY, LOG] {
             let mut names: Vec<_> = table.iter().map(|key| key.name).collect();
             names.sort_unstable();
             names.dedup();

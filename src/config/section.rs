@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use super::file::{Kind, Spot, Value};
+use super::file::{Kind, Spot};
 use super::report::{Report, join, quoted};
 use super::units;
 
@@ -96,7 +96,7 @@ impl<'v> Spot<'v> {
 pub struct Section<'v> {
     pub path: String,
     pub at: usize,
-    values: Vec<(&'static str, &'v Value<'v>)>,
+    values: Vec<(&'static str, Spot<'v>)>,
     keys: &'static [Key],
 }
 
@@ -109,7 +109,7 @@ impl<'v> Section<'v> {
                 report.unknown(at, &value.path, "unknown key", name, keys.iter().map(|key| key.name));
                 continue;
             };
-            section.values.push((key.name, value.value));
+            section.values.push((key.name, value));
         }
         section
     }
@@ -122,6 +122,12 @@ impl<'v> Section<'v> {
         }
     }
 
+    /// The top level as one node sees it: the addresses in its entry replace the common ones.
+    pub fn overlaid(&self, node: &Self) -> Self {
+        let own = node.values.iter().filter(|(key, _)| matches!(*key, "publish" | "advertise" | "bind"));
+        Self { values: own.chain(&self.values).cloned().collect(), path: self.path.clone(), ..*self }
+    }
+
     fn empty(path: &str, at: usize, keys: &'static [Key]) -> Self {
         Self { path: path.into(), at, values: Vec::new(), keys }
     }
@@ -132,8 +138,7 @@ impl<'v> Section<'v> {
 
     /// The value of a key that the file sets.
     pub fn spot(&self, name: &str) -> Option<Spot<'v>> {
-        let (_, value) = self.values.iter().find(|(key, _)| *key == name)?;
-        Some(Spot { path: self.path_of(name), value })
+        self.values.iter().find(|(key, _)| *key == name).map(|(_, spot)| spot.clone())
     }
 
     pub fn is_set(&self, name: &str) -> bool {

@@ -134,7 +134,7 @@ fn the_example_is_parsed_as_written() {
 fn all_problems_are_reported_in_file_order() {
     let text = r#"{
   "insecure": true,
-  "nodes": "x",
+  "nodde": "x",
   "apps": {
     "web": {
       "checks": [ { "http": "https://127.0.0.1/", "inteval": "10s" }, { "tcp": "db:5432", "rise": 0 } ],
@@ -145,7 +145,7 @@ fn all_problems_are_reported_in_file_order() {
   "log": { "level": "inof" }
 }"#;
     let want = [
-        "3:3 nodes: unknown key; did you mean \"node\"?",
+        "3:3 nodde: unknown key; did you mean \"node\"?",
         "6:29 apps.web.checks[0].http: https is not built in; use \"exec\": [\"/etc/picored/checks/https\", \"https://…\"]",
         "6:51 apps.web.checks[0].inteval: unknown key; did you mean \"interval\"?",
         "6:80 apps.web.checks[1].tcp: \"db\": host names are not looked up for checks; write the IP address, or localhost for 127.0.0.1",

@@ -78,6 +78,9 @@ pub fn load(path: &Path) -> Result<Config, LoadError> {
 /// Like [`load`], but reads through `disk`.
 pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
     let (mut config, programs) = load_parts_from(path, disk)?;
+    if let Some(problem) = config.unlisted {
+        return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(vec![problem]) });
+    }
     let (unsafe_ones, missing): (Vec<_>, Vec<_>) = programs.into_iter().partition(|found| found.1);
     if !unsafe_ones.is_empty() {
         let problems = unsafe_ones.into_iter().map(|(problem, _)| problem).collect();

@@ -68,6 +68,7 @@ fn description(command: &str, long: &str) -> &'static str {
         ("run", "cron") => "start in the background unless already running",
         ("init", "node") => "set the name of this node",
         ("init", "join") => "list the nodes to join",
+        ("init", "nodes") => "list the names and addresses of all servers",
         ("check-config", "show") => "print the effective configuration",
         ("status", "verbose") => "add checks, instances, counters and handler output",
         ("events", "follow") => "keep printing new events",

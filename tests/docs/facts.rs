@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use picored::cli::OPTIONS;
 use picored::cli::usage::{COMMANDS, Help};
-use picored::config::schema::{APP, CHECK, FILE, HANDLER, LOG, SAFETY};
+use picored::config::schema::{APP, CHECK, FILE, HANDLER, LOG, NODE, SAFETY};
 use picored::config::section::{Key, Type};
 use picored::config::units::{show_duration, show_size};
 use std::time::Duration;
@@ -21,8 +21,9 @@ pub struct Table {
     pub keys: &'static [Key],
 }
 
-pub const TABLES: [Table; 6] = [
+pub const TABLES: [Table; 7] = [
     Table { heading: "Top level", name: "", keys: FILE },
+    Table { heading: "Nodes (nodes.NAME)", name: "node", keys: NODE },
     Table { heading: "Apps (apps.NAME)", name: "app", keys: APP },
     Table { heading: "Checks (apps.NAME.checks)", name: "check", keys: CHECK },
     Table { heading: "Handlers (handlers.NAME)", name: "handler", keys: HANDLER },

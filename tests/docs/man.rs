@@ -399,6 +399,7 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
     vec![
         ("MEMBERS_MAX", n(MEMBERS_MAX), "{} members"),
         ("APPS_MAX", n(APPS_MAX), "{} apps"),
+        ("NODES_MAX", n(NODES_MAX), "{} entries in nodes"),
         ("CHECKS_MAX", n(CHECKS_MAX), "{} checks each"),
         ("HANDLERS_MAX", n(HANDLERS_MAX), "{} handlers"),
         ("WITNESSES_MAX", n(WITNESSES_MAX), "{} witnesses"),

@@ -79,7 +79,7 @@ fn by_hand(table: &str, key: &Key) -> Option<Members> {
     Some(match (table, key.name) {
         ("", "node") => text(128, "^[A-Za-z0-9.-]+$".into()),
         ("", "cluster") => text(64, "^[A-Za-z0-9._-]+$".into()),
-        ("", "bind" | "advertise") => text(64, p::socket()),
+        (_, "bind" | "advertise") => text(64, p::socket()),
         (_, "publish") => addresses(),
         ("", "join") => {
             list_of(json!({ "type": "string", "maxLength": 300, "pattern": p::join_target() }), MEMBERS_MAX)
@@ -99,9 +99,11 @@ fn by_hand(table: &str, key: &Key) -> Option<Members> {
             ("maxItems", json!(MEMBERS_MAX)),
             ("items", json!({ "type": "string", "maxLength": 64, "pattern": p::network() })),
         ]),
-        ("", "tags") => {
+        (_, "tags") => {
             named(r"^(?!(?:cluster|v|p)$|[aphm]\.|//)[^\u0000-\u001f\u007f-\u009f]+$", string(p::PRINTABLE))
         }
+        ("", "nodes") => named("^[A-Za-z0-9.-]{1,128}$", ref_to("node")),
+        ("node", "apps") => members([("type", json!("array")), ("items", string(p::NAME))]),
         ("", "apps") => named(p::NAME, ref_to("app")),
         ("", "handlers") => named(p::NAME, ref_to("handler")),
         ("", "safety" | "log") => members([("$ref", json!(format!("#/$defs/{}", key.name)))]),

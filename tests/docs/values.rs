@@ -242,6 +242,9 @@ fn with(table: &Table, key: &Key, value: &str) -> String {
     match table.name {
         "" => object,
         "app" => format!(r#"{{"insecure": true, "apps": {{"web": {object}}}}}"#),
+        "node" => format!(
+            r#"{{"insecure": true, "apps": {{"web": {{"checks": []}}}}, "nodes": {{"fra1": {object}}}}}"#
+        ),
         "check" => format!(r#"{{"insecure": true, "apps": {{"web": {{"checks": [{object}]}}}}}}"#),
         "handler" => {
             format!(
@@ -257,6 +260,7 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
     let example: Value = serde_json::from_str(&read("etc/picored.json")).expect("JSON");
     let places = match table.name {
         "" => vec![&example],
+        "node" => vec![&example, &example["//nodes"]["par1"]],
         "app" => vec![&example["apps"]["web"]],
         "check" => example["apps"]["web"]["checks"].as_array().expect("checks").iter().collect(),
         "handler" => vec![&example["handlers"]["dns"], &example["handlers"]["mail"]],
@@ -275,6 +279,7 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
         "http" => vec![json!("http://localhost:8080?x")],
         "outside" => vec![json!("warn"), json!("60s")],
         "checks" => vec![json!("always_up")],
+        "nodes" => vec![example["//nodes"].clone(), json!({ "fra1": {} })],
         "publish_max" => vec![json!(1)],
         "prefer" => vec![json!(["fra1", "par1"])],
         "deadtime" => vec![json!("off")],

@@ -97,6 +97,33 @@ fn three_servers_that_ask_at_once_reboot_one_after_the_other() {
 }
 
 #[test]
+fn one_file_gives_each_server_its_addresses_and_apps() {
+    let mut blocks = code_blocks(include_str!("../../etc/docs/running.md"));
+    let nodes = blocks.find(|block| block.starts_with("\"nodes\"")).expect("the page has an example");
+    let Some(mut cluster) = Cluster::start(&[]) else { return };
+    let config = cluster.config.as_object_mut().expect("an object");
+    config.remove("join");
+    config.append(&mut serde_json::from_str(&format!("{{{nodes}}}")).expect("the example is JSON"));
+    cluster.config["handlers"]["dns"]["env"].as_object_mut().expect("an object").remove("DNS_TYPES");
+    cluster.configure("picored stop && rm /var/lib/picored/state.json*");
+    cluster.configure("picored run --cron");
+    cluster.wait_for_dns(&[FRA1, PAR1]);
+    wait_for("fra1's IPv6 address", || {
+        (cluster.dig("www.example.com AAAA") == ["2001:db8::10"]).then_some(())
+    });
+    let [fra1, _, nyc1] = cluster.servers();
+    assert!(fra1.run("picored members --json").contains(r#""dc":"paris""#));
+    assert!(nyc1.run("picored why").contains("web (not served here)"));
+
+    nyc1.run("sed -i s/nyc1/nyc2/ /etc/picored.json && cp -p /etc/picored.json /root/copy.json");
+    for (command, code) in [("reload", 1), ("restart", 78), ("check-config", 78)] {
+        let said = nyc1.code(&format!("picored {command}"));
+        assert!(said.0 == code && said.1.contains(r#"does not list this machine, "nyc1""#), "{said:?}");
+    }
+    nyc1.run("picored stop && rm -r /etc/picored/handlers && picored check-config -c /root/copy.json");
+}
+
+#[test]
 fn the_heartbeat_stops_when_a_node_is_critical_or_not_running() {
     let [crontab, force_down] = recipe("Send a heartbeat");
     let Some(cluster) = Cluster::start(&["cron", "faketime"]) else { return };

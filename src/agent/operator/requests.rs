@@ -170,7 +170,9 @@ impl Agent {
                 self.drain_membership(now);
                 let here = match named {
                     false => "",
-                    true => "Remove it from \"members\" and \"join\", or the next start expects it again. ",
+                    true => {
+                        "Remove it from \"members\", \"nodes\" and \"join\", or the next start expects it again. "
+                    }
                 };
                 Ok(format!(
                     "{name} is forgotten here. {here}Other nodes remember it: run the same command on each \

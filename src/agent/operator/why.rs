@@ -59,6 +59,7 @@ impl Agent {
             name: decision.name.to_string(),
             guard: decision.overall.guard.as_ref().map(ToString::to_string),
             addresses: self.why_addresses(now, own, decision),
+            not_served: !own.app.has_instance(),
             holds: Some(self.holds(own, decision)),
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }

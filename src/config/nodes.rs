@@ -1,0 +1,203 @@
+//! The `nodes` object: what differs between the servers that share one file.
+
+use core::net::{IpAddr, SocketAddr};
+
+use super::report::{Report, quoted};
+use super::schema::NODE;
+use super::section::Section;
+use super::{address, apps, cluster};
+use crate::limits::NODES_MAX;
+use crate::membership::Target;
+
+/// Empty if the file has no `nodes`.
+#[derive(Default)]
+pub struct Nodes<'v>(Vec<Node<'v>>);
+
+pub struct Node<'v> {
+    pub name: &'v str,
+    pub section: Section<'v>,
+    /// Where the other nodes reach it, if its entry tells.
+    gossip: Option<SocketAddr>,
+    publish: Vec<IpAddr>,
+}
+
+impl<'v> Nodes<'v> {
+    pub fn read(report: &mut Report, root: &Section<'v>) -> Self {
+        let Some(spot) = root.spot("nodes") else { return Self::default() };
+        let entries = spot.members(report).unwrap_or_default();
+        if entries.len() > NODES_MAX {
+            report.at(&spot, format!("there are {} nodes; at most {NODES_MAX} are allowed", entries.len()));
+        }
+        let mut nodes: Vec<Node<'v>> = Vec::new();
+        for (name, at, spot) in entries.into_iter().take(NODES_MAX) {
+            if let Err(why) = address::node_name(name) {
+                report.problem(at, &spot.path, why);
+                continue;
+            }
+            let node = Node::new(name, Section::open(report, &spot, NODE), root);
+            let shares = |other: &&Node<'_>| other.publish.iter().any(|addr| node.publish.contains(addr));
+            if let Some(other) = nodes.iter().find(shares) {
+                let text = format!("shares an address with {}; list only each server's own", other.name);
+                report.note(at, &node.section.path_of("publish"), text);
+            }
+            if node.gossip.is_none() && !root.is_set("join") {
+                let text = "has no address, so the others cannot join it; set its \"publish\", or \"join\"";
+                report.note(at, &spot.path, text);
+            }
+            nodes.push(node);
+        }
+        Self(nodes)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Node<'v>> {
+        self.0.iter()
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &'v str> {
+        self.0.iter().map(|node| node.name)
+    }
+
+    /// This server's entry. A host name may differ from it in case, or have a domain.
+    pub fn find(&self, name: &str, is_host_name: bool) -> Option<&Node<'v>> {
+        let alike = || self.iter().find(|node| is_host_name && Target::are_alike(node.name, name));
+        self.iter().find(|node| node.name == name).or_else(alike)
+    }
+
+    /// The default of `join`.
+    pub fn join(&self) -> Vec<Target> {
+        let mut targets = Vec::new();
+        for target in self.iter().filter_map(|node| node.gossip).map(Target::Addr) {
+            if !targets.contains(&target) {
+                targets.push(target);
+            }
+        }
+        targets
+    }
+
+    /// Reports the names in the list `key` that have no entry.
+    pub fn check_names(&self, report: &mut Report, section: &Section<'_>, key: &str) {
+        for spot in section.list(&mut Report::default(), key).iter().filter(|_| !self.0.is_empty()) {
+            if let Some(name) = spot.value.text().filter(|name| self.find(name, false).is_none()) {
+                let text = format!("there is no node {} in \"nodes\"", quoted(name));
+                report.unknown(spot.value.at, &spot.path, &text, name, self.names());
+            }
+        }
+    }
+}
+
+impl<'v> Node<'v> {
+    /// Errors in the values are reported later, when the file is read for this node.
+    fn new(name: &'v str, section: Section<'v>, root: &Section<'v>) -> Self {
+        let quiet = &mut Report::default();
+        let publish = apps::addresses(quiet, &section, "publish");
+        let (bind, advertise) = cluster::addresses(quiet, &root.overlaid(&section));
+        let advertise = advertise.filter(|_| section.is_set("advertise") || section.is_set("bind"));
+        let published = || Some(SocketAddr::new(*publish.first()?, bind.first()?.port()));
+        Self { name, gossip: advertise.or_else(published), publish, section }
+    }
+
+    /// The default of `advertise`: a published address at which the others look for this node. Behind NAT, the node
+    /// could not detect it.
+    pub fn joined_at(&self, join: &[Target], port: u16) -> Option<SocketAddr> {
+        let mut addrs = self.publish.iter().map(|&ip| SocketAddr::new(ip, port));
+        addrs.find(|&addr| join.contains(&Target::Addr(addr)))
+    }
+
+    /// The apps that this node serves; `None` means all. Reports names that are not among `known`.
+    pub fn apps(&self, report: &mut Report, known: &[&str]) -> Option<Vec<&'v str>> {
+        let mut names = Vec::new();
+        for spot in self.section.spot("apps")?.list(report)? {
+            let Some(name) = spot.text(report, 64) else { continue };
+            if !known.contains(&name) {
+                let text = format!("there is no app {}", quoted(name));
+                report.unknown(spot.value.at, &spot.path, &text, name, known.iter().copied());
+            }
+            names.push(name);
+        }
+        Some(names)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Config;
+    use crate::config::address::show_target;
+
+    const FILE: &str = r#"{ "insecure": true, "safety": { "quorum": "off" }, "tags": { "dc": "eu", "os": "debian" },
+        "nodes": {
+            "fra1": { "publish": ["203.0.113.10", "2001:db8::10"], "tags": { "dc": "fra" } },
+            "par1": { "publish": ["198.51.100.7"], "bind": "10.0.0.2:7000", "apps": ["web"] },
+            "nyc1": { "advertise": "192.0.2.5", "apps": [] } },
+        "apps": { "web": { "checks": [{ "tcp": "127.0.0.1:80" }] },
+                  "db": { "checks": [{ "exec": ["/db-ok"] }], "verify": "off", "publish_max": 1, "prefer": ["fra1"] } } }"#;
+
+    fn parse(text: &str, host: &str) -> Result<Config, Vec<String>> {
+        let parsed = Config::parse(text, host, Ok(()), &mut |_| Err("no file".into()));
+        parsed.map_err(|problems| problems.iter().map(|it| format!("{}: {}", it.path, it.text)).collect())
+    }
+
+    fn served(config: &Config) -> Vec<&str> {
+        config.agent.apps.iter().filter(|app| app.check.is_served()).map(|app| &*app.check.name).collect()
+    }
+
+    #[test]
+    fn each_node_gets_its_own_values_and_expects_the_others() {
+        let [fra1, par1, nyc1] = ["FRA1.example.net", "par1", "nyc1"].map(|host| parse(FILE, host).unwrap());
+        assert_eq!(&*fra1.agent.membership.node, "fra1");
+        assert_eq!(fra1.agent.tags, [("os".into(), "debian".into()), ("dc".into(), "fra".into())]);
+        assert_eq!([&fra1, &par1, &nyc1].map(|it| it.agent.publish.len()), [2, 1, 0]);
+        assert_eq!([&fra1, &par1, &nyc1].map(served), [vec!["db", "web"], vec!["web"], vec![]]);
+        assert_eq!((fra1.programs.len(), par1.programs.len()), (1, 0), "par1 needs no /db-ok");
+        assert_eq!(nyc1.agent.apps[1].policy, fra1.agent.apps[1].policy, "nyc1 can still verify web");
+        let gossip = ["203.0.113.10:7946", "10.0.0.2:7000", "192.0.2.5:7946"];
+        for (config, own) in [&fra1, &par1, &nyc1].into_iter().zip(gossip) {
+            let membership = &config.agent.membership;
+            assert_eq!((config.advertise, membership.advertise), (own.parse().ok(), own.parse().unwrap()));
+            assert_eq!(membership.join.iter().map(show_target).collect::<Vec<_>>(), gossip);
+            assert_eq!(membership.members, ["fra1".into(), "par1".into(), "nyc1".into()]);
+            assert_eq!((&config.notes, &config.unlisted), (&vec![], &None));
+        }
+    }
+
+    #[test]
+    fn a_published_address_is_advertised_only_if_the_others_join_it() {
+        let with = |join: &str| parse(&FILE.replacen('{', &format!(r#"{{ "join": [{join}],"#), 1), "fra1");
+        assert_eq!(with(r#""10.0.0.1", "10.0.0.2""#).unwrap().advertise, None);
+        assert_eq!(with(r#""2001:db8::10", "par1""#).unwrap().advertise, "[2001:db8::10]:7946".parse().ok());
+    }
+
+    #[test]
+    fn a_mistake_is_reported_once_on_every_node() {
+        let long = format!(r#""dc": "{}""#, "x".repeat(450));
+        for (right, wrong, problem) in [
+            ("2001:db8::10", "fra1", "nodes.fra1.publish[1]: "),
+            (r#"["web"]"#, r#"["wep"]"#, r#"nodes.par1.apps[0]: there is no app "wep"; did you mean "web"?"#),
+            (
+                r#"["fra1"]"#,
+                r#"["fra2"]"#,
+                r#"apps.db.prefer[0]: there is no node "fra2" in "nodes"; did you"#,
+            ),
+            (r#""advertise""#, r#""advertize""#, "nodes.nyc1.advertize: unknown key"),
+            (r#""dc": "fra""#, r#""v": "1""#, "nodes.fra1.tags.v: is a tag reserved"),
+            (r#""dc": "fra""#, &long, "nodes.fra1: this node's gossip metadata could reach"),
+            ("true", r#"true, "allow": ["10.0.0.2", "192.0.2.5"]"#, "allow: 203.0.113.10 is not in"),
+            (r#""off" }"#, r#""no" }"#, "safety.quorum: "),
+        ] {
+            for host in ["fra1", "nyc1", "laptop"] {
+                let problems = parse(&FILE.replace(right, wrong), host).err().expect(wrong);
+                assert!(problems.len() == 1 && problems[0].starts_with(problem), "{host}: {problems:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_server_that_is_not_listed_is_told_what_to_do() {
+        let text = parse(FILE, "vps-17").unwrap().unlisted.expect("it is not listed").text;
+        assert!(text.contains(r#""vps-17""#) && text.contains(r#"set "node""#), "{text}");
+        let named = parse(&FILE.replacen('{', r#"{ "node": "par1","#, 1), "vps-17").unwrap();
+        assert_eq!(
+            (&*named.agent.membership.node, served(&named), named.unlisted.is_some()),
+            ("par1", vec!["web"], false)
+        );
+    }
+}
