@@ -107,6 +107,8 @@ pub const OUTPUT_MAX: usize = 4 * 1024;
 pub const HANDLER_QUEUE_MAX: usize = 256;
 /// How long an event stays queued. This outlasts a mail server's upgrade and a pause of the handler on all nodes.
 pub const HANDLER_QUEUE_AGE_MAX: Duration = Duration::from_secs(3_600);
+/// Outages whose start a node remembers. Further ones get no reminders, and their recovery has no duration.
+pub const OUTAGES_MAX: usize = 256;
 /// Other nodes' runs that one handler waits for. Only a broken peer causes more.
 pub const PEER_RUNS_MAX: usize = MEMBERS_MAX;
 /// Nodes whose last run a record lists. Older runs count as known.

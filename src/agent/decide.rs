@@ -67,6 +67,7 @@ impl Agent {
             name: name.clone(),
             awaits_checks: own.awaits_checks().then(|| Reason::NoLocalResult { app: name.clone() }),
             overall: overall.unwrap_or_else(|| self.decide_job(now, own, &instances, None)),
+            published: own.published(&self.delivery),
             by_handler,
             instances,
             why: own.app.has_instance().then(|| (self.identity.node.clone(), own.app.summary(now))),

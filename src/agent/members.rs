@@ -2,13 +2,16 @@
 
 use crate::agent::log_throttle::Kind;
 use crate::agent::transitions::Change;
-use crate::agent::{Agent, event_text};
+use crate::agent::{Agent, alarms, event_text};
 use crate::check::AppState;
 use crate::delivery::{EventKind, MemberEvent, Occurrence};
 use crate::membership::{self, Member};
 use crate::time::Instant;
 use crate::view;
 use crate::wire::serf;
+
+/// The cause of `node-failed`.
+const NO_ANSWER: &str = "its picored does not answer";
 
 impl Agent {
     pub(super) fn drain_membership(&mut self, now: Instant) {
@@ -54,8 +57,12 @@ impl Agent {
                     self.node_occurrence(now, EventKind::NodeJoined, &node);
                 }
             }
-            Gossip::Updated { node } | Gossip::FoundFailed { node } | Gossip::LastTags { node } => {
-                self.compare_app_tags(now, &node)
+            Gossip::Updated { node } | Gossip::LastTags { node } => self.compare_app_tags(now, &node),
+            Gossip::FoundFailed { node } => {
+                self.compare_app_tags(now, &node);
+                if let Some(member) = self.membership.member(&node) {
+                    self.track(now, alarms::of_node(EventKind::NodeFailed, member), NO_ANSWER);
+                }
             }
             Gossip::OwnSeen { meta } => {
                 self.delivery.handle_own_tags(now, self.wall.unix_secs(now), &meta);
@@ -101,20 +108,11 @@ impl Agent {
             EventKind::NodeFailed => !member.failed_elsewhere || self.rules.has_settled(),
             _ => self.rules.has_settled(),
         };
-        if !should_report || node == &*self.identity.node {
-            return;
+        let event = self.track(now, alarms::of_node(kind, member), NO_ANSWER);
+        if should_report && node != &*self.identity.node {
+            self.delivery.handle_occurrence(now, &event);
+            self.dirty = true;
         }
-        let state = if kind == EventKind::NodeJoined { AppState::Up } else { AppState::Down };
-        let occurrence = Occurrence {
-            kind,
-            app: None,
-            node: node.into(),
-            addrs: view::published_by(member),
-            state,
-            incarnation: member.incarnation,
-        };
-        self.delivery.handle_occurrence(now, &occurrence);
-        self.dirty = true;
     }
 
     /// Compares the app tags of `node` with the last known states, and reports the changes.
@@ -137,6 +135,12 @@ impl Agent {
             let why =
                 self.own_summary(now, &occurrence).filter(|_| !forced && occurrence.state != AppState::Maint);
             self.emit(event_text::of_app(now, &occurrence, forced, change, why.as_deref()));
+            let cause = match self.cause(node, occurrence.app.as_deref().unwrap_or_default()) {
+                _ if forced => "forced down".into(),
+                None if occurrence.state == AppState::Down => "its checks fail".into(),
+                cause => cause.unwrap_or_default().to_owned(),
+            };
+            let occurrence = self.track(now, occurrence, &cause);
             match change {
                 Change::Nothing | Change::Learned => continue,
                 Change::Transition => self.delivery.handle_occurrence(now, &occurrence),
@@ -181,5 +185,6 @@ fn app_occurrence(member: &Member, app: &str, state: AppState) -> Occurrence {
         addrs: addrs.unwrap_or_default(),
         state,
         incarnation: member.incarnation,
+        outage: None,
     }
 }

@@ -5,10 +5,11 @@
 //!
 //! - Inputs: `members`, `transitions`, `own_app` (checks), `probes`, `suspects`, `observer`, `attempts`, `lateness`.
 //! - Decisions: `node_rules` (whether this node may act), `decide` (the desired sets).
-//! - Outputs: `tags` (gossip), `state` (the state file).
+//! - Outputs: `tags` (gossip), `alarms` (events), `state` (the state file).
 //! - Commands: `operator`, `overrides`, `reload`, `keys`, `shutdown`.
 //! - Logging: `events`, `event_text`, `logging`, `log_throttle`, and the warnings in `witness` and `similar_names`.
 
+mod alarms;
 mod attempts;
 mod decide;
 mod event_text;

@@ -5,7 +5,6 @@ use core::time::Duration;
 use crate::agent::Identity;
 use crate::agent::witness::Witnesses;
 use crate::agent::{Agent, event_text};
-use crate::check::AppState;
 use crate::control::{self, target_text};
 use crate::delivery::{AppDecision, EventKind, World};
 use crate::membership::{self, JoinEntry, Member, Membership, State};
@@ -290,9 +289,9 @@ impl Agent {
             return;
         }
         self.emit(event_text::of_quorum(now, quorum));
-        match has {
-            true => self.own_occurrence(now, EventKind::Quorum, AppState::Up),
-            false => self.own_occurrence(now, EventKind::NoQuorum, AppState::Down),
+        match quorum {
+            Ok(()) => self.own_occurrence(now, EventKind::Quorum, ""),
+            Err(reason) => self.own_occurrence(now, EventKind::NoQuorum, &reason.to_string()),
         }
     }
 
@@ -303,8 +302,8 @@ impl Agent {
         }
         let Some(fail) = self.rules.witnesses.poll_change(now) else { return };
         self.emit(event_text::of_witnesses(now, self.rules.witnesses.problem()));
-        if fail {
-            self.own_occurrence(now, EventKind::WitnessFailing, AppState::Down);
+        if let Some(problem) = self.rules.witnesses.problem().filter(|_| fail) {
+            self.own_occurrence(now, EventKind::WitnessFailing, &problem);
         }
     }
 }

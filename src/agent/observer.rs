@@ -25,7 +25,7 @@ pub struct Observer {
     /// The last warning about this node's own instance.
     warning: Option<String>,
     /// `app-unreachable` was raised, and `app-reachable` not yet.
-    is_unreachable: bool,
+    pub is_unreachable: bool,
 }
 
 impl Observer {
@@ -127,8 +127,16 @@ impl Agent {
                 }
             };
             observer.is_unreachable = kind == EventKind::AppUnreachable;
-            let event =
-                Occurrence { kind, app: Some(name), node: node.clone(), addrs, state, incarnation: 0 };
+            let event = Occurrence {
+                kind,
+                app: Some(name),
+                node: node.clone(),
+                addrs,
+                state,
+                incarnation: 0,
+                outage: None,
+            };
+            let event = self.track(now, event, warning.as_deref().unwrap_or_default());
             self.emit(event_text::of_reachability(now, &event, warning.as_deref()));
             self.delivery.handle_occurrence(now, &event);
         }

@@ -3,6 +3,7 @@
 use crate::agent::AppConfig;
 use crate::agent::attempts::Owner;
 use crate::agent::observer::Observer;
+use crate::agent::overrides::Overrides;
 use crate::agent::{Action, Agent};
 use crate::check::App;
 use crate::check::attempt::Outcome;
@@ -67,6 +68,15 @@ impl OwnApp {
     pub fn shared_record<'a>(&self, delivery: &'a Delivery) -> Option<&'a Record> {
         let mut jobs = delivery.jobs().filter(|(_, job)| job.app == self.app.config().name);
         jobs.find(|(config, _)| config.place.is_one()).map(|(_, job)| job.record())
+    }
+
+    /// Why the local instance is down or in maintenance. The text stays the same for as long as that lasts.
+    pub fn cause<'a>(&'a self, overrides: &'a Overrides) -> Option<&'a str> {
+        let cause = match overrides.of_own(&self.app.config().name) {
+            Some(entry) => &*entry.reason,
+            None => self.app.failure()?,
+        };
+        Some(cause).filter(|cause| !cause.is_empty())
     }
 
     /// Whether the local instance has no check result yet.

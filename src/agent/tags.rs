@@ -5,15 +5,18 @@ use core::net::IpAddr;
 use crate::agent::overrides::Overrides;
 use crate::agent::{Identity, OwnApp};
 use crate::check::AppState;
-use crate::control::text::printable;
+use crate::control::text::{cut, printable};
 use crate::delivery::{self, Delivery};
-use crate::limits::META_MAX;
+use crate::limits::{META_MAX, REASON_MAX};
 use crate::safety::outside;
 use crate::view;
 use crate::wire::serf;
 
 /// This version, as the tag `v` and `--version` show it.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The most bytes that the encoding adds for one more tag.
+const TAG_OVERHEAD: usize = 8;
 
 /// The encoded tags, and the names of those that did not fit.
 pub struct OwnMeta {
@@ -46,21 +49,36 @@ pub fn own_meta(
             .any(|address| !view::is_private(address.addr))
     };
     let gossip = identity.advertise.ip();
+    let mut left_out = Vec::new();
+    while encode(&tags).is_none() {
+        left_out.extend(tags.pop().map(|(name, _)| name));
+    }
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
-        let unset = [("p".to_owned(), view::UNSET.to_owned())];
-        if let Some(bytes) = encode(&[&tags[..], &unset].concat()) {
-            return OwnMeta { bytes, left_out: Vec::new() };
+        push_if_fits(&mut tags, "p".into(), view::UNSET);
+    }
+    // The causes share the remaining room.
+    let causes = apps.iter().filter(|own| own.app.has_instance() && !withdrawn);
+    let causes: Vec<_> =
+        causes.filter_map(|own| Some((why_key(&own.app.config().name), own.cause(overrides)?))).collect();
+    let room = (META_MAX - encode(&tags).unwrap_or_default().len()) / causes.len().max(1);
+    for (key, cause) in causes {
+        let cause = cut(cause, room.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
+        if !cause.is_empty() {
+            push_if_fits(&mut tags, key, cause);
         }
     }
-    let mut left_out = Vec::new();
-    loop {
-        if let Some(bytes) = encode(&tags) {
-            return OwnMeta { bytes, left_out };
-        }
-        match tags.pop() {
-            Some((name, _)) => left_out.push(name),
-            None => return OwnMeta { bytes: Vec::new(), left_out },
-        }
+    OwnMeta { bytes: encode(&tags).unwrap_or_default(), left_out }
+}
+
+/// The tag that says why `app` is down or in maintenance.
+pub fn why_key(app: &str) -> String {
+    format!("w.{app}")
+}
+
+fn push_if_fits(tags: &mut Vec<(String, String)>, name: String, value: &str) {
+    tags.push((name, value.into()));
+    if encode(tags).is_none() {
+        tags.pop();
     }
 }
 

@@ -50,6 +50,7 @@ fn mail() -> delivery::Config {
         member_events: Vec::new(),
         timeout: secs(30),
         debounce: Duration::ZERO,
+        remind: None,
         removal_debounce: Duration::ZERO,
         min_interval: Duration::ZERO,
         resync: secs(600),

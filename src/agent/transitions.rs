@@ -57,6 +57,11 @@ impl Transitions {
         }
     }
 
+    pub fn state(&self, node: &str, app: &str) -> Option<AppState> {
+        let place = self.0.binary_search_by(|known| (&*known.node, &*known.app).cmp(&(node, app)));
+        Some(self.0[place.ok()?].state)
+    }
+
     /// Returns the last known results of `node`'s apps.
     pub fn check_results(&self, node: &str) -> impl Iterator<Item = (&str, &'static str)> {
         let its = self.0.iter().filter(move |known| *known.node == *node && known.state != AppState::Unknown);

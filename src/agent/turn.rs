@@ -2,12 +2,10 @@
 
 use crate::agent::log_throttle::Kind;
 use crate::agent::{Action, Agent, event_text, tags};
-use crate::check::AppState;
 use crate::control::text;
-use crate::delivery::{self, EventKind, MemberEvent, Occurrence, ReportKind};
+use crate::delivery::{self, EventKind, MemberEvent, ReportKind};
 use crate::membership::Member;
 use crate::time::Instant;
-use crate::view;
 
 impl Agent {
     /// Runs before each input, and detects a stalled event loop.
@@ -56,6 +54,7 @@ impl Agent {
         let wanted = [self.watch_suspects(now), self.observe(now)].concat();
         self.update_probes(now, wanted);
         self.shorten_needless_holds(now);
+        self.review_outages();
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);
         self.update_tags(now);
@@ -105,10 +104,10 @@ impl Agent {
                     self.actions.push_back(Action::Signal { id, signal });
                 }
                 delivery::Action::Report(report) => {
-                    if report.what == ReportKind::Failing {
-                        self.own_occurrence(now, EventKind::HandlerFailing, AppState::Down);
-                    }
                     let event = event_text::of_report(now, &report);
+                    if report.what == ReportKind::Failing {
+                        self.own_occurrence(now, EventKind::HandlerFailing, &event.text);
+                    }
                     let output = event_text::output_of(&report, &event);
                     self.emit(event);
                     if let Some((level, output)) = output {
@@ -118,14 +117,5 @@ impl Agent {
                 }
             }
         }
-    }
-
-    /// Passes an event about this node itself to the event handlers.
-    pub(super) fn own_occurrence(&mut self, now: Instant, kind: EventKind, state: AppState) {
-        let Some(member) = self.membership.member(&self.identity.node) else { return };
-        let (node, addrs) = (member.name.clone(), view::published_by(member));
-        let occurrence = Occurrence { kind, app: None, node, addrs, state, incarnation: member.incarnation };
-        self.delivery.handle_occurrence(now, &occurrence);
-        self.dirty = true;
     }
 }

@@ -112,6 +112,8 @@ pub struct App {
     next_number: usize,
     grace_until: Instant,
     hold: Hold,
+    /// What the checks said when they took the app down.
+    failure: Option<Box<str>>,
     forced: Option<Forced>,
     /// The reported state. [`App::update_state`] maintains it.
     state: AppState,
@@ -140,6 +142,7 @@ impl App {
             next_number: 0,
             grace_until: now,
             hold: Hold::new(),
+            failure: None,
             forced: None,
             state: AppState::Unknown,
             since: now,
@@ -252,6 +255,11 @@ impl App {
         self.hold.shown() == AppState::Up
     }
 
+    /// Why the checks took the app down, until it is up again.
+    pub fn failure(&self) -> Option<&str> {
+        self.failure.as_deref()
+    }
+
     /// Drops the flap penalty. When no other instance is up, an unstable one is better than none.
     pub fn shorten_hold(&mut self, now: Instant) {
         self.hold.shorten();
@@ -336,6 +344,8 @@ impl App {
             self.forced = None;
         }
         self.hold.update(now, self.verdict(), self.config.hold_up);
+        let is_down = self.hold.shown() == AppState::Down;
+        self.failure = is_down.then(|| self.failure.take().unwrap_or_else(|| self.summary(now).into()));
         let state = match self.forced {
             _ if !self.has_instance() => AppState::Unknown,
             Some(forced) => forced.to,

@@ -117,6 +117,7 @@ const TEMPLATE: &str = r#"{
       "run": ["/etc/picored/handlers/mail", "root"],
       "mode": "event",
       "quorum": "off",
+      "remind": "1d",
       "events": ["app-up", "app-down", "app-unreachable", "app-reachable", "node-failed", "node-joined", "no-quorum", "quorum", "handler-failing", "witness-failing"]
     }
   },

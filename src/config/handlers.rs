@@ -100,6 +100,7 @@ fn handler(
             _ => section.duration(report, "min_interval"),
         },
         resync: section.duration(report, "resync"),
+        remind: section.is_set("remind").then(|| section.duration(report, "remind")),
         env,
         env_file: section.text(&mut Report::default(), "env_file").map(Into::into), // any error is already reported
         secrets,
@@ -128,11 +129,11 @@ fn show(report: &mut Report, config: &Config) {
 /// Warns about the keys that have no effect in this mode, and hides them.
 fn ignore_unused_keys(report: &mut Report, section: &Section<'_>, mode: Mode) {
     let ignored: &[&str] = match mode {
-        Mode::Sync => &[],
-        Mode::Picored1 => &["resync"],
+        Mode::Sync => &["remind"],
+        Mode::Picored1 => &["resync", "remind"],
         // A queued event does not change, so there is nothing to debounce.
         Mode::Event => &["resync", "debounce"],
-        Mode::Serf => &["apps", "resync", "debounce", "min_interval"],
+        Mode::Serf => &["apps", "resync", "debounce", "min_interval", "remind"],
     };
     for spot in ignored.iter().filter_map(|name| section.spot(name)) {
         report.note(spot.value.at, &spot.path, format!("has no effect for mode \"{}\"", mode.as_str()));

@@ -124,6 +124,7 @@ pub const HANDLER: &[Key] = &[
     key("debounce", Duration(0, HOUR), "3s"),
     key("min_interval", Duration(0, DAY), "5s"),
     key("resync", Duration(SECOND, 30 * DAY), "10m"),
+    key("remind", Duration(SECOND, 30 * DAY), ""),
     key("events", List, ""),
     key("env", Object, ""),
     key("env_file", Path { max: PATH_MAX }, ""),

@@ -93,6 +93,7 @@ impl Call {
             addrs: vec![self.address.addr],
             state: if self.up { AppState::Up } else { AppState::Down },
             incarnation: 0,
+            outage: None,
         }
     }
 }

@@ -23,6 +23,8 @@ pub struct Config {
     pub removal_debounce: Duration,
     pub min_interval: Duration,
     pub resync: Duration,
+    /// How often an `event` handler hears again of an outage that goes on.
+    pub remind: Option<Duration>,
     /// `env` and the content of `env_file`, in that order.
     pub env: Vec<(Box<str>, Box<str>)>,
     /// Names of the variables whose values are from `env_file`: never shown.

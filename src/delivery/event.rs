@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 
 use super::config::{Config, EventKind, Mode, Place};
 use super::context::{HandlerContext, Outbox, Turn};
+use super::outages::{Outage, Outages};
 use super::output::{HandlerStatus, ReportKind};
 use super::retry::RunResult;
 use super::run::{Run, RunInput};
@@ -36,6 +37,8 @@ pub struct EventQueue {
     /// Events lost since the last report.
     dropped: usize,
     runner_since: Option<Instant>,
+    /// The reminders that were due up to this Unix time are queued, here or on the runner.
+    reminded_until: Option<u64>,
     /// Another node has delivered an event since this node's last run.
     taken_over: bool,
     /// Apps with exactly one shared `sync` handler, and that handler's name. Events come with its desired set.
@@ -62,6 +65,7 @@ impl EventQueue {
             delivered: None,
             dropped: 0,
             runner_since: None,
+            reminded_until: None,
             taken_over: false,
             sync_handlers: sync_handlers(config, all),
         }
@@ -84,6 +88,36 @@ impl EventQueue {
         }
         let expires = now + HANDLER_QUEUE_AGE_MAX;
         self.queue.push_back(Queued { event: event.clone(), since: now, expires, at_unix: 0, attempts: 0 });
+    }
+
+    /// Queues a reminder whenever an outage has lasted another `remind`. All nodes keep the same schedule, so a new runner
+    /// needs no record of earlier reminders.
+    pub fn remind(&mut self, turn: &mut Turn<'_>, config: &Config, outages: &Outages) {
+        let Some(every) = config.remind.map(|every| every.as_secs().max(1)) else {
+            return self.reminded_until = None;
+        };
+        let (now, unix_now) = (turn.now, turn.world.unix_now);
+        let before = *self.reminded_until.get_or_insert(unix_now);
+        for alarm in outages.iter().filter(|alarm| is_wanted(config, alarm)) {
+            let Some(outage) = &alarm.outage else { continue };
+            let age = |at: u64| at.saturating_sub(outage.since);
+            turn.wake_at(Some(now + Duration::from_secs(every - age(unix_now) % every)));
+            let is_due = age(unix_now) / every > age(before) / every;
+            let is_mine = !config.place.is_one() || self.is_runner() || is_local(alarm);
+            // The state of a failed node's apps is old news.
+            let is_current =
+                alarm.app.is_none() || turn.world.member(&alarm.node).is_some_and(|it| it.state.is_running());
+            let reminder =
+                Occurrence { outage: Some(Outage { is_reminder: true, ..outage.clone() }), ..alarm.clone() };
+            if is_due
+                && is_mine
+                && is_current
+                && self.current.iter().chain(&self.queue).all(|it| it.event != reminder)
+            {
+                self.push(now, config, &reminder);
+            }
+        }
+        self.reminded_until = Some(unix_now);
     }
 
     pub fn read_tags(&mut self, world: &World<'_>) {
@@ -209,6 +243,7 @@ impl EventQueue {
         }
         let reason = match attempt {
             1 if is_shared && self.runner_since > Some(queued.since) => "takeover",
+            1 if event.is_reminder() => "remind",
             1 => "change",
             _ => "retry",
         };
@@ -340,10 +375,11 @@ fn sync_handlers(config: &Config, all: &[Config]) -> Vec<(Box<str>, Box<str>)> {
     config.apps.iter().filter_map(|app| only_handler(app)).collect()
 }
 
-/// Only this node raises a local event, so it delivers the event itself, whatever `where` says.
+/// Only this node has queued a local event, so it delivers the event itself, whatever `where` says.
 fn is_local(event: &Occurrence) -> bool {
     use EventKind::{AppReachable, AppUnreachable, HandlerFailing, NoQuorum, Quorum, WitnessFailing};
     matches!(event.kind, Quorum | NoQuorum | HandlerFailing | WitnessFailing | AppUnreachable | AppReachable)
+        || event.is_reminder()
 }
 
 /// An app event's incarnation may be off by one. When the runner's own app changes, it raises its incarnation for the app's

@@ -60,7 +60,7 @@ pub fn read(delivery: &Value, node: &str) -> serde_json::Result<Saved> {
         queue: old.queue.map(Queue::convert),
     };
     let handlers = Option::<Vec<Handler>>::deserialize(&delivery["handlers"])?;
-    Ok(Saved { handlers: handlers.into_iter().flatten().map(convert).collect() })
+    Ok(Saved { handlers: handlers.into_iter().flatten().map(convert).collect(), outages: Vec::new() })
 }
 
 impl Job {

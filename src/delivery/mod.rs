@@ -15,6 +15,7 @@ mod first_run;
 pub mod format1;
 mod handler;
 mod job;
+mod outages;
 mod output;
 mod peer_runs;
 mod record;
@@ -47,10 +48,12 @@ use context::{Outbox, Turn};
 use fetch::{Fetcher, SharedRecord};
 use handler::{Handler, Lifecycle, Work};
 pub use job::Job;
+use outages::Outages;
 pub use output::{Action, HandlerStatus, LastRun, Report, ReportKind, RunId, Signal};
 pub use record::{Change, Record};
 pub use run::Run;
 pub use saved::Saved;
+use saved::SavedEvent;
 use tag::{Availability, Hash, NUMBER_MAX, Tag};
 pub use waiting::{FirstRunWait, Waiting};
 pub use world::{AppDecision, Occurrence, Verified, World};
@@ -64,6 +67,7 @@ pub struct Delivery {
     fetcher: Fetcher,
     /// Collects member events if there are `serf` handlers.
     members: Option<Coalescer>,
+    pub outages: Outages,
     lifecycle: Lifecycle,
     out: Outbox,
 }
@@ -76,6 +80,7 @@ impl Delivery {
             retired: Vec::new(),
             fetcher: Fetcher::default(),
             members: None,
+            outages: Outages::default(),
             lifecycle: Lifecycle::Running,
             out: Outbox { actions: VecDeque::new(), deadline: None, rng: Rng::new(seed), next_id: 1 },
         };
@@ -85,6 +90,11 @@ impl Delivery {
 
     /// Loads the state file's part, right after [`Delivery::new`]. Skips what is no longer configured.
     pub fn restore(&mut self, now: Instant, unix_now: u64, saved: Saved) {
+        saved
+            .outages
+            .into_iter()
+            .filter_map(SavedEvent::occurrence)
+            .for_each(|alarm| self.outages.add(alarm));
         for saved in saved.handlers {
             let is_same = |it: &Config| it.name == saved.name && ["", it.kind()].contains(&&*saved.kind);
             if let Some(handler) = self.handlers.iter_mut().find(|handler| is_same(&handler.config)) {
@@ -115,6 +125,9 @@ impl Delivery {
             }
         }
         for handler in &mut self.handlers {
+            if let Work::Events(queue) = &mut handler.work {
+                queue.remind(&mut turn, &handler.config, &self.outages);
+            }
             let replaced = self.retired.iter().find(|old| old.config.name == handler.config.name);
             let replaced = replaced.and_then(|old| old.child.as_ref());
             handler.update(&mut turn, self.lifecycle, replaced, self.fetcher.unasked_peer(), &members);
@@ -261,6 +274,11 @@ impl Delivery {
         }
     }
 
+    /// Whether the last run of a job failed here, and none has succeeded since.
+    pub fn is_failing(&self) -> bool {
+        self.jobs().any(|(_, job)| job.state.retry.failures > 0 || job.state.retry.gave_up)
+    }
+
     /// Whether a run is under way that is not stuck.
     pub fn is_running(&self) -> bool {
         self.handlers.iter().chain(&self.retired).any(Handler::is_running)
@@ -308,7 +326,8 @@ impl Delivery {
 
     /// The part of the state file. It does not change with time alone.
     pub fn saved(&self) -> Saved {
-        Saved { handlers: self.handlers.iter().map(Handler::saved).collect() }
+        let outages = self.outages.iter().map(|alarm| SavedEvent::new(alarm, 0, 0)).collect();
+        Saved { handlers: self.handlers.iter().map(Handler::saved).collect(), outages }
     }
 }
 

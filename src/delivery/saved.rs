@@ -5,6 +5,7 @@ use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::config::EventKind;
+use super::outages::Outage;
 use super::record::Record;
 use super::world::Occurrence;
 use crate::check::AppState;
@@ -15,6 +16,8 @@ use crate::safety::addresses::Address;
 #[serde(default)]
 pub struct Saved {
     pub(super) handlers: Vec<SavedHandler>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) outages: Vec<SavedEvent>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -63,6 +66,8 @@ pub struct SavedEvent {
     pub at: u64,
     #[serde(default)]
     pub attempts: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outage: Option<Outage>,
 }
 
 impl Saved {
@@ -88,6 +93,7 @@ impl SavedEvent {
             incarnation: event.incarnation,
             at,
             attempts,
+            outage: event.outage.clone(),
         }
     }
 
@@ -95,8 +101,8 @@ impl SavedEvent {
     pub fn occurrence(self) -> Option<Occurrence> {
         let kind = EventKind::ALL.into_iter().find(|kind| *kind.as_str() == *self.kind)?;
         let state = AppState::parse(&self.state)?;
-        let Self { app, node, mut addrs, incarnation, .. } = self;
+        let Self { app, node, mut addrs, incarnation, outage, .. } = self;
         addrs.truncate(ADDRESSES_PER_INSTANCE_MAX);
-        Some(Occurrence { kind, app, node: node.into(), addrs, state, incarnation })
+        Some(Occurrence { kind, app, node: node.into(), addrs, state, incarnation, outage })
     }
 }

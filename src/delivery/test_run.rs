@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::child::Child;
 use super::coalesce::{Batch, Line};
 use super::config::{Config, EventKind, MemberEvent, Mode, Place};
+use super::outages::Outages;
 use super::output::RunId;
 use super::retry::RunResult;
 use super::run::{Run, RunInput};
@@ -74,6 +75,7 @@ impl Delivery {
         } else {
             let app = app_of(config, test.app)?.and_then(|name| world.app(name));
             let about = occurrence(test.event.unwrap_or(EventKind::AppUp), app, node, world.member(node));
+            let about = Outages::default().track(about, "this is a test", world.unix_now);
             self.app_run(now, world, config, app, about)
         };
         mark(&mut run, test.event);
@@ -170,6 +172,7 @@ fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Op
         addrs,
         state,
         incarnation: member.map_or(0, |member| member.incarnation),
+        outage: None,
     }
 }
 

@@ -40,6 +40,7 @@ fn config(mode: Mode, place: Place) -> Config {
         member_events: vec![],
         timeout: secs(30),
         debounce: secs(3),
+        remind: None,
         removal_debounce: secs(3),
         min_interval: secs(5),
         resync: secs(600),
@@ -162,6 +163,7 @@ impl Scene {
         let held: Vec<_> = self.held.iter().map(|n| (address(n), Reason::Settling)).collect();
         let (publish, withdraw) = (set(&self.goal), set(&self.withdraw));
         let app = |name: &str| AppDecision {
+            published: None,
             awaits_checks: None,
             name: name.into(),
             instances: [1, 2, 3].map(instance).into(),

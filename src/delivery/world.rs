@@ -4,9 +4,10 @@ use core::net::IpAddr;
 use std::rc::Rc;
 
 use super::config::{EventKind, Place};
+use super::outages::Outage;
 use crate::check::AppState;
 use crate::membership::Member;
-use crate::safety::addresses::{self, Address};
+use crate::safety::addresses::{self, Address, Addresses};
 use crate::safety::{Decision, Reason};
 use crate::time::Instant;
 use crate::view::Instance;
@@ -38,6 +39,8 @@ pub struct AppDecision {
     pub by_handler: Vec<(Box<str>, Decision)>,
     /// All handlers' decisions together, for `status` and the log.
     pub overall: Decision,
+    /// What its handlers may have published, if that is known.
+    pub published: Option<Addresses>,
     /// The explanation of a node's check result. It is only known for this node.
     pub why: Option<(Rc<str>, String)>,
     pub verified: Vec<Verified>,
@@ -66,6 +69,13 @@ pub struct Occurrence {
     pub state: AppState,
     /// The incarnation of `node`.
     pub incarnation: u32,
+    pub outage: Option<Outage>,
+}
+
+impl Occurrence {
+    pub fn is_reminder(&self) -> bool {
+        self.outage.as_ref().is_some_and(|outage| outage.is_reminder)
+    }
 }
 
 impl<'a> World<'a> {

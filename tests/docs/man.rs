@@ -416,6 +416,7 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
         ("HTTP_HEAD_MAX", n(HTTP_HEAD_MAX), "{} bytes of HTTP response headers"),
         ("HTTP_BODY_MAX", n(HTTP_BODY_MAX), "{} bytes of an HTTP body"),
         ("REASON_MAX", n(REASON_MAX), "{} bytes of a check's output"),
+        ("OUTAGES_MAX", n(OUTAGES_MAX), "{} outages at once"),
         ("OUTPUT_MAX", n(OUTPUT_MAX), "{} bytes of a handler's output"),
         ("HANDLER_QUEUE_MAX", n(HANDLER_QUEUE_MAX), "{} events queued"),
         ("HANDLER_QUEUE_AGE_MAX", HANDLER_QUEUE_AGE_MAX.as_secs(), "handler, for {} s"),

@@ -194,7 +194,7 @@ fn a_full_disk_sends_mail_and_changes_dns_only_if_the_handler_has_no_apps() {
 
     // The machine's root is a small tmpfs of its own.
     par1.run("fallocate -l $(($(df --output=avail -k / | tail -n 1) * 95 / 100))K /var/tmp/filler");
-    cluster.wait_for_mail("app-down disk par1");
+    cluster.wait_for_mail("app-down disk par1: .*DISK CRITICAL.*published web: fra1 nyc1 par1");
     assert!(par1.code("picored status").1.contains("DISK CRITICAL"));
     nyc1.run(force_down);
     cluster.wait_for_mail("app-down disk nyc1");

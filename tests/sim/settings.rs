@@ -260,6 +260,7 @@ impl Settings {
             member_events: Vec::new(),
             timeout: secs(30),
             debounce: secs(3),
+            remind: None,
             removal_debounce: secs(if self.patient { 3 } else { 0 }),
             min_interval: secs(5),
             resync: self.resync,

@@ -38,6 +38,9 @@ pub struct Told {
     /// The node that the event is about. It is empty for `sync`, and the first of the nodes for `serf`.
     pub node: String,
     pub event: String,
+    pub why: String,
+    pub down_for: Option<u64>,
+    pub published: String,
     /// `picored1`: the last two arguments.
     pub call: Option<(IpAddr, String)>,
     /// `PICORED_UP_ADDRS`, in the order given.
@@ -77,6 +80,9 @@ impl Told {
         Self {
             node,
             event: value("PICORED_EVENT"),
+            why: optional("PICORED_WHY"),
+            down_for: optional("PICORED_DOWN_FOR").parse().ok(),
+            published: optional("PICORED_PUBLISHED"),
             call,
             handler: run.handler.to_string(),
             app: value("PICORED_APP"),

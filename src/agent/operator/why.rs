@@ -184,7 +184,10 @@ impl Agent {
             AppState::Unknown => "no check result yet".into(),
             AppState::Up => "up".into(),
             AppState::Down if is_own => format!("down: {}", own.app.summary(now)),
-            AppState::Down => "down: its checks fail".into(),
+            AppState::Down => {
+                let cause = self.cause(&instance.node, &decision.name).unwrap_or("its checks fail");
+                format!("down: {}", printable(cause))
+            }
         };
         match instance.member {
             _ if instance.is_silent() => format!("silent: {SILENT}"),

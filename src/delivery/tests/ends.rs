@@ -114,6 +114,7 @@ fn a_stuck_run_of_an_event_handler_leaves_the_events_to_the_others() {
     let key = format!("h.{}", config.name);
     let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
     let event = Occurrence {
+        outage: None,
         kind: EventKind::AppDown,
         app: Some("web".into()),
         node: "n3".into(),

@@ -4,7 +4,15 @@ use super::*;
 
 fn occurrence(kind: EventKind, node: &str) -> Occurrence {
     let app = matches!(kind, EventKind::AppUp | EventKind::AppDown).then(|| "web".into());
-    Occurrence { kind, app, node: node.into(), addrs: vec![ip(7)], state: AppState::Down, incarnation: 3 }
+    Occurrence {
+        kind,
+        app,
+        node: node.into(),
+        addrs: vec![ip(7)],
+        state: AppState::Down,
+        incarnation: 3,
+        outage: None,
+    }
 }
 
 /// An event handler with the default of no `min_interval`.

@@ -156,7 +156,7 @@ fn mail() -> Config {
 
 fn failed(node: &str) -> Occurrence {
     let (kind, state) = (EventKind::NodeFailed, AppState::Down);
-    Occurrence { kind, app: None, node: node.into(), addrs: vec![ip(7)], state, incarnation: 3 }
+    Occurrence { kind, app: None, node: node.into(), addrs: vec![ip(7)], state, incarnation: 3, outage: None }
 }
 
 /// The event for n1 is delivered, n2's is running and n3's is queued.

@@ -1,0 +1,72 @@
+//! Gives events their cause, and tells `delivery::outages` which outages still go on.
+
+use crate::agent::Agent;
+use crate::agent::tags::why_key;
+use crate::check::AppState;
+use crate::control::text::{cut, printable};
+use crate::delivery::{EventKind, Occurrence};
+use crate::limits::REASON_MAX;
+use crate::membership::{Member, State};
+use crate::time::Instant;
+use crate::view;
+use crate::wire::serf;
+
+impl Agent {
+    /// Returns the event with its outage. Call this also for changes that no handler hears of.
+    pub(super) fn track(&mut self, at: Instant, event: Occurrence, why: &str) -> Occurrence {
+        self.delivery.outages.track(event, cut(&printable(why), REASON_MAX), self.wall.unix_secs(at))
+    }
+
+    /// Passes an event about this node itself to the event handlers.
+    pub(super) fn own_occurrence(&mut self, now: Instant, kind: EventKind, why: &str) {
+        let Some(member) = self.membership.member(&self.identity.node) else { return };
+        // Advice follows the first semicolon, and would only be cut off.
+        let event = self.track(now, of_node(kind, member), why.split("; ").next().unwrap_or_default());
+        self.delivery.handle_occurrence(now, &event);
+        self.dirty = true;
+    }
+
+    /// Why `app` is down or in maintenance on `node`, if that is known. Another node announces it in a tag.
+    pub(super) fn cause(&self, node: &str, app: &str) -> Option<&str> {
+        match *node == *self.identity.node {
+            true => {
+                self.apps.iter().find(|own| *own.app.config().name == *app)?.cause(&self.operator.overrides)
+            }
+            false => serf::tag(&self.membership.member(node)?.meta, &why_key(app)),
+        }
+    }
+
+    /// Ends the outages that have no recovery event, or whose recovery this node has missed.
+    pub(super) fn review_outages(&mut self) {
+        let handler_fails = self.delivery.is_failing();
+        self.delivery.outages.retain(|alarm| {
+            let state = self.membership.member(&alarm.node).map_or(State::Left, |member| member.state);
+            let app = alarm.app.as_deref().unwrap_or_default();
+            match alarm.kind {
+                _ if state == State::Left => false,
+                EventKind::NodeFailed => state == State::Dead,
+                EventKind::NoQuorum => self.rules.may_act.is_err(),
+                EventKind::HandlerFailing => handler_fails,
+                EventKind::WitnessFailing => self.rules.witnesses().problem().is_some(),
+                EventKind::AppUnreachable => {
+                    self.apps.iter().any(|own| *own.app.config().name == *app && own.observer.is_unreachable)
+                }
+                _ => self.transitions.state(&alarm.node, app) == Some(alarm.state),
+            }
+        });
+    }
+}
+
+/// An event about a node, without its outage.
+pub fn of_node(kind: EventKind, member: &Member) -> Occurrence {
+    let is_up = matches!(kind, EventKind::NodeJoined | EventKind::Quorum);
+    Occurrence {
+        kind,
+        app: None,
+        node: member.name.clone(),
+        addrs: view::published_by(member),
+        state: if is_up { AppState::Up } else { AppState::Down },
+        incarnation: member.incarnation,
+        outage: None,
+    }
+}
