@@ -198,6 +198,149 @@ fn text_arrives_unchanged_and_truncation_is_marked() {
     }
 }
 
+/// The event, `PICORED_REMINDER`, `PICORED_DOWN_FOR`, and what the subject says after the node's name.
+const LENGTHS: [(&str, &str, &str, &str); 15] = [
+    ("app-down", "0", "59", ": cause"),
+    ("app-down", "0", "60", " for 1m 0s: cause"),
+    ("app-down", "1", "86399", ", still down for 23h 59m: cause"),
+    ("app-down", "1", "", ", still down: cause"),
+    ("app-maint", "1", "86400", ", still in maintenance for 1d 0h: cause"),
+    ("app-unreachable", "1", "3600", ", still unreachable for 1h 0m: cause"),
+    ("node-failed", "1", "3599", ", still failed for 59m 59s: cause"),
+    ("no-quorum", "1", "600", ", still without quorum for 10m 0s: cause"),
+    ("handler-failing", "1", "9999999999", ", still failing for 115740d 17h: cause"),
+    ("app-up", "0", "0", " after 0s, was: cause"),
+    ("app-up", "0", "", ", was: cause"),
+    ("app-reachable", "0", "9", " after 9s, was: cause"),
+    ("node-joined", "0", "303", " after 5m 3s, was: cause"),
+    ("quorum", "0", "7260", " after 2h 1m, was: cause"),
+    ("node-address", "0", "", ": cause"),
+];
+
+/// An outage, as picored describes it. The time zone must not change the dates.
+const OUTAGE: [(&str, &str); 6] = [
+    ("PICORED_WHY", "3/3 failed: connection refused"),
+    ("PICORED_SINCE", "1700000000"),
+    ("PICORED_DOWN_FOR", "2"),
+    ("PICORED_PUBLISHED", "mail: none; web: fra1 par1"),
+    ("PICORED_REMINDER", "0"),
+    ("TZ", "JST-9"),
+];
+
+const NOT_SECONDS: [&str; 9] =
+    ["", "soon", "-5", "1.5", "1e3", "007", "12\n13", "1,\"x\":2", "99999999999999999999"];
+
+/// Returns the mail that `sendmail` gets about web on nyc1 during the [`OUTAGE`], with `changes` to the environment.
+fn outage_mail(shell: &Shell, changes: &[(&str, &str)]) -> String {
+    let folder = Folder::new();
+    executable(&folder.0.join("sendmail"), "#!/bin/sh\ncat\n");
+    let mut handler = shell.handler("mail");
+    handler.arg("root").env("PATH", format!("{}:{}", folder.0.display(), shell.path()));
+    handler.env("PICORED_EVENT", "app-down").env("PICORED_APP", "web").env("PICORED_NODE", "nyc1");
+    handler.env("PICORED_UP_ADDRS", "192.0.2.1").envs(OUTAGE).envs(changes.iter().copied());
+    let output = handler.output().expect("the shell starts");
+    assert!(code(&output) == 0 && output.stderr.is_empty(), "{}: {}", shell.name, text(&output));
+    String::from_utf8(output.stdout).expect("no character is split")
+}
+
+#[track_caller]
+fn assert_lines(mail: &str, lines: &[&str]) {
+    for wanted in lines {
+        assert!(mail.lines().any(|line| line == *wanted), "no line {wanted:?} in:\n{mail}");
+    }
+}
+
+#[test]
+fn a_mail_says_why_since_when_and_what_is_published() {
+    for shell in shells() {
+        let alarm = [
+            "Subject: picored: app-down web nyc1: 3/3 failed: connection refused \
+             [published mail: none; web: fra1 par1]",
+            "why:        3/3 failed: connection refused",
+            "since:      2023-11-14 22:13:20 UTC",
+            "so far:     2s",
+            "published:  mail: none; web: fra1 par1",
+            "addresses:  192.0.2.1",
+        ];
+        assert_lines(&outage_mail(&shell, &[]), &alarm);
+
+        let mail = outage_mail(&shell, &[("PICORED_EVENT", "app-up"), ("PICORED_DOWN_FOR", "93600")]);
+        let recovery = [
+            "was:        3/3 failed: connection refused",
+            "began:      2023-11-14 22:13:20 UTC",
+            "lasted:     1d 2h",
+        ];
+        assert_lines(&mail, &recovery);
+
+        // A new server has had no outage, and its event names no app.
+        let joined = [
+            ("PICORED_EVENT", "node-joined"),
+            ("PICORED_APP", ""),
+            ("PICORED_WHY", ""),
+            ("PICORED_DOWN_FOR", ""),
+        ];
+        let mail = outage_mail(&shell, &joined);
+        let subject = "Subject: picored: node-joined nyc1 [published mail: none; web: fra1 par1]";
+        assert_lines(
+            &mail,
+            &[subject, "since:      2023-11-14 22:13:20 UTC", "published:  mail: none; web: fra1 par1"],
+        );
+        assert!(!mail.contains("was:") && !mail.contains("lasted:"), "{mail}");
+    }
+}
+
+#[test]
+fn the_subject_says_how_long_the_outage_has_lasted() {
+    for shell in shells() {
+        for (event, reminder, secs, said) in LENGTHS {
+            let changes = [
+                ("PICORED_EVENT", event),
+                ("PICORED_REMINDER", reminder),
+                ("PICORED_DOWN_FOR", secs),
+                ("PICORED_WHY", "cause"),
+                ("PICORED_PUBLISHED", ""),
+            ];
+            assert_lines(
+                &outage_mail(&shell, &changes),
+                &[&format!("Subject: picored: {event} web nyc1{said}")],
+            );
+        }
+    }
+}
+
+#[test]
+fn a_malformed_time_is_left_out() {
+    for shell in shells() {
+        for bad in NOT_SECONDS {
+            let changes = [("PICORED_EVENT", "app-up"), ("PICORED_SINCE", bad), ("PICORED_DOWN_FOR", bad)];
+            let mail = outage_mail(&shell, &changes);
+            assert!(mail.contains("\nSubject: picored: app-up web nyc1, was: 3/3"), "{bad:?}: {mail}");
+            assert!(
+                !["since:", "began:", "lasted:"].iter().any(|label| mail.contains(label)),
+                "{bad:?}: {mail}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_cause_stays_text_and_only_the_subject_shortens_it() {
+    for shell in shells() {
+        let mail = |text: &str| outage_mail(&shell, &[("PICORED_WHY", text), ("PICORED_PUBLISHED", text)]);
+        let decoded = |mail: &str| subject(&mail.replace('\n', "\r\n"));
+
+        let got = mail("a\r\nBcc: x@y.z\n\n\u{1b}[1m \"\u{e0}\" \\n `id` %s =?utf-8?Q?x?=");
+        let shown = "a  Bcc: x@y.z   [1m \"\u{e0}\" \\n `id` %s =?utf-8?Q?x?=";
+        assert_eq!(decoded(&got), format!("picored: app-down web nyc1: {shown} [published {shown}]"));
+        assert_lines(&got, &[&format!("why:        {shown}"), &format!("published:  {shown}")]);
+
+        let long = "\u{20ac}".repeat(60);
+        let (got, short) = (mail(&long), "\u{20ac}".repeat(33) + " [cut]");
+        assert_eq!(decoded(&got), format!("picored: app-down web nyc1: {short} [published {short}]"));
+        assert_lines(&got, &[&format!("why:        {long}"), &format!("published:  {long}")]);
+    }
+}
+
 /// Decodes the subject (RFC 2047, Q encoding).
 fn subject(mail: &str) -> String {
     let rest = mail.split_once("Subject: ").expect("a subject").1;

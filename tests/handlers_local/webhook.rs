@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::ports::free_port;
 use crate::run;
@@ -86,7 +86,7 @@ fn each_template_says_what_happened() {
         {
             assert_eq!(body[key], value, "{body}");
         }
-        assert_eq!(body["up_addrs"], serde_json::json!(["192.0.2.1", "2001:db8::1"]));
+        assert_eq!(body["up_addrs"], json!(["192.0.2.1", "2001:db8::1"]));
         assert_eq!(body["text"], format!("{title}\n{message}"));
 
         let got = post("ok", "text");
@@ -96,7 +96,7 @@ fn each_template_says_what_happened() {
         assert_eq!(json(&post("ok", "slack"))["text"], format!("{title}\n{message}"));
         let body = json(&post("ok", "discord"));
         assert_eq!(body["content"], format!("{title}\n{message}"));
-        assert_eq!(body["allowed_mentions"], serde_json::json!({"parse": []}), "nobody can be called");
+        assert_eq!(body["allowed_mentions"], json!({"parse": []}), "nobody can be called");
         let agent = hook.last().header("user-agent");
         assert!(agent.starts_with("DiscordBot (https://"), "others are refused: {agent}");
         assert_eq!(card(&json(&post("ok", "teams"))), format!("{title}\n{message}"));
@@ -152,6 +152,164 @@ fn a_name_causes_no_mention_and_a_long_one_is_truncated() {
     });
 }
 
+/// The event, `PICORED_REMINDER`, `PICORED_DOWN_FOR`, and what the title says after the node's name.
+const LENGTHS: [(&str, &str, &str, &str); 15] = [
+    ("app-down", "0", "59", ": cause"),
+    ("app-down", "0", "60", " for 1m 0s: cause"),
+    ("app-down", "1", "86399", ", still down for 23h 59m: cause"),
+    ("app-down", "1", "", ", still down: cause"),
+    ("app-maint", "1", "86400", ", still in maintenance for 1d 0h: cause"),
+    ("app-unreachable", "1", "3600", ", still unreachable for 1h 0m: cause"),
+    ("node-failed", "1", "3599", ", still failed for 59m 59s: cause"),
+    ("no-quorum", "1", "600", ", still without quorum for 10m 0s: cause"),
+    ("handler-failing", "1", "9999999999", ", still failing for 115740d 17h: cause"),
+    ("app-up", "0", "0", " after 0s, was: cause"),
+    ("app-up", "0", "", ", was: cause"),
+    ("app-reachable", "0", "9", " after 9s, was: cause"),
+    ("node-joined", "0", "303", " after 5m 3s, was: cause"),
+    ("quorum", "0", "7260", " after 2h 1m, was: cause"),
+    ("node-address", "0", "", ": cause"),
+];
+
+/// An outage, as picored describes it. The time zone must not change the dates.
+const OUTAGE: [(&str, &str); 6] = [
+    ("PICORED_WHY", "3/3 failed: connection refused"),
+    ("PICORED_SINCE", "1700000000"),
+    ("PICORED_DOWN_FOR", "2"),
+    ("PICORED_PUBLISHED", "mail: none; web: fra1 par1"),
+    ("PICORED_REMINDER", "0"),
+    ("TZ", "JST-9"),
+];
+
+const NOT_SECONDS: [&str; 9] =
+    ["", "soon", "-5", "1.5", "1e3", "007", "12\n13", "1,\"x\":2", "99999999999999999999"];
+
+/// Returns the JSON that is posted during the [`OUTAGE`], with `changes` to the environment.
+fn outage_post(hook: &Hook, shell: &Shell, template: &str, changes: &[(&str, &str)]) -> Value {
+    let mut handler = hook.handler(shell, "ok/topic", template);
+    let said = run(handler.envs(OUTAGE).envs(changes.iter().copied()));
+    assert_eq!(said, (0, "posted: 200\n".into()), "{}: {template} {changes:?}", shell.name);
+    serde_json::from_slice(&hook.last().body).unwrap_or_else(|e| panic!("{template} {changes:?}: {e}"))
+}
+
+/// Returns the title and the message, wherever the template puts them.
+fn whole_text(template: &str, body: &Value) -> String {
+    let at = |pointer: &str| body.pointer(pointer).and_then(Value::as_str).expect("text").to_owned();
+    match template {
+        "json" | "slack" => at("/text"),
+        "discord" => at("/content"),
+        "teams" => card(body),
+        "pagerduty" => at("/payload/summary") + "\n" + &at("/payload/custom_details/text"),
+        _ => at("/title") + "\n" + &at("/message"),
+    }
+}
+
+/// Returns the fields of the json template that describe the outage.
+fn outage_fields(body: &Value) -> Value {
+    let fields = ["why", "since", "down_for", "published", "reminder"];
+    fields.iter().map(|field| body.get(field).expect("every field is always present").clone()).collect()
+}
+
+#[test]
+fn each_template_says_why_since_when_and_what_is_published() {
+    with_hook(|hook, shell| {
+        let alarm = "picored: app-down web nyc1: 3/3 failed: connection refused \
+                     [published mail: none; web: fra1 par1]\n\
+                     why: 3/3 failed: connection refused\nsince: 2023-11-14 22:13:20 UTC\nso far: 2s\n\
+                     published: mail: none; web: fra1 par1\nnode: nyc1 192.0.2.5 2001:db8::5\napp: web down\n\
+                     up now: fra1 par1\naddresses: 192.0.2.1 2001:db8::1\ntold by: fra1 in cluster tny";
+        for template in ["json", "slack", "discord", "ntfy", "teams", "gotify", "pagerduty"] {
+            let expected = if template == "discord" { alarm.replace('[', r"\[") } else { alarm.into() };
+            assert_eq!(
+                whole_text(template, &outage_post(hook, shell, template, &[])),
+                expected,
+                "{template}"
+            );
+        }
+        let recovery = [("PICORED_EVENT", "app-up"), ("PICORED_DOWN_FOR", "93600")];
+        let text = whole_text("json", &outage_post(hook, shell, "json", &recovery));
+        let lines = "\nwas: 3/3 failed: connection refused\nbegan: 2023-11-14 22:13:20 UTC\nlasted: 1d 2h\n";
+        assert!(text.contains(lines), "{text}");
+
+        // A reminder and a recovery belong to the incident that the alarm opened.
+        let reminder = [("PICORED_REMINDER", "1"), ("PICORED_DOWN_FOR", "86400"), ("PICORED_WHY", "other")];
+        let [first, again, ended] =
+            [&[][..], &reminder, &recovery].map(|changes| outage_post(hook, shell, "pagerduty", changes));
+        assert_eq!(
+            [&first["dedup_key"], &again["dedup_key"], &ended["dedup_key"]],
+            ["picored tny app web nyc1"; 3]
+        );
+        assert_eq!(again["event_action"], "trigger");
+    });
+}
+
+#[test]
+fn the_title_says_how_long_the_outage_has_lasted() {
+    with_hook(|hook, shell| {
+        for (event, reminder, secs, said) in LENGTHS {
+            let changes = [
+                ("PICORED_EVENT", event),
+                ("PICORED_REMINDER", reminder),
+                ("PICORED_DOWN_FOR", secs),
+                ("PICORED_WHY", "cause"),
+                ("PICORED_PUBLISHED", ""),
+            ];
+            let body = outage_post(hook, shell, "gotify", &changes);
+            assert_eq!(body["title"], format!("picored: {event} web nyc1{said}"));
+        }
+    });
+}
+
+#[test]
+fn times_in_the_json_are_numbers_or_null() {
+    with_hook(|hook, shell| {
+        let (why, published) = ("3/3 failed: connection refused", "mail: none; web: fra1 par1");
+        let body = outage_post(hook, shell, "json", &[("PICORED_DOWN_FOR", "0")]);
+        assert_eq!(outage_fields(&body), json!([why, 1_700_000_000, 0, published, false]));
+        let body =
+            outage_post(hook, shell, "json", &[("PICORED_REMINDER", "1"), ("PICORED_SINCE", "4102444800")]);
+        assert_eq!(outage_fields(&body), json!([why, 4_102_444_800_u64, 2, published, true]));
+
+        for bad in NOT_SECONDS {
+            let changes = [("PICORED_SINCE", bad), ("PICORED_DOWN_FOR", bad), ("PICORED_REMINDER", bad)];
+            let body = outage_post(hook, shell, "json", &changes);
+            assert_eq!(outage_fields(&body), json!([why, null, null, published, false]), "{bad:?}");
+            let text = whole_text("json", &body);
+            assert!(!text.contains("since:") && !text.contains("so far:"), "{bad:?}: {text}");
+        }
+
+        // An older picored sets none of the variables.
+        assert_eq!(run(&mut hook.handler(shell, "ok", "json")).0, 0);
+        let body = serde_json::from_slice(&hook.last().body).expect("JSON");
+        assert_eq!(outage_fields(&body), json!(["", null, null, "", false]));
+    });
+}
+
+#[test]
+fn a_cause_stays_text_and_the_title_shortens_it() {
+    with_hook(|hook, shell| {
+        let post = |template: &str, text: &str| {
+            outage_post(hook, shell, template, &[("PICORED_WHY", text), ("PICORED_PUBLISHED", text)])
+        };
+        for (_, text) in HOSTILE {
+            let body = post("json", text);
+            assert_eq!([&body["why"], &body["published"]], [text; 2]);
+            // Each appears in the title and in its own line.
+            let shown = text.replace(|char: char| char.is_ascii_control(), " ");
+            assert_eq!(whole_text("json", &body).matches(&shown).count(), 4, "{body}");
+        }
+        for (template, shown) in [("slack", "&lt;!channel&gt; *a*"), ("discord", r"\<!channel> \*a\*")] {
+            let text = whole_text(template, &post(template, "<!channel>\n*a*"));
+            assert_eq!(text.matches(shown).count(), 4, "{text}");
+        }
+        // The title has room for 100 bytes, and completes the last character.
+        let long = "\u{20ac}".repeat(60);
+        let (body, short) = (post("ntfy", &long), "\u{20ac}".repeat(34) + " [cut]");
+        assert_eq!(body["title"], format!("picored: app-down web nyc1: {short} [published {short}]"));
+        assert!(body["message"].as_str().expect("text").starts_with(&format!("why: {long}\n")), "{body}");
+    });
+}
+
 /// What Teams shows of a card.
 fn card(body: &Value) -> String {
     let run = &body["attachments"][0]["content"]["body"][0]["inlines"][0];
@@ -172,7 +330,7 @@ fn a_name_is_never_interpreted_as_markup() {
         let escaped = r"\*a\* \_b\_ \~c\~ \`d\` \|\|e\|\| \[f](g) \<@1> \\h @everyone";
         let (content, body) = text("discord", "content");
         assert!(content.contains(escaped), "{content}");
-        assert_eq!(body["allowed_mentions"], serde_json::json!({"parse": []}));
+        assert_eq!(body["allowed_mentions"], json!({"parse": []}));
         let (shown, body) = text("slack", "text");
         assert!(shown.contains(r"*a* _b_ ~c~ `d` ||e|| [f](g) &lt;@1&gt; \h @everyone"), "{shown}");
         assert_eq!(body["mrkdwn"], false);
