@@ -60,7 +60,7 @@ _picored() {
         run) all="--cron $global" ;;
         init) all="--node --join --nodes $global" ;;
         check-config) all="--show $global" ;;
-        status) all="-v --verbose --json $global" ;;
+        status) all="-v --verbose --prometheus --json $global" ;;
         members) all="--json $global" ;;
         events) all="-f --follow -n --lines --json $global" ;;
         ping) all="--json $global" ;;

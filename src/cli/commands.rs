@@ -6,7 +6,9 @@ use std::path::Path;
 
 use crate::cli::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, TIMEOUT, reply_to};
 use crate::cli::withdraw::{self, Withdrawn};
-use crate::cli::{complain, exit, has_colour, plan, print, print_then, render, screen, write_failed};
+use crate::cli::{
+    complain, exit, has_colour, plan, print, print_then, prometheus, render, screen, write_failed,
+};
 use crate::control::text::visible;
 use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, TestResult, Trying, Why};
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRYING_CLIENTS_MAX};
@@ -85,6 +87,16 @@ pub fn holds(socket: &Path, app: String) -> u8 {
         Err(failure) => complain(&failure.text),
     }
     exit::REFUSED
+}
+
+/// Succeeds whatever the status is, so that a cron line can move the output into place with `&&`.
+pub fn prometheus(socket: &Path) -> u8 {
+    let reply = reply_to(socket, &Request::Status { verbose: true });
+    match reply.and_then(|reply| reply.require("code")?.parse::<Status>()) {
+        Ok(status) => print(&prometheus::text(Some(&status))),
+        Err(failure) if failure.code == exit::SYSTEM => finish(Err(failure)),
+        Err(_) => print(&prometheus::text(None)),
+    }
 }
 
 /// Reports a failure of `status`. Nagios expects it on the first line of standard output.

@@ -7,6 +7,7 @@ mod client;
 mod commands;
 mod init;
 mod plan;
+mod prometheus;
 mod render;
 mod resolve;
 pub mod run;
@@ -106,6 +107,8 @@ enum Command {
     Holds {
         app: String,
     },
+    /// `status --prometheus`.
+    Prometheus,
     /// `maint on --wait`.
     TakeTurn {
         request: Request,
@@ -153,6 +156,7 @@ fn perform(invocation: Invocation) -> u8 {
             }
         },
         Command::Holds { app } => commands::holds(&control(), app),
+        Command::Prometheus => commands::prometheus(&control()),
         Command::TakeTurn { request, wait } => {
             commands::finish(withdraw::in_turn(&control(), &request.with_operator(login()), wait))
         }
@@ -260,13 +264,14 @@ impl RawArgs {
 
 /// The options of each command: command, long name, short name, and whether it takes a value. Tests compare
 /// the manual and the completions with this table.
-pub const OPTIONS: [(&str, &str, Option<char>, bool); 20] = [
+pub const OPTIONS: [(&str, &str, Option<char>, bool); 21] = [
     ("run", "cron", None, false),
     ("init", "node", None, true),
     ("init", "join", None, true),
     ("init", "nodes", None, true),
     ("check-config", "show", None, false),
     ("status", "verbose", Some('v'), false),
+    ("status", "prometheus", None, false),
     ("events", "follow", Some('f'), false),
     ("events", "lines", Some('n'), true),
     ("app", "for", None, true),
@@ -399,6 +404,10 @@ fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
         },
         "check-config" => Command::CheckConfig { show: args.has("show") },
         "keygen" => Command::Keygen { from_raw: args.value("from-raw") },
+        "status" if args.has("prometheus") && args.json => {
+            return Err("use either --json or --prometheus".into());
+        }
+        "status" if args.has("prometheus") => Command::Prometheus,
         "status" => Command::Ask(Request::Status { verbose: args.has("verbose") }),
         "members" => Command::Ask(Request::Members),
         "leave" => Command::Ask(Request::Leave),

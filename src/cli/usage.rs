@@ -53,13 +53,14 @@ Exit codes: 0 no problem, 78 problems.",
     },
     Help {
         name: "status",
-        arguments: "[-v] [--json]",
+        arguments: "[-v] [--json] [--prometheus]",
         summary: "show the state of this node, its apps and its handlers",
         text: "Works as a Nagios plugin: the first line is the summary. A state marked with !
 was forced by `picored app`. RUNNER is the node that currently runs a handler.
 
-  -v      also show each server, each check, counters and failed runs' output
-  --json  print one line of JSON
+  -v            also show each server and check, counters, failed runs' output
+  --json        print one line of JSON
+  --prometheus  print this node's figures for node_exporter, and exit with 0
 
 Exit codes: 0 OK; 1 warning (an app is down or in maintenance, a safety rule
 blocks a change, a handler fails, a member failed); 2 critical (no quorum, all

@@ -71,6 +71,7 @@ fn description(command: &str, long: &str) -> &'static str {
         ("init", "nodes") => "list the names and addresses of all servers",
         ("check-config", "show") => "print the effective configuration",
         ("status", "verbose") => "add checks, instances, counters and handler output",
+        ("status", "prometheus") => "print figures for Prometheus",
         ("events", "follow") => "keep printing new events",
         ("events", "lines") => "show only this many events",
         ("app" | "maint", "for") => "end automatically after this time",

@@ -153,6 +153,42 @@ fn the_heartbeat_stops_when_a_node_is_critical_or_not_running() {
 }
 
 #[test]
+fn node_exporter_serves_each_node_s_own_figures() {
+    let [crontab, curl] = recipe("Export figures to Prometheus");
+    let Some(cluster) = Cluster::start(&["prometheus-node-exporter"]) else { return };
+    let job = crontab.replace("* * * * * root ", "");
+    for server in cluster.servers() {
+        server.run("mkdir -p /var/lib/prometheus/node-exporter");
+        server.run(
+            "prometheus-node-exporter --collector.disable-defaults --collector.textfile >/dev/null 2>&1 &",
+        );
+        wait_for("node_exporter", || server.try_run("curl -s http://127.0.0.1:9100/").then_some(()));
+    }
+    let values = |metric: &str| {
+        let of = |server: &Machine| {
+            assert_eq!(server.run(&job), "", "cron would mail any output");
+            let lines = server.run(curl);
+            lines.lines().find_map(|line| line.strip_prefix(metric)?.strip_prefix(' ')?.parse::<u8>().ok())
+        };
+        cluster.servers().map(of)
+    };
+    let [_, par1, nyc1] = cluster.servers();
+    par1.run("service nginx stop");
+    cluster.wait_for_dns(&[FRA1, NYC1]);
+    assert_eq!(values(r#"picored_app_up{app="web"}"#), [1, 0, 1].map(Some));
+    assert_eq!(values(r#"picored_app_wanted{app="web"}"#), [1, 0, 1].map(Some));
+    assert_eq!(values("picored_status")[1], Some(2));
+    wait_for("only the runner to report the last run", || {
+        let runners = values(r#"picored_handler_runner{app="web",handler="dns"}"#);
+        let last = values(r#"picored_handler_last_run_ok{app="web",handler="dns"}"#);
+        (last.iter().flatten().eq(&[1]) && last == runners.map(|it| it.filter(|it| *it == 1))).then_some(())
+    });
+    nyc1.run("picored stop");
+    assert_eq!(values("picored_up"), [1, 1, 0].map(Some));
+    assert_eq!(values(r#"picored_members{state="left"}"#), [Some(0), Some(0), None]);
+}
+
+#[test]
 fn nginx_is_restarted_on_the_server_where_it_failed() {
     let [script, handler, stop] = recipe("Restart a failed service");
     let Some(mut cluster) = Cluster::start(&["setsid"]) else { return };
