@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::install::assert_documentation;
-use crate::machines::{Net, wait_for};
+use crate::machines::{Machine, Net, wait_for};
 
 const DPKG: [&str; 10] =
     ["dpkg", "dpkg-deb", "dpkg-split", "dpkg-query", "tar", "gzip", "busybox", "ip", "nsenter", "git"];
@@ -75,6 +75,7 @@ fn the_package_installs_upgrades_and_uninstalls() {
     at.run("sh -c \"$(sed -n 's/^\\* \\* \\* \\* \\* root //p' /etc/cron.d/picored)\"");
     wait_for("it to answer", || [0, 1, 2].contains(&at.code("picored status").0).then_some(()));
     let before = at.daemon();
+    assert_status_page(at, "/usr");
     at.run("echo '# mine' >>/etc/picored/handlers/hosts");
 
     at.run(&format!("{dpkg} -i /packages/second/*.deb"));
@@ -120,10 +121,19 @@ fn the_archive_installs_itself_and_is_the_same_each_time() {
     at.write("/etc/picored.json", CONFIG);
     at.run("picored check-config && picored run --cron");
     wait_for("it to answer", || at.try_run("picored members").then_some(()));
+    assert_status_page(at, "/usr/local");
     at.run(&format!("{home}/uninstall"));
     assert_eq!(at.daemon(), "");
     assert!(at.try_run("test -e /etc/picored.json && ! test -e /usr/local/bin/picored"));
-    assert_eq!(at.run("find /usr/local -type f"), "");
+    assert_eq!(at.run("find /usr/local -type f -o -name picored"), "");
+}
+
+/// Checks that the page is installed, and that its script finds the running picored without the help of PATH.
+fn assert_status_page(at: &Machine, prefix: &str) {
+    let folder = format!("{prefix}/share/picored/status");
+    assert_eq!(at.run(&format!("cat {folder}/index.html")), include_str!("../../etc/status/index.html"));
+    at.run(&format!("mkdir -p /srv/status && {folder}/write-status /srv/status"));
+    at.run(r#"grep -q '"daemon":"running"' /srv/status/status.json"#);
 }
 
 /// Checks for the notices of direct and indirect dependencies, and that crates which are not linked have none.
