@@ -144,6 +144,17 @@ fn the_hetzner_example_works() {
     );
 }
 
+#[test]
+fn the_desec_digitalocean_and_gandi_examples_work() {
+    let old = json!({"name": "www", "type": "AAAA", "ttl": 3600, "values": ["2001:db8::99"]});
+    std::thread::scope(|scope| {
+        let old = &old;
+        for (heading, api_path) in [("deSEC", "api/v1"), ("DigitalOcean", "v2"), ("Gandi", "v5/livedns")] {
+            scope.spawn(move || cloud_example_works(heading, api_path, old));
+        }
+    });
+}
+
 fn cloud_example_works(heading: &str, api_path: &str, old_record: &Value) {
     if !installed(&["python3", "curl"]) {
         return;

@@ -1,8 +1,8 @@
 //! Tests the shipped handlers for HTTP APIs with a real PowerDNS and a mock of the cloud APIs
 //! (`handlers_http/clouds.py`), which follows their documentation and injects faults.
 //!
-//! Each test runs with the real curl, with the system's `sh` and, if installed, with BusyBox. If a program is
-//! missing, the test is skipped, or fails in CI.
+//! Each test runs with the real curl, with the system's `sh` and, if installed, with BusyBox (`with_all` has
+//! an exception). If a program is missing, the test is skipped, or fails in CI.
 
 #[path = "handlers_http/answers.rs"]
 mod answers;
@@ -14,6 +14,8 @@ mod json;
 mod ports;
 #[path = "handlers_http/powerdns.rs"]
 mod powerdns;
+#[path = "handlers_http/providers.rs"]
+mod providers;
 #[path = "handlers_http/settings.rs"]
 mod settings;
 #[path = "e2e/skip.rs"]

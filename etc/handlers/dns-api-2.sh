@@ -1,13 +1,13 @@
 #!/bin/sh
-# dns-api-2.sh: shared code of the powerdns, cloudflare and hetzner handlers. It is not a handler itself, and must be
-# in the same directory as they are.
+# dns-api-2.sh: shared code of the cloudflare, desec, digitalocean, gandi, hetzner and powerdns handlers. It is not a
+# handler itself, and must be in the same directory as they are.
 #
 # Needs: curl and ca-certificates. It parses JSON with awk, so jq is not needed.
 #
 # Settings:
 #   DNS_ZONE         Zone to update. Required.
 #   DNS_NAME         One or more full names in that zone, separated by spaces. Required.
-#   DNS_TTL          TTL in seconds. Default: 60.
+#   DNS_TTL          TTL in seconds. Default: 60, unless the handler says otherwise.
 #   DNS_TYPES        Record types to manage. Other types are never changed. Default: "A AAAA".
 #   DNS_ALLOW_EMPTY  1 deletes the records if no address is published. Default: refuse.
 #   DNS_PRIVATE      1 allows replacing a name's public addresses with private ones only. Default: refuse.
@@ -33,12 +33,14 @@
 #   - Define read_records, which fills the file $have for the names in $names and $above. Each line has NAME, TYPE,
 #     ADDRESS, TTL and any fields of the handler's own, separated by tabs.
 #   - Define write_records, which applies $changes and updates $have after each write. If one record or name is
-#     refused, it must go on with the others (see pass_over).
+#     refused, it must go on with the others (see pass_over), unless the API allows too few writes for that.
+#   - Redefine reasons if the API's errors have another format.
 #   - Call api_settings, wanted_set and follow.
 #   - Check the exit status of every program. Otherwise a lack of memory could shorten the list of addresses.
 #
 # The number in this file's name goes up when that interface changes. An upgrade keeps a handler that you edited,
-# together with the older file that it needs.
+# together with the older file that it needs. It also keeps this file if you edited it, so a new handler must not need
+# anything that was added here under the same number.
 #
 # shellcheck disable=SC2015 # in "A && B || C", C handles a failure of either A or B
 
@@ -476,8 +478,8 @@ judge() {
     esac
     why="$api answers $what with HTTP $status$why${after:+; it says to try again after $after}"
 }
-# Prints the messages and codes of the response's errors as ": A, B". It knows the formats of all three APIs, and
-# includes the causes that they give (Cloudflare's error_chain, Hetzner's details).
+# Prints the messages and codes of the response's errors as ": A, B". It knows the formats of Cloudflare, Hetzner and
+# PowerDNS, and includes the causes that they give (Cloudflare's error_chain, Hetzner's details).
 reasons() {
     awk -F '\t' '
         $1 ~ /^\/(error|errors\/[0-9]+)(\/error_chain\/[0-9]+)*(\/(message|code)|\/details\/.*)?$/ &&

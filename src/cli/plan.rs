@@ -116,7 +116,8 @@ mod tests {
     #[test]
     fn dry_run_support_is_detected_in_the_shipped_handlers() {
         let handlers = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
-        for name in ["nsupdate", "cloudflare", "hetzner", "powerdns", "haproxy", "hosts", "records-file"] {
+        let dns = ["nsupdate", "cloudflare", "desec", "digitalocean", "gandi", "hetzner", "powerdns"];
+        for name in dns.into_iter().chain(["haproxy", "hosts", "records-file"]) {
             assert!(supports_dry_run(&handlers.join(name)), "{name}");
         }
         for other in ["/bin/sh", "/nonexistent", "/", "/dev/null"] {

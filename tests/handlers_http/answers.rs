@@ -8,14 +8,14 @@ use std::process::{Command, Stdio};
 
 use serde_json::json;
 
-use crate::clouds::{CLOUDS, NAME, fault, set, with};
+use crate::clouds::{CLOUDFLARE, DIGITALOCEAN, HETZNER, NAME, fault, set, with, with_all, with_sets};
 use crate::support::{Folder, soon};
 
 #[test]
 fn dead_addresses_are_removed_from_a_full_zone() {
     let record = |content: &str| json!({"name": NAME, "type": "A", "content": content, "ttl": 60});
     let seed = json!({"cloudflare": [record("192.0.2.1"), record("192.0.2.9")]});
-    with(&CLOUDS[..1], &seed, |mock, shell| {
+    with(&[CLOUDFLARE], &seed, |mock, shell| {
         mock.plan(&json!({"room": 2}));
         mock.run(shell, "192.0.2.1 192.0.2.2").ends_with(0);
         assert_eq!(mock.published(), set(&["A 192.0.2.1", "A 192.0.2.2"]));
@@ -45,7 +45,7 @@ fn dead_addresses_are_removed_from_a_full_zone() {
 fn dead_addresses_are_removed_without_a_writable_temporary_folder() {
     let record = |content: &str| json!({"name": NAME, "type": "A", "content": content, "ttl": 60});
     let seed = json!({"cloudflare": [record("192.0.2.1"), record("192.0.2.9")]});
-    with(&CLOUDS[..1], &seed, |mock, shell| {
+    with(&[CLOUDFLARE], &seed, |mock, shell| {
         mock.run(shell, "192.0.2.1").env("TMPDIR", "/does/not/exist").ends_with(0);
         assert_eq!(mock.published(), set(&["A 192.0.2.1"]));
         mock.run(shell, "192.0.2.2").env("TMPDIR", "/proc").ends_with(0);
@@ -58,7 +58,7 @@ fn a_set_that_cannot_be_created_does_not_block_the_others() {
     let seed = json!({"hetzner": [{"id": "www/A", "name": "www", "type": "A", "ttl": 60, "labels": {},
         "protection": {"change": false}, "zone": 42,
         "records": [{"value": "192.0.2.1", "comment": ""}, {"value": "192.0.2.9", "comment": ""}]}]});
-    with(&CLOUDS[1..], &seed, |mock, shell| {
+    with(&[HETZNER], &seed, |mock, shell| {
         mock.plan(&json!({"room": 1}));
         let ended = mock.run(shell, "192.0.2.1 2001:db8::1").ends_with(1);
         ended
@@ -78,7 +78,8 @@ fn an_alias_does_not_block_the_other_names() {
         "cloudflare": [{"name": "a.example.test", "type": "CNAME", "content": "other.example.net"}],
         "hetzner": [{"name": "a", "type": "CNAME", "ttl": 60, "records": [{"value": "other.example.net.", "comment": ""}]}],
     });
-    with(&CLOUDS, &seed, |mock, shell| {
+    let seed = with_sets(seed, &[("a", "CNAME", 3600, &["other.example.net."])]);
+    with_all(&seed, |mock, shell| {
         mock.run(shell, "192.0.2.1 192.0.2.9").ends_with(0);
         for dry in ["1", ""] {
             let run = mock.run(shell, "192.0.2.1").env("DNS_NAME", "a.example.test www.example.test");
@@ -96,7 +97,8 @@ fn a_name_in_another_zone_is_reported_and_does_not_block_the_others() {
         "cloudflare": [{"name": "far.example.test", "type": "NS", "content": "ns.example.net"}],
         "hetzner": [{"name": "far", "type": "NS", "ttl": 60, "records": [{"value": "ns.example.net.", "comment": ""}]}],
     });
-    with(&CLOUDS, &seed, |mock, shell| {
+    let seed = with_sets(seed, &[("far", "NS", 3600, &["ns.example.net."])]);
+    with_all(&seed, |mock, shell| {
         mock.run(shell, "192.0.2.1 192.0.2.9").ends_with(0);
         for dry in ["1", ""] {
             let run = mock.run(shell, "192.0.2.1").env("DNS_NAME", "a.b.far.example.test www.example.test");
@@ -107,16 +109,17 @@ fn a_name_in_another_zone_is_reported_and_does_not_block_the_others() {
     });
 }
 
+/// Gandi and deSEC are left out, because their first write is the removal itself.
 #[test]
 fn a_locked_or_broken_resource_does_not_block_other_removals() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with(&[CLOUDFLARE, HETZNER, DIGITALOCEAN], &json!({}), |mock, shell| {
         for status in [409, 423, 500] {
             mock.plan(&json!({}));
             mock.run(shell, "192.0.2.1 192.0.2.9").ends_with(0);
             mock.plan(&fault("write", 1, &json!({"do": "status", "status": status})));
-            // At Hetzner the new set comes first, at Cloudflare the dead address.
+            // At Cloudflare the dead address comes first, elsewhere the new one.
             let ended = mock.run(shell, "192.0.2.1 2001:db8::1").ends();
-            assert_eq!(ended.code, if mock.cloud.name == "hetzner" { 75 } else { 0 }, "{}", ended.output);
+            assert_eq!(ended.code, if mock.cloud.name == "cloudflare" { 0 } else { 75 }, "{}", ended.output);
             assert!(!mock.published().contains("A 192.0.2.9"), "{status}: {}", ended.output);
         }
     });
@@ -127,7 +130,7 @@ fn a_locked_or_broken_resource_does_not_block_other_removals() {
 fn a_rate_limit_is_temporary_whatever_its_status() {
     let slow = json!({"success": false, "result": null, "errors": [{"code": 971,
         "message": "Please wait and consider throttling your request speed"}]});
-    with(&CLOUDS[..1], &json!({}), |mock, shell| {
+    with(&[CLOUDFLARE], &json!({}), |mock, shell| {
         mock.plan(&fault("read", 1, &json!({"do": "answer", "body": slow})));
         mock.run(shell, "192.0.2.1").ends_with(75).says("throttling");
     });
@@ -139,7 +142,7 @@ fn the_cause_of_an_error_is_shown() {
         "error_chain": [{"code": 6111, "message": "Invalid format for Authorization header"}]}]});
     let invalid = json!({"error": {"code": "invalid_input", "message": "invalid input in field 'ttl'",
         "details": {"fields": [{"name": "ttl", "messages": ["must be one of the allowed values"]}]}}});
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with(&[CLOUDFLARE, HETZNER], &json!({}), |mock, shell| {
         let cloudflare = mock.cloud.name == "cloudflare";
         let body = if cloudflare { &malformed } else { &invalid };
         mock.plan(&fault("read", 1, &json!({"do": "answer", "body": body})));
@@ -154,7 +157,7 @@ fn the_cause_of_an_error_is_shown() {
 
 #[test]
 fn a_deletion_succeeds_without_a_success_field() {
-    with(&CLOUDS[..1], &json!({}), |mock, shell| {
+    with(&[CLOUDFLARE], &json!({}), |mock, shell| {
         mock.plan(&json!({"bare": true}));
         mock.run(shell, "192.0.2.1 192.0.2.9").ends_with(0);
         let ended = mock.run(shell, "192.0.2.1").ends_with(0);
@@ -164,7 +167,7 @@ fn a_deletion_succeeds_without_a_success_field() {
 
 #[test]
 fn a_dry_run_detects_a_read_only_token_even_without_changes() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         let token = format!("{}_API_TOKEN", mock.cloud.settings);
         mock.run(shell, "192.0.2.1").ends_with(0);
         let dry = || mock.run(shell, "192.0.2.1").env("PICORED_DRY_RUN", "1");
@@ -179,38 +182,43 @@ fn a_dry_run_detects_a_read_only_token_even_without_changes() {
 
 #[test]
 fn the_last_line_lists_the_changes_by_name() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
+        let (short, long) = (&mock.cloud.ttl.to_string(), &(5 * mock.cloud.ttl).to_string());
         let run = |set: &str, ttl: &str| {
             let run =
                 mock.run(shell, set).env("DNS_NAME", "www.example.test example.test").env("DNS_TTL", ttl);
             run.ends_with(0).last_line().to_owned()
         };
         assert_eq!(
-            run("192.0.2.1 2001:db8::1", "300"),
+            run("192.0.2.1 2001:db8::1", long),
             "www.example.test: added A 192.0.2.1, added AAAA 2001:db8::1; \
              example.test: added A 192.0.2.1, added AAAA 2001:db8::1"
         );
-        mock.run(shell, "192.0.2.1").env("DNS_TTL", "300").ends_with(0);
-        let ttl = if mock.cloud.name == "hetzner" { ", TTL 300 -> 60" } else { "" };
+        mock.run(shell, "192.0.2.1").env("DNS_TTL", long).ends_with(0);
+        let ttl =
+            if mock.cloud.name == "cloudflare" { String::new() } else { format!(", TTL {long} -> {short}") };
         assert_eq!(
-            run("192.0.2.1 192.0.2.2", "60"),
+            run("192.0.2.1 192.0.2.2", short),
             format!(
                 "www.example.test: added A 192.0.2.2{ttl}; \
                  example.test: added A 192.0.2.2, removed AAAA 2001:db8::1{ttl}"
             )
         );
-        // This also holds for a run that fails after its first write.
-        mock.plan(&fault("write", 2, &json!({"do": "status", "status": 503})));
+        // This also holds for a run that fails after its first write. At deSEC, the next request is a read.
+        let next = if mock.cloud.name == "desec" { "read" } else { "write" };
+        mock.plan(&fault(next, 2, &json!({"do": "status", "status": 503})));
         let names = "www.example.test example.test";
-        let ended = mock.run(shell, "192.0.2.1").env("DNS_NAME", names).env("DNS_TTL", "60").ends_with(75);
-        assert!(ended.last_line().ends_with("www.example.test: removed A 192.0.2.2"), "{}", ended.output);
+        let ended = mock.run(shell, "192.0.2.1").env("DNS_NAME", names).env("DNS_TTL", short).ends_with(75);
+        let rest = if next == "read" { "; example.test: removed A 192.0.2.2" } else { "" };
+        let made = format!("www.example.test: removed A 192.0.2.2{rest}");
+        assert!(ended.last_line().ends_with(&made), "{}", ended.output);
     });
 }
 
 /// The handler is killed, as by the OOM killer, while it receives a response that echoes the key.
 #[test]
 fn a_killed_handler_leaves_no_secret_and_the_next_one_tidies_up() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         let place = Folder::new();
         mock.plan(&fault("read", 1, &json!({"do": "leak"})));
         let mut run = mock.run(shell, "192.0.2.1");

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A stand-in for the DNS parts of two clouds' HTTP APIs, for the tests of the handlers: clouds.py PORT FOLDER.
+"""A stand-in for the DNS parts of five providers' HTTP APIs, for the tests of the handlers: clouds.py PORT FOLDER.
 
 FOLDER/seed.json holds the records at the start, FOLDER/plan.json how to behave; it is read again whenever it has
 changed. FOLDER/log.jsonl gets one line per request, before it is answered; FOLDER/state.json what is there.
@@ -21,6 +21,22 @@ Hetzner below /v1, after https://docs.hetzner.cloud/reference/cloud:
   hcloud/error.go). A change is seen when its action has succeeded.
   UNSURE: 200 or 201 for what was created; the handler takes any 2xx.
 
+DigitalOcean below /v2, after github.com/digitalocean/openapi (specification/resources/domains and shared):
+  It accepts duplicate records: github.com/webrecorder/browsertrix/pull/3508. The lowest TTL is from a user's report:
+  github.com/Pelado-Nerdworks/peladonerd/pull/44.
+  The filter finds the apex by the zone's name: github.com/qdm12/ddns-updater relies on that.
+  UNSURE: the answer to a read-only token, and whether it comes before 404. The real API may give all records of a set
+  the same TTL (terraform-provider-digitalocean, resource_record.go); here each keeps its own.
+
+Gandi below /v5/livedns, after https://api.gandi.net/docs/livedns and github.com/go-gandi/go-gandi (types/types.go):
+  The answers to PUT, DELETE and an unknown domain are as recorded in github.com/AnalogJ/lexicon (cassettes/gandi).
+  UNSURE: the list of a name without records (see no_empty_list), a DELETE of what is not there, the wording of 400 and
+  403, and whether 403 comes before 404.
+
+deSEC below /api/v1, after github.com/desec-io/desec-stack:
+  docs/dns/rrsets.rst, docs/rate-limits.rst, docs/auth/tokens.rst, and in api/desecapi: pagination.py, validators.py and
+  serializers/records.py (the order of the checks). Rate limits are counted from the change of the plan, not by a clock.
+
 plan.json, all optional:
   page      the most records on a page, whatever per_page says
   no_total_pages  Cloudflare: result_info without total_pages, as in older versions of the documents
@@ -32,6 +48,10 @@ plan.json, all optional:
   bare      Cloudflare: the answer to DELETE has its result alone
   polls     Hetzner: so often an action is said to be still running, the answer to the write included
   action    "error": Hetzner's actions fail
+  no_empty_list  Gandi: a name without records gets 404
+  minimum_ttl  deSEC: the domain's lowest TTL, 3600 unless given
+  writable  deSEC: the only subnames that the token's policies allow
+  limit     deSEC: {"read": N, "write": N}, the requests that are allowed before 429
   faults    [{"on": "read" | "write" | "any", "nth": 1, "times": 1 (0: for ever), "do": …}], counted from the change
             of the plan:  status (with "status", "headers", "html"), html (HTTP 200), cut, slow ("seconds"), trickle,
             blind (a list without anything in it), empty (HTTP 200, {}), huge (5 MiB), drop (nothing done),
@@ -40,19 +60,28 @@ plan.json, all optional:
             (repeats the authorization, and then nothing more comes)
 """
 
+import base64
 import ipaddress
 import json
 import os
+import re
 import sys
 import threading
 import time
 import urllib.parse
+from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 ZONE = "example.test"
 IDN = "b\u00fccher.test"  # has the same records
 ZONE_ID = "023e105f4ecef8ad9ca31a8372d0c353"
-TOKENS = {"client": "cloudflare-token-of-the-tests", "v1": "hetzner-token-of-the-tests"}
+CLOUDS = {
+    "/client/v4/": "cloudflare",
+    "/v1/": "hetzner",
+    "/v2/": "digitalocean",
+    "/v5/livedns/": "gandi",
+    "/api/v1/": "desec",
+}
 HTML = b'<html><head><title>502 Bad Gateway</title></head>\n<body>{"success":true}</body></html>\n'
 FOLDER = sys.argv[2]
 LOCK = threading.Lock()
@@ -75,6 +104,13 @@ class World:
         seed = load("seed.json", {})
         self.records = [dict(self.record(i + 1), **r) for i, r in enumerate(seed.get("cloudflare", []))]
         self.rrsets = {(r["name"], r["type"]): r for r in seed.get("hetzner", [])}
+        # The seeds of these three have name (relative, @ for the apex), type, ttl and values.
+        flat = [(r, value) for r in seed.get("digitalocean", []) for value in r["values"]]
+        self.digitalocean = [
+            {"id": i + 1, "type": r["type"], "name": r["name"], "data": value, "ttl": r["ttl"]}
+            for i, (r, value) in enumerate(flat)
+        ]
+        self.sets = {cloud: {(r["name"], r["type"]): r for r in seed.get(cloud, [])} for cloud in ("gandi", "desec")}
         self.next = 1000
         self.actions = {}
         self.text, self.plan, self.seen = None, {}, {"read": 0, "write": 0, "any": 0}
@@ -114,14 +150,20 @@ class World:
         for r in self.records:
             said.setdefault("cloudflare " + r["name"], []).append(r["type"] + " " + r["content"])
         for r in self.rrsets.values():
-            name = ZONE if r["name"] == "@" else r["name"] + "." + ZONE
+            name = full(r["name"])
             said.setdefault("hetzner " + name, []).extend(r["type"] + " " + x["value"] for x in r["records"])
+        for r in self.digitalocean:
+            said.setdefault("digitalocean " + full(r["name"]), []).append(r["type"] + " " + r["data"])
+        for cloud, sets in self.sets.items():
+            for r in sets.values():
+                said.setdefault(cloud + " " + full(r["name"]), []).extend(r["type"] + " " + x for x in r["values"])
         return {name: sorted(values) for name, values in said.items()}
 
     def save(self):
+        state = {cloud: list(sets.values()) for cloud, sets in dict(self.sets, hetzner=self.rrsets).items()}
         with open(path("state.new"), "w") as file:
             json.dump(
-                {"published": self.published(), "cloudflare": self.records, "hetzner": list(self.rrsets.values())}, file
+                dict(state, published=self.published(), cloudflare=self.records, digitalocean=self.digitalocean), file
             )
         os.rename(path("state.new"), path("state.json"))
 
@@ -132,6 +174,10 @@ WORLD = World()
 def address(kind, text):
     """The address as the APIs write it; ValueError if it is none of that family."""
     return str((ipaddress.IPv4Address if kind == "A" else ipaddress.IPv6Address)(text))
+
+
+def full(name):
+    return ZONE if name == "@" else name + "." + ZONE
 
 
 def asked_for(key, query):
@@ -319,7 +365,167 @@ def hetzner(method, parts, query, body):
         return hz_error(422, "invalid_input", "invalid input in fields records or ttl")
 
 
+# --- DigitalOcean ----------------------------------------------------------------------------------
+
+
+def do_error(status, code, message):
+    return status, {"id": code, "message": message}
+
+
+def digitalocean(method, parts, query, body):
+    missing = do_error(404, "not_found", "The resource you requested could not be found.")
+    if parts[:3] != ["domains", ZONE, "records"]:
+        return missing
+    if method == "GET":
+        name = asked_for("name", query)
+        items = [r for r in WORLD.digitalocean if name in (None, full(r["name"]))]
+        size = min(int(query.get("per_page", ["20"])[0]), WORLD.plan.get("page", 200))
+        page = int(query.get("page", ["1"])[0])
+        link = f"http://127.0.0.1:{sys.argv[1]}/v2/domains/{ZONE}/records?page={page + 1}"
+        links = {"pages": {"next": link}} if page * size < len(items) else {}
+        part = items[(page - 1) * size : page * size]
+        return 200, {"domain_records": part, "links": links, "meta": {"total": len(items)}}
+    if WORLD.plan.get("readonly"):
+        return do_error(403, "forbidden", "You are not authorized to perform this operation")
+    if body and body["ttl"] < 30:
+        return do_error(422, "unprocessable_entity", "record ttl must be greater than 30")
+    if method == "POST":
+        WORLD.next += 1
+        WORLD.digitalocean.append(dict(body, id=WORLD.next, data=address(body["type"], body["data"])))
+        return 201, {"domain_record": WORLD.digitalocean[-1]}
+    record = next((r for r in WORLD.digitalocean if [str(r["id"])] == parts[3:]), None)
+    if not record:
+        return missing
+    if method == "DELETE":
+        WORLD.digitalocean.remove(record)
+        return 204, None
+    if body.get("type") != record["type"]:
+        return do_error(422, "unprocessable_entity", "type is required")
+    record.update(body)
+    return 200, {"domain_record": record}
+
+
+# --- Gandi -----------------------------------------------------------------------------------------
+
+
+def gandi_error(status, thing, message):
+    return status, {"code": status, "message": message, "object": thing, "cause": HTTPStatus(status).phrase}
+
+
+def gandi(method, parts, query, body):
+    sets = WORLD.sets["gandi"]
+    if parts == ["domains", ZONE] and method == "GET":
+        return 200, {"fqdn": ZONE}
+    # A PUT or DELETE without a type would change the name's other records. No handler may send one.
+    if parts[:3] != ["domains", ZONE, "records"] or len(parts) != (4 if method == "GET" else 5):
+        return gandi_error(404, "HTTPNotFound", "The resource could not be found.")
+    key = tuple(parts[3:])
+    missing = gandi_error(404, "dns-record", f"Can't find the DNS record {'/'.join(key)} in the zone")
+    if method == "GET":
+        found = [r for r in sets.values() if r["name"] == key[0] or WORLD.plan.get("unfiltered")]
+        if not found and WORLD.plan.get("no_empty_list"):
+            return missing
+        return 200, [{"rrset_" + field: value for field, value in r.items()} for r in found]
+    if WORLD.plan.get("readonly"):
+        return gandi_error(403, "HTTPForbidden", "Access was denied to this resource.")
+    if method == "DELETE":
+        return (204, None) if sets.pop(key, None) else missing
+    ttl, values = body.get("rrset_ttl", 10800), [address(key[1], value) for value in body["rrset_values"]]
+    if method != "PUT" or not values or not 300 <= ttl <= 2592000:
+        return 400, {"status": "error", "errors": [{"location": "body", "name": "rrset", "description": "Invalid"}]}
+    sets[key] = {"name": key[0], "type": key[1], "ttl": ttl, "values": values}
+    return 201, {"message": "DNS Record Created"}
+
+
+# --- deSEC -----------------------------------------------------------------------------------------
+
+
+def desec_set(r):
+    subname = "" if r["name"] == "@" else r["name"]
+    name = full(r["name"]) + "."
+    return {
+        "domain": ZONE,
+        "subname": subname,
+        "name": name,
+        "type": r["type"],
+        "records": r["values"],
+        "ttl": r["ttl"],
+    }
+
+
+def desec_page(items, query):
+    size = WORLD.plan.get("page", 500)
+    if len(items) <= size:
+        return 200, items
+    if "cursor" not in query:
+        return 400, {"detail": "Pagination required."}
+    start = int(base64.b64decode(query["cursor"][0])[2:] or 0)
+    starts = {"prev": start - size, "next": start + size}
+    cursors = {rel: base64.b64encode(b"p=%d" % at) for rel, at in starts.items() if 0 <= at < len(items)}
+    url = f"http://127.0.0.1:{sys.argv[1]}/api/v1/domains/{ZONE}/rrsets/?cursor="
+    links = [f'<{url}{urllib.parse.quote(cursor)}>; rel="{rel}"' for rel, cursor in {"first": "", **cursors}.items()]
+    return 200, items[start : start + size], ("Link", ", ".join(links))
+
+
+def desec_errors(item):
+    """What is wrong with one set of a write. PermissionError if the token may not write it."""
+    lowest, subname = WORLD.plan.get("minimum_ttl", 3600), item["subname"]
+    if item["ttl"] < lowest:
+        return {"ttl": [f"Ensure this value is greater than or equal to {lowest}."]}
+    if not re.fullmatch(r"(\*|(\*\.)?([a-z0-9_-]+\.)*[a-z0-9_-]+)?", subname):
+        return {"subname": ["Subname can only use (lowercase) a-z, 0-9, ., -, and _, may start with a '*.'."]}
+    if WORLD.plan.get("readonly") or subname not in WORLD.plan.get("writable", [subname]):
+        raise PermissionError
+    try:
+        item["records"] = [address(item["type"], value) for value in item["records"]]
+    except ValueError:
+        return {"non_field_errors": ["Record content malformed."]}
+    return {}
+
+
+def desec(method, parts, query, body):
+    sets, kind = WORLD.sets["desec"], "read" if method == "GET" else "write"
+    if parts != ["domains", ZONE, "rrsets", ""] or method not in ("GET", "PATCH"):
+        return 404, {"detail": "Not found."}
+    if WORLD.seen[kind] > WORLD.plan.get("limit", {}).get(kind, sys.maxsize):
+        return 429, {"detail": "Request was throttled. Expected available in 42 seconds."}, ("Retry-After", "42")
+    if method == "GET":
+        return desec_page([desec_set(r) for r in reversed(sets.values())], query)
+    try:
+        errors = [desec_errors(item) for item in body]
+    except PermissionError:
+        return 403, {"detail": "Insufficient token permissions."}
+    if any(errors):
+        return 400, errors
+    keys = [(item["subname"] or "@", item["type"]) for item in body]
+    for key, item in zip(keys, body, strict=True):
+        sets[key] = {"name": key[0], "type": key[1], "ttl": item["ttl"], "values": item["records"]}
+        if not item["records"]:
+            del sets[key]
+    return 200, [desec_set(sets[key]) for key in keys if key in sets]
+
+
 # --- HTTP ------------------------------------------------------------------------------------------
+
+
+# Each API returns the status, the body and any headers. The second entry is its answer to a wrong token.
+APIS = {
+    "cloudflare": (cloudflare, cf_error(403, 10000, "Authentication error")),
+    "hetzner": (hetzner, hz_error(401, "unauthorized", "unable to authenticate")),
+    "digitalocean": (digitalocean, do_error(401, "unauthorized", "Unable to authenticate you.")),
+    "gandi": (gandi, gandi_error(403, "HTTPForbidden", "Access was denied to this resource.")),
+    "desec": (desec, (401, {"detail": "Invalid token."})),
+}
+
+
+def planned_error(cloud, status):
+    return {
+        "cloudflare": cf_error(status, 10100 if status == 429 else 10001, "as planned"),
+        "hetzner": hz_error(status, "rate_limit_exceeded" if status == 429 else "server_error", "as planned"),
+        "digitalocean": do_error(status, "too_many_requests" if status == 429 else "server_error", "as planned"),
+        "gandi": gandi_error(status, "HTTPError", "as planned"),
+        "desec": (status, {"detail": "as planned"}),
+    }[cloud][1]
 
 
 def weird(value):
@@ -359,33 +565,28 @@ class Handler(BaseHTTPRequestHandler):
 
     def answer(self):
         parsed = urllib.parse.urlsplit(self.path)
-        parts = parsed.path.strip("/").split("/")
-        cloud = parts.pop(0)
-        if cloud == "client":
-            parts.pop(0)
-        query = urllib.parse.parse_qs(parsed.query)
+        base = next(base for base in CLOUDS if parsed.path.startswith(base))
+        cloud, parts = CLOUDS[base], parsed.path.removeprefix(base).split("/")
+        query = urllib.parse.parse_qs(parsed.query, keep_blank_values=True)
         sent = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         kind = "read" if self.command == "GET" else "write"
-        right = self.headers.get("Authorization") == "Bearer " + TOKENS.get(cloud, "")
+        scheme = "Token" if cloud == "desec" else "Bearer"
+        right = self.headers.get("Authorization") == f"{scheme} {cloud}-token-of-the-tests"
         with LOCK:
             WORLD.look_at_plan()
             fault = WORLD.fault(kind)
             does = fault.get("do")
             if does in (None, "slow", "trickle", "lose", "cut", "blind", "rival"):
-                if not right and cloud == "client":
-                    status, result = cf_error(403, 10000, "Authentication error")
-                elif not right:
-                    status, result = hz_error(401, "unauthorized", "unable to authenticate")
-                else:
-                    run = cloudflare if cloud == "client" else hetzner
-                    status, result = run(self.command, parts, query, json.loads(sent) if sent else None)
+                run, refusal = APIS[cloud]
+                body = json.loads(sent) if sent else None
+                status, result, *headers = run(self.command, parts, query, body) if right else refusal
                 if does == "blind":
                     result = {key: [] if isinstance(value, list) else value for key, value in result.items()}
                 if does == "rival":
                     WORLD.records.clear()
                 WORLD.save()
             else:
-                status, result = fault.get("status", 200), {}
+                status, result, headers = fault.get("status", 200), {}, []
             with open(path("log.jsonl"), "a") as log:
                 log.write(
                     json.dumps(
@@ -404,7 +605,7 @@ class Handler(BaseHTTPRequestHandler):
         said = (
             weird(result) if WORLD.plan.get("style") == "weird" else json.dumps(result, ensure_ascii=False)
         ).encode()
-        headers = list(fault.get("headers", {}).items())
+        headers += fault.get("headers", {}).items()
         if does in ("drop", "lose"):
             return self.drop()
         if does == "slow":
@@ -421,14 +622,9 @@ class Handler(BaseHTTPRequestHandler):
             return self.reply(200, json.dumps(cf_error(200, 1004, "DNS Validation Error")[1]).encode())
         if does == "echo":
             told = "no access for " + self.headers.get("Authorization", "")
-            return self.reply(
-                403, json.dumps({"error": {"message": told}, "errors": [{"code": 1, "message": told}]}).encode()
-            )
-        if does == "status" and cloud == "client":
-            said = json.dumps(cf_error(status, 10100 if status == 429 else 10001, "as planned")[1]).encode()
-        elif does == "status":
-            code = "rate_limit_exceeded" if status == 429 else "server_error"
-            said = json.dumps(hz_error(status, code, "as planned")[1]).encode()
+            return self.reply(403, json.dumps(planned_error(cloud, 403)).replace("as planned", told).encode())
+        if does == "status":
+            said = json.dumps(planned_error(cloud, status)).encode()
         if does == "leak":
             self.send_response(200)
             self.send_header("Content-Length", "100000")
@@ -446,7 +642,7 @@ class Handler(BaseHTTPRequestHandler):
                 self.wfile.flush()
                 time.sleep(0.1)
             return None
-        return self.reply(status, said, headers)
+        return self.reply(status, b"" if status == 204 else said, headers)
 
     def do_GET(self):
         try:

@@ -1,4 +1,4 @@
-//! Tests `cloudflare` and `hetzner` against the mock API.
+//! Tests the handlers of all clouds against the mock API, and what only `cloudflare` and `hetzner` do.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,29 +13,47 @@ use crate::stage::{INVALID_SETS, Run};
 use crate::support::{Folder, Server, Shell, called, fail_at, failing, shells, soon, which};
 
 pub const NAME: &str = "www.example.test";
-pub const CLOUDS: [Cloud; 2] = [
-    Cloud {
-        name: "cloudflare",
-        settings: "CLOUDFLARE",
-        path: "client/v4",
-        token: "cloudflare-token-of-the-tests",
-    },
-    Cloud { name: "hetzner", settings: "HETZNER", path: "v1", token: "hetzner-token-of-the-tests" },
-];
+pub const CLOUDFLARE: Cloud = Cloud {
+    name: "cloudflare",
+    settings: "CLOUDFLARE",
+    path: "client/v4",
+    token: "cloudflare-token-of-the-tests",
+    ttl: 60,
+};
+pub const HETZNER: Cloud =
+    Cloud { name: "hetzner", settings: "HETZNER", path: "v1", token: "hetzner-token-of-the-tests", ttl: 60 };
+pub const DIGITALOCEAN: Cloud = Cloud {
+    name: "digitalocean",
+    settings: "DIGITALOCEAN",
+    path: "v2",
+    token: "digitalocean-token-of-the-tests",
+    ttl: 60,
+};
+pub const GANDI: Cloud = Cloud {
+    name: "gandi",
+    settings: "GANDI",
+    path: "v5/livedns",
+    token: "gandi-token-of-the-tests",
+    ttl: 300,
+};
+pub const DESEC: Cloud =
+    Cloud { name: "desec", settings: "DESEC", path: "api/v1", token: "desec-token-of-the-tests", ttl: 3600 };
 
 #[derive(Clone, Copy)]
 pub struct Cloud {
     pub name: &'static str,
     pub settings: &'static str,
-    path: &'static str,
+    pub path: &'static str,
     pub token: &'static str,
+    /// The default of `DNS_TTL`.
+    pub ttl: u32,
 }
 
 /// The mock API of one cloud.
 pub struct Mock {
     pub cloud: Cloud,
     folder: Folder,
-    port: u16,
+    pub port: u16,
     _server: Server,
 }
 
@@ -60,6 +78,15 @@ pub fn with(clouds: &[Cloud], seed: &Value, test: impl Fn(&Mock, &Shell) + Sync)
     with_shells(&shells(), clouds, seed, test);
 }
 
+/// Like `with` for all clouds. To save time, the three that `providers.rs` tests with every shell get only the last.
+pub fn with_all(seed: &Value, test: impl Fn(&Mock, &Shell) + Sync) {
+    let shells = shells();
+    std::thread::scope(|scope| {
+        scope.spawn(|| with_shells(&shells, &[CLOUDFLARE, HETZNER], seed, &test));
+        with_shells(&shells[shells.len() - 1..], &[DIGITALOCEAN, GANDI, DESEC], seed, &test);
+    });
+}
+
 fn with_shells(shells: &[Shell], clouds: &[Cloud], seed: &Value, test: impl Fn(&Mock, &Shell) + Sync) {
     if which("curl").and(which("python3")).is_none() {
         return skip("python3 or curl is not installed; scripts/setup does it");
@@ -75,6 +102,17 @@ fn with_shells(shells: &[Shell], clouds: &[Cloud], seed: &Value, test: impl Fn(&
 
 pub fn set(words: &[&str]) -> BTreeSet<String> {
     words.iter().map(|&word| word.to_owned()).collect()
+}
+
+/// Adds the sets to the seed for DigitalOcean, Gandi and deSEC, whose mocks share one format.
+pub fn with_sets(mut seed: Value, sets: &[(&str, &str, u32, &[&str])]) -> Value {
+    let sets = sets
+        .iter()
+        .map(|(name, kind, ttl, values)| json!({"name": name, "type": kind, "ttl": ttl, "values": values}));
+    for cloud in [DIGITALOCEAN, GANDI, DESEC] {
+        seed[cloud.name] = sets.clone().collect();
+    }
+    seed
 }
 
 pub fn fault(on: &str, nth: usize, does: &Value) -> Value {
@@ -116,7 +154,7 @@ impl Mock {
     }
 
     pub fn run(&self, shell: &Shell, set: &str) -> Run {
-        let Cloud { name, settings, path, token } = self.cloud;
+        let Cloud { name, settings, path, token, .. } = self.cloud;
         let run = Run::new(shell, name, set).env(&format!("{settings}_API_TOKEN"), token);
         run.env(&format!("{settings}_URL"), &format!("http://127.0.0.1:{}/{path}", self.port))
     }
@@ -145,7 +183,7 @@ impl Mock {
         all.iter().map(|one| one.as_str().expect("a record").to_owned()).collect()
     }
 
-    fn state(&self) -> Value {
+    pub fn state(&self) -> Value {
         let text = fs::read_to_string(self.folder.0.join("state.json")).expect("a state");
         serde_json::from_str(&text).expect("JSON in the state")
     }
@@ -174,8 +212,9 @@ fn records_follow_the_set_over_pages_and_an_equal_set_writes_nothing() {
         json!({"page": 1, "style": "weird", "polls": 1}),
         json!({"page": 2, "no_total_pages": true, "style": "weird"}),
     ];
-    with(&CLOUDS, &json!({}), |mock, shell| {
-        for plan in &plans {
+    with_all(&json!({}), |mock, shell| {
+        // The last plan differs from the others only at Cloudflare.
+        for plan in &plans[..if mock.cloud.name == "cloudflare" { 3 } else { 2 }] {
             mock.plan(plan);
             let five = "192.0.2.1 192.0.2.2 192.0.2.3 192.0.2.4 2001:0DB8:0::0010";
             mock.run(shell, five).ends_with(0).says("added A 192.0.2.1, added A 192.0.2.2");
@@ -204,7 +243,7 @@ fn records_follow_the_set_over_pages_and_an_equal_set_writes_nothing() {
 
 #[test]
 fn with_several_names_all_additions_come_before_any_deletion() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         let names = "www.example.test WWW.example.test. example.test *.app.example.test";
         let run = |set: &str| mock.run(shell, set).env("DNS_NAME", names).ends_with(0);
         run("192.0.2.1 192.0.2.2");
@@ -215,9 +254,12 @@ fn with_several_names_all_additions_come_before_any_deletion() {
             assert_eq!(mock.of_name(&state["published"], name), set(&["AAAA 2001:db8::1"]), "{name}");
         }
         let methods: Vec<String> = mock.writes().into_iter().map(|seen| seen.method).collect();
-        let deletes = if mock.cloud.name == "cloudflare" { 6 } else { 3 };
-        let expected: Vec<&str> =
-            std::iter::repeat_n("POST", 3).chain(std::iter::repeat_n("DELETE", deletes)).collect();
+        let expected = match mock.cloud.name {
+            "desec" => vec!["PATCH"],
+            "gandi" => [["PUT"; 3], ["DELETE"; 3]].concat(),
+            "hetzner" => [["POST"; 3], ["DELETE"; 3]].concat(),
+            _ => [["POST"; 3], ["DELETE"; 3], ["DELETE"; 3]].concat(),
+        };
         assert_eq!(methods, expected);
     });
 }
@@ -234,13 +276,13 @@ fn a_run_that_fails_half_way_removes_no_healthy_address() {
         json!({"do": "drop"}),
         json!({"do": "lose"}),
     ];
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         let count = |log: &[Seen]| log.iter().filter(|seen| seen.writes()).count();
         mock.run(shell, one.0).ends_with(0);
         mock.log();
         mock.run(shell, other.0).ends_with(0);
         let writes = count(&mock.log());
-        assert!(writes >= 2, "{writes} writes");
+        assert!(writes >= if mock.cloud.name == "desec" { 1 } else { 2 }, "{writes} writes");
         let shared = set(&["A 192.0.2.2"]);
         // Alternate between the two sets.
         let (mut old, mut new) = (&other, &one);
@@ -278,7 +320,7 @@ fn a_temporary_error_exits_with_75_and_writes_nothing() {
         json!({"do": "huge"}),
         json!({"do": "drop"}),
     ];
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         mock.run(shell, "192.0.2.1").ends_with(0);
         for way in &ways {
             mock.log();
@@ -307,12 +349,22 @@ fn a_temporary_error_exits_with_75_and_writes_nothing() {
 /// the new set, and the handler must not report a false success.
 #[test]
 fn a_failing_tool_never_leaves_an_incomplete_set() {
+    fail_each_call(&[CLOUDFLARE, HETZNER], &["awk", "cat", "curl", "mv", "sed", "sort", "tr"], 50);
+}
+
+/// The test above covers the tools that the shared code calls. These handlers decide what to write with awk.
+#[test]
+fn a_failing_awk_never_leaves_an_incomplete_set() {
+    fail_each_call(&[DIGITALOCEAN, GANDI, DESEC], &["awk"], 15);
+}
+
+fn fail_each_call(clouds: &[Cloud], tools: &[&str], calls_min: usize) {
     let (old, new) = ("192.0.2.1 2001:db8::1", "192.0.2.2");
     let old_set = set(&["A 192.0.2.1", "AAAA 2001:db8::1"]);
     let new_set = set(&["A 192.0.2.2"]);
-    let bin = failing(&["awk", "cat", "curl", "mv", "sed", "sort", "tr"]);
+    let bin = failing(tools);
     // One shell is enough, because the failing tools are the same in all.
-    with_shells(&shells()[..1], &CLOUDS, &json!({}), |mock, shell| {
+    with_shells(&shells()[..1], clouds, &json!({}), |mock, shell| {
         let failing = |at: usize, calls: &Folder| {
             let settings = fail_at(at, &bin, calls);
             settings.iter().fold(mock.run(shell, new), |run, (name, value)| run.env(name, value))
@@ -321,7 +373,7 @@ fn a_failing_tool_never_leaves_an_incomplete_set() {
         let calls = Folder::new();
         failing(usize::MAX, &calls).ends_with(0);
         let all = called(&calls);
-        assert!(all > 50, "{all} calls");
+        assert!(all > calls_min, "{all} calls");
         for at in 0..all {
             if mock.published() != old_set {
                 mock.run(shell, old).ends_with(0);
@@ -347,7 +399,7 @@ fn a_failing_tool_never_leaves_an_incomplete_set() {
 /// The handler must not rely on the API's filter to protect other names.
 #[test]
 fn other_names_are_kept_even_if_the_api_lists_them() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         mock.run(shell, "192.0.2.1").env("DNS_NAME", "other.example.test").ends_with(0);
         mock.plan(&json!({"unfiltered": true, "page": 2}));
         mock.run(shell, "192.0.2.2 192.0.2.3").ends_with(0);
@@ -359,7 +411,7 @@ fn other_names_are_kept_even_if_the_api_lists_them() {
 
 #[test]
 fn a_missing_list_in_an_answer_is_not_read_as_empty() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         mock.run(shell, "192.0.2.1").ends_with(0);
         mock.log();
         // The first answer is Cloudflare's list of zones.
@@ -373,7 +425,7 @@ fn a_missing_list_in_an_answer_is_not_read_as_empty() {
 
 #[test]
 fn slow_answers_exit_with_75_in_time_and_no_argument_reveals_the_token() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         let ways = [json!({"do": "slow", "seconds": 30}), json!({"do": "trickle"})];
         for (i, way) in ways.iter().enumerate() {
             for on in ["read", "write"] {
@@ -409,7 +461,7 @@ fn arguments_of_all() -> Vec<String> {
 
 #[test]
 fn a_refusal_exits_with_1_says_what_to_check_and_hides_the_token() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         mock.run(shell, "192.0.2.1").ends_with(0);
         mock.log();
         let setting = format!("{}_API_TOKEN", mock.cloud.settings);
@@ -434,7 +486,7 @@ fn a_refusal_exits_with_1_says_what_to_check_and_hides_the_token() {
 
 #[test]
 fn invalid_sets_and_dry_runs_write_nothing() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with_all(&json!({}), |mock, shell| {
         for set in INVALID_SETS {
             mock.run(shell, set).ends_with(65).says("refused");
         }
@@ -452,7 +504,8 @@ fn invalid_sets_and_dry_runs_write_nothing() {
         );
         assert_eq!(mock.published(), set(&["A 192.0.2.1", "AAAA 2001:db8::1"]));
         let statuses: Vec<u64> = mock.writes().iter().map(|seen| seen.status).collect();
-        assert_eq!(statuses, [404], "it only tries to delete a missing record");
+        let refusal = if mock.cloud.name == "desec" { 400 } else { 404 };
+        assert_eq!(statuses, [refusal], "it only tries a write that cannot succeed");
         mock.run(shell, "192.0.2.2").env("DNS_TYPES", "A").ends_with(0);
         assert_eq!(
             mock.published(),
@@ -464,7 +517,7 @@ fn invalid_sets_and_dry_runs_write_nothing() {
 
 #[test]
 fn a_service_that_is_gone_or_speaks_no_tls_exits_with_75() {
-    with(&CLOUDS, &json!({}), |mock, shell| {
+    with(&[CLOUDFLARE, HETZNER], &json!({}), |mock, shell| {
         let url = format!("{}_URL", mock.cloud.settings);
         for at in [
             format!("http://127.0.0.1:{}", free_port()),
@@ -482,7 +535,8 @@ fn a_name_that_is_an_alias_is_refused() {
         "cloudflare": [{"name": NAME, "type": "CNAME", "content": "other.example.net"}],
         "hetzner": [{"name": "www", "type": "CNAME", "ttl": 60, "records": [{"value": "other.example.net.", "comment": ""}]}],
     });
-    with(&CLOUDS, &seed, |mock, shell| {
+    let seed = with_sets(seed, &[("www", "CNAME", 3600, &["other.example.net."])]);
+    with_all(&seed, |mock, shell| {
         mock.run(shell, "192.0.2.1").ends_with(1).says("CNAME");
         assert_eq!(mock.writes().len(), 0);
     });
@@ -498,7 +552,7 @@ fn cloudflare_keeps_correct_records_and_copies_their_settings_to_new_ones() {
         {"name": NAME, "type": "TXT", "content": "\"192.0.2.66\"", "ttl": 300},
         {"name": "other.example.test", "type": "A", "content": "192.0.2.67", "ttl": 300},
     ]});
-    with(&CLOUDS[..1], &seed, |mock, shell| {
+    with(&[CLOUDFLARE], &seed, |mock, shell| {
         let record =
             |name: &str, content: &str| mock.item(|item| item["name"] == name && item["content"] == content);
         mock.plan(&json!({"page": 1, "style": "weird"}));
@@ -542,7 +596,7 @@ fn cloudflare_keeps_correct_records_and_copies_their_settings_to_new_ones() {
 
 #[test]
 fn cloudflare_asks_for_its_zone_only_without_an_id() {
-    with(&CLOUDS[..1], &json!({}), |mock, shell| {
+    with(&[CLOUDFLARE], &json!({}), |mock, shell| {
         let id = "023e105f4ecef8ad9ca31a8372d0c353";
         mock.run(shell, "192.0.2.1").env("CLOUDFLARE_ZONE_ID", id).ends_with(0);
         assert!(mock.log().iter().all(|seen| seen.path.starts_with(&format!("/client/v4/zones/{id}/"))));
@@ -557,7 +611,7 @@ fn cloudflare_asks_for_its_zone_only_without_an_id() {
 
 #[test]
 fn cloudflare_finds_an_internationalized_zone() {
-    with(&CLOUDS[..1], &json!({}), |mock, shell| {
+    with(&[CLOUDFLARE], &json!({}), |mock, shell| {
         let run = |zone: &str| {
             let run = mock.run(shell, "192.0.2.1").env("DNS_ZONE", zone);
             run.env("DNS_NAME", &format!("www.{zone}"))
@@ -575,7 +629,7 @@ fn cloudflare_finds_an_internationalized_zone() {
 
 #[test]
 fn cloudflare_tolerates_concurrent_changes() {
-    with(&CLOUDS[..1], &json!({}), |mock, shell| {
+    with(&[CLOUDFLARE], &json!({}), |mock, shell| {
         mock.run(shell, "192.0.2.1 192.0.2.2").ends_with(0);
         mock.log();
         mock.plan(&fault("read", 2, &json!({"do": "blind"})));
@@ -613,7 +667,7 @@ fn hetzner_keeps_comments_and_labels_and_sets_the_ttl() {
         hetzner_set("TXT", 60.into(), json!([{"value": "\"192.0.2.66\"", "comment": ""}])),
         hetzner_set("A", Value::Null, records),
     ]});
-    with(&CLOUDS[1..], &seed, |mock, shell| {
+    with(&[HETZNER], &seed, |mock, shell| {
         mock.plan(&json!({"page": 1, "style": "weird"}));
         let a = || mock.item(|item| item["type"] == "A");
         // The A records use the zone's default TTL, so the handler sets DNS_TTL on them.
@@ -637,7 +691,7 @@ fn hetzner_keeps_comments_and_labels_and_sets_the_ttl() {
 
 #[test]
 fn hetzner_waits_for_its_actions() {
-    with(&CLOUDS[1..], &json!({}), |mock, shell| {
+    with(&[HETZNER], &json!({}), |mock, shell| {
         mock.plan(&json!({"polls": 2}));
         mock.run(shell, "192.0.2.1").ends_with(0);
         let polls = mock.log().iter().filter(|seen| seen.path.contains("/actions/")).count();
@@ -655,7 +709,7 @@ fn hetzner_waits_for_its_actions() {
 fn hetzner_says_that_a_set_is_protected() {
     let mut protected = hetzner_set("A", 60.into(), json!([{"value": "192.0.2.1", "comment": ""}]));
     protected["protection"]["change"] = true.into();
-    with(&CLOUDS[1..], &json!({"hetzner": [protected]}), |mock, shell| {
+    with(&[HETZNER], &json!({"hetzner": [protected]}), |mock, shell| {
         mock.run(shell, "192.0.2.1").ends_with(0).says("unchanged");
         mock.run(shell, "192.0.2.2").ends_with(1).says("protected");
     });

@@ -5,10 +5,13 @@ use crate::stage::{INVALID_SETS, Run, handlers};
 use crate::support::{Folder, shells, which};
 
 /// Each handler, with the names of its settings for the secret and the URL.
-const HANDLERS: [(&str, &str, &str); 3] = [
+const HANDLERS: [(&str, &str, &str); 6] = [
     ("powerdns", "POWERDNS_API_KEY", "POWERDNS_URL"),
     ("cloudflare", "CLOUDFLARE_API_TOKEN", "CLOUDFLARE_URL"),
     ("hetzner", "HETZNER_API_TOKEN", "HETZNER_URL"),
+    ("digitalocean", "DIGITALOCEAN_API_TOKEN", "DIGITALOCEAN_URL"),
+    ("gandi", "GANDI_API_TOKEN", "GANDI_URL"),
+    ("desec", "DESEC_API_TOKEN", "DESEC_URL"),
 ];
 
 #[test]
@@ -54,6 +57,9 @@ fn wrong_settings_exit_with_78_and_name_the_setting() {
                     (url, "http://192.0.2.1/client/v4"),
                     (url, "http://127.example.net"),
                 ],
+                "digitalocean" => &[("DNS_TTL", "29")],
+                "gandi" => &[("DNS_TTL", "299"), ("DNS_TTL", "2592001")],
+                "desec" => &[("DNS_TTL", "0"), ("DNS_TTL", "86401")],
                 _ => &[
                     ("DNS_TTL", "59"),
                     (url, "http://localhost.example.net/v1"),
