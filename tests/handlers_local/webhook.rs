@@ -322,7 +322,8 @@ fn a_name_is_never_interpreted_as_markup() {
     with_hook(|hook, shell| {
         let text = |template: &str, key: &str| {
             let mut handler = hook.handler(shell, "ok", template);
-            handler.env("PICORED_NODE", r"*a* _b_ ~c~ `d` ||e|| [f](g) <@1> \h @everyone");
+            handler
+                .env("PICORED_NODE", r"*a* _b_ ~c~ `d` ||e|| [f](g) <@1> \h @everyone @All @here @channel");
             assert_eq!(run(&mut handler).0, 0);
             let body: Value = serde_json::from_slice(&hook.last().body).expect("JSON");
             (body[key].as_str().expect("text").to_owned(), body)
@@ -332,7 +333,10 @@ fn a_name_is_never_interpreted_as_markup() {
         assert!(content.contains(escaped), "{content}");
         assert_eq!(body["allowed_mentions"], json!({"parse": []}));
         let (shown, body) = text("slack", "text");
-        assert!(shown.contains(r"*a* _b_ ~c~ `d` ||e|| [f](g) &lt;@1&gt; \h @everyone"), "{shown}");
+        assert!(
+            shown.contains(r"*a* _b_ ~c~ `d` ||e|| [f](g) &lt;@1&gt; \h @everyone @ all @ here @ channel"),
+            "{shown}"
+        );
         assert_eq!(body["mrkdwn"], false);
         // Discord accepts 2000 characters, including backslashes.
         let mut handler = hook.handler(shell, "ok", "discord");
