@@ -1,8 +1,8 @@
 //! Reads the cluster settings: addresses, names, `join` and `allow`.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 
 use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
@@ -148,7 +148,7 @@ fn label(report: &mut Report, root: &Section<'_>) -> Box<[u8]> {
 
 fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> {
     let mut targets = Vec::new();
-    let (mut exact, mut hosts) = (BTreeSet::new(), BTreeMap::new());
+    let mut hosts = BTreeMap::new();
     for spot in limited(report, root, "join") {
         let Some(text) = spot.text(report, 300) else { continue };
         note_unclear(report, &spot, text);
@@ -157,7 +157,7 @@ fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> 
                 report.at(&spot, why);
                 continue;
             }
-            Ok(target) if !exact.insert(target.clone()) => {
+            Ok(target) if targets.contains(&target) => {
                 report.at(&spot, "appears twice; remove one");
                 continue;
             }

@@ -25,7 +25,6 @@ pub mod units;
 
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
-use std::collections::BTreeMap;
 
 use crate::agent;
 use file::Spot;
@@ -147,9 +146,15 @@ fn read(
     let nodes = Nodes::read(report, &root);
     let name = cluster::node(report, &root, host_name);
     let own = nodes.find(&name, !root.is_set("node"));
-    let mut secrets = BTreeMap::new();
-    let mut read_once =
-        |path: &str| secrets.entry(path.to_owned()).or_insert_with(|| read_secret(path)).clone();
+    let mut secrets: Vec<(String, Result<String, String>)> = Vec::new();
+    let mut read_once = |path: &str| {
+        if let Some((_, text)) = secrets.iter().find(|(known, _)| known == path) {
+            return text.clone();
+        }
+        let text = read_secret(path);
+        secrets.push((path.into(), text.clone()));
+        text
+    };
     let mut read_for = |report: &mut Report, entry: Option<&Node<'_>>, programs: &mut Programs| {
         let reader = Reader { name: entry.map_or(&name, |entry| entry.name), entry, nodes: &nodes };
         read_node(report, &root, &reader, secrets_allowed, &mut read_once, programs)
@@ -157,6 +162,9 @@ fn read(
     // A machine that is not listed shows the first entry's settings.
     let mut config = read_for(report, own.or(nodes.iter().next()), programs);
     for entry in nodes.iter() {
+        if report.is_full() {
+            break;
+        }
         let mut other = Report::default();
         read_for(&mut other, Some(entry), &mut Programs(Vec::new()));
         report.merge(other);

@@ -1,7 +1,6 @@
 //! Collects errors, warnings and effective values while the configuration is read.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
@@ -23,7 +22,7 @@ pub struct Report {
     pub shown: Option<Map<String, Value>>,
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(PartialEq)]
 struct Found {
     at: usize,
     path: String,
@@ -80,8 +79,7 @@ impl Report {
         names: impl Iterator<Item = &'n str>,
     ) {
         // The search is expensive, so skip it once the limit of problems is reached.
-        let is_listed = self.problems.len() < PROBLEMS_MAX;
-        let meant = if is_listed { units::nearest(wrong, names) } else { None };
+        let meant = if self.is_full() { None } else { units::nearest(wrong, names) };
         let hint = meant.map_or(String::new(), |name| format!("; did you mean \"{name}\"?"));
         self.problem(at, path, format!("{what}{hint}"));
     }
@@ -122,10 +120,14 @@ impl Report {
     /// Adds the problems and notes of `other` that are new.
     pub fn merge(&mut self, other: Self) {
         for (ours, mut theirs) in [(&mut self.problems, other.problems), (&mut self.notes, other.notes)] {
-            let known: BTreeSet<&Found> = ours.iter().collect();
-            theirs.retain(|found| !known.contains(found));
+            theirs.retain(|found| !ours.contains(found));
             ours.append(&mut theirs);
         }
+    }
+
+    /// Whether further problems would not be listed.
+    pub fn is_full(&self) -> bool {
+        self.problems.len() >= PROBLEMS_MAX
     }
 
     pub fn is_good(&self) -> bool {

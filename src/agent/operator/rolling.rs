@@ -127,15 +127,15 @@ impl Agent {
         let time = asked.time.unwrap_or(Duration::from_secs(MAINT_SECS));
         let entry = self.new_override(now, AppState::Maint, Some(time), (asked.by, asked.reason));
         // A reboot must not end a maintenance that the operator has set for another reason.
-        let is_free = |app: &&Box<str>| {
+        let is_free = |app: &&str| {
             self.operator
                 .overrides
                 .of_own(app)
                 .is_none_or(|it| it.state != AppState::Maint || it.turn.is_some())
         };
-        let apps = self.served(asked.app).map(|(_, app)| &app.name).filter(is_free);
+        let apps = self.served(asked.app).map(|(_, app)| &*app.name).filter(is_free);
         let entries: Vec<Override> = apps
-            .map(|app| Override { app: Some(app.clone()), turn: Some(Turn::Taken), ..entry.clone() })
+            .map(|app| Override { app: Some(app.into()), turn: Some(Turn::Taken), ..entry.clone() })
             .collect();
         self.set_overrides(&entries, None)?;
         entries
