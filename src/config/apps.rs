@@ -62,6 +62,7 @@ fn app(
 ) -> AppConfig {
     let section = Section::open(report, spot, APP);
     reader.nodes.check_names(report, &section, "prefer");
+    reader.nodes.note_common(report, &section, "publish");
     // These values are shown with each check, not with the app.
     let (defaults, _) = report.capture(|report| Defaults::read(report, &section));
     if !section.is_set("checks") && matches!(spot.value.kind, Kind::Object(_)) {

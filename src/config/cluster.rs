@@ -212,7 +212,7 @@ fn note_joins_only_itself(
 
 fn members(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec<Box<str>> {
     let mut names = node_names(report, root, "members");
-    names.retain(|name| reader.nodes.find(name, false).is_none());
+    names.retain(|name| reader.nodes.find(name).is_none());
     names.extend(reader.nodes.names().map(Into::into));
     note_not_a_member(report, root, &names, reader.name);
     report.show_list("members", &names);

@@ -29,7 +29,7 @@ use core::net::{IpAddr, SocketAddr};
 use crate::agent;
 use file::Spot;
 use nodes::{Node, Nodes};
-use report::{Report, quoted};
+use report::Report;
 use schema::{FILE, LOG};
 use section::Section;
 
@@ -145,7 +145,6 @@ fn read(
     let root = Section::open(report, &Spot { path: String::new(), value: file }, FILE);
     let nodes = Nodes::read(report, &root);
     let name = cluster::node(report, &root, host_name);
-    let own = nodes.find(&name, !root.is_set("node"));
     let mut secrets: Vec<(String, Result<String, String>)> = Vec::new();
     let mut read_once = |path: &str| {
         if let Some((_, text)) = secrets.iter().find(|(known, _)| known == path) {
@@ -160,7 +159,7 @@ fn read(
         read_node(report, &root, &reader, secrets_allowed, &mut read_once, programs)
     };
     // A machine that is not listed shows the first entry's settings.
-    let mut config = read_for(report, own.or(nodes.iter().next()), programs);
+    let mut config = read_for(report, nodes.find(&name).or(nodes.iter().next()), programs);
     for entry in nodes.iter() {
         if report.is_full() {
             break;
@@ -169,14 +168,8 @@ fn read(
         read_for(&mut other, Some(entry), &mut Programs(Vec::new()));
         report.merge(other);
     }
-    if own.is_none() && nodes.iter().next().is_some() {
-        let text = format!(
-            "does not list this machine, {}, so picored would not start here; add it, change the host name, \
-             or set \"node\" in this machine's copy",
-            quoted(&name)
-        );
-        config.unlisted = Some(Problem { line: 0, column: 0, path: "nodes".into(), text });
-    }
+    config.unlisted =
+        nodes.unlisted(&name).map(|text| Problem { line: 0, column: 0, path: "nodes".into(), text });
     config
 }
 

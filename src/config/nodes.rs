@@ -46,7 +46,14 @@ impl<'v> Nodes<'v> {
             }
             nodes.push(node);
         }
-        Self(nodes)
+        let nodes = Self(nodes);
+        // A file with `node` is one server's own copy.
+        if !root.is_set("node") {
+            let has_address = cluster::addresses(&mut Report::default(), root).1.is_some();
+            let key = if root.is_set("advertise") || !has_address { "advertise" } else { "bind" };
+            [key, "publish"].iter().for_each(|key| nodes.note_common(report, root, key));
+        }
+        nodes
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Node<'v>> {
@@ -57,10 +64,32 @@ impl<'v> Nodes<'v> {
         self.0.iter().map(|node| node.name)
     }
 
-    /// This server's entry. A host name may differ from it in case, or have a domain.
-    pub fn find(&self, name: &str, is_host_name: bool) -> Option<&Node<'v>> {
-        let alike = || self.iter().find(|node| is_host_name && Target::are_alike(node.name, name));
-        self.iter().find(|node| node.name == name).or_else(alike)
+    pub fn find(&self, name: &str) -> Option<&Node<'v>> {
+        self.iter().find(|node| node.name == name)
+    }
+
+    /// The error for a machine called `name`, if the file has entries but none for it.
+    pub fn unlisted(&self, name: &str) -> Option<String> {
+        let advice = match self.names().find(|other| Target::are_alike(other, name)) {
+            Some(alike) => {
+                format!("names must match letter for letter, so rename the entry {}", quoted(alike))
+            }
+            None => "add it, change the host name, or set \"node\" in this machine's copy".into(),
+        };
+        (!self.0.is_empty() && self.find(name).is_none()).then(|| {
+            format!("does not list this machine, {}, so picored would not start here; {advice}", quoted(name))
+        })
+    }
+
+    /// Warns of an address outside the entries, which all servers would take for their own.
+    pub fn note_common(&self, report: &mut Report, section: &Section<'_>, key: &str) {
+        if let Some(spot) = section.spot(key).filter(|_| self.0.len() > 1) {
+            report.note(
+                spot.value.at,
+                &spot.path,
+                "is one server's address, but applies to all in \"nodes\"",
+            );
+        }
     }
 
     /// The default of `join`.
@@ -77,7 +106,7 @@ impl<'v> Nodes<'v> {
     /// Reports the names in the list `key` that have no entry.
     pub fn check_names(&self, report: &mut Report, section: &Section<'_>, key: &str) {
         for spot in section.list(&mut Report::default(), key).iter().filter(|_| !self.0.is_empty()) {
-            if let Some(name) = spot.value.text().filter(|name| self.find(name, false).is_none()) {
+            if let Some(name) = spot.value.text().filter(|name| self.find(name).is_none()) {
                 let text = format!("there is no node {} in \"nodes\"", quoted(name));
                 report.unknown(spot.value.at, &spot.path, &text, name, self.names());
             }
@@ -92,7 +121,8 @@ impl<'v> Node<'v> {
         let publish = apps::addresses(quiet, &section, "publish");
         let (bind, advertise) = cluster::addresses(quiet, &root.overlaid(&section));
         let advertise = advertise.filter(|_| section.is_set("advertise") || section.is_set("bind"));
-        let published = || Some(SocketAddr::new(*publish.first()?, bind.first()?.port()));
+        let is_heard = |ip: &&IpAddr| ip.is_ipv4() || bind.iter().any(SocketAddr::is_ipv6);
+        let published = || Some(SocketAddr::new(*publish.iter().find(is_heard)?, bind.first()?.port()));
         Self { name, gossip: advertise.or_else(published), publish, section }
     }
 
@@ -142,8 +172,7 @@ mod tests {
 
     #[test]
     fn each_node_gets_its_own_values_and_expects_the_others() {
-        let [fra1, par1, nyc1] = ["FRA1.example.net", "par1", "nyc1"].map(|host| parse(FILE, host).unwrap());
-        assert_eq!(&*fra1.agent.membership.node, "fra1");
+        let [fra1, par1, nyc1] = ["fra1", "par1", "nyc1"].map(|host| parse(FILE, host).unwrap());
         assert_eq!(fra1.agent.tags, [("os".into(), "debian".into()), ("dc".into(), "fra".into())]);
         assert_eq!([&fra1, &par1, &nyc1].map(|it| it.agent.publish.len()), [2, 1, 0]);
         assert_eq!([&fra1, &par1, &nyc1].map(served), [vec!["db", "web"], vec!["web"], vec![]]);
@@ -164,6 +193,19 @@ mod tests {
         let with = |join: &str| parse(&FILE.replacen('{', &format!(r#"{{ "join": [{join}],"#), 1), "fra1");
         assert_eq!(with(r#""10.0.0.1", "10.0.0.2""#).unwrap().advertise, None);
         assert_eq!(with(r#""2001:db8::10", "par1""#).unwrap().advertise, "[2001:db8::10]:7946".parse().ok());
+    }
+
+    #[test]
+    fn an_address_that_all_servers_would_share_is_noted() {
+        for (before, leftover, path) in [
+            (r#""insecure""#, r#""advertise": "192.0.2.9""#, "advertise"),
+            (r#""insecure""#, r#""bind": "192.0.2.9""#, "bind"),
+            (r#""insecure""#, r#""publish": ["192.0.2.9"]"#, "publish"),
+            (r#""prefer""#, r#""publish": ["192.0.2.9"]"#, "apps.db.publish"),
+        ] {
+            let notes = parse(&FILE.replace(before, &format!("{leftover}, {before}")), "fra1").unwrap().notes;
+            assert_eq!(notes.iter().map(|note| &*note.path).collect::<Vec<_>>(), [path]);
+        }
     }
 
     #[test]
@@ -194,6 +236,8 @@ mod tests {
     fn a_server_that_is_not_listed_is_told_what_to_do() {
         let text = parse(FILE, "vps-17").unwrap().unlisted.expect("it is not listed").text;
         assert!(text.contains(r#""vps-17""#) && text.contains(r#"set "node""#), "{text}");
+        let text = parse(FILE, "fra1.example.net").unwrap().unlisted.expect("it is not listed").text;
+        assert!(text.ends_with(r#"rename the entry "fra1""#), "{text}");
         let named = parse(&FILE.replacen('{', r#"{ "node": "par1","#, 1), "vps-17").unwrap();
         assert_eq!(
             (&*named.agent.membership.node, served(&named), named.unlisted.is_some()),
