@@ -1,7 +1,5 @@
 //! Computes the decision of every job from its record, and logs how the apps' decisions change.
 
-use core::time::Duration;
-
 use crate::agent::own_app::Histories;
 use crate::agent::probes::probe_result;
 use crate::agent::{Agent, OwnApp, event_text};
@@ -38,9 +36,7 @@ impl Agent {
         self.mark_silent(now, own, &mut instances);
         let (mut before, mut by_handler) = (core::mem::take(histories), Vec::new());
         for (config, job) in self.delivery.jobs_of(name) {
-            // The record of a `where: self` job does not show which other server holds the place.
-            let has_record = own.policy.backup.is_none() || config.place != Place::SelfOnly;
-            let mut decision = self.decide_job(now, own, &instances, has_record.then_some(job));
+            let mut decision = self.decide_job(now, own, &instances, Some((config.place, job)));
             if config.place.is_one()
                 && !job.is_manual(now)
                 && let Some(published) =
@@ -83,9 +79,15 @@ impl Agent {
         union(&published, &others).into()
     }
 
-    /// Without a job, the last decision counts as published.
-    fn decide_job(&self, now: Instant, own: &OwnApp, all: &[Instance], job: Option<&Job>) -> Decision {
-        let published = job.map_or(own.logged.desired.clone(), |job| job.record().possibly_published());
+    /// Without a job, the decision serves `status`, `holds` and the log.
+    pub(super) fn decide_job(
+        &self,
+        now: Instant,
+        own: &OwnApp,
+        all: &[Instance],
+        job: Option<(Place, &Job)>,
+    ) -> Decision {
+        let (published, job) = (assumed_published(own, all, job), job.map(|(_, job)| job));
         let published = self.without_forgotten(now, all, published);
         let private = self.private_instances(own, all, published.as_deref());
         let public: Vec<Instance>;
@@ -103,16 +105,12 @@ impl Agent {
             };
         }
         let incumbents = own.shared_record(&self.delivery).and_then(Record::possibly_published);
-        // Without a job, each node decides about itself. One that has returned does not know it, and takes its place at
-        // once, so its backup must not wait for `hold_up` either.
-        let skips_hold = own.policy.backup.is_some() && job.is_none();
         let facts = Facts {
             now,
             instances,
             published: published.as_deref(),
             incumbents: incumbents.as_deref().unwrap_or_default(),
             policy: &own.policy,
-            hold_up: if skips_hold { Duration::ZERO } else { own.policy.hold_up },
             node_down_after: self.rules.config.node_down_after,
             probe: &|instance| probe_result(&self.rules.probes, own, instance),
         };
@@ -223,6 +221,24 @@ impl Agent {
         let of_jobs =
             self.decisions.iter().flat_map(|app| &app.by_handler).map(|(_, decision)| decision.until);
         earliest(of_jobs.chain(self.decisions.iter().map(|app| app.overall.until)))
+    }
+}
+
+/// The set that a decision starts from: the job's record, or else the last decision.
+///
+/// With `publish_max`, nodes that each decide about themselves must agree. They count every good instance as published,
+/// because one that has returned does not know it, and would not wait for `hold_up` as the others do.
+fn assumed_published(own: &OwnApp, all: &[Instance], job: Option<(Place, &Job)>) -> Option<Addresses> {
+    let (recorded, last) = (job.map(|(_, job)| job.record().possibly_published()), &own.logged.desired);
+    let good = || addresses::sorted(all.iter().filter(|it| it.is_good()).flat_map(addresses::of).collect());
+    match job.map(|(place, _)| place) {
+        None if own.policy.backup.is_some() => Some(good().into()),
+        // The record shows only this server. The last decision tells which other one keeps its place while it restarts.
+        Some(Place::SelfOnly) if own.policy.backup.is_some() => {
+            let before = last.clone().or(recorded.flatten().filter(|set| !set.is_empty()))?;
+            Some(union(&good(), &before).into())
+        }
+        _ => recorded.unwrap_or_else(|| last.clone()),
     }
 }
 

@@ -46,8 +46,8 @@ pub enum Turn {
 impl Override {
     /// Whether both have the same kind and scope, so that one replaces the other.
     fn is_like(&self, other: &Self) -> bool {
-        let maint = |entry: &Self| entry.state == AppState::Maint;
-        (&self.node, &self.app, maint(self)) == (&other.node, &other.app, maint(other))
+        let kind = |entry: &Self| (entry.state == AppState::Maint, entry.turn.is_some());
+        (&self.node, &self.app, kind(self)) == (&other.node, &other.app, kind(other))
     }
     fn is_over(&self, now: Instant) -> bool {
         self.until.is_some_and(|(at, _)| at <= now)

@@ -21,7 +21,10 @@ impl Backup {
         let Some(desired) = &decision.desired else { return };
         let rank = |it: &&Address| {
             let place = self.prefer.iter().position(|name| **name == *it.node).unwrap_or(usize::MAX);
-            (!contains(usable, it.addr), place, !contains(incumbents, it.addr), it.node.clone())
+            let is_incumbent = incumbents.iter().any(|old| old.node == it.node || old.addr == it.addr);
+            let is_usable = contains(usable, it.addr);
+            // A switch between two broken servers helps nobody.
+            (!is_usable, !is_usable && !is_incumbent, place, !is_incumbent, it.node.clone())
         };
         // Fallback addresses belong to no server.
         let mut ranked: Vec<&Address> = desired.iter().filter(|it| !it.node.is_empty()).collect();

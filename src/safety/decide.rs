@@ -21,8 +21,6 @@ pub struct Facts<'a> {
     /// What the whole cluster knows as published. The backup rule leaves these servers in place if it can.
     pub incumbents: &'a [Address],
     pub policy: &'a AppPolicy,
-    /// How long a member that has returned is not added.
-    pub hold_up: Duration,
     pub node_down_after: Duration,
     /// The result of probing a failed member's public endpoint.
     pub probe: &'a dyn Fn(&Instance) -> Probe,
@@ -113,7 +111,7 @@ impl Facts<'_> {
     fn choose_up(&self, instance: &Instance) -> Choice {
         // If the published set is unknown, holding the address back might remove it.
         let is_published = self.published.is_none_or(|set| has_instance(set, instance));
-        let held_until = instance.returned.map(|at| at + self.hold_up).filter(|&at| at > self.now);
+        let held_until = instance.returned.map(|at| at + self.policy.hold_up).filter(|&at| at > self.now);
         let node = instance.node.clone();
         match instance.member {
             _ if instance.fault.is_some() => Choice::Remove,

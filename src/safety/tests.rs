@@ -24,8 +24,8 @@ fn case<'a>(
     tried: &'a dyn Fn(&Instance) -> Probe,
 ) -> Facts<'a> {
     let node_down_after = Duration::from_secs(5);
-    let (incumbents, hold_up) = (published.unwrap_or_default(), policy.hold_up);
-    Facts { now: at(100), instances, published, incumbents, policy, hold_up, node_down_after, probe: tried }
+    let incumbents = published.unwrap_or_default();
+    Facts { now: at(100), instances, published, incumbents, policy, node_down_after, probe: tried }
 }
 
 /// The instant `secs` seconds after time zero.

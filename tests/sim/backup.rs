@@ -163,6 +163,10 @@ fn a_backup_that_publishes_itself_keeps_still_while_the_primary_restarts() {
         world.crash("n3", Down::Machine);
         world.run_for(mins(2));
         assert_eq!(callers(&world), ["n3", "n2"]);
+        world.crash("n2", Down::Process);
+        world.start("n2");
+        world.run_for(mins(2));
+        assert_eq!(callers(&world), ["n3", "n2"]);
     });
 }
 

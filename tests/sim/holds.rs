@@ -1,5 +1,7 @@
 //! `picored holds` selects one server, with or without a handler.
 
+use picored::delivery::{Config, Place};
+
 use crate::backup::one_of;
 use crate::failover::at_rest;
 use crate::node::Health;
@@ -43,6 +45,22 @@ fn one_server_holds_through_a_death_a_return_and_a_cut() {
         assert_moves_to(&mut world, &["n1"]);
         world.heal();
         assert_moves_to(&mut world, &["n3"]);
+    });
+}
+
+#[test]
+fn each_node_s_own_handler_does_not_count_and_neither_does_a_server_without_picored() {
+    for_seeds(10, |seed| {
+        let mut world = one_of(World::new(seed).nodes(3), &["n3"]);
+        let hosts = Config { place: Place::All, ..world.settings.handler() };
+        (world.settings.handler, world.settings.handlers) = (false, vec![hosts]);
+        let mut world = at_rest(world);
+        for how in [Down::Machine, Down::Process] {
+            world.crash("n3", how);
+            assert_moves_to(&mut world, &["n1"]);
+            world.start("n3");
+            assert_moves_to(&mut world, &["n3"]);
+        }
     });
 }
 

@@ -119,6 +119,25 @@ fn an_abandoned_claim_ends_by_itself() {
 }
 
 #[test]
+fn one_of_two_keeps_waiting_although_the_other_s_reboot_costs_it_the_quorum() {
+    let mut world = cluster(1, 2);
+    assert!(gets_turn(&mut world, "n1", secs(5)));
+    world.run_for(secs(10));
+    world.crash("n1", Down::Machine);
+    world.run_for(mins(2));
+    assert_eq!(ask(&mut world, ["n2"])[0]["waiting"], "n1 is in maintenance for web, and is not running");
+}
+
+#[test]
+fn the_turn_outlasts_an_earlier_short_maintenance() {
+    let mut world = cluster(1, 3);
+    world.ever_withdrawn.insert(("n1".into(), "web".into()));
+    world.command(0, &json!({"cmd": "maint", "to": "on", "app": "web", "for_secs": 6}));
+    assert!(gets_turn(&mut world, "n1", secs(5)));
+    assert!(!gets_turn(&mut world, "n2", mins(1)));
+}
+
+#[test]
 fn a_reboot_does_not_end_an_earlier_maintenance() {
     let mut world = cluster(1, 3);
     world.maint("n1", "n1", "web", true);

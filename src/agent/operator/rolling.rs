@@ -53,7 +53,10 @@ impl Agent {
         asked: &MaintRequest<'_>,
     ) -> Result<(), String> {
         self.check_scope(Scope { node: None, app: asked.app })?;
-        if let Some(reason) = self.rules.may_act.as_ref().err().filter(|reason| reason.is_no_quorum()) {
+        // One of two servers has no quorum while the other reboots.
+        let has_turn = |it: &Instance| self.turn_ends(it) > Some(self.wall.unix_secs(now));
+        let is_taken = self.served(asked.app).any(|(_, app)| self.others(app).any(has_turn));
+        if let Some(reason) = self.rules.may_act.as_ref().err().filter(|it| it.is_no_quorum() && !is_taken) {
             return Err(reason.to_string());
         }
         match self.claim_turn(now, asked.app)? {
@@ -68,8 +71,7 @@ impl Agent {
 
     /// Takes the next step. Returns what the node is waiting for, or `None` if it has the turn.
     fn claim_turn(&mut self, now: Instant, app: Option<&str>) -> Result<Option<String>, String> {
-        let rule = self.rules.may_act.as_ref().err().map(Reason::to_string);
-        let obstacle = rule.or_else(|| self.served(app).find_map(|(own, app)| self.obstacle(now, own, app)));
+        let obstacle = self.served(app).find_map(|(own, app)| self.obstacle(now, own, app));
         if obstacle.is_some() {
             self.dirty |= self.operator.overrides.claim.take().is_some();
             return Ok(obstacle);
@@ -83,9 +85,8 @@ impl Agent {
         let others =
             || self.served(app).flat_map(|(_, app)| self.others(app)).filter(|it| it.member.is_running());
         let has_rival = others().any(|it| self.tag(it, CLAIM_TAG).is_some());
-        let mut addrs = others().filter_map(|it| Some(self.membership.member(&it.node)?.addr));
-        let uninformed = addrs.find(|addr| !claim.informed.contains(addr));
-        drop(addrs);
+        let addr = |it: &Instance| Some(self.membership.member(&it.node)?.addr);
+        let uninformed = others().filter_map(addr).find(|addr| !claim.informed.contains(addr));
         if let Some(addr) = uninformed.filter(|_| claim.asking.is_none()) {
             claim.asking = self.membership.join_once(now, &Target::Addr(addr)).map(|id| (id, addr));
         }
@@ -98,13 +99,15 @@ impl Agent {
     /// Why this node must not take `app` out now.
     fn obstacle(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Option<String> {
         // A server that does not come back from its reboot cannot announce that its time is over.
-        let until = |it: &Instance| self.tag(it, UNTIL_TAG)?.parse::<u64>().ok();
         let is_over = |it: &Instance| {
-            it.member == State::Dead && until(it).is_some_and(|at| at < self.wall.unix_secs(now))
+            it.member == State::Dead && self.turn_ends(it).is_some_and(|at| at < self.wall.unix_secs(now))
         };
         if let Some(it) = self.others(app).find(|it| it.in_maintenance() && !is_over(it)) {
             let failed = if it.member == State::Dead { ", and is not running" } else { "" };
             return Some(format!("{} is in maintenance for {}{failed}", it.node, app.name));
+        }
+        if let Err(reason) = &self.rules.may_act {
+            return Some(reason.to_string());
         }
         let is_earlier = |it: &&Instance| it.node < self.identity.node && it.member.is_running();
         if let Some(it) = self.others(app).filter(is_earlier).find(|it| self.tag(it, CLAIM_TAG).is_some()) {
@@ -126,29 +129,18 @@ impl Agent {
     fn begin_turn(&mut self, now: Instant, asked: &MaintRequest<'_>) -> Result<String, String> {
         let time = asked.time.unwrap_or(Duration::from_secs(MAINT_SECS));
         let entry = self.new_override(now, AppState::Maint, Some(time), (asked.by, asked.reason));
-        // A reboot must not end a maintenance that the operator has set for another reason.
-        let is_free = |app: &&str| {
-            self.operator
-                .overrides
-                .of_own(app)
-                .is_none_or(|it| it.state != AppState::Maint || it.turn.is_some())
-        };
-        let apps = self.served(asked.app).map(|(_, app)| &*app.name).filter(is_free);
-        let entries: Vec<Override> = apps
-            .map(|app| Override { app: Some(app.into()), turn: Some(Turn::Taken), ..entry.clone() })
-            .collect();
+        let of_app = |name: Box<str>| Override { app: Some(name), turn: Some(Turn::Taken), ..entry.clone() };
+        let entries: Vec<Override> =
+            self.served(asked.app).map(|(_, app)| of_app(app.name.clone())).collect();
         self.set_overrides(&entries, None)?;
-        entries
-            .iter()
-            .for_each(|entry| self.emit(event_text::maint_on(now, entry, &self.identity.node.clone())));
+        for entry in &entries {
+            self.emit(event_text::maint_on(now, entry, &self.identity.node));
+        }
         self.apply_overrides(now);
-        Ok(match entries.is_empty() {
-            true => "it is this server's turn; its earlier maintenance goes on".into(),
-            false => format!(
-                "it is this server's turn: in maintenance until it is up after a reboot, or for {}",
-                duration(time)
-            ),
-        })
+        let time = duration(time);
+        Ok(format!(
+            "it is this server's turn for {time}, or until it is up after a reboot, or until `picored maint off`"
+        ))
     }
 
     /// Ends the turn of each app whose checks pass after the reboot.
@@ -182,8 +174,12 @@ impl Agent {
         app.instances.iter().filter(|it| it.node != self.identity.node && it.member != State::Left)
     }
 
-    /// A tag of the instance's node.
-    pub(super) fn tag(&self, instance: &Instance, key: &str) -> Option<&str> {
+    /// If the instance's node has the turn: until when, in seconds since 1970.
+    pub(super) fn turn_ends(&self, instance: &Instance) -> Option<u64> {
+        self.tag(instance, UNTIL_TAG)?.parse().ok()
+    }
+
+    fn tag(&self, instance: &Instance, key: &str) -> Option<&str> {
         serf::tag(&self.membership.member(&instance.node)?.meta, key)
     }
 }

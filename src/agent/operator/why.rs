@@ -3,7 +3,6 @@
 use crate::agent::event_text::SILENT;
 use crate::agent::operator::problems::without_advice;
 use crate::agent::operator::requests::LINE_MAX;
-use crate::agent::overrides::UNTIL_TAG;
 use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};
@@ -60,23 +59,30 @@ impl Agent {
             guard: decision.overall.guard.as_ref().map(ToString::to_string),
             addresses: self.why_addresses(now, own, decision),
             not_served: !own.app.has_instance(),
-            holds: Some(self.holds(own, decision)),
+            holds: Some(self.holds(now, own, decision)),
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }
     }
 
     /// `picored holds`: whether this node may act and is published for the app.
-    fn holds(&self, own: &OwnApp, decision: &AppDecision) -> bool {
+    fn holds(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> bool {
         let me = &self.identity.node;
-        let set = match own.shared_record(&self.delivery) {
-            Some(record) => record.published.as_deref(),
-            // Each node has its own memory of what min_up keeps, so only a good instance can be sure.
-            None if decision.instance(me).is_some_and(Instance::is_good) => {
-                decision.overall.desired.as_deref()
+        let has_me = |set: &[Address]| set.iter().any(|address| address.node == *me);
+        let is_published = match own.shared_record(&self.delivery) {
+            Some(record) => {
+                // A run may have added the successor, and failed to remove this server.
+                let desired = app.overall.desired.as_deref().unwrap_or_default();
+                let is_replaced =
+                    !has_me(desired) && desired.iter().any(|it| contains(record.addresses(), it.addr));
+                has_me(record.addresses()) && !is_replaced
             }
-            None => None,
+            // Other records differ between the nodes, so they do not count.
+            None => {
+                let desired = self.decide_job(now, own, &app.instances, None).desired;
+                app.instance(me).is_some_and(Instance::is_good) && has_me(&desired.unwrap_or_default())
+            }
         };
-        self.rules.may_act.is_ok() && set.unwrap_or_default().iter().any(|address| address.node == *me)
+        self.rules.may_act.is_ok() && is_published
     }
 
     /// Returns for each handler whether it has published `entry`, if that is known. Handlers with `where: self` count
@@ -176,7 +182,7 @@ impl Agent {
         let by = found.map(|entry| &*entry.by).filter(|by| !by.is_empty());
         let by = by.map_or(String::new(), |by| format!(" by {by}"));
         let app = match instance.app {
-            AppState::Maint if self.tag(instance, UNTIL_TAG).is_some() => {
+            AppState::Maint if self.turn_ends(instance).is_some() => {
                 format!("in maintenance{by}: its turn to reboot")
             }
             AppState::Maint => format!("in maintenance{by}"),

@@ -38,10 +38,18 @@ fn below_min_up_the_limit_holds_and_a_good_server_comes_first() {
     let two_up = AppPolicy { min_up: MinUp::Count(2), ..at_most(1, &["n1"]) };
     assert_eq!(desired(&[Down, Up], &[1], &two_up), set(&[2]));
     assert_eq!(desired(&[Down, Down], &[2], &at_most(1, &["n1"])), set(&[2]));
-    let all = AppPolicy { all_down: AllDown::All, ..at_most(1, &[]) };
+    let all = AppPolicy { all_down: AllDown::All, ..at_most(1, &["n1"]) };
     assert_eq!(desired(&[Down, Down], &[2], &all), set(&[2]));
     let fallback = AppPolicy { all_down: AllDown::Fallback(vec![ip(8), ip(9)]), ..at_most(1, &[]) };
     assert_eq!(desired(&[Down, Down], &[2], &fallback).len(), 2);
+}
+
+#[test]
+fn a_published_server_keeps_its_place_with_a_new_address() {
+    let mut instances = alive(&[Up; 2]);
+    instances[1].addrs = vec![ip(20)];
+    let desired = decide(&instances, Some(&set(&[2])), &at_most(1, &[])).desired;
+    assert_eq!(desired, Some([Address { addr: ip(20), node: "n2".into() }].into()));
 }
 
 #[test]
