@@ -32,6 +32,10 @@ impl Agent {
     fn decide_app(&self, now: Instant, own: &OwnApp, histories: &mut Histories) -> AppDecision {
         let name = &own.app.config().name;
         let mut instances = view::instances(name, self.membership.members());
+        // A primary that is the runner after its own reboot must wait for `hold_up` as well.
+        let mine =
+            instances.iter_mut().filter(|it| own.policy.backup.is_some() && it.node == self.identity.node);
+        mine.for_each(|instance| instance.returned = Some(self.started));
         self.mark_unreachable(own, &mut instances);
         self.mark_silent(now, own, &mut instances);
         let (mut before, mut by_handler) = (core::mem::take(histories), Vec::new());

@@ -1,6 +1,7 @@
 //! Turns membership events into log events and events for handlers.
 
 use crate::agent::log_throttle::Kind;
+use crate::agent::overrides::UNTIL_TAG;
 use crate::agent::transitions::Change;
 use crate::agent::{Agent, alarms, event_text};
 use crate::check::AppState;
@@ -108,7 +109,9 @@ impl Agent {
             EventKind::NodeFailed => !member.failed_elsewhere || self.rules.has_settled(),
             _ => self.rules.has_settled(),
         };
-        let event = self.track(now, alarms::of_node(kind, member), NO_ANSWER);
+        let why =
+            if serf::tag(&member.meta, UNTIL_TAG).is_some() { "it is its turn to reboot" } else { NO_ANSWER };
+        let event = self.track(now, alarms::of_node(kind, member), why);
         if should_report && node != &*self.identity.node {
             self.delivery.handle_occurrence(now, &event);
             self.dirty = true;
@@ -137,8 +140,9 @@ impl Agent {
             self.emit(event_text::of_app(now, &occurrence, forced, change, why.as_deref()));
             let cause = match self.cause(node, occurrence.app.as_deref().unwrap_or_default()) {
                 _ if forced => "forced down".into(),
-                None if occurrence.state == AppState::Down => "its checks fail".into(),
-                cause => cause.unwrap_or_default().to_owned(),
+                Some(reason) if occurrence.state == AppState::Maint => format!("maintenance: {reason}"),
+                None if occurrence.state == AppState::Maint => "maintenance".into(),
+                cause => cause.unwrap_or("its checks fail").to_owned(),
             };
             let occurrence = self.track(now, occurrence, &cause);
             match change {

@@ -20,6 +20,7 @@ use crate::driver::children::trampoline;
 use crate::driver::files::{self, LoadError, LoadErrorKind};
 use crate::driver::statefile::StateFile;
 use crate::limits::CONFIG_FILE_MAX;
+use crate::safety::backup::Backup;
 
 /// Validates the file, its permissions and its programs. Returns the output and the exit code.
 ///
@@ -145,6 +146,13 @@ fn summary(path: &Path, config: &Config) -> String {
             count => format!("{count} checks"),
         };
         push_line(&mut out, format_args!("  app       {name}: {checks}"));
+        if let Some(Backup { publish_max, prefer }) = &app.policy.backup {
+            let order = if prefer.is_empty() { "none".into() } else { prefer.join(", ") };
+            push_line(
+                &mut out,
+                format_args!("            publishes at most {publish_max}; preferred: {order}"),
+            );
+        }
         if let Some(hint) = app.check.checks.iter().find_map(fastinter_hint) {
             push_line(&mut out, format_args!("            {hint}"));
         }

@@ -15,7 +15,9 @@ pub fn nodes(entries: &[String]) -> Result<Nodes, String> {
     let mut nodes = Nodes::new();
     for entry in entries {
         let wrong = |why: String| format!("--nodes {}: {why}", typed(entry));
-        let (name, addr) = entry.split_once('=').ok_or_else(|| wrong("write NAME=ADDRESS".into()))?;
+        let (name, addr) = entry
+            .split_once('=')
+            .ok_or_else(|| wrong("write NAME=ADDRESS, and repeat the name for a second address".into()))?;
         address::node_name(name).map_err(wrong)?;
         let addr = address::public_ip(addr).map_err(wrong)?;
         if nodes.iter().any(|(_, addrs)| addrs.contains(&addr)) {

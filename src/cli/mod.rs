@@ -396,6 +396,9 @@ fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
     }
     Ok(match name {
         "run" => Command::Run { cron: args.has("cron") },
+        "init" if args.value("node").is_some_and(|name| name.contains('=')) => {
+            return Err("--node takes one name; did you mean --nodes?".into());
+        }
         "init" if args.has("nodes") && args.has("join") => return Err("use either --nodes or --join".into()),
         "init" => Command::Init {
             node: args.value("node"),

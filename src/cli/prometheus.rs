@@ -69,7 +69,7 @@ impl Metrics {
         add("handler_failures", "Failed runs in a row here.", &|it| Some(it.failures_in_a_row.into()));
         add("handler_gave_up", "Whether the handler gave up here.", &|it| Some(it.gave_up.into()));
         add("handler_last_run_ok", "Whether the last run succeeded.", &|it| Some(last(it)?.ok.into()));
-        add("handler_last_run_timestamp_seconds", "When it began.", &|it| Some(last(it)?.started));
+        add("handler_last_run_timestamp_seconds", "When the last run began.", &|it| Some(last(it)?.started));
     }
 
     fn one(&mut self, name: &str, help: &str, value: Option<u64>) {

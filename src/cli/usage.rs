@@ -175,8 +175,8 @@ It lasts until it expires, or until you run `maint off` where you started it.
   --for TIME     90s, 15m, 2h, 1d (default: 24h)
   --reason TEXT  shown by `picored status`
   --wait TIME    take turns: wait up to TIME until no other server is in
-                 maintenance. It then also ends when the app is up after a
-                 reboot:  picored maint on --wait 1h && reboot
+                 maintenance. This maintenance ends by itself after a reboot:
+                 picored maint on --wait 1h && reboot
 
 Exit codes: 0 done, 1 refused or still published, 64 usage, 69 no daemon,
 71 system error.",

@@ -95,8 +95,8 @@ fn await_removal(socket: &Path, what: Withdrawn<'_>, patience: Duration) -> Resu
         needed_since = is_needed.then(|| needed_since.unwrap_or_else(Instant::now));
         if start.elapsed() >= patience || needed_since.is_some_and(|since| since.elapsed() >= GOSSIP_DELAY) {
             let (address, reason) = (&remaining.address, why.waiting.as_ref().unwrap_or(&remaining.why));
-            let state = if remaining.shown == Some(true) { "is" } else { "may be" };
-            let text = format!("{address} {state} still published: {reason} (see `picored why`)");
+            let state = if remaining.shown == Some(true) { "is still" } else { "may still be" };
+            let text = format!("{address} {state} published: {reason} (see `picored why`)");
             // The maintenance stays in force if the removal only waits for a handler, if the node has
             // failed anyway, or if it is the app's only server.
             let runs = instances.iter().any(|instance| instance.node == node && is_running(instance));

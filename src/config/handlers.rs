@@ -203,11 +203,12 @@ fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mod
             report.note(section.at, &section.path, "never runs: there are no apps in this file");
         }
         if let ([first, _, ..], Mode::Sync) = (apps, mode) {
+            let site = apps.iter().find(|app| !app.check.always_up).unwrap_or(first);
             let text = format!(
                 "is not set, so this handler runs for each of the {} apps, with that app's addresses; if \
                  it updates one DNS name, list only that name's app, such as [{}], otherwise list them all",
                 apps.len(),
-                quoted(&first.check.name)
+                quoted(&site.check.name)
             );
             report.note(section.at, &section.path_of("apps"), text);
         }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::config::{Config, EventKind, Mode};
 use super::record::{Change, Record};
 use super::world::{AppDecision, Occurrence, World};
+use crate::check::AppState;
 use crate::limits::REASON_MAX;
 use crate::membership::State;
 use crate::safety::{Address, Reason};
@@ -130,7 +131,11 @@ impl<'a> RunInput<'a> {
                 None => "unknown".into(),
                 Some(set) if set.is_empty() => "none".into(),
                 Some(set) if nodes(set).is_empty() => "the fallback addresses".into(),
-                Some(set) => join(nodes(set)),
+                Some(set) => join(nodes(set).into_iter().map(|node| match app.instance(node) {
+                    Some(it) if !it.member.is_running() => format!("{node} ({})", it.member.as_str()),
+                    Some(it) if it.app == AppState::Down => format!("{node} (down)"),
+                    _ => node.into(),
+                })),
             };
             format!("{}: {servers}", app.name)
         };

@@ -117,9 +117,22 @@ impl Facts<'_> {
             _ if instance.fault.is_some() => Choice::Remove,
             _ if is_published => Choice::Publish,
             State::Suspect => Choice::Hold(Reason::Suspected { node }, None),
-            _ if held_until.is_some() => Choice::Hold(Reason::JustBack { node }, held_until),
+            _ if held_until.is_some() && !self.needs_backup() => {
+                Choice::Hold(Reason::JustBack { node }, held_until)
+            }
             _ => Choice::Publish,
         }
+    }
+
+    /// Whether a place within `publish_max` is free. Waiting would then leave it empty, or fill it only for seconds.
+    fn needs_backup(&self) -> bool {
+        let stays = |it: &&Instance| {
+            has_instance(self.published.unwrap_or_default(), it) && !matches!(self.choose(it), Choice::Remove)
+        };
+        self.policy
+            .backup
+            .as_ref()
+            .is_some_and(|it| self.instances.iter().filter(stays).count() < it.publish_max)
     }
 
     /// A failed member is removed only after `node_down_after`, and only if its app does not answer either.

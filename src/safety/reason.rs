@@ -120,7 +120,7 @@ impl Reason {
 
 /// The advice is cautious because a node that is cut off also misses healthy servers, which must not be forgotten.
 const GONE: &str = "check the missing servers (`picored ping NAME`, `picored join ADDR`). Only if one is gone for good, \
-     run `picored forget NAME`, or remove its address from \"join\"";
+     run `picored forget NAME`, or remove its address from \"join\" or \"nodes\"";
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -73,12 +73,23 @@ fn the_schedule_survives_a_restart_of_all_nodes_and_the_death_of_the_runner() {
 }
 
 #[test]
+fn a_server_that_stays_published_although_it_is_down_is_marked() {
+    let mut world = cluster(1);
+    let mut published = Vec::new();
+    for name in world.names() {
+        world.set_health(&name, "web", Health::Down);
+        published.extend(mails(&mut world, 1).pop().map(|mail| mail.published));
+    }
+    assert_eq!(published, ["web: n2 n3", "web: n3", "web: n3 (down)"]);
+}
+
+#[test]
 fn forgotten_maintenance_is_recalled_with_its_reason() {
     let mut world = cluster(1);
     world.ever_withdrawn.insert(("n2".into(), "web".into()));
     world.command(1, &serde_json::json!({"cmd": "maint", "to": "on", "reason": "new\0disk"}));
     world.run_for(secs(10));
-    assert_eq!(about(&mails(&mut world, 90), "n2"), [("app-maint", r"new\0disk", Some(60))]);
+    assert_eq!(about(&mails(&mut world, 90), "n2"), [("app-maint", r"maintenance: new\0disk", Some(60))]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use picored::delivery::{Config, Mode, Place};
 use picored::safety::backup::Backup;
 
-use crate::failover::{at_rest, time_until};
+use crate::failover::{at_rest, runner, time_until};
 use crate::node::Health;
 use crate::world::{Down, World};
 use crate::{for_seeds, mins, secs};
@@ -85,6 +85,24 @@ fn maintenance_of_the_primary_is_one_change_each_way() {
         assert_history(&mut world, &["n3", "n2"]);
         world.maint("n3", "n3", "web", false);
         assert_history(&mut world, &["n3", "n2", "n3"]);
+    });
+}
+
+/// A short reboot leaves the primary as the runner if it has taken itself out.
+#[test]
+fn a_primary_that_runs_the_handler_waits_for_hold_up_too() {
+    for_seeds(10, |seed| {
+        let mut world = cluster(seed);
+        world.sync("n3");
+        world.run_for(secs(10));
+        world.set_health("n3", "web", Health::Down);
+        time_until(&mut world, "n2", true);
+        world.run_for(secs(10));
+        assert_eq!(runner(&world), "n3");
+        world.crash("n3", Down::Machine);
+        world.set_health("n3", "web", Health::Up);
+        world.start("n3");
+        assert!(time_until(&mut world, "n3", true) >= secs(15));
     });
 }
 

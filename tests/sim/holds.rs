@@ -17,14 +17,14 @@ fn holders(world: &mut World) -> Vec<String> {
     names
 }
 
-/// Asks twice a second for three minutes. Two may answer yes only while the news of a change spreads.
+/// Asks twice a second for three minutes. Two may answer yes only for the 5 s in which news spreads after a cut.
 fn assert_moves_to(world: &mut World, expected: &[&str]) {
     let mut doubles = 0;
     world.run_until(mins(3), |world| {
         doubles += usize::from(holders(world).len() > 1);
         false
     });
-    assert!(doubles <= 2, "{}", world.blame(&format!("two holders in {doubles} samples")));
+    assert!(doubles <= 10, "{}", world.blame(&format!("two holders in {doubles} samples")));
     assert_eq!(holders(world), expected, "{}", world.picture());
 }
 

@@ -373,8 +373,9 @@ impl Case<'_> {
                 let failed =
                     noted("node-failed").filter(|at| noted("node-left").is_none_or(|left| left < *at));
                 let back = noted("node-joined").filter(|back| failed.is_some_and(|at| at <= *back));
-                // If the published set is unknown, holding an address back might remove it.
-                let knows = self.told.has_previous;
+                // If the published set is unknown, holding an address back might remove it. A backup is added at once
+                // if a place is free; `backup.rs` tests the wait.
+                let knows = self.told.has_previous && self.settings.backup.is_none();
                 knows && shown.node != node.name && back.is_some_and(|at| world.now.since(at) < HOLD_UP)
             };
             // If the published set is unknown, a failed node counts as published until it stops serving.

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use crate::agent::log_throttle::Kind;
 use crate::agent::{Agent, OwnApp};
-use crate::check::AppState;
+use crate::check::{ALWAYS_UP, AppState};
 use crate::control::text::duration;
 use crate::control::{self, target_text};
 use crate::delivery::{AppDecision, HandlerStatus, Waiting};
@@ -225,7 +225,8 @@ fn summarize(status: &mut control::Status, mut problems: Vec<(u8, String)>) {
 fn problems_of_apps(apps: &[control::App], node: &str) -> Vec<(u8, String)> {
     let mut problems = Vec::new();
     let down = AppState::Down.as_str();
-    let own = || apps.iter().filter(|app| app.state != "none");
+    // An app that cannot fail must not hide that all others have.
+    let own = || apps.iter().filter(|app| app.state != "none" && app.summary != ALWAYS_UP);
     if own().count() > 0 && own().all(|app| app.state == down) {
         problems.push((CRITICAL, "all apps of this node are down".to_owned()));
     }
@@ -372,6 +373,8 @@ mod tests {
         let stuck = control::Handler { phase: "stuck".into(), ..handler(0, false) };
         assert_eq!(summarized(vec![app("web", "up")], vec![stuck]).code, 1);
         assert_eq!(summarized(vec![], vec![]).code, 0);
+        let nightly = control::App { summary: ALWAYS_UP.into(), ..app("nightly", "up") };
+        assert_eq!(summarized(vec![app("web", "down"), nightly], vec![]).code, 2);
     }
 
     #[test]

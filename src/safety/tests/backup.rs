@@ -53,6 +53,16 @@ fn a_published_server_keeps_its_place_with_a_new_address() {
 }
 
 #[test]
+fn a_returned_server_waits_only_while_another_one_holds_the_place() {
+    let policy = AppPolicy { hold_up: Duration::from_secs(15), ..at_most(1, &["n1"]) };
+    for (incumbent, expected) in [(Up, 2), (Unknown, 2), (Down, 1)] {
+        let mut instances = alive(&[Up, incumbent, Up]);
+        instances[0].returned = Some(at(95));
+        assert_eq!(decide(&instances, Some(&set(&[2])), &policy).desired, Some(set(&[expected])));
+    }
+}
+
+#[test]
 fn a_server_counts_once_however_many_addresses_it_has() {
     let mut instances = alive(&[Up; 3]);
     instances[1].addrs.push(ip(20));
