@@ -49,7 +49,7 @@ pub fn read(
             AppConfig { check: app.check.unserved(), ..app }
         }));
     }
-    read.sort_by(|a, b| a.check.name.cmp(&b.check.name));
+    read.sort_unstable_by(|a, b| a.check.name.cmp(&b.check.name));
     read
 }
 

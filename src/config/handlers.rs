@@ -59,7 +59,7 @@ pub fn read(
         }
         read.push(report.nested(name, |report| handler(report, name, &section, apps, programs, read_secret)));
     }
-    read.sort_by(|a, b| a.name.cmp(&b.name));
+    read.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     read
 }
 

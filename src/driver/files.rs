@@ -87,7 +87,7 @@ pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
         return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) });
     }
     config.notes.extend(missing.into_iter().map(|(problem, _)| problem));
-    config.notes.sort_by_key(|note| (note.line, note.column));
+    config.notes.sort_unstable_by(|a, b| (a.line, a.column, &a.path).cmp(&(b.line, b.column, &b.path)));
     config.programs = Vec::new();
     Ok(config)
 }

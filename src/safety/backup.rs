@@ -28,7 +28,7 @@ impl Backup {
         };
         // Fallback addresses belong to no server.
         let mut ranked: Vec<&Address> = desired.iter().filter(|it| !it.node.is_empty()).collect();
-        ranked.sort_by_key(rank);
+        ranked.sort_unstable_by_key(rank);
         let mut first: Vec<Rc<str>> = Vec::new();
         for address in ranked {
             if first.len() < self.publish_max && !first.contains(&address.node) {

@@ -222,8 +222,8 @@ fn choices(
         Choice::Hold(..) => 1,
         Choice::Remove => 2,
     };
-    all.sort_by_key(|(address, instance, choice)| {
-        (address.addr, !instance.member.is_running(), rank(choice))
+    all.sort_unstable_by_key(|(address, instance, choice)| {
+        (address.addr, !instance.member.is_running(), rank(choice), &instance.node)
     });
     all.dedup_by_key(|(address, ..)| address.addr);
     all
