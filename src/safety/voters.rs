@@ -156,7 +156,7 @@ pub struct Voters {
     seen: Names,
     /// The nodes that left or were forgotten while `voters` was `None`.
     dropped: Names,
-    /// The live nodes. `since` is when this list last changed or became a majority.
+    /// The live nodes. `since` is when this list last changed, or its unsuspected nodes became a majority.
     alive: Names,
     since: Option<Instant>,
     /// When the voters change next, if nothing else happens.
@@ -214,7 +214,8 @@ impl Voters {
         let new: Vec<Rc<str>> = without(&self.alive, &**self.seen).cloned().collect();
         new.iter().for_each(|name| insert(&mut self.seen, name, Some(name)));
         let mut votes = self.count(view);
-        self.since = self.since.or(Some(now)).filter(|_| votes.has_majority());
+        // A suspect may be on the other side of a partition, and a suspicion can last longer than `STABLE`.
+        self.since = self.since.or(Some(now)).filter(|_| votes.has_unsuspected_majority());
         let grows =
             self.voters.as_ref().is_some_and(|voters| without(voters, &**self.alive).next().is_none());
         let stable = if grows { STABLE_GROWING } else { STABLE };

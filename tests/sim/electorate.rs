@@ -30,7 +30,7 @@ pub enum Share {
 /// The membership changes that a node logged.
 #[derive(Debug, Default)]
 pub struct Changes {
-    /// When a member last joined, failed or left.
+    /// When a member last joined, left, failed or was suspected.
     pub last: Option<Instant>,
     /// Who left, and when.
     pub left: Vec<(Instant, String)>,
@@ -127,6 +127,11 @@ impl Shadow {
         self.take_up(now);
         if alive != self.alive {
             (self.alive, self.since, self.surely_since) = (alive, self.sampled, now);
+        }
+        // A majority that depends on suspects is not stable.
+        let sure = names_of(view, |seen| seen.is_alive() && !seen.is(&["suspect"]));
+        if !self.shares(&self.alive, &sure).contains(&Share::Majority) && self.alive != sure {
+            (self.since, self.surely_since) = (now, now);
         }
         self.surely_since = self.surely_since.max(changes.last.unwrap_or_default());
         self.sampled = now;
