@@ -29,6 +29,8 @@ const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
 pub struct NodeRules {
     /// Their result in the last pass.
     pub may_act: Result<(), safety::Reason>,
+    /// See [`World::acts_since`]. `None` from the loss of that right to its return. A pending probe or delay is no loss.
+    pub acts_since: Option<Instant>,
     pub config: safety::Config,
     /// `members` of the configuration.
     expected: Vec<Box<str>>,
@@ -71,6 +73,7 @@ impl NodeRules {
             witnesses: Witnesses::new(now),
             has_stalled: false,
             may_act: Err(Reason::Settling),
+            acts_since: None,
             has_settled: false,
             awaits_checks: true,
             may_withdraw: false,
@@ -155,6 +158,9 @@ impl NodeRules {
             members,
             apps,
             may_act: self.may_act.clone(),
+            acts_since: self.acts_since,
+            is_later_half: self.votes.is_half() && self.votes.lowest_name_missing,
+            peers_withdraw: self.config.on_no_quorum == OnNoQuorum::WithdrawSelf,
             never_seen: self.votes.never_seen.as_deref(),
             witness: self.witnesses.answering().unwrap_or_default(),
         }
@@ -192,6 +198,11 @@ impl Agent {
             }
             _ => {}
         }
+        self.rules.acts_since = match &may_act {
+            Ok(()) => self.rules.acts_since.or(Some(now)),
+            Err(reason) if reason.is_no_quorum() || self.rules.self_check.check().is_err() => None,
+            Err(_) => self.rules.acts_since,
+        };
         self.rules.may_act = may_act;
     }
 

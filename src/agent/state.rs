@@ -40,6 +40,13 @@ pub struct Saved {
     /// The last state of each local app, so that a change during a restart causes an event.
     #[serde(default, rename = "verdicts")]
     pub check_results: Vec<(Box<str>, Box<str>)>,
+    /// See [`Agent::handle_boot`]. Empty if unknown.
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub boot: Box<str>,
+    /// Since when this node may act, in Unix time. Only a restart in place saves it: after any other end, the next process
+    /// cannot know how long it was away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acts_since: Option<u64>,
 }
 
 /// Serializes like [`Saved`], but borrows the members.
@@ -53,6 +60,10 @@ struct Saving<'a> {
     overrides: overrides::Saved,
     #[serde(rename = "verdicts")]
     check_results: Vec<(&'a str, &'static str)>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    boot: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    acts_since: Option<u64>,
 }
 
 impl Saved {
@@ -88,7 +99,7 @@ impl Saved {
         if *self.node != *node {
             self.membership.incarnation = 0;
             self.delivery.drop_own();
-            (self.safety, self.overrides, self.check_results) = Default::default();
+            (self.safety, self.overrides, self.check_results, self.acts_since) = Default::default();
         }
     }
 }
@@ -97,6 +108,8 @@ impl Saved {
 pub(super) struct Store {
     /// False if the agent runs without a state file.
     exists: bool,
+    /// [`Saved::boot`]
+    boot: Box<str>,
     /// The state may have changed since the last write.
     changed: bool,
     /// The earliest time for a write that is not urgent.
@@ -115,6 +128,7 @@ impl Store {
     pub fn none() -> Self {
         Self {
             exists: false,
+            boot: Box::default(),
             changed: false,
             next: Instant::ZERO,
             written: None,
@@ -142,7 +156,9 @@ impl Store {
 impl Agent {
     /// Restores the members and the check results. Must run before the first input.
     pub(super) fn restore(&mut self, now: Instant, saved: Saved) {
-        self.membership.restore(now, self.wall.date(now), saved.membership);
+        let date = self.wall.date(now);
+        self.membership.restore(now, date, saved.membership);
+        (self.store.boot, self.rules.acts_since) = (saved.boot, saved.acts_since.map(|unix| date.past(unix)));
         for (app, state) in saved.check_results.iter().take(APPS_MAX) {
             if let Some(state) = AppState::parse(state) {
                 self.transitions.learn(&self.identity.node, app, state, false);
@@ -154,8 +170,20 @@ impl Agent {
         self.emit(event_text::restored(now, &saved.node, names.len()));
     }
 
+    /// Takes a text that changes whenever the machine boots. Call it once, right after the start.
+    pub fn handle_boot(&mut self, now: Instant, boot: &str) {
+        self.begin(now);
+        let before = core::mem::replace(&mut self.store.boot, boot.into());
+        if !before.is_empty() && *before != *boot {
+            self.delivery.handle_reboot(self.membership.members().len() == 1);
+        }
+        self.dirty = true;
+        self.finish(now);
+    }
+
     fn state_text(&self, now: Instant) -> String {
         let date = self.wall.date(now);
+        let acts_since = self.rules.acts_since.filter(|_| self.operator.overrides.is_restarting);
         let saving = Saving {
             v: FORMAT,
             node: &self.identity.node,
@@ -164,6 +192,8 @@ impl Agent {
             safety: self.rules.saved(),
             overrides: self.operator.overrides.saved(date),
             check_results: self.transitions.check_results(&self.identity.node).collect(),
+            boot: &self.store.boot,
+            acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };
         serde_json::to_string(&saving).unwrap_or_default()
     }

@@ -54,6 +54,7 @@ fn mail() -> delivery::Config {
         removal_debounce: Duration::ZERO,
         min_interval: Duration::ZERO,
         resync: secs(600),
+        later_half_resync: secs(600),
         env: Vec::new(),
         secrets: Vec::new(),
         env_file: None,

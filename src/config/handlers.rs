@@ -81,6 +81,7 @@ fn handler(
     }
     let (env, secrets) = environment(report, section, read_secret);
     let debounce = section.duration(report, "debounce");
+    let resync = section.duration(report, "resync");
     let config = Config {
         name: name.into(),
         run: section.spot("run").and_then(|spot| argv(report, &spot, programs)).unwrap_or_default(),
@@ -99,7 +100,8 @@ fn handler(
             }
             _ => section.duration(report, "min_interval"),
         },
-        resync: section.duration(report, "resync"),
+        resync,
+        later_half_resync: if section.is_set("resync") { resync } else { resync * 3 / 2 },
         remind: section.is_set("remind").then(|| section.duration(report, "remind")),
         env,
         env_file: section.text(&mut Report::default(), "env_file").map(Into::into), // any error is already reported

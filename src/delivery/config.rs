@@ -23,6 +23,9 @@ pub struct Config {
     pub removal_debounce: Duration,
     pub min_interval: Duration,
     pub resync: Duration,
+    /// Replaces `resync` for the later half of a split cluster. Each run of one half undoes the other's, and two halves
+    /// with the default `resync` would exceed deSEC's 300 writes a day.
+    pub later_half_resync: Duration,
     /// How often an `event` handler hears again of an outage that goes on.
     pub remind: Option<Duration>,
     /// `env` and the content of `env_file`, in that order.

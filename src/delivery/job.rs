@@ -11,6 +11,7 @@ use super::output::{HandlerStatus, ReportKind};
 use super::peer_runs::PeerRuns;
 use super::record::{Change, Record, hash};
 use super::replica::Replica;
+use super::resync::Resync;
 use super::retry::{FAILURES_MAX, RunResult};
 use super::run::{Run, RunInput};
 use super::run_state::RunState;
@@ -42,6 +43,7 @@ pub struct Job {
     current: Option<Current>,
     manual: Option<Manual>,
     calls: Calls,
+    resync: Resync,
     verify: Verify,
     mismatch: ConfigMismatch,
 }
@@ -84,6 +86,7 @@ impl Job {
             current: None,
             manual: None,
             calls: Calls::default(),
+            resync: Resync::default(),
             verify: Verify::default(),
             mismatch: ConfigMismatch::default(),
         }
@@ -152,7 +155,7 @@ impl Job {
             let guard = app.decision_for(&config.name).guard.clone();
             return self.stand_by(turn, handler, Some(Waiting::Undecided(guard)));
         };
-        let Some(reason) = self.due(turn, config, &plan) else {
+        let Some(reason) = self.due(turn, config, app, &plan) else {
             self.manual.take_if(|manual| manual.started);
             self.state.retry.nothing_due(turn.now, config.place);
             return self.stand_by(turn, handler, None);
@@ -232,11 +235,17 @@ impl Job {
     }
 
     /// The Due rule. Returns the value of `PICORED_REASON`.
-    fn due(&self, turn: &mut Turn<'_>, config: &Config, plan: &Plan) -> Option<&'static str> {
-        let record = self.record();
-        let is_stale = !config.resync.is_zero() && turn.has_reached(self.replica.changed_at + config.resync);
+    fn due(
+        &mut self,
+        turn: &mut Turn<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: &Plan,
+    ) -> Option<&'static str> {
         // Only a run that publishes the whole set is useful without a change.
         let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
+        let is_stale = publishes_all && self.is_stale(turn, config, app, plan);
+        let record = self.record();
         let repeats = publishes_all && (!record.certain || is_stale || self.is_sync_pending());
         if plan.change.is_empty() && !repeats {
             return None;
@@ -250,6 +259,14 @@ impl Job {
             None if self.state.retry.failures > 0 => "retry",
             None => "change",
         })
+    }
+
+    fn is_stale(&mut self, turn: &mut Turn<'_>, config: &Config, app: &AppDecision, plan: &Plan) -> bool {
+        let desired: Vec<&Instance> =
+            app.instances.iter().filter(|it| has_instance(&plan.desired, it)).collect();
+        let due_at =
+            self.resync.due_at(config, turn.world, &self.state.key, self.replica.changed_at, &desired);
+        !config.resync.is_zero() && due_at.is_some_and(|at| turn.has_reached(at))
     }
 
     /// Why this node must not make the run that is due.

@@ -20,6 +20,7 @@ mod output;
 mod peer_runs;
 mod record;
 mod replica;
+mod resync;
 mod retry;
 pub mod run;
 mod run_state;
@@ -160,6 +161,14 @@ impl Delivery {
                 }
             }
         }
+    }
+
+    /// The machine has booted since the state file was written, so what a `sync` handler made here may be gone. A shared
+    /// handler writes elsewhere, unless this node `is_alone`.
+    pub fn handle_reboot(&mut self, is_alone: bool) {
+        let is_local = |config: &Config| config.mode == Mode::Sync && (is_alone || !config.place.is_one());
+        let local = self.handlers.iter_mut().filter(|handler| is_local(&handler.config));
+        local.flat_map(|handler| handler.work.jobs_mut()).for_each(|job| job.replica.record.doubt(&[]));
     }
 
     /// A peer has other tags of this node than the current ones, perhaps those of the previous process.

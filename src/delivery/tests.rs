@@ -44,6 +44,7 @@ fn config(mode: Mode, place: Place) -> Config {
         removal_debounce: secs(3),
         min_interval: secs(5),
         resync: secs(600),
+        later_half_resync: secs(600),
         env: vec![("ZONE".into(), "example.com".into()), ("PICORED_SELF".into(), "x".into())],
         secrets: Vec::new(),
         env_file: None,
@@ -187,6 +188,9 @@ impl Scene {
             members: &members,
             apps: &apps,
             may_act: self.may_act.clone(),
+            acts_since: None,
+            is_later_half: false,
+            peers_withdraw: false,
             never_seen: self.never_seen,
             witness: "",
         };
@@ -257,6 +261,9 @@ impl Scene {
             members: &members,
             apps: &[],
             may_act: self.may_act.clone(),
+            acts_since: None,
+            is_later_half: false,
+            peers_withdraw: false,
             never_seen: None,
             witness: "",
         };

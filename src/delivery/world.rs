@@ -22,6 +22,12 @@ pub struct World<'a> {
     pub apps: &'a [AppDecision],
     /// The result of the node rules: settle, self-check, witness and quorum.
     pub may_act: Result<(), Reason>,
+    /// When this node last got the right to act, after it was off, faulty or without quorum.
+    pub acts_since: Option<Instant>,
+    /// Exactly half of the voters are alive, and the first by name is in the other half.
+    pub is_later_half: bool,
+    /// `"on_no_quorum": "withdraw_self"` is set, so a failed member may have removed its own addresses.
+    pub peers_withdraw: bool,
     /// A voter that was never seen alive.
     pub never_seen: Option<&'a str>,
     /// How many witnesses answer, such as `2/3`; empty without witnesses.

@@ -20,6 +20,12 @@ pub fn started() -> Instant {
     Instant::BOOT + Duration::from_millis(10 * ticks.unwrap_or(0))
 }
 
+/// Returns a text that changes whenever the machine boots, or its container starts.
+pub fn boot() -> String {
+    let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    format!("{} {}", id.trim(), started().since(Instant::BOOT).as_millis())
+}
+
 /// Returns the time since 1970, UTC. It goes through the C library, so that a test can fake it for one process.
 pub fn unix_now() -> Duration {
     // A machine without a clock battery may report a date before 1970.

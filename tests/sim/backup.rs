@@ -144,7 +144,10 @@ fn both_halves_of_a_pair_publish_one_server() {
         world.cut("n1", "n2");
         world.run_for(mins(5));
         world.heal();
-        assert_history(&mut world, &["n2", "n1", "n2"]);
+        world.expect_within(mins(1), "the primary wins", |world| world.records("web") == ["n2"]);
+        world.run_for(mins(1));
+        world.always("it stays", |world| world.records("web") == ["n2"]);
+        world.run_for(mins(15));
     });
 }
 

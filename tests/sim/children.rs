@@ -63,6 +63,10 @@ impl World {
         };
         let Some(running) = running else { return };
         let exit = self.do_its_work(index, &running, exit);
+        if running.told.handler == "dns" {
+            let count = self.nodes[index].failed_runs.map_or(1, |(count, _)| count + 1);
+            self.nodes[index].failed_runs = (exit != Exit::Code(0)).then_some((count, self.now));
+        }
         if has_parent {
             self.nodes[index].has_said_never |= matches!(exit, Exit::Code(77 | 78 | 126 | 127));
             self.deliver(index, Input::Exit { id, exit });
@@ -82,7 +86,11 @@ impl World {
             match (&told.call, told.is_sync()) {
                 (Some((addr, state)), _) => self.outside.call(&name, *addr, state),
                 (None, true) if is_local => self.outside.write_own(&name, told),
-                (None, true) => self.outside.write(self.now, &name, told),
+                (None, true) => {
+                    let app = self.settings.apps.iter().position(|app| *app == told.app);
+                    self.visitors.written(app.expect("the app is known"), &told.addrs);
+                    self.outside.write(self.now, &name, told);
+                }
                 (None, false) => {}
             }
         }

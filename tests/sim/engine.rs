@@ -15,7 +15,7 @@ use picored::time::Instant;
 use crate::net::Segment;
 use crate::node::{Input, SOCKET_BUFFER};
 use crate::world::World;
-use crate::{invariants, millis, rules, secs};
+use crate::{invariants, millis, rules, secs, visitors};
 
 /// A probe of a public address counts as failed if it is aborted after at least this time.
 pub const TRY_TIMEOUT: std::time::Duration = secs(5);
@@ -115,6 +115,9 @@ impl World {
         if self.now >= self.inspect_at {
             self.inspect_at = self.now + self.inspect_every;
             invariants::inspect(self);
+        }
+        if self.now >= self.visitors.next_look {
+            visitors::look(self);
         }
         true
     }

@@ -84,9 +84,9 @@ pub fn app_returns(world: &mut World, node: &str) -> Duration {
 pub fn server_dies(world: &mut World, node: &str) -> Duration {
     world.crash(node, Down::Machine);
     let time = time_until(world, node, false);
-    let writes = world.outside.writes.len();
+    let since = world.now;
     world.run_for(mins(3));
-    assert_eq!(world.outside.writes.len(), writes, "{}", world.blame("one run was not enough"));
+    assert_eq!(world.outside.starts_since(since).count(), 0, "{}", world.blame("one run was not enough"));
     assert_eq!(world.count("handler-differs") + world.count("handler-overlap"), 0);
     time
 }

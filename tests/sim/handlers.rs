@@ -120,6 +120,8 @@ fn serf_handlers_get_member_events_and_their_runs_cause_none() {
             // The `dns` handler's tags change with the set, which causes updates.
             counts.retain(|(event, _), _| event != "member-update");
             assert!(is(&counts, &[("member-failed", count)]), "{}", world.blame(&format!("{counts:?}")));
+            // The frequent resyncs after the failure end first.
+            world.run_for(mins(30));
             let since = world.now;
             world.run_for(mins(60));
             // The runner's tag changes at the start and the end of each resync, every 10 min.

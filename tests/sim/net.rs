@@ -140,7 +140,7 @@ impl Net {
     }
 
     /// Whether gossip is dropped.
-    fn is_shut(&self, from: usize, to: usize) -> bool {
+    pub fn is_shut(&self, from: usize, to: usize) -> bool {
         self.is_cut(from, to) || self.blocked.contains(&(from, to))
     }
 

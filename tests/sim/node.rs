@@ -134,6 +134,8 @@ pub struct Node {
     pub agent: Option<Agent>,
     /// Counts the starts of the process.
     pub life: u32,
+    /// Counts the starts of the machine.
+    pub boots: u32,
     pub started: Instant,
     /// The machine is on. Otherwise not even its kernel answers.
     pub powered: bool,
@@ -196,6 +198,8 @@ pub struct Node {
     pub restored: bool,
     /// A handler of the current process exited with a code that means "never on this node".
     pub has_said_never: bool,
+    /// How many runs in a row have failed here, and when the last one ended.
+    pub failed_runs: Option<(u32, Instant)>,
     /// Every address that it ever had.
     pub addresses: Vec<IpAddr>,
     /// The model of its voters.
@@ -226,6 +230,7 @@ impl Node {
             timing,
             agent: None,
             life: 0,
+            boots: 0,
             started: Instant::ZERO,
             powered: true,
             frozen: false,
@@ -262,6 +267,7 @@ impl Node {
             has_left: false,
             restored: false,
             has_said_never: false,
+            failed_runs: None,
             addresses: vec![first_address(index).ip()],
             shadow: Shadow::default(),
         }
@@ -304,6 +310,8 @@ impl Node {
         self.has_said_never = false;
         let mut agent = Agent::with_state(config, seed, now, self.date(now), saved);
         agent.handle_wall_clock(now, self.date(now));
+        self.boots += u32::from(!self.powered);
+        agent.handle_boot(now, &self.boots.to_string());
         self.agent = Some(agent);
         self.life += 1;
         self.started = now;
@@ -377,7 +385,8 @@ impl Node {
 
     /// Returns the membership changes that it logged recently.
     pub fn changes(&self) -> Changes {
-        let is_change = |event: &str| ["node-joined", "node-failed", "node-left"].contains(&event);
+        let is_change =
+            |event: &str| ["node-joined", "node-suspect", "node-failed", "node-left"].contains(&event);
         let left = self.notes.iter().rev().take(LATELY).filter(|note| note.event == "node-left");
         Changes {
             last: self.notes.iter().rev().find(|note| is_change(&note.event)).map(|note| note.at),

@@ -264,6 +264,7 @@ impl Settings {
             removal_debounce: secs(if self.patient { 3 } else { 0 }),
             min_interval: secs(5),
             resync: self.resync,
+            later_half_resync: self.resync * 3 / 2,
             env: Vec::new(),
             secrets: Vec::new(),
             env_file: None,

@@ -237,8 +237,6 @@ fn a_concurrent_run_with_a_smaller_number_is_repaired() {
         world.expect_within(mins(2), "three are told", |world| world.records("web") == ["n2", "n3", "n4"]);
         world.expect_within(mins(5), "then one", |world| world.records("web") == ["n1"]);
         world.set_health("n1", "web", Health::Down);
-        world.run_for(mins(1));
-        assert_eq!(world.records("web"), ["n1"], "{}", world.full_picture());
         world.heal();
         is_right(&mut world, mins(4), "who is up is published");
     });

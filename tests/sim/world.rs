@@ -18,6 +18,7 @@ use crate::node::{Behaviour, Health, Node};
 use crate::outside::Outside;
 use crate::settings::{Joins, Settings, first_address, picored_timing, place};
 use crate::told::Told;
+use crate::visitors::Visitors;
 use crate::{millis, mins, secs};
 
 /// A condition that must hold after every step, with its failure message.
@@ -40,6 +41,7 @@ pub struct World {
     pub nodes: Vec<Node>,
     pub net: Net,
     pub outside: Outside,
+    pub visitors: Visitors,
     /// By (time, sequence).
     pub queue: BinaryHeap<Entry>,
     /// Wake-up times by node. Entries that differ from [`Node::wake`] are stale.
@@ -83,6 +85,7 @@ impl World {
             nodes: Vec::new(),
             net,
             outside: Outside::default(),
+            visitors: Visitors::default(),
             queue: BinaryHeap::new(),
             timers: BinaryHeap::new(),
             sequence: 0,
@@ -225,6 +228,9 @@ impl World {
         let seed = Seed::from_u64(self.rng.next_u64());
         assert!(!self.nodes[index].is_running(), "{} runs already", self.nodes[index].name);
         self.disturb();
+        if memory != Memory::Kept || self.nodes[index].disk.failed {
+            self.visitors.forget(index);
+        }
         let names = self.names();
         self.nodes[index].start(&self.settings, &names, seed, self.now, memory);
         self.drain(index);

@@ -32,6 +32,7 @@ pub struct Ran {
     pub node: usize,
     pub handler: String,
     pub event: String,
+    pub reason: String,
     pub publish: String,
     pub guard: String,
 }
@@ -177,9 +178,9 @@ impl Cluster {
         self.cuts.clear();
     }
 
-    /// Runs of the `sync` handler.
+    /// Runs of the `sync` handler, without the resyncs.
     pub fn sync_runs(&self) -> Vec<&Ran> {
-        self.ran.iter().filter(|ran| ran.handler == "dns").collect()
+        self.ran.iter().filter(|ran| ran.handler == "dns" && ran.reason != "resync").collect()
     }
 
     pub fn log(&mut self, node: usize, what: &str) -> usize {
@@ -300,6 +301,7 @@ impl Cluster {
             node,
             handler: run.handler.to_string(),
             event: env("PICORED_EVENT"),
+            reason: env("PICORED_REASON"),
             publish: env("PICORED_UP_ADDRS"),
             guard: env("PICORED_GUARD"),
         });

@@ -37,13 +37,10 @@ struct Node {
 impl Net {
     fn new() -> Self {
         let blank = meta(&[("h.dns.web".into(), "n:0:-".into())]);
+        // Failures date from time zero, so their frequent resyncs are over and do not count as runs.
+        let now = Instant::ZERO + secs(3_600);
         let node = |seed: u64| Node {
-            delivery: Some(Delivery::new(
-                NODES[seed as usize - 1].into(),
-                &[sync_one()],
-                seed,
-                Instant::ZERO,
-            )),
+            delivery: Some(Delivery::new(NODES[seed as usize - 1].into(), &[sync_one()], seed, now)),
             goal: vec![1, 2, 3],
             sees: vec![(true, blank.clone()); 3],
             shown: vec![blank.clone(); LATE],
@@ -52,7 +49,7 @@ impl Net {
             saved: Saved::default(),
         };
         let mut net = Self {
-            now: Instant::ZERO,
+            now,
             nodes: [1, 2, 3].map(node).into(),
             outside: vec![],
             started: vec![],

@@ -146,11 +146,26 @@ fn permanent_failures_are_not_retried_on_this_node() {
 fn nothing_runs_when_the_record_already_has_the_set() {
     let config = sync_one();
     let shown = format!("i:41:{}", goal_hash(&[1, 2]));
-    for state in [MemberState::Alive, MemberState::Dead, MemberState::Left] {
+    for state in [MemberState::Alive, MemberState::Left] {
         let mut scene = Scene::new(config.clone()).other("par1", &[("h.dns.web", &shown)]);
         scene.member("par1").state = state;
         scene.run_for(secs(599));
         assert_eq!(scene.runs(), [], "{state:?}");
+    }
+}
+
+#[test]
+fn only_a_failed_member_that_has_the_job_brings_the_resync_forward() {
+    let shown = format!("i:41:{}", goal_hash(&[1, 2]));
+    for (key, runs) in [("h.dns.web", 1), ("h.other.web", 0)] {
+        let mut scene = Scene::new(sync_one()).other("par1", &[("h.dns.web", &shown)]);
+        scene.member("par1").state = MemberState::Left;
+        let mut scene = scene.other("nyc1", &[(key, "i:0:-")]);
+        scene.member("nyc1").state = MemberState::Dead;
+        scene.run_for(secs(32));
+        assert_eq!(scene.runs(), []);
+        scene.run_for(secs(2));
+        assert_eq!(scene.runs().len(), runs, "{key}");
     }
 }
 

@@ -1,0 +1,151 @@
+//! Clusters that are split, and servers that are up by turns. The faults last for minutes and all settings are the
+//! defaults, so [`crate::visitors`] sees what DNS answers meanwhile.
+
+use std::time::Duration;
+
+use picored::safety::backup::Backup;
+
+use crate::failover::at_rest;
+use crate::node::Health;
+use crate::swarm::is_right;
+use crate::world::{Down, World};
+use crate::{for_seeds, mins, secs};
+
+const NODES_MAX: usize = 9;
+
+fn cluster(seed: u64, nodes: usize) -> World {
+    let mut world = World::new(seed).nodes(nodes).app("web");
+    world.settings.witnesses = 1;
+    world.settings.members = true;
+    if world.rng.chance(0.2) {
+        world.settings.backup = Some(Backup { publish_max: 1, prefer: vec!["n2".into()] });
+    }
+    let mut world = at_rest(world);
+    world.always("the name is never empty", |world| !world.records("web").is_empty());
+    world
+}
+
+/// Cuts `count` random servers off from the rest, and returns them.
+fn split(world: &mut World, count: usize) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..world.nodes.len()).collect();
+    world.rng.shuffle(&mut order);
+    split_at(world, &order, count);
+    order[..count].to_vec()
+}
+
+/// Replaces any earlier cut. Visitors lose one side, or neither.
+fn split_at(world: &mut World, order: &[usize], count: usize) {
+    let (one, other) = order.split_at(count);
+    let names: Vec<String> = one.iter().map(|&index| world.nodes[index].name.clone()).collect();
+    world.heal();
+    world.partition(&names.iter().map(String::as_str).collect::<Vec<_>>());
+    world.visitors.cut_off = [one, other, &[]][world.rng.below(3)].iter().copied().collect();
+}
+
+fn wait(world: &mut World, least: Duration, most: Duration) {
+    let time = least + world.rng.duration_below(most - least);
+    world.run_for(time);
+}
+
+/// The published servers die, or their web servers do.
+fn break_the_published(world: &mut World) {
+    let dies = world.rng.chance(0.7);
+    for name in world.records("web") {
+        match dies {
+            true => world.crash(&name, Down::Machine),
+            false => world.set_health(&name, "web", Health::Down),
+        }
+    }
+}
+
+fn repair(world: &mut World) {
+    world.heal();
+    world.visitors.cut_off.clear();
+    world.names().iter().for_each(|name| world.set_health(name, "web", Health::Up));
+    world.start_all();
+    world.expect_within(mins(12), "all are published again", |world| is_right(world));
+}
+
+/// The seeds go through every size and proportion.
+fn lasting_split(seed: u64) {
+    let shapes: Vec<_> =
+        (2..=NODES_MAX).flat_map(|nodes| (1..=nodes / 2).map(move |few| (nodes, few))).collect();
+    let (nodes, few) = shapes[(seed / 3) as usize % shapes.len()];
+    let mut world = cluster(seed, nodes);
+    let smaller = split(&mut world, few);
+    wait(&mut world, secs(30), mins(12));
+    let has_noticed = world.now.since(world.disturbed_at) > mins(3);
+    for index in smaller.into_iter().filter(|_| has_noticed && 2 * few < nodes) {
+        let waits = world.nodes[index].agent.as_ref().is_some_and(|agent| agent.waits());
+        assert!(waits, "{}", world.blame("a minority has a quorum"));
+    }
+    break_the_published(&mut world);
+    world.run_for(mins(4));
+    repair(&mut world);
+}
+
+fn moving_cut(seed: u64) {
+    let nodes = 3 + (seed / 3) as usize % (NODES_MAX - 2);
+    let mut world = cluster(seed, nodes);
+    let mut order: Vec<usize> = (0..nodes).collect();
+    world.rng.shuffle(&mut order);
+    for _ in 0..2 + world.rng.below(4) {
+        let count = 1 + world.rng.below(nodes - 1);
+        match world.rng.chance(0.7) {
+            true => split_at(&mut world, &order, count),
+            false => drop(split(&mut world, count)),
+        }
+        wait(&mut world, secs(10), mins(3));
+    }
+    wait(&mut world, secs(10), mins(10));
+    repair(&mut world);
+}
+
+/// Some servers are switched off, and then some of those that were off before are switched on.
+fn up_by_turns(seed: u64) {
+    let nodes = 2 + (seed / 3) as usize % 4;
+    let mut world = cluster(seed, nodes);
+    for _ in 0..3 + world.rng.below(4) {
+        let (on, off): (Vec<_>, Vec<_>) = world.names().into_iter().partition(|it| world.node(it).powered);
+        for name in on {
+            if world.rng.chance(0.6) {
+                world.crash(&name, Down::Machine);
+            }
+        }
+        wait(&mut world, secs(0), secs(40));
+        for name in off {
+            if world.rng.chance(0.8) {
+                world.start(&name);
+            }
+        }
+        wait(&mut world, secs(20), mins(5));
+    }
+    repair(&mut world);
+}
+
+/// Goal: a suspect is no part of a stable majority.
+/// Method: two of five are cut off. Before the other three have been alone for a minute, one of them changes sides.
+#[test]
+fn a_minority_gains_no_quorum_when_the_cut_moves() {
+    for_seeds(30, |seed| {
+        let mut world = cluster(seed, 5);
+        world.partition(&["n4", "n5"]);
+        let has_lost_two =
+            |world: &mut World| world.view(0).iter().filter(|it| it.is(&["failed"])).count() == 2;
+        world.expect_within(mins(2), "two have failed", has_lost_two);
+        wait(&mut world, secs(20), secs(45));
+        world.heal();
+        world.partition(&["n1", "n2"]);
+        world.run_for(mins(5));
+        for index in [0, 1] {
+            let quorum = &world.ask(index, r#"{"cmd":"status"}"#)["quorum"];
+            assert!(quorum["has"] == false && quorum["electorate"] == 5, "{quorum}");
+        }
+        assert!(world.records("web").iter().all(|name| name.as_str() >= "n3"), "{}", world.picture());
+    });
+}
+
+#[test]
+fn splits() {
+    for_seeds(120, |seed| [lasting_split, moving_cut, up_by_turns][seed as usize % 3](seed));
+}

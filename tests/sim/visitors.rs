@@ -1,0 +1,227 @@
+//! Judges DNS as visitors see it, once a second in every simulation that has the usual `dns` handler. It reads
+//! the world's DNS, never a node's record.
+//!
+//! The promise: while a healthy server that may act can reach the provider, no address that visitors cannot reach stays
+//! published for more than [`DEAD_MAX`]. [`EXCEPTIONS`] lists all exceptions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use picored::time::Instant;
+
+use crate::net::INTERNET;
+use crate::node::{Health, Node};
+use crate::world::World;
+use crate::{mins, secs};
+
+pub const DEAD_MAX: Duration = secs(90);
+/// After this long, the two sides of a split that both act slow down.
+const LONG_SPLIT: Duration = mins(15);
+/// Larger clusters are not judged, because the cost grows with the square of their size.
+const NODES_MAX: usize = 20;
+
+/// The name of a guard, and how the world's facts confirm it.
+type Exception = (&'static str, fn(&Case<'_>) -> bool);
+
+const EXCEPTIONS: [Exception; 7] = [
+    ("min_up", |case| case.too_few_are_up()),
+    ("verify", |case| case.serves_the_other_servers()),
+    ("grace", |case| case.has_just_started()),
+    ("max_remove", |case| case.too_many_would_go()),
+    ("stranger", |case| case.has_never_met_a_published_server()),
+    ("retry", |case| case.a_handler_backs_off()),
+    ("long split", |case| case.is_long_apart_from_the_writer()),
+];
+
+#[derive(Default)]
+pub struct Visitors {
+    /// Visitors have no route to these servers. The servers still reach the provider and the witnesses.
+    pub cut_off: BTreeSet<usize>,
+    /// The longest that any address has counted against the promise.
+    pub longest: Duration,
+    pub next_look: Instant,
+    /// Since when an address has counted, by app, address and the server that should remove it.
+    dead_since: BTreeMap<(usize, IpAddr, usize), Instant>,
+    /// Since when each server may act.
+    acts_since: BTreeMap<usize, Instant>,
+    /// When the first server last heard the second. It forgets that with its state file.
+    heard_at: BTreeMap<(usize, usize), Instant>,
+}
+
+impl Visitors {
+    /// A run has written these addresses. Another may undo that before the next look.
+    pub fn written(&mut self, app: usize, addrs: &[IpAddr]) {
+        self.dead_since.retain(|(of, addr, _), _| *of != app || addrs.contains(addr));
+    }
+
+    /// The node starts without its latest state file.
+    pub fn forget(&mut self, node: usize) {
+        self.heard_at.retain(|(by, _), _| *by != node);
+    }
+}
+
+/// A published address that visitors cannot reach, and a healthy server that should remove it.
+struct Case<'a> {
+    world: &'a World,
+    app: usize,
+    addr: IpAddr,
+    server: &'a Node,
+}
+
+pub fn look(world: &mut World) {
+    world.visitors.next_look = world.now + secs(1);
+    if world.nodes.len() > NODES_MAX || !world.settings.handler {
+        return;
+    }
+    note_contacts(world);
+    let mut dead_since = BTreeMap::new();
+    for (app, name) in world.settings.apps.iter().enumerate() {
+        for &addr in world.outside.records(name).iter().filter(|addr| !world.is_reachable(app, **addr)) {
+            for server in world.nodes.iter().filter(|server| world.should_act(app, server)) {
+                let case = Case { world, app, addr, server };
+                if EXCEPTIONS.iter().any(|(_, applies)| applies(&case)) {
+                    continue;
+                }
+                let key = (app, addr, server.index);
+                let since = world.visitors.dead_since.get(&key).copied().unwrap_or(world.now);
+                let what = || {
+                    let guards = EXCEPTIONS.map(|(name, _)| name).join(", ");
+                    let server = &server.name;
+                    format!(
+                        "{addr} is dead in DNS for {name} since {since:?}, beside {server}; not by {guards}"
+                    )
+                };
+                assert!(world.now.since(since) <= DEAD_MAX, "{}", world.blame(&what()));
+                dead_since.insert(key, since);
+            }
+        }
+    }
+    let longest = dead_since.values().map(|since| world.now.since(*since)).max();
+    world.visitors.longest = world.visitors.longest.max(longest.unwrap_or_default());
+    world.visitors.dead_since = dead_since;
+}
+
+fn note_contacts(world: &mut World) {
+    for index in 0..world.nodes.len() {
+        let side: Vec<usize> = world.side_of(&world.nodes[index]).map(|node| node.index).collect();
+        let may_act = world.may_act(&world.nodes[index], side.len());
+        let (now, visitors) = (world.now, &mut world.visitors);
+        side.into_iter().for_each(|other| _ = visitors.heard_at.insert((index, other), now));
+        match may_act {
+            true => _ = visitors.acts_since.entry(index).or_insert(now),
+            false => _ = visitors.acts_since.remove(&index),
+        }
+    }
+}
+
+impl World {
+    fn owner_of(&self, addr: IpAddr) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.publishes(addr))
+    }
+
+    fn is_online(&self, node: &Node) -> bool {
+        !node.no_uplink && !self.net.is_cut(node.index, INTERNET) && !self.net.is_cut(INTERNET, node.index)
+    }
+
+    fn is_reachable(&self, app: usize, addr: IpAddr) -> bool {
+        let serves = |node: &Node| {
+            node.serves(app) && self.is_online(node) && !self.visitors.cut_off.contains(&node.index)
+        };
+        self.settings.fallback().contains(&addr) || self.owner_of(addr).is_some_and(serves)
+    }
+
+    /// The nodes that exchange gossip directly with `node`, itself included.
+    fn side_of<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = &'a Node> {
+        let sends = |from: &Node, to: &Node| {
+            from.is_awake() && !from.no_uplink && !self.net.is_shut(from.index, to.index)
+        };
+        self.nodes.iter().filter(move |other| sends(node, other) && sends(other, node))
+    }
+
+    /// A node's own word is not needed if it has a good connection to most servers. That finds a node that waits for ever.
+    fn may_act(&self, node: &Node, side: usize) -> bool {
+        let has_majority =
+            2 * side > self.nodes.len() && self.net.link.loss < 0.1 && node.no_route.is_empty();
+        node.is_awake() && (has_majority || node.agent.as_ref().is_some_and(|agent| !agent.waits()))
+    }
+
+    fn is_healthy(&self, app: usize, node: &Node) -> bool {
+        node.serves(app) && !self.was_withdrawn(&node.name, &self.settings.apps[app])
+    }
+
+    fn should_act(&self, app: usize, server: &Node) -> bool {
+        self.visitors.acts_since.contains_key(&server.index)
+            && self.is_healthy(app, server)
+            && self.is_reachable(app, server.addr.ip())
+            && !server.has_said_never
+    }
+}
+
+impl Node {
+    fn serves(&self, app: usize) -> bool {
+        self.powered && !self.suspended && self.health.get(app) == Some(&Health::Up)
+    }
+}
+
+impl Case<'_> {
+    fn side(&self) -> impl Iterator<Item = &Node> {
+        self.world.side_of(self.server)
+    }
+
+    fn published(&self) -> &[IpAddr] {
+        self.world.outside.records(&self.world.settings.apps[self.app])
+    }
+
+    fn too_few_are_up(&self) -> bool {
+        let settings = self.server.settings.as_ref().unwrap_or(&self.world.settings);
+        let up = self.side().filter(|node| self.world.is_healthy(self.app, node)).count();
+        up < settings.needed(self.world.nodes.len())
+    }
+
+    /// No server can tell that the route from the visitors is broken.
+    fn serves_the_other_servers(&self) -> bool {
+        let net = &self.world.net;
+        self.world.owner_of(self.addr).is_some_and(|owner| {
+            let is_linked =
+                |node: &Node| !net.is_cut(node.index, owner.index) || !net.is_cut(owner.index, node.index);
+            owner.serves(self.app) && !owner.no_uplink && self.side().any(is_linked)
+        })
+    }
+
+    /// Failed checks do not count for 30 s after a start.
+    fn has_just_started(&self) -> bool {
+        let is_new = |owner: &Node| owner.life > 0 && self.world.now.since(owner.started) < secs(30);
+        self.world.owner_of(self.addr).is_some_and(is_new)
+    }
+
+    fn too_many_would_go(&self) -> bool {
+        let all = self.world.nodes.len();
+        let gone = all - self.side().filter(|node| self.world.is_healthy(self.app, node)).count();
+        self.world.settings.max_remove.is_some_and(|percent| gone * 100 > all * usize::from(percent))
+    }
+
+    /// The First run rule waits for such a server too.
+    fn has_never_met_a_published_server(&self) -> bool {
+        let has_met =
+            |owner: &Node| self.world.visitors.heard_at.contains_key(&(self.server.index, owner.index));
+        !self.published().iter().filter_map(|addr| self.world.owner_of(*addr)).all(has_met)
+    }
+
+    /// The pause after a failed run is 5 s. It doubles up to 5 min, and is up to 20 % longer.
+    fn a_handler_backs_off(&self) -> bool {
+        self.world.nodes.iter().any(|node| {
+            node.failed_runs.is_some_and(|(count, at)| {
+                let pause = (secs(5) * (1 << (count - 1).min(6))).min(mins(5));
+                self.world.now.since(at) <= pause + pause / 5
+            })
+        })
+    }
+
+    fn is_long_apart_from_the_writer(&self) -> bool {
+        let (world, server) = (self.world, self.server.index);
+        let writer = world.outside.last_writer(&world.settings.apps[self.app]).map(|name| world.index(name));
+        let met = writer.and_then(|writer| world.visitors.heard_at.get(&(server, writer)));
+        met.max(world.visitors.acts_since.get(&server)).is_some_and(|at| world.now.since(*at) > LONG_SPLIT)
+    }
+}
