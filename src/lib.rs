@@ -4,6 +4,7 @@
 
 // layer 1
 pub mod duration;
+pub mod flap;
 pub mod hash;
 pub mod limits;
 pub mod queue;

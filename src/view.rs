@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::check::AppState;
 use crate::limits::ADDRESSES_PER_INSTANCE_MAX;
-use crate::membership::{Member, State};
+use crate::membership::{Absences, Member, State};
 use crate::time::Instant;
 use crate::wire::serf;
 
@@ -19,9 +19,9 @@ pub struct Instance {
     pub forced: bool,
     /// The running node whose `m.NODE` tag puts this instance into maintenance.
     pub withdrawn_by: Option<Box<str>>,
-    /// When the member entered its state. `returned` is when it last came back after a failure or a silence.
+    /// When the member entered its state.
     pub since: Instant,
-    pub returned: Option<Instant>,
+    pub absences: Absences,
     /// The sorted addresses from `p.APP`, or else from `p`, or else the gossip address.
     pub addrs: Vec<IpAddr>,
     /// Set by the safety rules, not read from its tags.
@@ -40,7 +40,12 @@ pub enum Fault {
 impl Instance {
     /// Whether its node is alive or suspected, and the app is up and not in maintenance.
     pub fn is_up(&self) -> bool {
-        self.member.is_running() && self.app == AppState::Up && !self.in_maintenance()
+        self.member.is_running() && self.is_announced_up()
+    }
+
+    /// Whether the app is up and not in maintenance, or was so when its node failed.
+    pub fn is_announced_up(&self) -> bool {
+        self.effective() == AppState::Up
     }
 
     /// Whether it is up, and other nodes have found no fault.
@@ -137,7 +142,7 @@ fn instance<'t>(
         forced,
         withdrawn_by: None,
         since: member.since,
-        returned: member.returned,
+        absences: member.absences,
         addrs: addrs.unwrap_or_else(|| vec![member.addr.ip().to_canonical()]),
         fault: None,
     })

@@ -1,7 +1,6 @@
 //! Computes the decision of every job from its record, and logs how the apps' decisions change.
 
 use crate::agent::own_app::Histories;
-use crate::agent::probes::probe_result;
 use crate::agent::{Agent, OwnApp, event_text};
 use crate::delivery::{AppDecision, Job, Place, Record};
 use crate::membership::State;
@@ -35,7 +34,7 @@ impl Agent {
         // A primary that is the runner after its own reboot must wait for `hold_up` as well.
         let mine =
             instances.iter_mut().filter(|it| own.policy.backup.is_some() && it.node == self.identity.node);
-        mine.for_each(|instance| instance.returned = Some(self.started));
+        mine.for_each(|instance| instance.absences.returned = Some(self.started));
         self.mark_unreachable(own, &mut instances);
         self.mark_silent(now, own, &mut instances);
         let (mut before, mut by_handler) = (core::mem::take(histories), Vec::new());
@@ -116,7 +115,7 @@ impl Agent {
             incumbents: incumbents.as_deref().unwrap_or_default(),
             policy: &own.policy,
             node_down_after: self.rules.config.node_down_after,
-            probe: &|instance| probe_result(&self.rules.probes, own, instance),
+            probe: &|instance| self.probe_result(now, own, instance),
         };
         let mut decision = decide(&facts);
         if decision.desired == published {

@@ -199,6 +199,8 @@ pub(crate) struct Identity {
     advertise: SocketAddr,
     publish: Vec<IpAddr>,
     tags: Vec<(Box<str>, Box<str>)>,
+    /// The random value of [`membership::START_TAG`].
+    start: u16,
 }
 
 impl Agent {
@@ -237,6 +239,7 @@ impl Agent {
             advertise: config.membership.advertise,
             publish: config.publish,
             tags: config.tags,
+            start: seed.rng as u16,
         };
         let key_source = keys::KeySource::new(config.keys_file, &config.membership.keys);
         let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);

@@ -2,6 +2,7 @@
 //! `safety::verify` makes the probes.
 
 use core::net::IpAddr;
+use core::time::Duration;
 
 use crate::agent::Action;
 use crate::agent::attempts::Owner;
@@ -85,14 +86,34 @@ impl Agent {
         };
         // Changing `since` probes the witnesses again as soon as the majority is lost.
         let since = self.rules.quorum.lost_since().unwrap_or(self.rules.started);
+        self.witness_probes(Key::Witness, since, every)
+    }
+
+    pub(super) fn witness_probes(
+        &self,
+        key: fn(usize) -> Key,
+        since: Instant,
+        every: Duration,
+    ) -> Vec<Wanted> {
         let wanted = |(index, target): (usize, &crate::check::attempt::Target)| Wanted {
-            key: Key::Witness(index),
+            key: key(index),
             since,
             targets: vec![target.clone()],
             healthy_peers: Vec::new(),
             every,
         };
-        config.witness.iter().enumerate().map(wanted).collect()
+        self.rules.config.witness.iter().enumerate().map(wanted).collect()
+    }
+
+    /// The verify rule's result for an instance.
+    pub(super) fn probe_result(&self, now: Instant, own: &OwnApp, instance: &Instance) -> Probe {
+        match last_probe(&self.rules.probes, &own.app.config().name, instance) {
+            _ if own.policy.verify.is_none() || instance.is_silent() => Probe::Failed,
+            _ if self.has_just_served(now, own, instance) => Probe::Answered,
+            None => Probe::Pending,
+            Some(last) if last.answered => Probe::Answered,
+            Some(_) => Probe::Failed,
+        }
     }
 }
 
@@ -129,15 +150,6 @@ fn probe_of(
 fn last_probe(probes: &EndpointProbes, app: &str, i: &Instance) -> Option<LastProbe> {
     let last = probes.last(&Key::node(app, &i.node, Purpose::Failed));
     last.filter(|last| last.began >= i.since)
-}
-
-pub fn probe_result(probes: &EndpointProbes, own: &OwnApp, instance: &Instance) -> Probe {
-    match last_probe(probes, &own.app.config().name, instance) {
-        _ if own.policy.verify.is_none() => Probe::Failed,
-        None => Probe::Pending,
-        Some(last) if last.answered => Probe::Answered,
-        _ => Probe::Failed,
-    }
 }
 
 /// Returns the instance's addresses except those of running members, which would answer in its place.

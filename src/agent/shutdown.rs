@@ -12,6 +12,9 @@ use crate::time::Instant;
 
 /// How long this node announces its apps as withdrawn before it leaves. This covers a few gossip rounds.
 const WITHDRAW_TIME: Duration = Duration::from_secs(2);
+/// After a run, a node that stops stays for this long. In three gossip rounds its peers learn the result and fetch the record.
+/// Otherwise they would wait out the handler's timeout.
+const ANNOUNCE_TIME: Duration = Duration::from_millis(1_500);
 /// The longest time that leaving is delayed for handler runs.
 const RUN_TIME_MAX: Duration = Duration::from_secs(60);
 /// The longest wait for the leave message to spread.
@@ -42,6 +45,8 @@ pub enum Shutdown {
     Stopping {
         /// Execute the program on disk afterwards.
         restart: bool,
+        /// The end of [`ANNOUNCE_TIME`], while that delays the exit.
+        until: Option<Instant>,
         clients: Vec<ClientId>,
     },
     /// This node's apps are announced as in maintenance. It leaves at `until`, which runs on any node can postpone up
@@ -66,6 +71,7 @@ pub enum Shutdown {
 impl Shutdown {
     pub fn deadline(&self) -> Option<Instant> {
         match self {
+            Self::Stopping { until, .. } => *until,
             Self::Withdrawing { until, .. } => Some(*until),
             // A handler that runs beyond this has its own deadlines.
             Self::Leaving { give_up, .. } => *give_up,
@@ -149,7 +155,7 @@ impl Agent {
             other => other.clients().map(core::mem::take).unwrap_or_default(),
         };
         self.delivery.stop();
-        self.shutdown = Shutdown::Stopping { restart: false, clients };
+        self.shutdown = Shutdown::Stopping { restart: false, until: None, clients };
         self.stop_joins();
         self.emit(event_text::stopping(now, self.delivery.is_running()));
     }
@@ -170,7 +176,7 @@ impl Agent {
             return Err(problem);
         }
         self.delivery.stop();
-        self.shutdown = Shutdown::Stopping { restart: true, clients: Vec::new() };
+        self.shutdown = Shutdown::Stopping { restart: true, until: None, clients: Vec::new() };
         self.stop_joins();
         self.emit(event_text::restarting(now, self.delivery.is_running()));
         Ok(())
@@ -221,7 +227,15 @@ impl Agent {
             self.drain_membership(now);
         }
         let is_over = match &mut self.shutdown {
-            Shutdown::Stopping { .. } => true,
+            // After a restart, the next process announces the result.
+            Shutdown::Stopping { restart, until, .. } => {
+                let ended = self
+                    .delivery
+                    .last_shared_run_end()
+                    .filter(|_| !*restart && self.membership.knows_somebody());
+                *until = ended.map(|at| at + ANNOUNCE_TIME).filter(|at| *at > now);
+                until.is_none()
+            }
             Shutdown::Leaving { give_up, done, .. } => {
                 if give_up.take_if(|at| *at <= now).is_some() {
                     *done = true;

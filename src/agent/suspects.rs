@@ -3,31 +3,50 @@
 use core::time::Duration;
 use std::rc::Rc;
 
+use crate::agent::node_rules::WITNESS_EVERY;
 use crate::agent::probes::endpoint;
 use crate::agent::{Agent, OwnApp};
 use crate::delivery::{AppDecision, Config, Job};
 use crate::limits::WATCHES_MAX;
 use crate::membership::{Member, Watch};
 use crate::safety::addresses::has_instance;
-use crate::safety::deadtime::{Deadtime, PROBES};
-use crate::safety::decide::Probe;
+use crate::safety::deadtime::{Deadtime, Endpoint, PROBES};
 use crate::safety::verify::{Key, Purpose, Wanted};
 use crate::time::Instant;
-use crate::view::{Fault, Instance};
+use crate::view::{self, Fault, Instance};
 
 impl Agent {
     /// Marks the silent instances, from the evidence that earlier passes have asked for.
     pub(super) fn mark_silent(&self, now: Instant, own: &OwnApp, instances: &mut [Instance]) {
         for instance in instances {
-            let Some(watch) = self.watch_of(now, instance) else { continue };
-            let endpoint = self.suspect_probe(&own.app.config().name, watch);
-            if self.deadtime(now).is_silent(watch, endpoint) {
+            if instance.is_announced_up() && self.is_silent(now, own, instance) {
                 instance.fault = Some(Fault::Silent);
             }
         }
     }
 
-    /// Pings the suspects that this node would remove. Returns the probes of their endpoints.
+    /// Whether the only other voter is silent, with all its apps that can be probed.
+    pub(super) fn is_partner_silent(&self, now: Instant) -> bool {
+        let Some(watch) = self.partner_watch(now) else { return false };
+        let mut is_silent = None;
+        for own in self.apps.iter().filter(|own| own.policy.verify.is_some()) {
+            let instances = view::instances(&own.app.config().name, self.membership.members());
+            if let Some(instance) =
+                instances.iter().find(|it| it.node == watch.node && it.withdrawn_by.is_none())
+            {
+                is_silent = Some(is_silent != Some(false) && self.is_silent(now, own, instance));
+            }
+        }
+        is_silent == Some(true)
+    }
+
+    /// Whether the rule's own probes of this instance have just had an answer.
+    pub(super) fn has_just_served(&self, now: Instant, own: &OwnApp, instance: &Instance) -> bool {
+        self.watch_of(now, instance)
+            .is_some_and(|watch| self.deadtime(now).has_just_served(self.endpoint(own, watch)))
+    }
+
+    /// Pings the suspects that this node would remove. Returns the probes of their endpoints, and of the witnesses.
     pub(super) fn watch_suspects(&mut self, now: Instant) -> Vec<Wanted> {
         let apps = self.apps.iter().zip(&self.decisions).filter(|(own, _)| own.policy.verify.is_some());
         let suspects = apps.flat_map(|(_, app)| self.suspects(now, app));
@@ -37,16 +56,15 @@ impl Agent {
         nodes.truncate(WATCHES_MAX);
         self.membership.watch(now, &nodes);
 
-        let mut wanted = Vec::new();
+        let mut wanted = match self.partner_watch(now) {
+            Some(watch) => self.witness_probes(Key::PairWitness, watch.since, WITNESS_EVERY),
+            None => Vec::new(),
+        };
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             for instance in nodes.iter().filter_map(|node| app.instance(node)) {
                 let Some(watch) = self.watch_of(now, instance).filter(|watch| !watch.answered) else {
                     continue;
                 };
-                if self.suspect_probe(&app.name, watch) == Probe::Answered {
-                    self.membership.end_watch(&instance.node);
-                    continue;
-                }
                 let begun = (0..PROBES).filter(|&nth| now.since(watch.since).as_secs() >= nth.into());
                 wanted.extend(begun.filter_map(|nth| {
                     let probe = endpoint(own, app, &self.identity.node, instance, Purpose::Suspect(nth))?;
@@ -57,7 +75,8 @@ impl Agent {
         wanted
     }
 
-    /// The instances that the rule applies to, and that one of this node's jobs would have to remove.
+    /// The instances that the rule applies to, and that one of this node's jobs would have to remove. A partner is watched
+    /// in any case, because its silence gives this node the quorum.
     fn suspects<'a>(&'a self, now: Instant, app: &'a AppDecision) -> impl Iterator<Item = &'a Instance> {
         let would_remove = move |instance: &Instance, config: &Config, job: &Job| {
             let members: Vec<&Member> = self.membership.members().collect();
@@ -66,8 +85,14 @@ impl Agent {
         };
         let suspects = app.instances.iter().filter(move |instance| self.deadtime_applies(now, instance));
         suspects.filter(move |it| {
-            self.delivery.jobs_of(&app.name).any(|(config, job)| would_remove(it, config, job))
+            self.deadtime(now).is_partner(&it.node)
+                || self.delivery.jobs_of(&app.name).any(|(config, job)| would_remove(it, config, job))
         })
+    }
+
+    fn is_silent(&self, now: Instant, own: &OwnApp, instance: &Instance) -> bool {
+        self.watch_of(now, instance)
+            .is_some_and(|watch| self.deadtime(now).is_silent(watch, self.endpoint(own, watch)))
     }
 
     fn deadtime_applies(&self, now: Instant, instance: &Instance) -> bool {
@@ -76,21 +101,28 @@ impl Agent {
 
     fn deadtime(&self, now: Instant) -> Deadtime<'_> {
         let rules = &self.rules;
-        Deadtime { now, config: &rules.config, voters: &rules.voters, votes: &rules.votes }
+        let witnessed_at = rules.probes.pair_witnessed_at(rules.config.witness_min);
+        let (me, config) = (&self.identity.node, &rules.config);
+        Deadtime { now, me, config, voters: &rules.voters, votes: &rules.votes, witnessed_at }
     }
 
     fn watch_of(&self, now: Instant, instance: &Instance) -> Option<&Watch> {
         self.membership.watch_of(&instance.node).filter(|_| self.deadtime_applies(now, instance))
     }
 
+    fn partner_watch(&self, now: Instant) -> Option<&Watch> {
+        self.membership.watches().find(|watch| !watch.answered && self.deadtime(now).is_partner(&watch.node))
+    }
+
     /// Combines the overlapping probes of one app of a suspect.
-    fn suspect_probe(&self, app: &str, watch: &Watch) -> Probe {
-        let last = |nth| self.rules.probes.last(&Key::node(app, &watch.node, Purpose::Suspect(nth)));
-        let results = (0..PROBES).filter_map(last).filter(|last| last.began >= watch.since);
-        match results.map(|last| last.answered).max() {
-            None => Probe::Pending,
-            Some(true) => Probe::Answered,
-            Some(false) => Probe::Failed,
+    fn endpoint(&self, own: &OwnApp, watch: &Watch) -> Endpoint {
+        let (probes, mut answered_at, mut failed) = (&self.rules.probes, None, None);
+        for key in
+            (0..PROBES).map(|nth| Key::node(&own.app.config().name, &watch.node, Purpose::Suspect(nth)))
+        {
+            answered_at = answered_at.max(probes.answered_at(&key));
+            failed = failed.max(probes.last(&key).filter(|last| !last.answered).map(|last| last.began));
         }
+        Endpoint { answered_at, has_failed: failed >= answered_at.max(Some(watch.since)) }
     }
 }

@@ -8,6 +8,7 @@ use crate::check::AppState;
 use crate::control::text::{cut, printable};
 use crate::delivery::{self, Delivery};
 use crate::limits::{META_MAX, REASON_MAX};
+use crate::membership::START_TAG;
 use crate::safety::outside;
 use crate::view;
 use crate::wire::serf;
@@ -56,6 +57,7 @@ pub fn own_meta(
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
         push_if_fits(&mut tags, "p".into(), view::UNSET);
     }
+    push_if_fits(&mut tags, START_TAG.into(), &format!("{:x}", identity.start));
     // The causes share the remaining room.
     let causes = apps.iter().filter(|own| own.app.has_instance() && !withdrawn);
     let causes: Vec<_> =

@@ -352,7 +352,9 @@ fn serf_handlers_see_the_local_start_and_tag_changes() {
     let mut world = World::new(vec![script()]);
     world.run_for(secs(30));
     let version = tags::VERSION;
-    let line = |app| format!("fra1\t192.0.2.1\t\ta.web={app},cluster=tny,dc=fra,v={version}\n");
+    let start = world.agent.identity.start;
+    let line =
+        |app| format!("fra1\t192.0.2.1\t\ta.web={app},cluster=tny,dc=fra,t.start={start:x},v={version}\n");
     // The check result arrived in the same batch.
     assert_eq!(serf_runs(&world), [format!("member-join {}", line("up"))]);
     world.ask(r#"{"cmd":"app","app":"web","to":"down"}"#);

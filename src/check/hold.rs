@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use super::AppState;
+use crate::flap;
 use crate::time::Instant;
 
 /// The combined check result with `hold_up` applied.
@@ -89,18 +90,13 @@ impl Hold {
         if !self.changed_recently(now) {
             self.flaps = 0;
         }
-        hold_up.saturating_mul(1 << self.flaps.min(16)).min(HOLD_MAX.max(hold_up))
+        flap::hold(hold_up, self.flaps)
     }
 
     fn changed_recently(&self, now: Instant) -> bool {
-        self.changed_at.is_some_and(|at| now.since(at) < FLAP_WINDOW)
+        self.changed_at.is_some_and(|at| now.since(at) < flap::WINDOW)
     }
 }
-
-/// A state that lasts this long resets the flap count.
-const FLAP_WINDOW: Duration = Duration::from_secs(600);
-/// The limit for doubling. A larger `hold_up` still applies in full.
-const HOLD_MAX: Duration = Duration::from_secs(600);
 
 #[cfg(test)]
 mod tests {

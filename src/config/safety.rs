@@ -36,6 +36,7 @@ pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
         witness,
         witness_min,
         half_delay: section.duration(report, "half_delay"),
+        pair_deadtime: !section.is_set("half_delay"),
         minority_delay,
         on_no_quorum,
         node_down_after: section.duration(report, "node_down_after"),

@@ -76,7 +76,10 @@ fn the_example_shows_the_defaults() {
     // The example names witnesses; the default is none.
     let witness = config.agent.safety.witness.clone();
     assert_eq!(witness.len(), 2);
-    assert_eq!(config.agent.safety, crate::safety::Config { witness, ..small.agent.safety.clone() });
+    // A `half_delay` or `resync` in writing applies without exception.
+    assert!(small.agent.safety.pair_deadtime);
+    let written = crate::safety::Config { witness, pair_deadtime: false, ..small.agent.safety.clone() };
+    assert_eq!(config.agent.safety, written);
     assert_eq!(
         (&config.control, &config.state, config.log.max_size),
         (&small.control, &small.state, 1 << 20)
@@ -88,6 +91,7 @@ fn the_example_shows_the_defaults() {
     let (a, b) = (&config.agent.handlers[1], &small.agent.handlers[0]);
     assert_eq!((a.mode, a.place, a.timeout, a.debounce), (b.mode, b.place, b.timeout, b.debounce));
     assert_eq!((a.min_interval, a.resync, &a.apps), (b.min_interval, b.resync, &b.apps));
+    assert_eq!((a.later_half_resync.as_secs(), b.later_half_resync.as_secs()), (600, 900));
     assert_eq!(small.notes, []);
 }
 

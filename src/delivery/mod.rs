@@ -298,6 +298,13 @@ impl Delivery {
         self.handlers.iter().any(|handler| handler.config.mode != Mode::Serf && handler.is_running())
     }
 
+    /// When the last run ended here that other nodes may have waited for.
+    pub fn last_shared_run_end(&self) -> Option<Instant> {
+        let tags =
+            self.handlers.iter().filter(|handler| handler.config.place.is_one()).flat_map(Handler::tags);
+        tags.filter_map(|(state, _)| state.last.as_ref()?.ended).max()
+    }
+
     /// Whether a leaving node still has events for its `serf` handlers.
     pub fn has_leave_events(&self) -> bool {
         let is_collecting = self.members.as_ref().is_some_and(|members| members.deadline().is_some());

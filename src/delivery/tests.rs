@@ -156,7 +156,7 @@ impl Scene {
             withdrawn_by: None,
             fault: None,
             since: Instant::ZERO,
-            returned: None,
+            absences: Default::default(),
             addrs: vec![ip(n)],
         };
         let address = |&n: &u8| Address { addr: ip(n), node: format!("n{n}").into() };

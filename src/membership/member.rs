@@ -5,6 +5,7 @@ use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::rc::Rc;
 
+use super::absence::Absences;
 use super::suspicion::Suspicion;
 use crate::rng::Rng;
 use crate::time::Instant;
@@ -63,8 +64,7 @@ pub struct Member {
     pub since: Instant,
     /// It has been reported alive, or has answered, since this process started.
     pub heard: bool,
-    /// When it last came back after failing, or after a silence of several seconds.
-    pub returned: Option<Instant>,
+    pub absences: Absences,
     pub(super) source: Source,
     /// The system refused to send the last datagram to it.
     pub(super) unsendable: bool,
@@ -115,7 +115,7 @@ impl Member {
             state: State::Alive,
             since: now,
             heard: true,
-            returned: None,
+            absences: Absences::default(),
             source: Source::Own,
             unsendable: false,
             meta: [].into(),

@@ -14,6 +14,7 @@
 //!
 //! The other files hold plain data types that do not depend on [`Membership`].
 
+mod absence;
 mod awareness;
 mod config;
 mod counters;
@@ -49,6 +50,7 @@ use crate::rng::{Rng, Seed};
 use crate::time::Instant;
 use crate::wire::Message;
 use crate::wire::packet::{self, Envelope};
+pub use absence::{Absences, START_TAG};
 pub use config::{Changeable, Cidr, Config, Target, Timing};
 pub use counters::{Counters, Refusal};
 pub use event::{

@@ -9,7 +9,7 @@ use super::enquiry::{ASK_AGAIN, FOREIGN_AGAIN};
 use super::member::{AddrBytes, PreviousOwner};
 use super::retention::Tombstone;
 use super::suspicion::{self, Suspicion};
-use super::{Event, Member, Membership, Refusal, State, versions};
+use super::{Event, Member, Membership, Refusal, START_TAG, State, versions};
 use crate::limits;
 use crate::time::Instant;
 use crate::wire::stream::WireState;
@@ -18,9 +18,6 @@ use crate::wire::{self, Alive, Claim, Message, serf};
 /// The longest expected time from a leave intent to the first suspicion. It is twice the sum of the two steps of
 /// leaving (5 s each), the next probe and a slow prober's second attempt.
 const LEAVE_TIME: Duration = Duration::from_secs(30);
-
-/// A suspect that refutes within this time of its first unanswered ping does not count as [`Member::returned`].
-const SILENCE_SHORT: Duration = Duration::from_secs(4);
 
 /// Why a member is not forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -194,12 +191,14 @@ impl Membership {
         let (before, addr_before, was_heard) = (member.state, member.addr, member.heard);
         let new_meta = *member.meta != *alive.meta;
         if known {
-            // A suspicion begins one probe interval after the first unanswered ping.
-            let was_silent =
-                before == State::Suspect && now.since(member.since) + probe_interval > SILENCE_SHORT;
-            if before == State::Dead || was_silent {
-                member.returned = Some(now);
-            }
+            let silence = match before {
+                // A suspicion begins one probe interval after the first unanswered ping.
+                State::Suspect => now.since(member.since) + probe_interval,
+                State::Dead => Duration::MAX,
+                State::Alive | State::Left => Duration::ZERO,
+            };
+            let is_new_process = serf::tag(alive.meta, START_TAG) != serf::tag(&member.meta, START_TAG);
+            member.absences.handle_return(now, silence, is_new_process);
             // A leave intent from before its return no longer applies.
             member.intent_leaves &= before.is_running();
             member.leave_heard = None;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::member::{AddrBytes, Source};
 use super::retention::{TOMBSTONE_TIME, Tombstone};
-use super::{Event, Member, Membership, Refusal, State};
+use super::{Absences, Event, Member, Membership, Refusal, State};
 use crate::limits;
 use crate::time::{Date, Instant};
 use crate::wire::stream::NodeState;
@@ -55,6 +55,9 @@ struct SavedMember {
     since: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     returned: Option<u64>,
+    /// The other fields of [`Absences`], if any is set: `paused`, `recovered` and `flaps`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    absences: Option<(Option<u64>, Option<u64>, u32)>,
     /// Tags as they go over the wire, in Base64.
     tags: String,
     vsn: [u8; 6],
@@ -189,7 +192,10 @@ impl Membership {
             SavedState::Left => State::Left,
         };
         member.since = date.past(saved.since);
-        member.returned = saved.returned.map(|unix| date.past(unix));
+        let (paused, recovered, flaps) = saved.absences.unwrap_or_default();
+        let [returned, paused, recovered] =
+            [saved.returned, paused, recovered].map(|at| Some(date.past(at?)));
+        member.absences = Absences { returned, paused, recovered, flaps };
         member.said_goodbye = saved.said_goodbye;
         // A saved `alive` may be outdated, but a failure that we observed remains our own knowledge.
         member.source = match saved.hearsay {
@@ -329,6 +335,9 @@ impl SavedMember {
             State::Dead => SavedState::Failed,
             State::Left => SavedState::Left,
         };
+        let Absences { returned, paused, recovered, flaps } = member.absences;
+        let [returned, paused, recovered] =
+            [returned, paused, recovered].map(|at| Some(date.unix(at?).as_secs()));
         Self {
             name: (*member.name).into(),
             addr: member.addr,
@@ -339,7 +348,8 @@ impl SavedMember {
             hearsay: member.source != Source::Own && !member.state.is_running(),
             of_file: false,
             since: date.unix(member.since).as_secs(),
-            returned: member.returned.map(|at| date.unix(at).as_secs()),
+            returned,
+            absences: paused.or(recovered).map(|_| (paused, recovered, flaps)),
             tags: base64::encode(&member.meta),
             vsn: member.vsn,
         }

@@ -12,8 +12,10 @@ use crate::time::Instant;
 
 /// The time between two rounds of pings.
 const ROUND: Duration = Duration::from_secs(1);
-/// The relays of one round. The rule needs nacks from a majority, so it works with up to about 30 voters.
-const RELAYS: usize = 8;
+/// A ping counts as unanswered after this time, which covers a round trip between continents.
+const ACK_TIME: Duration = Duration::from_millis(300);
+/// The relays of one round. The rule needs nacks from a majority within three rounds, so it works with about 100 voters.
+const RELAYS: usize = 24;
 
 /// What the pings have shown about one suspect. It is dropped when the member refutes, or this process stalls.
 #[derive(Clone, Debug)]
@@ -25,7 +27,10 @@ pub struct Watch {
     /// The member has answered, so the pings have stopped.
     pub answered: bool,
     relays: Vec<Relay>,
-    next_round: Instant,
+    /// When the round before the last was sent, and the last.
+    rounds: [Instant; 2],
+    /// When the last round counts as unanswered, or else when the next one is due.
+    deadline: Instant,
     /// All direct pings share one number, so a late ack counts too.
     seq: u32,
 }
@@ -39,6 +44,11 @@ struct Relay {
 }
 
 impl Watch {
+    /// When the last of the unanswered pings was sent. The member may have been back since.
+    pub fn silent_until(&self, now: Instant) -> Instant {
+        self.rounds[usize::from(now >= self.rounds[1] + ACK_TIME)]
+    }
+
     /// The relays that have reported since `since` that they get no answer either.
     pub fn nacks_since(&self, since: Instant) -> impl Iterator<Item = &str> {
         self.relays.iter().filter(move |relay| relay.nacked_at >= Some(since)).map(|relay| &*relay.node)
@@ -66,18 +76,25 @@ impl Membership {
         let mut before = core::mem::take(&mut self.watches);
         for node in nodes {
             let kept = before.iter().position(|watch| watch.node == *node).map(|at| before.swap_remove(at));
+            let is_new = kept.is_none();
             let mut watch = kept.unwrap_or_else(|| self.new_watch(now, node));
-            if !watch.answered && watch.next_round <= now {
-                watch.next_round = now + ROUND;
+            if !watch.answered && (is_new || watch.rounds[1] + ROUND <= now) {
+                watch.rounds = [watch.rounds[1], now];
                 self.ping_watched(&mut watch);
             }
+            let sent = watch.rounds[1];
+            watch.deadline = sent + if now < sent + ACK_TIME { ACK_TIME } else { ROUND };
             self.watches.push(watch);
         }
         self.finish_input(now);
     }
 
     pub fn next_watch_round(&self) -> Option<Instant> {
-        self.watches.iter().filter(|watch| !watch.answered).map(|watch| watch.next_round).min()
+        self.watches.iter().filter(|watch| !watch.answered).map(|watch| watch.deadline).min()
+    }
+
+    pub fn watches(&self) -> impl Iterator<Item = &Watch> {
+        self.watches.iter()
     }
 
     pub fn watch_of(&self, node: &str) -> Option<&Watch> {
@@ -85,20 +102,22 @@ impl Membership {
     }
 
     /// Ends the pings, because the member has shown some sign of life.
-    pub fn end_watch(&mut self, node: &str) {
+    pub(super) fn end_watch(&mut self, node: &str) {
         self.watches.iter_mut().filter(|watch| *watch.node == *node).for_each(|watch| watch.answered = true);
     }
 
     fn new_watch(&mut self, now: Instant, node: &Rc<str>) -> Watch {
         // A suspicion follows a probe that failed. A watch that begins later knows nothing about the time before it.
         let follows_probe = self.table.get(node).is_some_and(|member| member.since == now);
+        let silent_since = if follows_probe { now - self.config.timing.probe_interval } else { now };
         Watch {
             node: node.clone(),
             since: now,
-            silent_since: if follows_probe { now - self.config.timing.probe_interval } else { now },
+            silent_since,
             answered: false,
             relays: Vec::new(),
-            next_round: now,
+            rounds: [silent_since; 2],
+            deadline: now,
             seq: self.prober.next_seq(),
         }
     }

@@ -1,14 +1,13 @@
-//! The deadtime rule: a suspect loses its addresses before it is declared failed, if nothing on its server answers.
+//! The deadtime rule: a server loses an app's addresses as soon as neither its node nor that app has answered for a while,
+//! whether or not it is declared failed.
 //!
 //! Only nodes that would run a handler gather the evidence. `membership::watch` sends the pings, and `verify` makes the
-//! connections.
+//! connections. Other nodes must confirm the silence. In a pair there are none, so the witnesses stand in for them.
 
 use core::time::Duration;
 
 use super::Config;
-use super::decide::Probe;
 use super::voters::{Voters, Votes};
-use crate::check::AppState;
 use crate::membership::{State, Watch};
 use crate::time::Instant;
 use crate::view::Instance;
@@ -16,17 +15,33 @@ use crate::view::Instance;
 /// Probes of a suspect's endpoint overlap, so that lost packets cannot hide a server that answers. This many begin one
 /// second apart, and each repeats after as many seconds.
 pub const PROBES: u32 = 3;
-/// A member that has returned is exempt for this long, because a server that pauses once tends to pause again.
-const EXEMPT_AFTER_RETURN: Duration = Duration::from_secs(3_600);
 /// How long a nack counts. A node that has just been cut off must not act on an earlier one.
 const NACK_AGE_MAX: Duration = Duration::from_secs(3);
+/// The rule goes on for this long after the member has failed. A shutdown stops picored first, and systemd gives the web
+/// server 90 s.
+const AFTER_FAILURE: Duration = Duration::from_secs(120);
+/// A witness proves only this node's own network, so both sides of a cut pair act. The later one by name waits this much
+/// longer, or each could delete the other's DNS record in the same second.
+const LATER_OF_PAIR: Duration = Duration::from_secs(10);
 
 /// The rule, with the facts of one pass.
 pub struct Deadtime<'a> {
     pub now: Instant,
+    pub me: &'a str,
     pub config: &'a Config,
     pub voters: &'a Voters,
     pub votes: &'a Votes,
+    /// When the first probe began by which enough witnesses have answered during the partner's silence.
+    pub witnessed_at: Option<Instant>,
+}
+
+/// What the overlapping probes of one app have shown.
+#[derive(Clone, Copy)]
+pub struct Endpoint {
+    /// When it last answered.
+    pub answered_at: Option<Instant>,
+    /// A probe that began since then has failed.
+    pub has_failed: bool,
 }
 
 impl Deadtime<'_> {
@@ -34,22 +49,39 @@ impl Deadtime<'_> {
     pub fn applies(&self, instance: &Instance, is_watched: bool) -> bool {
         let is_suspect = match instance.member {
             State::Suspect => true,
-            // A fast profile declares the failure before `deadtime` is over. The rules verify and hold take over later.
-            State::Dead => is_watched && self.now < instance.since + self.config.node_down_after,
+            State::Dead => {
+                is_watched && self.now < instance.since + self.config.node_down_after.max(AFTER_FAILURE)
+            }
             State::Alive | State::Left => false,
         };
-        is_suspect
-            && self.config.deadtime.is_some()
-            && instance.effective() == AppState::Up
-            && instance.returned.is_none_or(|at| self.now.since(at) >= EXEMPT_AFTER_RETURN)
-            && self.votes.has_unsuspected_majority()
+        // All apps of a partner count, because the quorum depends on their silence.
+        let matters = match self.is_partner(&instance.node) {
+            true => instance.withdrawn_by.is_none(),
+            false => instance.is_announced_up() && self.votes.has_unsuspected_majority(),
+        };
+        is_suspect && matters && self.config.deadtime.is_some() && !instance.absences.may_be_pausing(self.now)
+    }
+
+    /// Whether `node` is the only other voter, and the witnesses may confirm its silence.
+    pub fn is_partner(&self, node: &str) -> bool {
+        let has_witness = self.config.pair_deadtime && !self.config.witness.is_empty();
+        has_witness && self.votes.voters == 2 && self.voters.has_vote(node)
     }
 
     /// Whether the evidence is complete.
-    pub fn is_silent(&self, watch: &Watch, endpoint: Probe) -> bool {
-        let silence = self.now.since(watch.silent_since);
-        let is_over = self.config.deadtime.is_some_and(|deadtime| silence >= deadtime);
-        is_over && !watch.answered && endpoint == Probe::Failed && self.is_confirmed(watch)
+    pub fn is_silent(&self, watch: &Watch, endpoint: Endpoint) -> bool {
+        let (confirmed_since, delay) = match self.is_partner(&watch.node) {
+            true => (self.witnessed_at, if *watch.node < *self.me { LATER_OF_PAIR } else { Duration::ZERO }),
+            false => (self.is_confirmed(watch).then_some(watch.silent_since), Duration::ZERO),
+        };
+        let Some((since, deadtime)) = confirmed_since.zip(self.config.deadtime) else { return false };
+        let silence = watch.silent_until(self.now).since(since.max(endpoint.answered_at.unwrap_or(since)));
+        silence >= deadtime + delay && !watch.answered && endpoint.has_failed
+    }
+
+    /// Whether the endpoint has answered too recently to count as gone, whatever a single probe says.
+    pub fn has_just_served(&self, endpoint: Endpoint) -> bool {
+        endpoint.answered_at.zip(self.config.deadtime).is_some_and(|(at, deadtime)| self.now < at + deadtime)
     }
 
     /// Whether other nodes get no answer either. With this node they must be a majority, because the smaller side of a

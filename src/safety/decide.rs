@@ -7,6 +7,7 @@ use core::time::Duration;
 use super::addresses::{self, Address, Addresses, contains, has_instance, sorted, union};
 use super::{AllDown, AppPolicy, Decision, MinUp, Reason};
 use crate::check::AppState;
+use crate::flap;
 use crate::membership::State;
 use crate::time::{Instant, earliest};
 use crate::view::Instance;
@@ -111,17 +112,27 @@ impl Facts<'_> {
     fn choose_up(&self, instance: &Instance) -> Choice {
         // If the published set is unknown, holding the address back might remove it.
         let is_published = self.published.is_none_or(|set| has_instance(set, instance));
-        let held_until = instance.returned.map(|at| at + self.policy.hold_up).filter(|&at| at > self.now);
+        let flaps = self.flaps_of(instance);
+        let held_until = instance.absences.returned.map(|at| at + flap::hold(self.policy.hold_up, flaps));
+        let held_until = held_until.filter(|&at| at > self.now);
         let node = instance.node.clone();
         match instance.member {
             _ if instance.fault.is_some() => Choice::Remove,
             _ if is_published => Choice::Publish,
             State::Suspect => Choice::Hold(Reason::Suspected { node }, None),
-            _ if held_until.is_some() && !self.needs_backup() => {
-                Choice::Hold(Reason::JustBack { node }, held_until)
-            }
+            _ if held_until.is_some() && !self.needs_backup() => Choice::Hold(
+                if flaps > 0 { Reason::Flaps { node } } else { Reason::JustBack { node } },
+                held_until,
+            ),
             _ => Choice::Publish,
         }
+    }
+
+    /// Flaps count only while enough other servers are published. Otherwise an unstable one is better than none.
+    fn flaps_of(&self, instance: &Instance) -> u32 {
+        let is_spare =
+            || self.count_good(self.published.unwrap_or_default()) >= self.policy.min_up.of(self.instances);
+        if instance.absences.flaps > 0 && is_spare() { instance.absences.flaps } else { 0 }
     }
 
     /// Whether a place within `publish_max` is free. Waiting would then leave it empty, or fill it only for seconds.

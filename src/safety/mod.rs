@@ -38,6 +38,8 @@ pub struct Config {
     /// How many witnesses must answer.
     pub witness_min: usize,
     pub half_delay: Duration,
+    /// The deadtime rule also applies to a pair, and then ends `half_delay` early.
+    pub pair_deadtime: bool,
     /// `None` if a minority never acts.
     pub minority_delay: Option<Duration>,
     pub on_no_quorum: OnNoQuorum,
@@ -57,6 +59,7 @@ impl Default for Config {
             witness: Vec::new(),
             witness_min: 1,
             half_delay: Duration::from_secs(15),
+            pair_deadtime: true,
             minority_delay: None,
             on_no_quorum: OnNoQuorum::Freeze,
             node_down_after: Duration::from_secs(5),

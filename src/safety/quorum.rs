@@ -14,6 +14,8 @@ pub struct ProbeResults<'a> {
     pub untried: usize,
     /// Returns the last probe of a missing node: `None` if it has no endpoint, `Some(None)` if the probe is pending.
     pub tried: &'a dyn Fn(&str) -> Option<Option<LastProbe>>,
+    /// There is one other voter, and the deadtime rule has found it silent.
+    pub is_partner_silent: bool,
 }
 
 /// Tracks how long the majority has been missing.
@@ -34,6 +36,22 @@ enum Case {
 impl Quorum {
     /// Applies both rules. Also starts or resets the delay.
     pub fn check(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        votes: &Votes,
+        results: &ProbeResults<'_>,
+    ) -> Result<(), Reason> {
+        match self.check_votes(now, config, votes, results) {
+            // The silence is newer evidence than any pending delay or probe. But this node may have lost its network since.
+            Err(reason) if results.is_partner_silent && !matches!(reason, Reason::WitnessSilent { .. }) => {
+                Ok(())
+            }
+            found => found,
+        }
+    }
+
+    fn check_votes(
         &mut self,
         now: Instant,
         config: &Config,

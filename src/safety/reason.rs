@@ -49,6 +49,8 @@ pub enum Reason {
     JustFailed { node: Rc<str> },
     /// Hold: the node returned less than `hold_up` ago.
     JustBack { node: Rc<str> },
+    /// Hold: the node has returned from several outages in a row.
+    Flaps { node: Rc<str> },
     /// Hold: the node is suspected and not published.
     Suspected { node: Rc<str> },
     /// The node has a private address and no `publish` setting, while others have public addresses.
@@ -220,6 +222,9 @@ impl fmt::Display for Reason {
             }
             Self::JustBack { node } => {
                 write!(f, "{node} has just returned: not published until \"hold_up\" has passed")
+            }
+            Self::Flaps { node } => {
+                write!(f, "{node} keeps failing: not published until it has been stable for up to 10 min")
             }
             Self::Suspected { node } => write!(f, "{node} does not answer: not published until it does"),
             Self::PrivateAddress { node } => {

@@ -46,7 +46,7 @@ fn instance(node: u8, member: State, app: AppState) -> Instance {
         withdrawn_by: None,
         fault: None,
         since: crate::time::Instant::ZERO,
-        returned: None,
+        absences: Default::default(),
         addrs: vec![ip(node)],
     }
 }

@@ -26,6 +26,8 @@ pub type ProbeId = u32;
 pub enum Key {
     /// An index into the configured witnesses.
     Witness(usize),
+    /// The same, while the deadtime rule watches the other node of a pair.
+    PairWitness(usize),
     Node {
         app: Box<str>,
         node: Rc<str>,
@@ -84,6 +86,8 @@ struct Entry {
     last: Option<LastProbe>,
     /// When the last answered probe ended.
     answered_at: Option<Instant>,
+    /// When the first one began.
+    first_answered: Option<Instant>,
     /// The start time of the latest probe, if none of its connections could be started.
     unsendable_at: Option<Instant>,
     /// A run is waiting for a probe that begins at or after this time.
@@ -171,6 +175,7 @@ impl EndpointProbes {
                     wanted: new,
                     last: None,
                     answered_at: None,
+                    first_answered: None,
                     unsendable_at: None,
                     asked: None,
                     phase: Phase::Waiting { at: now },
@@ -264,6 +269,18 @@ impl EndpointProbes {
     /// Returns the last result. A failure is discarded if the probe could not be repeated.
     pub fn last(&self, key: &Key) -> Option<LastProbe> {
         self.entry(key).and_then(|entry| entry.last)
+    }
+
+    /// When the last answered probe ended.
+    pub fn answered_at(&self, key: &Key) -> Option<Instant> {
+        self.entry(key).and_then(|entry| entry.answered_at)
+    }
+
+    /// When the probe began that brought the answering [`Key::PairWitness`] endpoints to `needed`.
+    pub fn pair_witnessed_at(&self, needed: usize) -> Option<Instant> {
+        let witnesses = self.entries.iter().filter(|entry| matches!(entry.wanted.key, Key::PairWitness(_)));
+        let times = witnesses.filter_map(|entry| entry.first_answered);
+        times.clone().filter(|at| times.clone().filter(|other| other <= at).count() >= needed).min()
     }
 
     /// Returns the start time of the latest probe, if none of its connections could be started.
@@ -368,6 +385,7 @@ impl Entry {
         self.last = Some(LastProbe { began, ended: now, answered });
         if answered {
             self.answered_at = Some(now);
+            self.first_answered.get_or_insert(began);
         }
         phase.aborts()
     }

@@ -68,10 +68,12 @@ fn runs(table: &mut String) {
 
 fn failover_times(table: &mut String) {
     type Measure = fn(&mut World, &str) -> Duration;
-    let cases: [(&str, Measure); 4] = [
+    let cases: [(&str, Measure); 6] = [
         ("app stops,", failover::app_stops),
         ("app hangs,", failover::app_hangs),
         ("server dies,", failover::server_dies),
+        ("dies again,", failover::server_dies_again),
+        ("shuts down,", failover::server_shuts_down),
         ("app returns,", failover::app_returns),
     ];
     table.push_str("Until the handler starts, with the defaults | with the timing of version 0.1:\n");
@@ -86,7 +88,7 @@ fn failover_times(table: &mut String) {
         [("restarts", [5, 20], failover::restart), ("pauses", [8, 30], failover::stall)];
     for (what, [from, to], trouble) in troubles {
         let [now, before] =
-            [false, true].map(|patient| failover::troubles([secs(from), secs(to)], patient, trouble));
+            [false, true].map(|patient| failover::troubles(3, [secs(from), secs(to)], patient, trouble));
         let _ = writeln!(table, "200 {what} of {from} to {to} s, 3 nodes, removals: {now} | {before}");
     }
 }

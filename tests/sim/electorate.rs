@@ -190,6 +190,18 @@ impl Shadow {
         self.forgotten.insert(name.to_string());
     }
 
+    /// The other voter of each candidate that is a pair.
+    pub fn partners(&self) -> Vec<String> {
+        let pairs = self.possible().into_iter().filter(|names| names.len() == 2);
+        pairs.flatten().filter(|name| *name != self.own).collect()
+    }
+
+    fn possible(&self) -> Vec<Names> {
+        let fewer = self.first.iter().filter(|_| !self.gone.is_empty());
+        let fewer = fewer.map(|first| first.difference(&self.gone).cloned().collect());
+        self.candidates.iter().chain(&self.first).cloned().chain(fewer).collect()
+    }
+
     /// Returns the live share of each candidate. A majority that depends on suspected members (those not in `sure`)
     /// counts neither as a majority nor as half.
     pub fn shares(&self, alive: &Names, sure: &Names) -> Vec<Share> {
@@ -197,10 +209,7 @@ impl Shadow {
             Share::Majority if share_of(names, sure) != Share::Majority => Share::Minority,
             share => share,
         };
-        let fewer =
-            self.first.iter().filter(|_| !self.gone.is_empty()).map(|first| first.difference(&self.gone));
-        let fewer: Vec<Names> = fewer.map(|names| names.cloned().collect()).collect();
-        self.candidates.iter().chain(&self.first).chain(&fewer).map(granted).collect()
+        self.possible().iter().map(granted).collect()
     }
 }
 

@@ -16,7 +16,10 @@ fn cluster(seed: u64, nodes: usize) -> World {
 }
 
 fn cluster_with(seed: u64, nodes: usize, patient: bool) -> World {
-    at_rest(World::new(seed).nodes(nodes).app("web").with(|settings| settings.patient = patient))
+    let witnesses = usize::from(nodes == 2);
+    let world =
+        World::new(seed).with(|settings| (settings.patient, settings.witnesses) = (patient, witnesses));
+    at_rest(world.nodes(nodes).app("web"))
 }
 
 pub fn at_rest(world: World) -> World {
@@ -33,9 +36,13 @@ pub fn runner(world: &World) -> String {
 /// Runs until `node` is in DNS, or is not. Returns the time from now to the start of that run, because the simulated
 /// handler's own time is arbitrary.
 pub fn time_until(world: &mut World, node: &str, is_published: bool) -> Duration {
+    time_until_within(world, mins(5), node, is_published)
+}
+
+fn time_until_within(world: &mut World, limit: Duration, node: &str, is_published: bool) -> Duration {
     let since = world.now;
     let is_done = |world: &mut World| world.records("web").iter().any(|it| it == node) == is_published;
-    world.expect_within(mins(5), "DNS follows", is_done);
+    world.expect_within(limit, "DNS follows", is_done);
     world.outside.starts.iter().rfind(|start| start.told.is_sync()).expect("it has run").at.since(since)
 }
 
@@ -173,23 +180,180 @@ fn a_server_that_paused_returns_after_hold_up_and_is_given_more_time_for_an_hour
 }
 
 #[test]
-fn two_servers_and_apps_without_verify_wait_for_the_failure() {
-    let two = World::new(1).nodes(2).with(|settings| settings.witnesses = 1);
-    let unverified = World::new(1).nodes(3).with(|settings| settings.verify = false);
-    for (world, earliest) in [(two, secs(30)), (unverified, secs(20))] {
-        let mut world = at_rest(world.app("web"));
-        assert!(server_dies(&mut world, "n2") >= earliest);
+fn an_app_without_verify_waits_for_the_failure() {
+    let mut world = at_rest(World::new(1).nodes(3).with(|settings| settings.verify = false).app("web"));
+    assert!(server_dies(&mut world, "n2") >= secs(20));
+}
+
+fn median(nodes: usize, mut measure: impl FnMut(&mut World) -> Duration) -> Duration {
+    let mut times: Vec<Duration> = (1..=FAILURES).map(|seed| measure(&mut cluster(seed, nodes))).collect();
+    times.sort_unstable();
+    quantile(&times, 0.5)
+}
+
+#[test]
+fn one_of_two_servers_is_removed_sooner_by_the_first_than_by_the_later_one() {
+    let [first, later] = ["n2", "n1"].map(|victim| {
+        median(2, |world| {
+            let time = server_dies(world, victim);
+            assert_eq!(world.count("no-quorum"), 0, "{}", world.picture());
+            time
+        })
+    });
+    assert!(first <= secs(14) && (secs(21)..=secs(24)).contains(&later), "{first:?} {later:?}");
+}
+
+#[test]
+fn a_pair_without_a_witness_that_answers_or_with_its_own_half_delay_is_not_quick() {
+    let mut world = cluster(1, 2);
+    world.witness_off.insert(0);
+    world.crash("n2", Down::Machine);
+    world.run_for(mins(5));
+    assert_no_removal(&world);
+
+    let world =
+        World::new(1).nodes(2).with(|settings| (settings.witnesses, settings.half_delay_is_set) = (1, true));
+    assert!(server_dies(&mut at_rest(world.app("web")), "n2") >= secs(30));
+}
+
+/// Goal: the time in which a node had no network itself does not count as its partner's silence.
+#[test]
+fn one_of_two_that_was_offline_itself_removes_nobody() {
+    for_seeds(30, |seed| {
+        let mut world = cluster(seed, 2);
+        let since = world.now;
+        world.partition(&["n1"]);
+        world.cut_from_internet("n1");
+        world.run_for(secs(10 + seed));
+        world.heal();
+        world.run_for(mins(2));
+        let removes = |start: &crate::outside::Start| start.by == "n1" && !start.told.remove.is_empty();
+        assert!(!world.outside.starts_since(since).any(removes), "{}", world.picture());
+    });
+}
+
+pub fn server_dies_again(world: &mut World, node: &str) -> Duration {
+    world.crash(node, Down::Machine);
+    world.run_for(mins(1));
+    world.start(node);
+    let pause = mins(2) + world.rng.duration_below(mins(10));
+    world.run_for(pause);
+    server_dies(world, node)
+}
+
+#[test]
+fn a_server_that_was_off_gets_no_more_time_when_it_dies_again() {
+    let time = quantile(&times(3, false, server_dies_again), 0.5);
+    assert!(time <= secs(11), "{time:?}");
+}
+
+/// The time counts from the end of the web server, which comes up to a minute after that of picored.
+pub fn server_shuts_down(world: &mut World, node: &str) -> Duration {
+    world.stop(node);
+    let pause = world.rng.duration_below(mins(1));
+    world.run_for(pause);
+    assert_no_removal(world);
+    world.crash(node, Down::Machine);
+    time_until(world, node, false)
+}
+
+#[test]
+fn a_server_is_removed_soon_after_the_end_of_a_shutdown() {
+    let times = times(3, false, server_shuts_down);
+    assert!(quantile(&times, 1.0) <= secs(12), "{times:?}");
+    let of_pair = median(2, |world| server_shuts_down(world, "n2"));
+    assert!(of_pair <= secs(12), "{of_pair:?}");
+}
+
+#[test]
+fn a_web_server_may_restart_while_its_picored_is_stopped() {
+    for_seeds(20, |seed| {
+        let mut world = cluster(seed, 3);
+        world.stop("n2");
+        world.run_for(secs(4 * seed));
+        restart(&mut world, "n2", secs(5));
+        world.run_for(mins(2));
+        assert_no_removal(&world);
+    });
+}
+
+#[test]
+fn nobody_waits_for_a_runner_that_stops_during_a_run_or_right_after_it() {
+    for wait_for_the_end in [false, true] {
+        let time = median(3, |world| {
+            let runner = runner(world);
+            world.sync(&runner);
+            while wait_for_the_end && !world.node(&runner).runs.is_empty() {
+                world.run_for(millis(1));
+            }
+            world.stop(&runner);
+            world.expect_within(secs(4), "it exits", |world| !world.node(&runner).is_running());
+            world.crash(&runner, Down::Machine);
+            time_until(world, &runner, false)
+        });
+        assert!(time <= secs(11), "{time:?}");
     }
+}
+
+#[test]
+fn one_of_64_servers_is_removed_before_it_is_declared_failed() {
+    let mut world = cluster(1, 64);
+    world.inspect_every = mins(10);
+    let mut times = ["n7", "n21", "n33", "n48", "n60"].map(|victim| {
+        world.crash(victim, Down::Machine);
+        let time = time_until(&mut world, victim, false);
+        world.run_for(mins(1));
+        time
+    });
+    times.sort_unstable();
+    assert!(times[2] <= secs(15), "{times:?}");
+}
+
+/// A server is away for 20 s of every minute. After its third outage it stays out, until it has been stable for long.
+#[test]
+fn a_server_that_flaps_is_held_out() {
+    type Step = fn(&mut World, &str);
+    let off: [Step; 2] = [|world, node| world.crash(node, Down::Machine), World::start];
+    for_seeds(10, |seed| {
+        for [leave, come_back] in [off, [World::suspend, World::thaw]] {
+            let mut world = cluster(seed, 3);
+            for outage in 1..=10 {
+                leave(&mut world, "n2");
+                world.run_for(secs(20));
+                come_back(&mut world, "n2");
+                world.run_for(secs(40));
+                assert!(outage < 3 || world.records("web") == ["n1", "n3"], "{}", world.picture());
+            }
+            let status = world.ask(world.index(&runner(&world)), r#"{"cmd":"status"}"#);
+            assert!(status["summary"].to_string().contains("n2 keeps failing"), "{status}");
+            let time = time_until_within(&mut world, mins(10), "n2", true);
+            assert!(time > mins(9), "{time:?}");
+        }
+    });
+}
+
+#[test]
+fn a_server_that_flaps_is_published_when_no_other_is_up() {
+    let mut world = cluster(1, 3);
+    for _ in 0..5 {
+        world.crash("n2", Down::Machine);
+        world.run_for(secs(20));
+        world.start("n2");
+        world.run_for(secs(40));
+    }
+    ["n1", "n3"].iter().for_each(|name| world.set_health(name, "web", Health::Down));
+    assert!(time_until(&mut world, "n2", true) <= secs(15));
 }
 
 pub type Trouble = fn(&mut World, &str, Duration);
 
 /// Applies 200 troubles that last from `shortest` to `longest`. Each hits a new cluster, because the caution after
 /// one would protect against the next. Returns how many removed an address.
-pub fn troubles([shortest, longest]: [Duration; 2], patient: bool, trouble: Trouble) -> usize {
+pub fn troubles(nodes: usize, [shortest, longest]: [Duration; 2], patient: bool, trouble: Trouble) -> usize {
     let removes = |seed: &u64| {
-        let mut world = cluster_with(*seed, 3, patient);
-        let (victim, time) = (world.rng.below(3), shortest + world.rng.duration_below(longest - shortest));
+        let mut world = cluster_with(*seed, nodes, patient);
+        let (victim, time) =
+            (world.rng.below(nodes), shortest + world.rng.duration_below(longest - shortest));
         trouble(&mut world, &format!("n{}", victim + 1), time);
         world.run_for(mins(1));
         removals(&world) > 0
@@ -209,20 +373,32 @@ pub fn stall(world: &mut World, node: &str, time: Duration) {
     world.thaw(node);
 }
 
+/// The server keeps running, and reaches the provider and the witness.
+fn cut(world: &mut World, node: &str, time: Duration) {
+    world.partition(&[node]);
+    world.run_for(time);
+    world.heal();
+}
+
 #[test]
 fn short_restarts_remove_nothing() {
-    assert_eq!(troubles([secs(1), secs(5)], false, restart), 0);
+    assert_eq!([2, 3].map(|nodes| troubles(nodes, [secs(1), secs(5)], false, restart)), [0, 0]);
 }
 
 #[test]
 fn short_stalls_remove_nothing() {
-    assert_eq!(troubles([millis(500), secs(8)], false, stall), 0);
+    assert_eq!([2, 3].map(|nodes| troubles(nodes, [millis(500), secs(8)], false, stall)), [0, 0]);
+}
+
+#[test]
+fn short_cuts_remove_nothing() {
+    assert_eq!([2, 3].map(|nodes| troubles(nodes, [secs(7), secs(8)], false, cut)), [0, 0]);
 }
 
 #[test]
 fn a_day_of_packet_loss_removes_nothing() {
     for_seeds(1, |seed| {
-        for (nodes, loss) in [(3, 0.1), (3, 0.3), (5, 0.1), (5, 0.3)] {
+        for (nodes, loss) in [(2, 0.1), (2, 0.3), (3, 0.1), (3, 0.3), (5, 0.1), (5, 0.3)] {
             let mut world = cluster(seed, nodes).loss(loss);
             world.inspect_every = mins(10);
             world.run_for(hours(24));

@@ -126,11 +126,35 @@ impl Case<'_> {
         let alive = names_of(&view, Seen::is_alive);
         let sure = names_of(&view, |seen| seen.is_alive() && !seen.is(&["suspect"]));
         let shares = node.shadow.shares(&alive, &sure);
-        shares.iter().any(|share| match share {
-            Share::Majority => true,
-            Share::Half(missing) => self.may_act_with_half(world, missing),
-            Share::Minority => false,
-        })
+        let is_partner_silent = |name: &String| self.is_partner_silent(world, name);
+        world.nodes[self.index].shadow.partners().iter().any(is_partner_silent)
+            || shares.iter().any(|share| match share {
+                Share::Majority => true,
+                Share::Half(missing) => self.may_act_with_half(world, missing),
+                Share::Minority => false,
+            })
+    }
+
+    /// The deadtime rule for a pair: a witness has answered since the suspicion began, and no app of the partner has for
+    /// `deadtime`. The later node by name waits 10 s more.
+    fn is_partner_silent(&self, world: &World, name: &str) -> bool {
+        let node = &world.nodes[self.index];
+        let Some(suspected) = node.last_noted("node-suspect", name).filter(|at| *at >= node.started) else {
+            return false;
+        };
+        let silence = DEADTIME + secs(if *name < *node.name { 10 } else { 0 });
+        let answered_at = |addr| node.tried.get(&addr).and_then(|tried: &Tried| tried.answered_at);
+        let witnesses = (0..self.settings.witnesses).map(witness_address);
+        let apps =
+            (0..self.settings.apps.len()).filter(|&app| !world.was_withdrawn(name, &self.settings.apps[app]));
+        let mut endpoints = apps.map(|app| SocketAddr::new(world.node(name).addr.ip(), app_port(app)));
+        !self.settings.patient
+            && self.settings.verify
+            && world.view(self.index).iter().any(|seen| seen.name == name && seen.is(&["suspect", "failed"]))
+            && world.now.since(suspected) >= silence
+            && witnesses.filter(|addr| answered_at(*addr) >= Some(suspected)).count()
+                >= self.settings.witness_min
+            && endpoints.all(|addr| answered_at(addr) <= Some(world.now - silence))
     }
 
     fn may_act_with_half(&self, world: &World, missing: &[String]) -> bool {

@@ -53,6 +53,8 @@ pub struct Settings {
     pub check_interval: Duration,
     /// The timing of version 0.1: no `fastinter`, no `deadtime`, and a `debounce` for every change.
     pub patient: bool,
+    /// The file sets `half_delay` to its default.
+    pub half_delay_is_set: bool,
     pub joins: Joins,
     /// Every node lists all nodes in `members`.
     pub members: bool,
@@ -88,6 +90,7 @@ impl Default for Settings {
             resync: mins(10),
             check_interval: secs(10),
             patient: false,
+            half_delay_is_set: false,
             joins: Joins::First(3),
             members: false,
             quorum: true,
@@ -199,6 +202,7 @@ impl Settings {
             witness: (0..self.witnesses).map(|index| Target::Tcp(witness_address(index))).collect(),
             witness_min: self.witness_min,
             max_remove: self.max_remove,
+            pair_deadtime: !self.half_delay_is_set,
             deadtime: safety::Config::default().deadtime.filter(|_| !self.patient),
             ..safety::Config::default()
         }

@@ -114,7 +114,15 @@ impl Agent {
                 false => self.unreachable_text(own, &reports, instance),
             }
         };
-        app.instances.iter().filter_map(text).collect()
+        let flaps = app.overall.held.iter().filter(|(_, reason)| matches!(reason, Reason::Flaps { .. }));
+        let mut faults: Vec<String> = app
+            .instances
+            .iter()
+            .filter_map(text)
+            .chain(flaps.map(|(_, reason)| reason.to_string()))
+            .collect();
+        faults.dedup();
+        faults
     }
 
     /// Explains why this node makes no changes. Omits the advice during a mismatch, when following it would do harm.

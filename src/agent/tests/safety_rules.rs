@@ -30,7 +30,8 @@ pub fn sets(cluster: &Cluster) -> Vec<String> {
 fn a_failed_node_that_serves_is_kept_logged_once_and_probed_until_it_stops() {
     let mut cluster = Cluster::settled(3, plain);
     cluster.node(3).runs = false;
-    cluster.run_for(SEEN + ACTED);
+    // The deadtime rule probes for two minutes after the failure.
+    cluster.run_for(SEEN + secs(120));
     assert!(!cluster.probed.is_empty() && cluster.probed.iter().all(|probed| probed.of == 3));
     cluster.probed.clear();
     let start = cluster.now;
@@ -127,7 +128,7 @@ fn a_returned_node_is_added_after_hold_up() {
 
 #[test]
 fn a_half_acts_after_its_delay_if_a_witness_answers_and_the_missing_node_does_not() {
-    let mut cluster = Cluster::settled(2, plain);
+    let mut cluster = Cluster::settled(2, |_, config| config.safety.pair_deadtime = false);
     cluster.kill(2);
     while cluster.log(1, "event=node-failed") == 0 {
         cluster.run_for(Duration::from_millis(100));

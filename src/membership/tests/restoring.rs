@@ -91,7 +91,9 @@ fn a_restored_member_does_not_count_until_it_is_heard() {
     net.stopped[1] = false;
     net.run(30 * SECOND);
     let b = known(&net, 0, "b");
-    assert!(b.heard && b.state == State::Alive && b.returned.is_some() && net.nodes[0].knows_somebody());
+    assert!(
+        b.heard && b.state == State::Alive && b.absences.returned.is_some() && net.nodes[0].knows_somebody()
+    );
 }
 
 /// Method: c stops and its peers forget it. Then a restarts with an old state file that lists c as running.
@@ -148,7 +150,7 @@ fn a_newcomer_learns_of_a_failure_only_from_nodes_that_saw_it() {
     net.stopped[2] = false;
     net.run(90 * SECOND);
     assert_eq!(net.state(d, "c"), Some(State::Alive));
-    assert!(known(&net, d, "c").returned.is_some());
+    assert!(known(&net, d, "c").absences.returned.is_some());
 }
 
 #[test]

@@ -57,7 +57,7 @@ fn a_returned_server_waits_only_while_another_one_holds_the_place() {
     let policy = AppPolicy { hold_up: Duration::from_secs(15), ..at_most(1, &["n1"]) };
     for (incumbent, expected) in [(Up, 2), (Unknown, 2), (Down, 1)] {
         let mut instances = alive(&[Up, incumbent, Up]);
-        instances[0].returned = Some(at(95));
+        instances[0].absences.returned = Some(at(95));
         assert_eq!(decide(&instances, Some(&set(&[2])), &policy).desired, Some(set(&[expected])));
     }
 }

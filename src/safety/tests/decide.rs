@@ -65,13 +65,18 @@ fn a_serving_failed_node_sets_the_guard_and_a_hold_expires() {
     assert_eq!((just.guard(), just.until), ("", Some(at(103))));
 }
 
+fn back_at(secs: u64, mut instance: Instance) -> Instance {
+    instance.absences.returned = Some(at(secs));
+    instance
+}
+
 #[test]
 fn hold_up_delays_adding_a_returned_member_but_never_removes_it() {
     let policy = AppPolicy { hold_up: Duration::from_secs(15), ..keep_one() };
     for (returned, if_published, shown) in
         [(90, false, false), (90, true, true), (85, false, true), (86, false, false)]
     {
-        let back = Instance { returned: Some(at(returned)), ..up(2) };
+        let back = back_at(returned, up(2));
         let published: &[u8] = if if_published { &[1, 2] } else { &[1] };
         let found = decision(&[up(1), back], published, &policy, Probe::Failed);
         let wanted = if shown { set(&[1, 2]) } else { set(&[1]) };
@@ -84,7 +89,7 @@ fn hold_up_delays_adding_a_returned_member_but_never_removes_it() {
 #[test]
 fn a_returned_node_is_not_held_if_the_published_set_is_unknown() {
     let policy = AppPolicy { hold_up: Duration::from_secs(15), ..keep_one() };
-    let instances = [up(1), Instance { returned: Some(at(95)), ..up(2) }];
+    let instances = [up(1), back_at(95, up(2))];
     let found = crate::safety::decide::decide(&case(&instances, None, &policy, &|_| Probe::Failed));
     assert_eq!(found.desired, Some(set(&[1, 2])));
 }
@@ -220,7 +225,7 @@ fn any_instance(node: u8) -> impl Strategy<Value = (Instance, Probe)> {
     (members, apps, probes, 80_u64..100, returned, any::<bool>(), any::<bool>()).prop_map(
         move |(member, app, tried, since, returned, withdrawn, shared)| {
             let mut made = Instance { since: at(since), ..instance(node, member, app) };
-            made.returned = returned.map(at);
+            made.absences.returned = returned.map(at);
             made.withdrawn_by = (withdrawn && since < 85).then(|| "n9".into());
             made.addrs.extend(shared.then(|| ip(20)));
             (made, tried)
