@@ -17,6 +17,8 @@ pub struct Instance {
     /// The state in the node's last `a.APP` tag.
     pub app: AppState,
     pub forced: bool,
+    /// The state is unknown because the node cannot start a check.
+    pub untried: bool,
     /// The running node whose `m.NODE` tag puts this instance into maintenance.
     pub withdrawn_by: Option<Box<str>>,
     /// When the member entered its state.
@@ -69,7 +71,7 @@ impl Instance {
 
     /// Its node is running, but has no check result yet.
     pub fn awaits_check(&self) -> bool {
-        self.member.is_running() && self.app == AppState::Unknown
+        self.member.is_running() && self.app == AppState::Unknown && !self.untried
     }
 
     /// Returns the state, with maintenance taking precedence over the node's own tag.
@@ -77,10 +79,12 @@ impl Instance {
         if self.in_maintenance() { AppState::Maint } else { self.app }
     }
 
-    /// Whether its node failed while the app was neither down nor in maintenance.
+    /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither down
+    /// nor in maintenance.
     pub fn may_still_serve(&self) -> bool {
         let announced = matches!(self.app, AppState::Up | AppState::Unknown);
-        self.member == State::Dead && announced && !self.in_maintenance()
+        let is_unchecked = self.member == State::Dead || (self.member.is_running() && self.untried);
+        is_unchecked && announced && !self.in_maintenance()
     }
 }
 
@@ -140,6 +144,7 @@ fn instance<'t>(
         member: member.state,
         app: app_state,
         forced,
+        untried: state == UNTRIED && member.heard,
         withdrawn_by: None,
         since: member.since,
         absences: member.absences,
@@ -188,8 +193,14 @@ pub fn has_public(addrs: &[IpAddr]) -> bool {
     !addrs.iter().all(|addr| is_private(*addr))
 }
 
+/// The value of `a.APP` while a check cannot be started. Older versions read it as `unknown`.
+pub const UNTRIED: &str = "untried";
+
 /// Parses an `a.APP` tag into the state and whether it is forced. Returns `None` for an unrecognized state.
 pub fn parse_state(value: &str) -> Option<(AppState, bool)> {
+    if value == UNTRIED {
+        return Some((AppState::Unknown, false));
+    }
     let state = AppState::parse(value.strip_suffix('!').unwrap_or(value))?;
     Some((state, value.ends_with('!')))
 }

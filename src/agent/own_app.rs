@@ -70,7 +70,7 @@ impl OwnApp {
         jobs.find(|(config, _)| config.place.is_one()).map(|(_, job)| job.record())
     }
 
-    /// Why the local instance is down or in maintenance. The text stays the same for as long as that lasts.
+    /// Why the local instance is down, untried or in maintenance. The text stays the same for as long as that lasts.
     pub fn cause<'a>(&'a self, overrides: &'a Overrides) -> Option<&'a str> {
         let cause = match overrides.of_own(&self.app.config().name) {
             Some(entry) => &*entry.reason,
@@ -92,6 +92,7 @@ struct Announced {
     is_forced: bool,
     is_held: bool,
     is_healthy: bool,
+    is_untried: bool,
 }
 
 impl Announced {
@@ -101,6 +102,7 @@ impl Announced {
             is_forced: app.is_forced(),
             is_held: app.is_held(),
             is_healthy: app.is_healthy(),
+            is_untried: app.is_untried(),
         }
     }
 }
@@ -165,6 +167,11 @@ impl Agent {
             Owner::Check { app, check } => {
                 let mut apps = self.apps.iter_mut().chain(&mut self.removed_apps);
                 if let Some(own) = apps.find(|own| own.number == app) {
+                    let outcome = match outcome {
+                        // No other node could test the app in place of the check.
+                        Outcome::NoResources(why) if own.policy.verify.is_none() => Outcome::NotTried(why),
+                        outcome => outcome,
+                    };
                     own.app.handle_attempt(now, check, outcome);
                     self.drain_checks();
                 }

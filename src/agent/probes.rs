@@ -13,7 +13,7 @@ use crate::safety::addresses::has_instance;
 use crate::safety::decide::Probe;
 use crate::safety::verify::Step;
 use crate::safety::verify::{
-    EndpointProbes, HEALTHY_PEERS_MAX, Key, LastProbe, Purpose, VERIFY_EVERY, Wanted,
+    EndpointProbes, HEALTHY_PEERS_MAX, Key, LastProbe, Purpose, UNTRIED_EVERY, VERIFY_EVERY, Wanted,
 };
 use crate::safety::voters::Target;
 use crate::time::Instant;
@@ -126,8 +126,9 @@ pub fn endpoint(
     purpose: Purpose,
 ) -> Option<Wanted> {
     let key = Key::node(&app.name, &instance.node, purpose);
-    probe_of(own, app, me, key, instance.since, &mut own_addrs(app, instance))
-        .filter(|it| !it.targets.is_empty())
+    let probe = probe_of(own, app, me, key, instance.since, &mut own_addrs(app, instance))?;
+    let every = if instance.untried && instance.member.is_running() { UNTRIED_EVERY } else { probe.every };
+    (!probe.targets.is_empty()).then_some(Wanted { every, ..probe })
 }
 
 fn probe_of(

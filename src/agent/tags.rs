@@ -147,7 +147,8 @@ fn own_tags(identity: &Identity, apps: &[OwnApp], withdrawn: bool) -> Vec<(Strin
         let name = &own.app.config().name;
         let state = if withdrawn { AppState::Maint } else { own.app.state() };
         let mark = if own.app.is_forced() && !withdrawn { "!" } else { "" };
-        tags.push((format!("a.{name}"), format!("{}{mark}", state.as_str())));
+        let word = if own.app.is_untried() && !withdrawn { view::UNTRIED } else { state.as_str() };
+        tags.push((format!("a.{name}"), format!("{word}{mark}")));
         if !own.publish.is_empty() {
             let value = view::publish_tag(&own.publish, publish);
             tags.extend(value.map(|value| (format!("p.{name}"), value)));

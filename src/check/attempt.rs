@@ -72,9 +72,11 @@ pub enum Outcome {
     Fail(Box<str>),
     /// A server responded, but not as expected (`http 502`). Equal texts mean equal responses.
     Wrong(Box<str>),
-    /// A local problem, such as a lack of descriptors, prevented the attempt. This fails a local check, but
-    /// proves nothing about a remote server.
+    /// A local problem, such as a missing route, prevented the attempt. This fails a local check, but proves nothing about
+    /// a remote server.
     NotTried(Box<str>),
+    /// This machine lacks the processes, memory or descriptors for the attempt. That proves nothing about any server.
+    NoResources(Box<str>),
 }
 
 impl Outcome {
@@ -83,8 +85,15 @@ impl Outcome {
     }
     pub fn text(&self) -> &str {
         match self {
-            Self::Pass(text) | Self::Fail(text) | Self::Wrong(text) | Self::NotTried(text) => text,
+            Self::Pass(text)
+            | Self::Fail(text)
+            | Self::Wrong(text)
+            | Self::NotTried(text)
+            | Self::NoResources(text) => text,
         }
+    }
+    pub fn was_tried(&self) -> bool {
+        !matches!(self, Self::NotTried(_) | Self::NoResources(_))
     }
 }
 
@@ -107,6 +116,9 @@ impl fmt::Display for Exit {
     }
 }
 
+/// The trampoline exits with this if it lacks the resources to execute a check. No convention gives the code a meaning.
+pub const EXIT_NO_RESOURCES: u8 = 117;
+
 /// Returns the outcome of an exec check that ended in time. `output` is the start of its output. Nagios
 /// plugins work unchanged.
 pub fn exec_outcome(target: &ExecTarget, exit: &Exit, output: &[u8]) -> Outcome {
@@ -120,11 +132,12 @@ pub fn exec_outcome(target: &ExecTarget, exit: &Exit, output: &[u8]) -> Outcome 
         Exit::Code(0) if printed.is_empty() => Outcome::Pass("exit 0".into()),
         Exit::Code(0) => Outcome::Pass(printed.into()),
         Exit::Code(1) if target.warn_ok => Outcome::Pass(with("exit 1".into())),
+        Exit::Code(code) if *code == i32::from(EXIT_NO_RESOURCES) => Outcome::NoResources(printed.into()),
         Exit::Code(code) => Outcome::Fail(with(format!("exit {code}"))),
         Exit::Signal(signal) => Outcome::Fail(with(format!("killed by signal {signal}"))),
         Exit::NotStarted(why) => {
             let program = target.argv.first().map_or("", |program| program);
-            Outcome::Fail(format!("cannot run {program}: {why}").into())
+            Outcome::NoResources(format!("cannot run {program}: {why}").into())
         }
     }
 }

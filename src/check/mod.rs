@@ -258,7 +258,16 @@ impl App {
         self.hold.shown() == AppState::Up
     }
 
-    /// Why the checks took the app down, until it is up again.
+    /// Whether the state is unknown because a check cannot be started. Other nodes then test the app (`safety::decide`).
+    pub fn is_untried(&self) -> bool {
+        self.state == AppState::Unknown && self.has_untried_check()
+    }
+
+    fn has_untried_check(&self) -> bool {
+        self.checks.iter().any(|check| check.schedule.is_untried())
+    }
+
+    /// Why the checks took the app down, until it is up again. Or why one cannot be started.
     pub fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
     }
@@ -346,12 +355,16 @@ impl App {
         if self.forced_until().is_some_and(|until| until <= now) {
             self.forced = None;
         }
+        let was_down = self.hold.shown() == AppState::Down;
         self.hold.update(now, self.verdict(), self.config.hold_up);
         let is_down = self.hold.shown() == AppState::Down;
-        self.failure = is_down.then(|| self.failure.take().unwrap_or_else(|| self.summary(now).into()));
+        let is_untried = !is_down && self.has_untried_check();
+        let kept = self.failure.take().filter(|_| was_down);
+        self.failure = (is_down || is_untried).then(|| kept.unwrap_or_else(|| self.summary(now).into()));
         let state = match self.forced {
             _ if !self.has_instance() => AppState::Unknown,
             Some(forced) => forced.to,
+            None if is_untried => AppState::Unknown,
             None => self.hold.shown(),
         };
         if state != self.state {
@@ -364,7 +377,7 @@ impl App {
         let any = |state| self.checks.iter().any(|check| check.schedule.state() == state);
         if any(AppState::Down) {
             AppState::Down
-        } else if any(AppState::Unknown) || !self.has_instance() {
+        } else if any(AppState::Unknown) || self.has_untried_check() || !self.has_instance() {
             AppState::Unknown
         } else {
             AppState::Up
@@ -391,6 +404,7 @@ fn weight(schedule: &Schedule) -> u8 {
         (AppState::Down, false) => 1,
         (AppState::Unknown | AppState::Maint, true) => 2,
         (AppState::Unknown | AppState::Maint, false) => 3,
+        (AppState::Up, true) if schedule.is_untried() => 2,
         (AppState::Up, true) => 4,
         (AppState::Up, false) => 5,
     }
@@ -400,15 +414,14 @@ fn describe(schedule: &Schedule) -> String {
     let (rise, fall) = (schedule.rise(), schedule.fall());
     match schedule.last() {
         None => "not checked yet".into(),
-        Some((_, Outcome::Fail(reason) | Outcome::Wrong(reason) | Outcome::NotTried(reason))) => {
-            match schedule.fails() {
-                // Within `grace`.
-                0 => format!("does not count yet: {reason}"),
-                fails => format!("{}/{fall} failed: {reason}", fails.min(fall)),
-            }
-        }
-        Some((_, Outcome::Pass(_))) if schedule.state() == AppState::Up => "passed".into(),
-        Some((_, Outcome::Pass(_))) => format!("{}/{rise} passed", schedule.passes().min(rise)),
+        Some((_, outcome)) if schedule.is_untried() => outcome.text().into(),
+        Some((_, outcome)) if !outcome.passed() => match schedule.fails() {
+            // Within `grace`.
+            0 => format!("does not count yet: {}", outcome.text()),
+            fails => format!("{}/{fall} failed: {}", fails.min(fall), outcome.text()),
+        },
+        Some(_) if schedule.state() == AppState::Up => "passed".into(),
+        Some(_) => format!("{}/{rise} passed", schedule.passes().min(rise)),
     }
 }
 

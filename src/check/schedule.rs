@@ -22,6 +22,8 @@ pub struct Schedule {
     passes: u16,
     fails: u16,
     last: Option<(Instant, Outcome)>,
+    /// Since when the check cannot be started, while that does not count as a failure.
+    untried_since: Option<Instant>,
     /// Taken off the first interval, so that the checks of one start drift apart. Zero afterwards.
     spread: Duration,
     /// Caps the interval until the check has been up once.
@@ -84,6 +86,7 @@ impl Schedule {
             passes: 0,
             fails: 0,
             last: None,
+            untried_since: None,
         }
     }
 
@@ -135,12 +138,15 @@ impl Schedule {
         match self.phase {
             Phase::Waiting { .. } => {}
             Phase::Running { started, .. } => {
-                let was_tried = !matches!(outcome, Outcome::NotTried(_));
+                let was_tried = outcome.was_tried();
                 self.count(now, outcome, counts);
                 let mut run_at = self.next_run(started, now);
                 // A timeout never gets here. An app that is only slow keeps the full interval to recover.
                 if was_tried && self.is_changing() {
                     run_at = run_at.min(started + self.timing.fastinter).max(now);
+                }
+                if let Some(since) = self.untried_since {
+                    run_at = run_at.min(now + UNTRIED_INTERVAL_MAX).min(since + UNTRIED_MAX);
                 }
                 self.phase = Phase::Waiting { run_at };
             }
@@ -173,7 +179,7 @@ impl Schedule {
     /// Resets all results. An aborted run still has to exit before the next one starts.
     pub fn forget(&mut self) {
         (self.state, self.passes, self.fails, self.last) = (AppState::Unknown, 0, 0, None);
-        self.pause = PAUSE_FIRST;
+        (self.pause, self.untried_since) = (PAUSE_FIRST, None);
     }
 
     /// Whether no run is active or being aborted.
@@ -198,6 +204,10 @@ impl Schedule {
     /// `Unknown` until the first verdict, then `Up` or `Down`.
     pub fn state(&self) -> AppState {
         self.state
+    }
+    /// Whether the check cannot be started, so that [`Schedule::state`] may be out of date.
+    pub fn is_untried(&self) -> bool {
+        self.untried_since.is_some()
     }
     /// Passes in a row.
     pub fn passes(&self) -> u16 {
@@ -226,7 +236,13 @@ impl Schedule {
     }
 
     fn count(&mut self, now: Instant, outcome: Outcome, counts: bool) {
-        if outcome.passed() {
+        let untried_since = self.untried_since.take().unwrap_or(now);
+        if matches!(outcome, Outcome::NoResources(_)) && self.state != AppState::Down {
+            match now.since(untried_since) < UNTRIED_MAX {
+                true => self.untried_since = Some(untried_since),
+                false => (self.state, self.passes, self.fails) = (AppState::Down, 0, self.timing.fall),
+            }
+        } else if outcome.passed() {
             self.passes = self.passes.saturating_add(1);
             self.fails = 0;
             if self.passes >= self.timing.rise {
@@ -274,6 +290,10 @@ impl Timing {
 const FIRST_RUN_WITHIN: Duration = Duration::from_secs(1);
 /// The initial `pause`. It doubles with each failure once the check is down.
 const PAUSE_FIRST: Duration = Duration::from_secs(10);
+/// A check that cannot be started for this long is down.
+const UNTRIED_MAX: Duration = Duration::from_secs(600);
+/// Caps the interval meanwhile.
+const UNTRIED_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// The time between TERM and KILL.
 const KILL_AFTER: Duration = Duration::from_secs(2);
 /// Prevents a zero interval from causing a busy loop.

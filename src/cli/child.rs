@@ -18,12 +18,14 @@ use rustix::fs::Mode;
 use rustix::io::Errno;
 use rustix::process::{Gid, Signal, Uid, getgid, getuid};
 
+use crate::check::attempt::EXIT_NO_RESOURCES;
 use crate::config::keys;
 use crate::driver::children::{EXEC, KEYS, READ, SECRETS, TRY};
 use crate::driver::control::{SOCKET, remove_file};
 use crate::driver::disk::Disk;
 use crate::driver::logfile::{LogFile, is_pipe};
 use crate::driver::logwriter::{self, LOG};
+use crate::driver::net::lacks_resources;
 use crate::driver::statefile::StateFile;
 use crate::driver::{files, keyfile, lock, log};
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
@@ -115,7 +117,13 @@ fn exec_program(job: &Job) -> Failure {
     if job.is_check {
         let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
     }
-    explain(&program, &command.exec())
+    let error = command.exec();
+    let failure = explain(&program, &error);
+    if job.is_check && lacks_resources(&error) {
+        Failure { code: EXIT_NO_RESOURCES, ..failure }
+    } else {
+        failure
+    }
 }
 
 /// Whether the program's nearest existing directory is empty, like an unused mount point. Such a failure is
@@ -149,9 +157,8 @@ fn explain(program: &Path, error: &io::Error) -> Failure {
 
 /// Whether the error may go away by itself, such as a lack of memory.
 fn is_temporary(error: &io::Error) -> bool {
-    let temporary =
-        [Errno::AGAIN, Errno::NOMEM, Errno::MFILE, Errno::NFILE, Errno::TXTBSY, Errno::IO, Errno::STALE];
-    Errno::from_io_error(error).is_some_and(|error| temporary.contains(&error))
+    lacks_resources(error)
+        || matches!(Errno::from_io_error(error), Some(Errno::TXTBSY | Errno::IO | Errno::STALE))
 }
 
 /// Keeps the program from inheriting ignored signals, as under `nohup`.

@@ -153,6 +153,7 @@ impl Scene {
             },
             app: state(n),
             forced: false,
+            untried: false,
             withdrawn_by: None,
             fault: None,
             since: Instant::ZERO,

@@ -104,9 +104,12 @@ fn failure(error: &io::Error) -> Outcome {
         Some(ours) => (true, ours.to_string()),
         None => (false, net::error_text(error)),
     };
-    match ours || net::is_local_error(error) {
-        true => Outcome::NotTried(text.into()),
-        false => Outcome::Fail(text.into()),
+    match () {
+        // EAGAIN from a Unix socket means that the app's backlog is full.
+        () if error.kind() == io::ErrorKind::WouldBlock => Outcome::Fail(text.into()),
+        () if ours || net::lacks_resources(error) => Outcome::NoResources(text.into()),
+        () if net::is_local_error(error) => Outcome::NotTried(text.into()),
+        () => Outcome::Fail(text.into()),
     }
 }
 
@@ -292,27 +295,24 @@ mod tests {
     fn a_local_error_is_not_blamed_on_the_target() {
         use rustix::io::Errno;
         let of = |errno: Errno| failure(&io::Error::from(errno));
-        for own in [
-            Errno::MFILE,
-            Errno::NFILE,
-            Errno::NOMEM,
-            Errno::NOBUFS,
-            Errno::PERM,
-            Errno::ACCESS,
-            Errno::ADDRNOTAVAIL,
-        ] {
+        for lack in [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOBUFS] {
+            assert!(matches!(of(lack), Outcome::NoResources(_)), "{lack}");
+        }
+        for own in [Errno::PERM, Errno::ACCESS, Errno::ADDRNOTAVAIL] {
             assert!(matches!(of(own), Outcome::NotTried(_)), "{own}");
         }
         // After the connect has started, "unreachable" comes from a router.
-        for others in [Errno::CONNREFUSED, Errno::TIMEDOUT, Errno::HOSTUNREACH, Errno::NETUNREACH] {
+        for others in
+            [Errno::CONNREFUSED, Errno::AGAIN, Errno::TIMEDOUT, Errno::HOSTUNREACH, Errno::NETUNREACH]
+        {
             assert!(matches!(of(others), Outcome::Fail(_)), "{others}");
         }
         let unopened = |errno: Errno| unopened(&io::Error::from(errno));
-        for own in [Errno::HOSTUNREACH, Errno::NETUNREACH, Errno::AFNOSUPPORT, Errno::MFILE] {
+        for own in [Errno::HOSTUNREACH, Errno::NETUNREACH, Errno::AFNOSUPPORT] {
             assert!(matches!(unopened(own), Outcome::NotTried(_)), "{own}");
         }
         assert!(matches!(unopened(Errno::CONNREFUSED), Outcome::Fail(_)));
-        assert_eq!(failure(&io::Error::other("too many")), Outcome::NotTried("too many".into()));
+        assert_eq!(failure(&io::Error::other("too many")), Outcome::NoResources("too many".into()));
         assert_eq!(of(Errno::MFILE).text(), "too many open files");
     }
 

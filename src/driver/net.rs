@@ -299,20 +299,15 @@ pub fn error_text(error: &io::Error) -> String {
     text.to_owned()
 }
 
-/// Returns whether the error is local: this machine lacks a resource, or its firewall refused.
+/// Whether this machine's own firewall or addresses prevent the connection.
 pub fn is_local_error(error: &io::Error) -> bool {
-    matches!(
-        Errno::from_io_error(error),
-        Some(
-            Errno::MFILE
-                | Errno::NFILE
-                | Errno::NOMEM
-                | Errno::NOBUFS
-                | Errno::PERM
-                | Errno::ACCESS
-                | Errno::ADDRNOTAVAIL
-        )
-    )
+    matches!(Errno::from_io_error(error), Some(Errno::PERM | Errno::ACCESS | Errno::ADDRNOTAVAIL))
+}
+
+/// Whether this machine is out of processes, memory or descriptors.
+pub fn lacks_resources(error: &io::Error) -> bool {
+    let lacks = [Errno::AGAIN, Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOBUFS];
+    Errno::from_io_error(error).is_some_and(|errno| lacks.contains(&errno))
 }
 
 /// Returns whether an immediate error of `connect` means that this machine has no route. The same errors come from a

@@ -99,6 +99,9 @@ impl Facts<'_> {
     fn choose(&self, instance: &Instance) -> Choice {
         match (instance.member, instance.effective()) {
             (State::Alive | State::Suspect, AppState::Up) => self.choose_up(instance),
+            (State::Alive | State::Suspect, AppState::Unknown) if instance.untried => {
+                self.choose_untried(instance)
+            }
             (State::Alive | State::Suspect, AppState::Unknown) => {
                 Choice::Hold(Reason::NoResultYet { node: instance.node.clone() }, None)
             }
@@ -158,7 +161,17 @@ impl Facts<'_> {
         }
     }
 
-    /// Whether it counts for `min_up`: alive and up, or failed but still answering.
+    /// An instance whose check cannot be started stays while it answers. Only its checks can add it.
+    fn choose_untried(&self, instance: &Instance) -> Choice {
+        match self.published.is_some_and(|set| has_instance(set, instance))
+            && (self.probe)(instance) != Probe::Failed
+        {
+            true => Choice::Hold(Reason::Untried { node: instance.node.clone() }, None),
+            false => Choice::Remove,
+        }
+    }
+
+    /// Whether it counts for `min_up`: alive and up, or without checks but still answering.
     fn is_good(&self, instance: &Instance) -> bool {
         instance.is_good() || (instance.may_still_serve() && (self.probe)(instance) == Probe::Answered)
     }
@@ -181,7 +194,9 @@ impl Facts<'_> {
             _ => (None, Reason::NothingToKeep { good, needed }),
         };
         // A held instance may turn out to be good within seconds, for example after a restart of its picored.
-        let undecided = held.iter().any(|(_, reason)| !matches!(reason, Reason::StillServes { .. }));
+        let undecided = held
+            .iter()
+            .any(|(_, reason)| !matches!(reason, Reason::StillServes { .. } | Reason::Untried { .. }));
         let all = self.in_service();
         match &self.policy.all_down {
             AllDown::All if !undecided && !all.is_empty() => {

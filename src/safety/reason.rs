@@ -45,6 +45,8 @@ pub enum Reason {
     NotTried { node: Rc<str> },
     /// Verify: the failed node's public endpoint answers.
     StillServes { node: Rc<str> },
+    /// Verify: the node cannot start a check, and no probe of its public endpoint has failed.
+    Untried { node: Rc<str> },
     /// Hold: the node failed less than `node_down_after` ago.
     JustFailed { node: Rc<str> },
     /// Hold: the node returned less than `hold_up` ago.
@@ -216,6 +218,9 @@ impl fmt::Display for Reason {
                      there. If the server is gone and its address now belongs to someone else, run \
                      `picored forget {node}`"
                 )
+            }
+            Self::Untried { node } => {
+                write!(f, "{node} stays published while it answers, for 10 min at most")
             }
             Self::JustFailed { node } => {
                 write!(f, "{node} has just failed: stays published until \"node_down_after\" has passed")

@@ -43,6 +43,7 @@ fn instance(node: u8, member: State, app: AppState) -> Instance {
         member,
         app,
         forced: false,
+        untried: false,
         withdrawn_by: None,
         fault: None,
         since: crate::time::Instant::ZERO,

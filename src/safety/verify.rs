@@ -11,6 +11,8 @@ use crate::time::Instant;
 
 /// The interval between probes of a failed node.
 pub const VERIFY_EVERY: Duration = Duration::from_secs(30);
+/// The same for a node that cannot start its checks. The probes take their place.
+pub const UNTRIED_EVERY: Duration = Duration::from_secs(10);
 /// The most healthy servers that an answer is compared with.
 pub const HEALTHY_PEERS_MAX: usize = 3;
 /// The time limit for one connection.
@@ -38,7 +40,7 @@ pub enum Key {
 /// Why a node's app is probed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// The node has failed or is missing.
+    /// The node has failed, is missing, or cannot start its checks.
     Failed,
     /// One of the deadtime rule's overlapping probes.
     Suspect(u32),
@@ -135,7 +137,7 @@ impl Comparison {
             (Outcome::Wrong(_), 0) => self.wrong.push(outcome.clone()),
             (Outcome::Wrong(_), _) if self.wrong.contains(outcome) => return true,
             (Outcome::Pass(_) | Outcome::Wrong(_), _) => self.differs = true,
-            (Outcome::Fail(_) | Outcome::NotTried(_), _) => {}
+            (Outcome::Fail(_) | Outcome::NotTried(_) | Outcome::NoResources(_), _) => {}
         }
         false
     }
@@ -206,7 +208,7 @@ impl EndpointProbes {
         let Some(entry) = self.entries.get_mut(index) else { return false };
         let Phase::Running { open, made, comparison, .. } = &mut entry.phase else { return false };
         open.retain(|&other| other != id);
-        if comparison.asked == 0 && matches!(outcome, Outcome::NotTried(_)) {
+        if comparison.asked == 0 && !outcome.was_tried() {
             *made = made.saturating_sub(1);
         }
         let is_over = if comparison.handle(outcome) {

@@ -16,7 +16,7 @@ impl World {
         invariants::check_run(self, index, &told);
         let (now, life) = (self.now, self.nodes[index].life);
         let node = &mut self.nodes[index];
-        let behaviour = match node.failing == Some(&told.handler) {
+        let behaviour = match node.cannot_fork || node.failing == Some(&told.handler) {
             true => Behaviour::Fail(1),
             false => node.script.pop_front().unwrap_or(node.behaviour),
         };

@@ -33,6 +33,7 @@ mod rolling;
 mod rules;
 mod scale;
 mod scenarios;
+mod serving;
 mod settings;
 mod soak;
 mod splits;

@@ -147,6 +147,8 @@ pub struct Node {
     pub no_uplink: bool,
     /// The system refuses to send to these.
     pub no_route: Vec<SocketAddr>,
+    /// It has reached its limit of processes, so checks and handlers cannot be started.
+    pub cannot_fork: bool,
     /// It never comes back.
     pub gone_for_good: bool,
     pub disk: Disk,
@@ -237,6 +239,7 @@ impl Node {
             suspended: false,
             no_uplink: false,
             no_route: Vec::new(),
+            cannot_fork: false,
             gone_for_good: false,
             disk: Disk::default(),
             clock_off: 0,

@@ -116,6 +116,7 @@ impl crate::node::Node {
     /// Returns the result of a local check, or `None` if it hangs.
     fn probe(&self, target: &Target) -> Option<Outcome> {
         match target {
+            Target::Exec(_) if self.cannot_fork => Some(Outcome::NoResources("no more processes".into())),
             Target::Tcp(addr) => self.answer(usize::from(addr.port().checked_sub(APP_PORT)?)),
             Target::Http(http) => self.answer(usize::from(http.addr.port().checked_sub(APP_PORT)?)),
             Target::Exec(program) => self.answer(program.argv.last().and_then(|index| index.parse().ok())?),

@@ -182,7 +182,8 @@ impl Case<'_> {
     /// Up and alive, or failed but seen serving.
     fn is_good(&self, world: &World, shown: &Shown) -> bool {
         let answers = |addr: &IpAddr| self.tried(world, *addr).is_some_and(|tried| tried.answered);
-        let serves = || shown.member == "failed" && ["up", "unknown"].contains(&&*shown.app);
+        let is_unchecked = shown.member == "failed" || world.node(&shown.node).cannot_fork;
+        let serves = || is_unchecked && ["up", "unknown"].contains(&&*shown.app);
         shown.is_good() || (serves() && shown.addrs.iter().any(answers))
     }
 
@@ -282,6 +283,8 @@ impl Case<'_> {
                 ["up", "unknown"].contains(&&*shown.app)
                     && !self.is_silent(world, shown, addr)
                     && !self.is_unreachable(world, addr)
+                    && !(world.node(&shown.node).cannot_fork
+                        && self.tried(world, addr).is_some_and(|it| !it.answered))
             };
             return match running.iter().any(stays) {
                 true => Err("whose owner runs and is not down"),

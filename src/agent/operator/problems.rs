@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::agent::log_throttle::Kind;
 use crate::agent::{Agent, OwnApp};
 use crate::check::{ALWAYS_UP, AppState};
-use crate::control::text::duration;
+use crate::control::text::{duration, printable};
 use crate::control::{self, target_text};
 use crate::delivery::{AppDecision, HandlerStatus, Waiting};
 use crate::membership::{IS_THERE, JoinEntry, Member, State};
@@ -104,14 +104,19 @@ impl Agent {
         problems
     }
 
-    /// Describes the instances that announce themselves as up, but do not answer other nodes.
+    /// Describes the instances that are neither down nor well.
     fn faults(&self, own: &OwnApp, app: &AppDecision) -> Vec<String> {
         let reports = self.reports(own);
         let text = |instance: &Instance| {
             let is_out = || app.overall.desired.as_ref().is_some_and(|set| !has_instance(set, instance));
-            match instance.member == State::Suspect && instance.is_up() && is_out() {
-                true => Some(Reason::Suspected { node: instance.node.clone() }.to_string()),
-                false => self.unreachable_text(own, &reports, instance),
+            match instance.member {
+                State::Suspect if instance.is_up() && is_out() => {
+                    Some(Reason::Suspected { node: instance.node.clone() }.to_string())
+                }
+                member if member.is_running() && instance.untried => {
+                    Some(format!("{} {}", instance.node, self.untried_text(&app.name, instance)))
+                }
+                _ => self.unreachable_text(own, &reports, instance),
             }
         };
         let flaps = app.overall.held.iter().filter(|(_, reason)| matches!(reason, Reason::Flaps { .. }));
@@ -123,6 +128,11 @@ impl Agent {
             .collect();
         faults.dedup();
         faults
+    }
+
+    pub(super) fn untried_text(&self, app: &str, instance: &Instance) -> String {
+        let cause = self.cause(&instance.node, app).unwrap_or("it lacks processes or memory");
+        format!("cannot start its checks: {}", printable(cause))
     }
 
     /// Explains why this node makes no changes. Omits the advice during a mismatch, when following it would do harm.

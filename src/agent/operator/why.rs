@@ -187,6 +187,7 @@ impl Agent {
             }
             AppState::Maint => format!("in maintenance{by}"),
             state if instance.forced => format!("forced {}{by}", state.as_str()),
+            AppState::Unknown if instance.untried => self.untried_text(&decision.name, instance),
             AppState::Unknown => "no check result yet".into(),
             AppState::Up => "up".into(),
             AppState::Down if is_own => format!("down: {}", own.app.summary(now)),
