@@ -55,6 +55,11 @@ impl Instance {
         self.is_up() && self.fault.is_none()
     }
 
+    /// Whether the visitors of `other` can use this instance. Many have no IPv6.
+    pub fn can_replace(&self, other: &Self) -> bool {
+        self.addrs.iter().any(IpAddr::is_ipv4) || !other.addrs.iter().any(IpAddr::is_ipv4)
+    }
+
     pub fn is_silent(&self) -> bool {
         self.fault == Some(Fault::Silent)
     }

@@ -145,7 +145,9 @@ impl Agent {
             // An instance that is held for its private address will never serve clients.
             let is_private = |reason: &Reason| matches!(reason, Reason::PrivateAddress { .. });
             let held = &decision.overall.held;
-            let may_return = held.iter().any(|(_, reason)| !is_private(reason));
+            let may_return = held
+                .iter()
+                .any(|(_, reason)| !is_private(reason) && !matches!(reason, Reason::LastIpv4 { .. }));
             if !own.app.is_held() || self.rules.may_act.is_err() || may_return {
                 continue;
             }
@@ -156,7 +158,11 @@ impl Agent {
             let is_out = |i: &Instance| {
                 held.iter().any(|(address, reason)| address.node == i.node && is_private(reason))
             };
-            if !is_published && !others.iter().any(|i| i.is_good() && !is_out(i)) {
+            if !is_published
+                && !others
+                    .iter()
+                    .any(|i| i.is_good() && !is_out(i) && mine.iter().all(|own| i.can_replace(own)))
+            {
                 own.app.shorten_hold(now);
             }
         }

@@ -48,7 +48,9 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
     let (set, mut decision) = facts.each_address();
     let (good, needed) = (facts.count_good(&set), facts.policy.min_up.of(facts.instances));
     (decision.desired, decision.guard) = if good >= needed {
-        (Some(set.as_slice().into()), None)
+        let kept = facts.last_ipv4(&set);
+        decision.held.extend(kept.iter().map(|it| (it.clone(), Reason::LastIpv4 { node: it.node.clone() })));
+        (Some(union(&set, &kept).into()), None)
     } else {
         let (desired, guard) = facts.below_min_up(&set, &decision.held, good, needed);
         (desired.map(Into::into), Some(guard))
@@ -68,7 +70,7 @@ pub fn withdrawal(facts: &Facts<'_>, me: &str) -> Option<Addresses> {
     let published = facts.published?;
     let rest: Addresses = published.iter().filter(|address| !is_own(address)).cloned().collect();
     let is_enough = !rest.is_empty() && facts.count_good(&rest) >= facts.policy.min_up.of(facts.instances);
-    (rest.len() < published.len() && is_enough).then_some(rest)
+    (rest.len() < published.len() && is_enough && facts.last_ipv4(&rest).is_empty()).then_some(rest)
 }
 
 impl Facts<'_> {
@@ -133,8 +135,13 @@ impl Facts<'_> {
 
     /// Flaps count only while enough other servers are published. Otherwise an unstable one is better than none.
     fn flaps_of(&self, instance: &Instance) -> u32 {
-        let is_spare =
-            || self.count_good(self.published.unwrap_or_default()) >= self.policy.min_up.of(self.instances);
+        let published = self.published.unwrap_or_default();
+        let is_spare = || {
+            let replaces =
+                |it: &Instance| self.is_good(it) && has_instance(published, it) && it.can_replace(instance);
+            self.count_good(published) >= self.policy.min_up.of(self.instances)
+                && self.instances.iter().any(replaces)
+        };
         if instance.absences.flaps > 0 && is_spare() { instance.absences.flaps } else { 0 }
     }
 
@@ -178,6 +185,23 @@ impl Facts<'_> {
 
     fn count_good(&self, set: &[Address]) -> usize {
         self.instances.iter().filter(|instance| self.is_good(instance) && has_instance(set, instance)).count()
+    }
+
+    /// The published IPv4 addresses that stay beside `set`, because its good servers have only IPv6. Resolvers keep an
+    /// answer without A records for the zone's negative TTL, often an hour.
+    fn last_ipv4(&self, set: &[Address]) -> Vec<Address> {
+        let has_ipv4 = |it: &Instance| it.addrs.iter().any(|addr| addr.is_ipv4() && contains(set, *addr));
+        let keeps = matches!(self.policy.all_down, AllDown::Keep | AllDown::All)
+            && self.policy.backup.is_none()
+            && self.policy.min_up != MinUp::Count(0);
+        if !keeps || self.instances.iter().any(|it| has_ipv4(it) && self.is_good(it)) {
+            return Vec::new();
+        }
+        let mut kept = addresses::difference(&self.in_service(), set);
+        kept.retain(|it| {
+            it.addr.is_ipv4() && self.published.is_none_or(|published| contains(published, it.addr))
+        });
+        kept
     }
 
     /// The min_up rule: `all_down` says what to publish when too few instances are good.

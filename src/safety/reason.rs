@@ -63,6 +63,8 @@ pub enum Reason {
     Stranger { node: Rc<str> },
     /// min_up with `keep`: the published addresses stay.
     KeepLast { good: usize, needed: usize },
+    /// min_up: the good servers have only IPv6, so this node's IPv4 address stays.
+    LastIpv4 { node: Rc<str> },
     /// min_up with `keep`: no published addresses are known, so nothing runs.
     NothingToKeep { good: usize, needed: usize },
     /// min_up with `all` or `empty`.
@@ -77,7 +79,7 @@ impl Reason {
     /// Returns the value of `PICORED_GUARD`. It is empty for reasons that handlers do not see.
     pub fn guard(&self) -> &'static str {
         match self {
-            Self::KeepLast { .. } | Self::TooMany { .. } => "keep-last",
+            Self::KeepLast { .. } | Self::LastIpv4 { .. } | Self::TooMany { .. } => "keep-last",
             Self::MinUp { .. } => "min-up",
             Self::Fallback { .. } => "fallback",
             Self::StillServes { .. } => "verify",
@@ -250,6 +252,9 @@ impl fmt::Display for Reason {
             ),
             Self::KeepLast { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: nothing is removed")
+            }
+            Self::LastIpv4 { node } => {
+                write!(f, "no server with IPv4 is up: the IPv4 address of {node} stays")
             }
             Self::NothingToKeep { good, needed } => {
                 write!(

@@ -256,3 +256,47 @@ fn the_first_run_publishes_no_failed_node_that_was_never_up() {
         assert_eq!(crate::safety::decide::decide(&case).desired, Some(expected), "{app:?}");
     }
 }
+
+/// n1 and n2 have both kinds of address, and n3 has only IPv6. Returns the last parts of the desired addresses.
+fn with_an_ipv6_only_server(apps: [AppState; 3], policy: &AppPolicy, published: Option<&[u8]>) -> Vec<u8> {
+    let addr =
+        |last: u8| if last < 10 { ip(last) } else { [0x2001, 0xdb8, 0, 0, 0, 0, 0, last.into()].into() };
+    let addrs = [vec![addr(1), addr(11)], vec![addr(2), addr(12)], vec![addr(13)]];
+    let of = |((node, app), addrs)| Instance { addrs, ..instance(node, State::Alive, app) };
+    let instances: Vec<Instance> = (1..).zip(apps).zip(addrs).map(of).collect();
+    let address = |&last: &u8| Address { addr: addr(last), node: format!("n{}", last % 10).into() };
+    let published: Option<Vec<Address>> = published.map(|set| set.iter().map(address).collect());
+    let desired = decide(&instances, published.as_deref(), policy).desired.expect("a set");
+    (1..=13).filter(|&last| addresses::contains(&desired, addr(last))).collect()
+}
+
+#[test]
+fn the_last_ipv4_addresses_stay_beside_a_server_with_only_ipv6() {
+    use AppState::{Down, Maint, Up};
+    let all = Some(&[1, 2, 11, 12, 13][..]);
+    let keep = |apps, published| with_an_ipv6_only_server(apps, &keep_one(), published);
+    assert_eq!(keep([Down, Down, Up], all), [1, 2, 13]);
+    assert_eq!(keep([Down, Down, Up], None), [1, 2, 13]);
+    assert_eq!(keep([Down, Down, Up], Some(&[2, 12, 13])), [2, 13], "a broken server is not added");
+    assert_eq!(keep([Up, Down, Up], Some(&[2, 13])), [1, 11, 13]);
+    assert_eq!(keep([Maint, Down, Up], all), [2, 13]);
+    assert_eq!(keep([Maint, Maint, Up], all), [13]);
+
+    let backup = Some(backup_of_one());
+    for policy in [policy(MinUp::Count(1), AllDown::Empty), AppPolicy { backup, ..keep_one() }] {
+        assert_eq!(with_an_ipv6_only_server([Down, Down, Up], &policy, all), [13], "{policy:?}");
+    }
+}
+
+fn backup_of_one() -> crate::safety::backup::Backup {
+    crate::safety::backup::Backup { publish_max: 1, prefer: Vec::new() }
+}
+
+#[test]
+fn the_last_ipv6_address_goes_while_a_server_with_ipv4_is_up() {
+    let six =
+        Instance { addrs: vec!["2001:db8::2".parse().unwrap()], ..instance(2, State::Alive, AppState::Down) };
+    let published = addresses::union(&set(&[1]), &addresses::of(&six).collect::<Vec<_>>());
+    let instances = [instance(1, State::Alive, AppState::Up), six];
+    assert_eq!(decide(&instances, Some(&published), &keep_one()).desired, Some(set(&[1])));
+}
