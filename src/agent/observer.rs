@@ -1,9 +1,10 @@
 //! This node's two parts in the outside rule (`safety::outside`): it observes other servers, and it tells the operator
 //! what the observers say about this one.
 
+use core::net::IpAddr;
 use std::rc::Rc;
 
-use crate::agent::probes::endpoint;
+use crate::agent::probes::{endpoint, probe_of};
 use crate::agent::{Agent, OwnApp, event_text};
 use crate::check::AppState;
 use crate::delivery::{AppDecision, EventKind, Occurrence};
@@ -20,6 +21,8 @@ use crate::wire::serf;
 pub struct Observer {
     /// `None` while this node is not an observer.
     observations: Option<Vec<Observation>>,
+    /// The single addresses of those servers that have several.
+    addresses: Vec<Observation>,
     /// The servers that the rule has removed, and that no observer has reached since.
     removed: Vec<Rc<str>>,
     /// The last warning about this node's own instance.
@@ -30,7 +33,9 @@ pub struct Observer {
 
 impl Observer {
     pub fn tag(&self) -> Option<String> {
-        self.observations.as_deref().map(|observations| outside::tag(observations, &self.removed))
+        self.observations
+            .as_deref()
+            .map(|observations| outside::tag(observations, &self.addresses, &self.removed))
     }
 }
 
@@ -40,13 +45,22 @@ impl Agent {
         // A failed probe proves nothing while this node's own pings get lost.
         let is_healthy = self.membership.health_score() == 0;
         for own in &mut self.apps {
-            for observation in own.observer.observations.iter_mut().flatten() {
-                let last = |purpose| {
-                    self.rules.probes.last(&Key::node(&own.app.config().name, &observation.node, purpose))
-                };
+            let (app, Observer { observations, addresses, .. }) = (&own.app.config().name, &mut own.observer);
+            for observation in observations.iter_mut().flatten().chain(&mut *addresses) {
+                let last = |purpose| self.rules.probes.last(&Key::node(app, &observation.node, purpose));
                 let other_answers = last(Purpose::OtherServers).is_some_and(|probe| probe.answered);
                 if let Some(probe) = last(Purpose::Observed) {
                     observation.update(probe, is_healthy, other_answers, own.policy.hold_up);
+                }
+            }
+            for address in addresses {
+                if self
+                    .rules
+                    .probes
+                    .unsendable_at(&Key::node(app, &address.node, Purpose::Observed))
+                    .is_some()
+                {
+                    address.handle_no_route();
                 }
             }
         }
@@ -86,18 +100,28 @@ impl Agent {
         let (me, mut wanted) = (&*self.identity.node, Vec::new());
         for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
             let mut before = own.observer.observations.take().unwrap_or_default();
+            before.append(&mut own.observer.addresses);
             if own.policy.outside.is_none() || !is_connected {
                 continue;
             }
             let observers = observers(&self.membership, me, &app.name);
             let reports = Reports::read(&app.name, self.membership.members());
-            let mut observations = Vec::new();
+            let mut observation_of = |node: Rc<str>| {
+                let kept = before.iter().position(|it| it.node == node).map(|at| before.remove(at));
+                kept.unwrap_or_else(|| Observation::new(node, now))
+            };
+            let (mut observations, mut addresses) = (Vec::new(), Vec::new());
             for instance in outside::assigned(me, &observers, &app.instances) {
-                let kept = before.iter().position(|it| it.node == instance.node).map(|at| before.remove(at));
-                let observation = kept.unwrap_or_else(|| Observation::new(instance.node.clone(), now));
+                let observation = observation_of(instance.node.clone());
                 wanted.extend(probes(own, app, me, &reports, instance, &observation).into_iter().flatten());
                 observations.push(observation);
+                for &addr in instance.addrs.iter().filter(|_| instance.addrs.len() > 1) {
+                    let observation = observation_of(outside::subject(addr));
+                    wanted.extend(address_probe(own, app, me, addr, &observation));
+                    addresses.push(observation);
+                }
             }
+            own.observer.addresses = addresses;
             own.observer.observations = Some(observations);
         }
         wanted
@@ -155,11 +179,17 @@ impl Agent {
     ) -> Option<String> {
         let verdict = instance.is_up().then(|| reports.verdict(&instance.node))?;
         let is_removed = instance.fault == Some(Fault::Unreachable);
-        let (who, advice) = match is_removed || matches!(verdict, Verdict::Warn | Verdict::Remove) {
-            true => ("the others", "check the firewall, and the address that the app listens on"),
-            false => (reports.complaint(&instance.node)?, "check the firewalls of both servers"),
-        };
-        let target = own.policy.outside.and(own.policy.verify.as_ref())?.target(*instance.addrs.first()?);
+        let (first, advice) =
+            (*instance.addrs.first()?, "check the firewall, and the address that the app listens on");
+        let (who, addr, advice) =
+            match (reports.unreached_address(instance), reports.complaint(&instance.node)) {
+                _ if is_removed || matches!(verdict, Verdict::Warn | Verdict::Remove) => {
+                    ("the others", first, advice)
+                }
+                (_, Some(observer)) => (observer, first, "check the firewalls of both servers"),
+                (addr, None) => ("the others", addr?, advice),
+            };
+        let target = own.policy.outside.and(own.policy.verify.as_ref())?.target(addr);
         Some(match instance.node == self.identity.node {
             true => format!("{who} cannot reach {target} here; {advice}"),
             false => format!("{who} cannot reach {} at {target}", instance.node),
@@ -201,6 +231,18 @@ fn probes(
     });
     let first = probe.map(|probe| Wanted { since: observation.since, every, ..probe });
     [first, second.filter(|it| !it.targets.is_empty())]
+}
+
+fn address_probe(
+    own: &OwnApp,
+    app: &AppDecision,
+    me: &str,
+    addr: IpAddr,
+    observation: &Observation,
+) -> Option<Wanted> {
+    let key = Key::node(&app.name, &observation.node, Purpose::Observed);
+    let probe = probe_of(own, app, me, key, observation.since, &mut core::iter::once(addr))?;
+    Some(Wanted { every: observation.interval(own.policy.outside.as_ref()?, own.policy.hold_up), ..probe })
 }
 
 /// The most addresses of other servers that one probe tries. One answer is enough.

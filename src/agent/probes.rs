@@ -131,7 +131,7 @@ pub fn endpoint(
     (!probe.targets.is_empty()).then_some(Wanted { every, ..probe })
 }
 
-fn probe_of(
+pub fn probe_of(
     own: &OwnApp,
     app: &AppDecision,
     me: &str,

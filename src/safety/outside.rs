@@ -3,8 +3,12 @@
 //! An observer keeps one [`Observation`] for each of its servers, and announces their marks in the tag `o.APP`. Every
 //! node reads these tags as [`Reports`], so all reach the same verdict. A removal is remembered until an observer gets an
 //! answer, so it outlasts a restart of the app or of an observer.
+//!
+//! One answering address counts for the whole server. If it has several, each is also observed by itself, under the name
+//! [`subject`]. That only leads to a warning.
 
 use core::fmt::Write as _;
+use core::net::IpAddr;
 use core::time::Duration;
 use std::rc::Rc;
 
@@ -92,6 +96,11 @@ impl Observation {
         };
     }
 
+    /// This node has no route to the address, so it is no witness that the address works.
+    pub fn handle_no_route(&mut self) {
+        self.mark = Some(Mark::FirstFailed);
+    }
+
     /// The time between probes. It shrinks while the server does not answer, or has just begun to.
     pub fn interval(&self, outside: &Outside, hold_up: Duration) -> Duration {
         let short = outside.interval / FAILURES;
@@ -114,16 +123,25 @@ pub fn key(app: &str) -> String {
     format!("o.{app}")
 }
 
-/// The value of the tag, such as `1a2b3c4d+,5e6f7a8b!`. `removed` lists the servers that the rule has removed.
-pub fn tag(observations: &[Observation], removed: &[Rc<str>]) -> String {
+/// The value of the tag, such as `1a2b3c4d+,5e6f7a8b!`. `removed` lists the servers that the rule has removed. Single
+/// `addresses` get the room that the servers leave, and only if they do not answer.
+pub fn tag(servers: &[Observation], addresses: &[Observation], removed: &[Rc<str>]) -> String {
+    let with = |mark| addresses.iter().filter(move |it| it.mark == Some(mark));
     let mut tag = String::new();
-    for Observation { node, mark, .. } in observations {
+    for Observation { node, mark, .. } in
+        servers.iter().chain(with(Mark::Fails)).chain(with(Mark::FirstFailed)).take(OBSERVED_MAX)
+    {
         let stays_removed = *mark != Some(Mark::Answers) && removed.contains(node);
         let Some(mark) = stays_removed.then_some(Mark::Removed).or(*mark) else { continue };
         let comma = if tag.is_empty() { "" } else { "," };
         let _ = write!(tag, "{comma}{:08x}{}", id(node), char::from(mark as u8));
     }
     tag
+}
+
+/// The name under which a single address is observed. Older versions take it for a server that they do not know.
+pub fn subject(addr: IpAddr) -> Rc<str> {
+    format!("@{addr}").into()
 }
 
 /// A value of the greatest length that [`tag`] returns.
@@ -197,6 +215,15 @@ impl<'a> Reports<'a> {
     /// The first observer that does not reach the server.
     pub fn complaint(&self, node: &str) -> Option<&'a str> {
         self.about(node).find(|report| report.mark != Mark::Answers).map(|report| report.observer)
+    }
+
+    /// An address of the instance that one of its observers fails to reach, and none reaches.
+    pub fn unreached_address(&self, instance: &Instance) -> Option<IpAddr> {
+        instance.addrs.iter().copied().find(|addr| {
+            let subject = subject(*addr);
+            self.about(&subject).any(|report| report.mark.is_failure())
+                && self.about(&subject).count() >= self.about(&instance.node).count()
+        })
     }
 
     fn about(&self, node: &str) -> impl Iterator<Item = &Report<'a>> {

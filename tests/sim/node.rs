@@ -147,6 +147,10 @@ pub struct Node {
     pub no_uplink: bool,
     /// The system refuses to send to these.
     pub no_route: Vec<SocketAddr>,
+    /// Its apps do not listen on its IPv6 address.
+    pub refuses_ipv6: bool,
+    /// It has no route to other servers' IPv6 addresses.
+    pub lacks_ipv6_route: bool,
     /// It has reached its limit of processes, so checks and handlers cannot be started.
     pub cannot_fork: bool,
     /// It never comes back.
@@ -239,6 +243,8 @@ impl Node {
             suspended: false,
             no_uplink: false,
             no_route: Vec::new(),
+            refuses_ipv6: false,
+            lacks_ipv6_route: false,
             cannot_fork: false,
             gone_for_good: false,
             disk: Disk::default(),

@@ -178,3 +178,33 @@ fn a_day_of_packet_loss_removes_nobody() {
         }
     });
 }
+
+fn dual_stack(seed: u64, nodes: usize) -> World {
+    at_rest(unstarted(seed, nodes, true).with(|settings| settings.dual_stack = true))
+}
+
+#[test]
+fn one_address_that_nobody_reaches_is_a_warning_on_all_nodes() {
+    // In the last case only one observer can try it.
+    for (nodes, without_ipv6) in [(2, None), (3, None), (5, None), (3, Some("n3"))] {
+        let mut world = dual_stack(1, nodes);
+        without_ipv6.iter().for_each(|name| world.node_mut(name).lacks_ipv6_route = true);
+        world.node_mut("n2").refuses_ipv6 = true;
+        world.run_for(mins(2));
+        assert_says(&mut world, "n2", "the others cannot reach tcp [2001:db8::2]:8000 here");
+        assert_says(&mut world, "n1", "the others cannot reach n2 at tcp [2001:db8::2]:8000");
+        world.node_mut("n2").refuses_ipv6 = false;
+        world.run_for(mins(1));
+        assert!(texts(&mut world, "n1").iter().all(|reply| !reply.contains("cannot reach")));
+        assert_eq!(world.count("outside-failed"), 1);
+        assert_no_removal(&world);
+    }
+}
+
+#[test]
+fn observers_without_ipv6_warn_of_nothing() {
+    let mut world = dual_stack(1, 3);
+    world.nodes.iter_mut().for_each(|node| node.lacks_ipv6_route = true);
+    world.run_for(mins(10));
+    assert!(texts(&mut world, "n1").iter().all(|reply| !reply.contains("cannot reach")));
+}

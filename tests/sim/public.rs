@@ -54,6 +54,9 @@ impl World {
         if self.nodes[from].no_uplink {
             return Some((millis(1), Outcome::Fail("network is unreachable".into())));
         }
+        if addr.is_ipv6() && self.nodes[from].lacks_ipv6_route {
+            return Some((millis(1), Outcome::NotTried("network is unreachable".into())));
+        }
         let there = match witness_at(addr) {
             Some(witness) if self.witness_off.contains(&witness) => return None,
             Some(_) => INTERNET,
@@ -66,6 +69,9 @@ impl World {
         let node = &self.nodes[there];
         if !node.powered || node.suspended || node.no_uplink || self.net.firewalls.contains(&(from, there)) {
             return None;
+        }
+        if addr.is_ipv6() && node.refuses_ipv6 {
+            return Some((delay, Outcome::Fail("connection refused".into())));
         }
         let app = usize::from(addr.port().checked_sub(APP_PORT)?);
         node.answer(app).map(|outcome| (delay, outcome))
