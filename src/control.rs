@@ -349,6 +349,8 @@ pub struct Override {
     /// Empty if not known.
     pub by: String,
     pub reason: String,
+    /// It belongs to a turn of `maint on --wait`, and the app was down when that began.
+    pub was_down: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

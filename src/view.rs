@@ -116,11 +116,15 @@ pub fn instances<'a>(app: &str, members: impl Iterator<Item = &'a Member>) -> Ve
 /// Returns the nodes where `member`'s `m.NODE` tags put `app` into maintenance. Each is paired with
 /// `member`'s name.
 fn withdrawn_by<'a>(app: &'a str, member: &'a Member) -> impl Iterator<Item = (&'a str, &'a str)> {
-    let of_app = move |value: &str| value.split(',').map(str::trim).any(|name| name == "*" || name == app);
     serf::tags(&member.meta)
         .filter_map(|(key, value)| Some((key.strip_prefix("m.")?, value)))
-        .filter(move |(_, value)| of_app(value))
+        .filter(move |(_, value)| lists_app(value, app))
         .map(|(node, _)| (node, &*member.name))
+}
+
+/// Whether the value of an `m.NODE` tag covers `app`.
+pub fn lists_app(value: &str, app: &str) -> bool {
+    value.split(',').map(str::trim).any(|name| name == "*" || name == app)
 }
 
 /// `member`'s instance of `app`, if its `tags` show one.

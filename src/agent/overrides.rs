@@ -33,6 +33,8 @@ pub struct Override {
     pub reason: Box<str>,
     /// Set for the maintenance of `maint on --wait`.
     pub turn: Option<Turn>,
+    /// The app was down when the turn began, so the turn does not wait for it.
+    pub was_down: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -165,6 +167,7 @@ impl Overrides {
             by: entry.by.clone(),
             reason: entry.reason.clone(),
             turn: entry.turn.map(|turn| if self.is_restarting { turn } else { Turn::Rebooted }),
+            was_down: entry.was_down,
         };
         Saved { entries: self.entries.iter().map(saved).collect() }
     }
@@ -178,9 +181,9 @@ impl Overrides {
                 let left = date.left(until).min(time);
                 (now + left, time)
             });
-            let SavedOverride { node, app, at, by, reason, turn, .. } = saved;
+            let SavedOverride { node, app, at, by, reason, turn, was_down, .. } = saved;
             let is_valid = state == AppState::Maint || node.is_none() && app.is_some();
-            is_valid.then_some(Override { node, app, state, until, at, by, reason, turn })
+            is_valid.then_some(Override { node, app, state, until, at, by, reason, turn, was_down })
         };
         let mut overrides = Self::default();
         for entry in saved.entries.into_iter().filter_map(entry).filter(|entry| !entry.is_over(now)) {
@@ -222,4 +225,6 @@ struct SavedOverride {
     /// What the next process assumes.
     #[serde(skip_serializing_if = "Option::is_none")]
     turn: Option<Turn>,
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    was_down: bool,
 }

@@ -47,6 +47,9 @@ pub struct Saved {
     /// cannot know how long it was away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acts_since: Option<u64>,
+    /// Since when each server has been out, in Unix time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub out_since: Vec<(Rc<str>, u64)>,
 }
 
 /// Serializes like [`Saved`], but borrows the members.
@@ -64,6 +67,8 @@ struct Saving<'a> {
     boot: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     acts_since: Option<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    out_since: Vec<(Rc<str>, u64)>,
 }
 
 impl Saved {
@@ -159,6 +164,8 @@ impl Agent {
         let date = self.wall.date(now);
         self.membership.restore(now, date, saved.membership);
         (self.store.boot, self.rules.acts_since) = (saved.boot, saved.acts_since.map(|unix| date.past(unix)));
+        self.operator.out_since =
+            saved.out_since.into_iter().map(|(node, unix)| (node, date.past(unix))).collect();
         for (app, state) in saved.check_results.iter().take(APPS_MAX) {
             if let Some(state) = AppState::parse(state) {
                 self.transitions.learn(&self.identity.node, app, state, false);
@@ -193,6 +200,12 @@ impl Agent {
             overrides: self.operator.overrides.saved(date),
             check_results: self.transitions.check_results(&self.identity.node).collect(),
             boot: &self.store.boot,
+            out_since: self
+                .operator
+                .out_since
+                .iter()
+                .map(|(node, at)| (node.clone(), date.unix(*at).as_secs()))
+                .collect(),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };
         serde_json::to_string(&saving).unwrap_or_default()

@@ -50,6 +50,7 @@ impl Agent {
         self.dirty = false;
         self.read_reports();
         self.decide_sets(now);
+        self.note_servers_out(now);
         self.report_reachability(now);
         let wanted = [self.watch_suspects(now), self.observe(now)].concat();
         self.update_probes(now, wanted);

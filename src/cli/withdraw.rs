@@ -38,7 +38,7 @@ struct Kept {
 /// Succeeds once the addresses are removed, so that `picored maint on && poweroff` is safe.
 pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result<u8, Failure> {
     print(&render::done(&reply_to(socket, request)?.parse()?));
-    let Some(Kept { mut text, should_cancel }) = await_removal(socket, what, WAIT_MAX)? else {
+    let Some(Kept { mut text, should_cancel }) = await_removal(socket, what, &[], WAIT_MAX)? else {
         return Ok(exit::DONE);
     };
     if should_cancel {
@@ -69,7 +69,12 @@ pub fn in_turn(socket: &Path, request: &Request, wait: Duration) -> Result<u8, F
     }
     let app = if let Request::TakeTurn { app, .. } = request { app.clone() } else { None };
     let patience = wait.saturating_sub(start.elapsed()).max(WAIT_MAX);
-    let failure = match await_removal(socket, Withdrawn { app: app.as_deref(), node: None }, patience) {
+    // A reboot takes nothing from an app that is down, even if min_up keeps its address.
+    let status: Status = reply_to(socket, &Request::Status { verbose: false })?.parse()?;
+    let down: Vec<String> =
+        status.overrides.into_iter().filter(|it| it.was_down).filter_map(|it| it.app).collect();
+    let failure = match await_removal(socket, Withdrawn { app: app.as_deref(), node: None }, &down, patience)
+    {
         Ok(None) => return Ok(exit::DONE),
         Ok(Some(kept)) => Failure::new(exit::REFUSED, kept.text),
         Err(failure) => failure,
@@ -78,10 +83,16 @@ pub fn in_turn(socket: &Path, request: &Request, wait: Duration) -> Result<u8, F
     Err(Failure::new(failure.code, failure.text + CANCELLED))
 }
 
-fn await_removal(socket: &Path, what: Withdrawn<'_>, patience: Duration) -> Result<Option<Kept>, Failure> {
+fn await_removal(
+    socket: &Path,
+    what: Withdrawn<'_>,
+    except: &[String],
+    patience: Duration,
+) -> Result<Option<Kept>, Failure> {
     let (start, mut waited, mut needed_since) = (Instant::now(), false, None);
     loop {
-        let why: Why = reply_to(socket, &Request::Why { app: None })?.require("apps")?.parse()?;
+        let mut why: Why = reply_to(socket, &Request::Why { app: None })?.require("apps")?.parse()?;
+        why.apps.retain(|app| !except.contains(&app.name));
         let node = what.node.unwrap_or(&why.node);
         let Some((app, remaining)) = still_published(socket, &why, what.app, node)? else {
             if waited {

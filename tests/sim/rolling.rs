@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 
 use crate::failover::at_rest;
 use crate::node::Health;
+use crate::settings::Settings;
 use crate::world::{Down, World};
-use crate::{for_seeds, millis, mins, secs};
+use crate::{for_seeds, hours, millis, mins, secs};
 
 fn cluster(seed: u64, nodes: usize) -> World {
     at_rest(World::new(seed).nodes(nodes).app("web"))
@@ -88,23 +89,123 @@ fn only_one_gets_the_turn_even_if_no_gossip_arrives() {
     });
 }
 
+fn waiting(world: &mut World, name: &str) -> String {
+    ask(world, [name])[0]["waiting"].as_str().unwrap_or_default().into()
+}
+
 #[test]
-fn a_server_that_never_comes_back_keeps_its_turn_until_its_time_is_over() {
-    let mut world = cluster(1, 3);
+fn no_turn_is_given_for_a_day_beside_a_server_that_is_out() {
+    type Fault = fn(&mut World);
+    let faults: [(Fault, &str); 5] = [
+        (|world| world.crash("n2", Down::Machine), "n2 has failed; start it, run `picored forget n2`"),
+        (|world| world.set_health("n2", "web", Health::Down), "n2 does not serve web; repair it"),
+        (|world| maint_for_a_week(world, "n2", Value::Null), "n2 is in maintenance for web; end that"),
+        (|world| maint_for_a_week(world, "n3", json!("n2")), "n2 is in maintenance for web; end that"),
+        (
+            |world| {
+                assert!(gets_turn(world, "n2", secs(5)));
+                world.run_for(secs(10));
+                world.crash("n2", Down::Machine);
+            },
+            "n2 is in maintenance for web, and is not running; start it",
+        ),
+    ];
+    for (fault, text) in faults {
+        let mut world = cluster(1, 3);
+        world.inspect_every = mins(10);
+        fault(&mut world);
+        world.run_for(hours(12));
+        // The count goes on after a restart.
+        world.crash("n1", Down::Process);
+        world.start("n1");
+        world.run_for(hours(12) - mins(2));
+        assert!(waiting(&mut world, "n1").starts_with(text), "{}", waiting(&mut world, "n1"));
+        assert!(gets_turn(&mut world, "n1", mins(3)), "{text}");
+    }
+}
+
+fn maint_for_a_week(world: &mut World, by: &str, node: Value) {
+    world.ever_withdrawn.insert(("n2".into(), "web".into()));
+    world
+        .command(world.index(by), &json!({"cmd": "maint", "to": "on", "node": node, "for_secs": 7 * 86_400}));
+}
+
+#[test]
+fn servers_that_are_out_themselves_take_turns() {
+    let mut world = cluster(1, 4);
+    world.crash("n4", Down::Machine);
+    ["n1", "n2", "n3"].iter().for_each(|name| world.set_health(name, "web", Health::Down));
+    world.run_for(mins(2));
     assert!(gets_turn(&mut world, "n2", secs(5)));
-    world.run_for(secs(10));
+    assert!(!gets_turn(&mut world, "n3", mins(1)));
+    assert_eq!(waiting(&mut world, "n3"), "n2 is in maintenance for web");
     world.crash("n2", Down::Machine);
-    world.run_for(mins(58));
-    assert_eq!(ask(&mut world, ["n1"])[0]["waiting"], "n2 is in maintenance for web, and is not running");
-    assert!(gets_turn(&mut world, "n1", mins(3)));
+    world.start("n2");
+    assert!(gets_turn(&mut world, "n3", mins(1)));
+}
+
+/// Three servers with `web`, and with `disk`, which no handler publishes.
+fn with_a_disk_alarm() -> World {
+    let mut world = World::new(1).nodes(3).app("web");
+    (world.settings.handler, world.settings.handlers) = (false, vec![world.settings.handler()]);
+    world.ever_withdrawn.extend(world.names().into_iter().map(|name| (name, "disk".into())));
+    at_rest(world.app("disk"))
+}
+
+#[test]
+fn an_app_that_was_down_before_the_reboot_keeps_no_turn() {
+    let mut world = with_a_disk_alarm();
+    world.names().iter().for_each(|name| world.set_health(name, "disk", Health::Down));
+    world.run_for(mins(1));
+    for name in world.names() {
+        assert!(gets_turn(&mut world, &name, mins(1)), "{}", waiting(&mut world, &name));
+        world.run_for(secs(10));
+        world.crash(&name, Down::Machine);
+        world.run_for(secs(30));
+        world.start(&name);
+    }
+}
+
+#[test]
+fn an_app_that_the_reboot_broke_keeps_the_turn_but_no_other_app_out() {
+    let mut world = with_a_disk_alarm();
+    assert!(gets_turn(&mut world, "n1", secs(5)));
+    world.crash("n1", Down::Machine);
+    world.set_health("n1", "disk", Health::Down);
+    world.start("n1");
+    assert!(!gets_turn(&mut world, "n2", mins(3)));
+    assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
+}
+
+/// n1 and n2 serve only `web`, n3 and n4 only `mail`, and n5 nothing.
+#[test]
+fn servers_with_other_apps_or_none_share_the_one_turn() {
+    for_seeds(5, |seed| {
+        let mut world = World::new(seed).nodes(5).app("web").with(|settings| settings.handler = false);
+        for (node, apps) in world.nodes.iter_mut().zip([&["web"][..], &["web"], &["mail"], &["mail"], &[]]) {
+            let apps = apps.iter().map(|app| app.to_string()).collect();
+            node.settings = Some(Settings { apps, ..world.settings.clone() });
+        }
+        let mut world = at_rest(world);
+        let mut asking = world.names();
+        while !asking.is_empty() {
+            let won = winners(&mut world, &asking, mins(2));
+            let [name] = &won[..] else { panic!("{won:?} got the turn") };
+            asking.retain(|other| other != name);
+            assert_eq!(winners(&mut world, &asking, secs(20)), [""; 0]);
+            world.crash(name, Down::Machine);
+            world.start(name);
+        }
+    });
 }
 
 #[test]
 fn the_last_good_server_waits_and_one_without_quorum_is_refused() {
     let mut world = cluster(1, 3);
+    world.inspect_every = mins(10);
     ["n2", "n3"].iter().for_each(|name| world.set_health(name, "web", Health::Down));
-    world.run_for(mins(1));
-    assert_eq!(ask(&mut world, ["n1"])[0]["waiting"], "web is up on 0 other servers, and min_up is 1");
+    world.run_for(hours(25));
+    assert_eq!(waiting(&mut world, "n1"), "web is up on 0 other servers, and min_up is 1");
     world.partition(&["n1"]);
     world.run_for(mins(2));
     assert!(ask(&mut world, ["n1"])[0]["error"].as_str().is_some_and(|text| text.starts_with("no quorum")));
@@ -125,7 +226,7 @@ fn one_of_two_keeps_waiting_although_the_other_s_reboot_costs_it_the_quorum() {
     world.run_for(secs(10));
     world.crash("n1", Down::Machine);
     world.run_for(mins(2));
-    assert_eq!(ask(&mut world, ["n2"])[0]["waiting"], "n1 is in maintenance for web, and is not running");
+    assert!(waiting(&mut world, "n2").starts_with("n1 is in maintenance for web, and is not running"));
 }
 
 #[test]

@@ -213,7 +213,7 @@ impl Agent {
         }
         // Skip this node's tags, which may not be updated yet.
         let is_match = |held: &&control::MaintElsewhere| {
-            let is_its = |app: &str| held.apps.split(',').any(|other| other == "*" || other == app);
+            let is_its = |app: &str| crate::view::lists_app(&held.apps, app);
             *held.held_by != *self.identity.node && scope.app.is_none_or(is_its)
         };
         let elsewhere = self.maint_elsewhere(node);
@@ -292,6 +292,7 @@ impl Agent {
             by: by.into(),
             reason: reason.into(),
             turn: None,
+            was_down: false,
         }
     }
 
@@ -324,6 +325,7 @@ impl Agent {
             since_secs: if entry.at == 0 { 0 } else { unix_now.saturating_sub(entry.at) },
             by: entry.by.to_string(),
             reason: entry.reason.to_string(),
+            was_down: entry.was_down,
         };
         self.operator.overrides.list().map(shown).collect()
     }

@@ -1,6 +1,7 @@
 //! The commands of the control socket. `requests.rs` dispatches them to the other files.
 
 mod maintenance;
+mod out;
 mod pings;
 mod problems;
 mod requests;
@@ -18,6 +19,7 @@ pub use rolling::Claim;
 #[derive(Default)]
 pub struct Operator {
     pub overrides: Overrides,
+    pub out_since: out::OutSince,
     /// Clients of `events --follow`.
     pub followers: Vec<ClientId>,
     pub pings: pings::OperatorPings,

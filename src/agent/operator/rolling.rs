@@ -1,4 +1,4 @@
-//! `maint on --wait`: rolling maintenance, in which the servers take turns.
+//! `maint on --wait`: rolling maintenance, in which the servers take turns. There is one turn for the whole cluster.
 //!
 //! The command line repeats its request until the answer is yes. When nothing is in the way, the node *claims* the turn
 //! in its tags, and then makes a push/pull with each other server. Of two nodes that claim at once, at least one therefore
@@ -8,13 +8,14 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::agent::operator::maintenance::MaintRequest;
+use crate::agent::operator::out::Out;
 use crate::agent::overrides::{CLAIM_TAG, Override, Scope, Turn, UNTIL_TAG};
 use crate::agent::{Agent, ClientId, OwnApp, event_text};
 use crate::check::AppState;
 use crate::control::text::duration;
 use crate::control::{MAINT_SECS, NotYet, reply_line};
 use crate::delivery::AppDecision;
-use crate::membership::{State, Target, Tried, TryId};
+use crate::membership::{Member, State, Target, Tried, TryId};
 use crate::safety::Reason;
 use crate::time::Instant;
 use crate::view::Instance;
@@ -22,6 +23,8 @@ use crate::wire::serf;
 
 /// A claim ends if the command line has not repeated its request for this long, for example after Control-C.
 const CLAIM_TIME: Duration = Duration::from_secs(5);
+/// A server that has been out for this long no longer keeps the others from their turns.
+const OUT_MAX: Duration = Duration::from_secs(24 * 3_600);
 const ASKING: &str = "asking the other servers";
 
 #[derive(Clone, Debug, Default)]
@@ -52,10 +55,11 @@ impl Agent {
         client: ClientId,
         asked: &MaintRequest<'_>,
     ) -> Result<(), String> {
-        self.check_scope(Scope { node: None, app: asked.app })?;
+        if asked.app.is_some() {
+            self.check_scope(Scope { node: None, app: asked.app })?;
+        }
         // One of two servers has no quorum while the other reboots.
-        let has_turn = |it: &Instance| self.turn_ends(it) > Some(self.wall.unix_secs(now));
-        let is_taken = self.served(asked.app).any(|(_, app)| self.others(app).any(has_turn));
+        let is_taken = self.other_servers().any(|it| self.has_turn(now, it));
         if let Some(reason) = self.rules.may_act.as_ref().err().filter(|it| it.is_no_quorum() && !is_taken) {
             return Err(reason.to_string());
         }
@@ -71,7 +75,7 @@ impl Agent {
 
     /// Takes the next step. Returns what the node is waiting for, or `None` if it has the turn.
     fn claim_turn(&mut self, now: Instant, app: Option<&str>) -> Result<Option<String>, String> {
-        let obstacle = self.served(app).find_map(|(own, app)| self.obstacle(now, own, app));
+        let obstacle = self.obstacle(now, app);
         if obstacle.is_some() {
             self.dirty |= self.operator.overrides.claim.take().is_some();
             return Ok(obstacle);
@@ -82,11 +86,9 @@ impl Agent {
             self.dirty = true;
             return Ok(Some(ASKING.into()));
         };
-        let others =
-            || self.served(app).flat_map(|(_, app)| self.others(app)).filter(|it| it.member.is_running());
-        let has_rival = others().any(|it| self.tag(it, CLAIM_TAG).is_some());
-        let addr = |it: &Instance| Some(self.membership.member(&it.node)?.addr);
-        let uninformed = others().filter_map(addr).find(|addr| !claim.informed.contains(addr));
+        let others = || self.other_servers().filter(|it| it.state.is_running());
+        let has_rival = others().any(claims);
+        let uninformed = others().map(|it| it.addr).find(|addr| !claim.informed.contains(addr));
         if let Some(addr) = uninformed.filter(|_| claim.asking.is_none()) {
             claim.asking = self.membership.join_once(now, &Target::Addr(addr)).map(|id| (id, addr));
         }
@@ -96,42 +98,63 @@ impl Agent {
         Ok(waiting)
     }
 
-    /// Why this node must not take `app` out now.
-    fn obstacle(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Option<String> {
-        // A server that does not come back from its reboot cannot announce that its time is over.
-        let is_over = |it: &Instance| {
-            it.member == State::Dead && self.turn_ends(it).is_some_and(|at| at < self.wall.unix_secs(now))
-        };
-        if let Some(it) = self.others(app).find(|it| it.in_maintenance() && !is_over(it)) {
-            let failed = if it.member == State::Dead { ", and is not running" } else { "" };
-            return Some(format!("{} is in maintenance for {}{failed}", it.node, app.name));
+    /// Why this node must not take the turn now, for one `app` or for all.
+    fn obstacle(&self, now: Instant, app: Option<&str>) -> Option<String> {
+        let mut out = self.servers_out();
+        out.retain(|(_, why)| *why != Out::Unknown);
+        // A server that is out itself takes nothing away, and its reboot may be the repair.
+        let is_out = out.iter().any(|(member, _)| member.name == self.identity.node);
+        let is_recent = |member| self.out_since(member).is_none_or(|since| now.since(since) < OUT_MAX);
+        let blocks = |member| self.has_turn(now, member) || (!is_out && is_recent(member));
+        if let Some((member, why)) = out.iter().find(|(it, _)| it.name != self.identity.node && blocks(it)) {
+            return Some(out_text(member, *why));
         }
         if let Err(reason) = &self.rules.may_act {
             return Some(reason.to_string());
         }
-        let is_earlier = |it: &&Instance| it.node < self.identity.node && it.member.is_running();
-        if let Some(it) = self.others(app).filter(is_earlier).find(|it| self.tag(it, CLAIM_TAG).is_some()) {
-            return Some(format!("{} asks at the same time, and comes first", it.node));
+        let is_earlier = |it: &&Member| it.name < self.identity.node && it.state.is_running();
+        if let Some(it) = self.other_servers().filter(is_earlier).find(|it| claims(it)) {
+            return Some(format!("{} asks at the same time, and comes first", it.name));
         }
-        let held = &app.overall.held;
-        if let Some((_, reason)) = held.iter().find(|(_, reason)| matches!(reason, Reason::JustBack { .. })) {
+        let mut held = self.decisions.iter().flat_map(|app| &app.overall.held).filter(|_| !is_out);
+        if let Some((_, reason)) =
+            held.find(|(_, it)| matches!(it, Reason::JustBack { .. } | Reason::Flaps { .. }))
+        {
             return Some(reason.to_string());
         }
-        let others: Vec<Instance> = self.others(app).cloned().collect();
+        let published = self.published_apps();
+        let needed =
+            |(own, app): &(&OwnApp, &AppDecision)| own.app.is_healthy() && published.contains(&&*app.name);
+        self.served(app).filter(needed).find_map(|(own, app)| self.too_few_others(own, app))
+    }
+
+    fn too_few_others(&self, own: &OwnApp, app: &AppDecision) -> Option<String> {
+        let is_other = |it: &&Instance| it.node != self.identity.node && it.member != State::Left;
+        let others: Vec<Instance> = app.instances.iter().filter(is_other).cloned().collect();
         let stays = |it: &&Instance| {
-            it.is_good() && it.member == State::Alive && held.iter().all(|(held, _)| held.node != it.node)
+            it.is_good()
+                && it.member == State::Alive
+                && app.overall.held.iter().all(|(held, _)| held.node != it.node)
         };
         let (good, needed) = (others.iter().filter(stays).count(), own.policy.min_up.of(&others));
         (good < needed).then(|| format!("{} is up on {good} other servers, and min_up is {needed}", app.name))
     }
 
-    /// Each app gets its own override, so that one that stays down does not keep the others out.
+    /// Each app gets its own override, so that it returns to DNS whether or not the others do. The server has the turn until
+    /// the last one ends.
     fn begin_turn(&mut self, now: Instant, asked: &MaintRequest<'_>) -> Result<String, String> {
         let time = asked.time.unwrap_or(Duration::from_secs(MAINT_SECS));
         let entry = self.new_override(now, AppState::Maint, Some(time), (asked.by, asked.reason));
-        let of_app = |name: Box<str>| Override { app: Some(name), turn: Some(Turn::Taken), ..entry.clone() };
-        let entries: Vec<Override> =
-            self.served(asked.app).map(|(_, app)| of_app(app.name.clone())).collect();
+        let entry = Override { turn: Some(Turn::Taken), ..entry };
+        let of_app = |(own, app): (&OwnApp, &AppDecision)| Override {
+            app: Some(app.name.clone()),
+            was_down: !own.app.is_healthy(),
+            ..entry.clone()
+        };
+        let mut entries: Vec<Override> = self.served(asked.app).map(of_app).collect();
+        if entries.is_empty() {
+            entries.push(entry);
+        }
         self.set_overrides(&entries, None)?;
         for entry in &entries {
             self.emit(event_text::maint_on(now, entry, &self.identity.node));
@@ -143,13 +166,20 @@ impl Agent {
         ))
     }
 
-    /// Ends the turn of each app whose checks pass after the reboot.
+    /// After the reboot, ends the maintenance of each app whose checks pass, or did not pass before either.
     pub(crate) fn end_turns(&mut self, now: Instant) {
         let is_up =
             |name: &str| self.apps.iter().any(|own| *own.app.config().name == *name && own.app.is_healthy());
-        let is_back = |it: &Override| it.turn == Some(Turn::Rebooted) && it.app.as_deref().is_some_and(is_up);
+        let is_back = |it: &Override| {
+            it.turn == Some(Turn::Rebooted) && (it.was_down || it.app.as_deref().is_none_or(is_up))
+        };
         for entry in self.operator.overrides.remove(is_back) {
-            self.emit(event_text::turn_over(now, &entry, &self.identity.node, "it is up after the reboot"));
+            self.emit(event_text::turn_over(
+                now,
+                &entry,
+                &self.identity.node,
+                if entry.was_down { "the reboot is over" } else { "it is up after the reboot" },
+            ));
             self.apply_overrides(now);
         }
     }
@@ -170,16 +200,41 @@ impl Agent {
         all.filter(move |(own, app)| own.app.has_instance() && name.is_none_or(|name| *app.name == *name))
     }
 
-    fn others<'a>(&self, app: &'a AppDecision) -> impl Iterator<Item = &'a Instance> {
-        app.instances.iter().filter(|it| it.node != self.identity.node && it.member != State::Left)
+    fn other_servers(&self) -> impl Iterator<Item = &Member> {
+        self.servers().filter(|it| it.name != self.identity.node)
     }
 
-    /// If the instance's node has the turn: until when, in seconds since 1970.
-    pub(super) fn turn_ends(&self, instance: &Instance) -> Option<u64> {
-        self.tag(instance, UNTIL_TAG)?.parse().ok()
+    /// A server that does not come back from its reboot cannot announce that its time is over.
+    fn has_turn(&self, now: Instant, member: &Member) -> bool {
+        let lasts = |until| until > self.wall.unix_secs(now) && now.since(member.since) < OUT_MAX;
+        turn_ends(member).is_some_and(|until| member.state.is_running() || lasts(until))
     }
+}
 
-    fn tag(&self, instance: &Instance, key: &str) -> Option<&str> {
-        serf::tag(&self.membership.member(&instance.node)?.meta, key)
-    }
+/// If the member has the turn: until when, in seconds since 1970.
+pub(super) fn turn_ends(member: &Member) -> Option<u64> {
+    serf::tag(&member.meta, UNTIL_TAG)?.parse().ok()
+}
+
+fn claims(member: &Member) -> bool {
+    serf::tag(&member.meta, CLAIM_TAG).is_some()
+}
+
+/// Names the server that is in the way, and what the operator can do.
+fn out_text(member: &Member, why: Out<'_>) -> String {
+    let (node, has_failed) = (&member.name, member.state == State::Dead);
+    let what = match why {
+        Out::Maintenance(app) => format!("is in maintenance for {app}"),
+        Out::Turn => "has the turn".into(),
+        Out::Down(app) => format!("does not serve {app}"),
+        Out::Failed | Out::Unknown => "has failed".into(),
+    };
+    let failed = if has_failed && why != Out::Failed { ", and is not running" } else { "" };
+    let way_out = match why {
+        _ if has_failed => format!("start it, run `picored forget {node}` if it is gone for good"),
+        _ if turn_ends(member).is_some() => return format!("{node} {what}"),
+        Out::Down(_) => "repair it".into(),
+        _ => "end that with `picored maint off`".into(),
+    };
+    format!("{node} {what}{failed}; {way_out}, or leave out --wait. After a day it is no longer waited for")
 }

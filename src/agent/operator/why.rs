@@ -3,6 +3,7 @@
 use crate::agent::event_text::SILENT;
 use crate::agent::operator::problems::without_advice;
 use crate::agent::operator::requests::LINE_MAX;
+use crate::agent::operator::rolling::turn_ends;
 use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};
@@ -182,7 +183,7 @@ impl Agent {
         let by = found.map(|entry| &*entry.by).filter(|by| !by.is_empty());
         let by = by.map_or(String::new(), |by| format!(" by {by}"));
         let app = match instance.app {
-            AppState::Maint if self.turn_ends(instance).is_some() => {
+            AppState::Maint if self.membership.member(&instance.node).and_then(turn_ends).is_some() => {
                 format!("in maintenance{by}: its turn to reboot")
             }
             AppState::Maint => format!("in maintenance{by}"),
