@@ -442,6 +442,9 @@ pub struct Handler {
     /// differences are not reported.
     pub differs_for_secs: Option<u64>,
     pub failures_in_a_row: u32,
+    /// It has failed three times in a row, and no other node has done its work since. It is still retried.
+    pub failing: bool,
+    /// It does not run here again until a reload.
     pub gave_up: bool,
     pub last_run: Option<LastRun>,
 }

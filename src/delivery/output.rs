@@ -94,8 +94,10 @@ pub struct HandlerStatus<'a> {
     pub failures_in_a_row: u32,
     /// See [`ReportKind::Differs`].
     pub config_mismatch_since: Option<Instant>,
-    /// After a fatal exit code or three failures in a row.
+    /// After a fatal exit code, until a reload.
     pub gave_up: bool,
+    /// It has failed three times in a row, and its work is still undone.
+    pub is_failing: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

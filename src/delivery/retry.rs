@@ -43,6 +43,8 @@ pub struct RetryState {
     pub failures: u32,
     pub retry_at: Option<Instant>,
     pub paused_until: Option<Instant>,
+    /// The work that failed last has been done since, by another node.
+    is_overtaken: bool,
     /// Until the next reload.
     pub gave_up: bool,
 }
@@ -53,7 +55,7 @@ impl RetryState {
     }
 
     pub fn failed(&mut self, now: Instant, result: RunResult, rng: &mut Rng) {
-        self.failures = self.failures.saturating_add(1);
+        (self.failures, self.is_overtaken) = (self.failures.saturating_add(1), false);
         if result == RunResult::Fatal {
             (self.gave_up, self.retry_at) = (true, None);
             return;
@@ -67,6 +69,7 @@ impl RetryState {
 
     /// There is nothing left to retry. If another node did the work, this node still waits out its pause.
     pub fn nothing_due(&mut self, now: Instant, place: Place) {
+        self.is_overtaken = true;
         let has_waited = self.paused_until.or(self.retry_at) <= Some(now);
         if !self.gave_up && (has_waited || !place.is_one()) {
             self.succeeded();
@@ -78,6 +81,11 @@ impl RetryState {
         if self.gave_up || self.failures >= FAILURES_MAX {
             self.succeeded();
         }
+    }
+
+    /// Whether runs keep failing here, and no other node has made up for that.
+    pub fn is_failing(&self) -> bool {
+        self.failures >= FAILURES_MAX && !self.is_overtaken
     }
 
     pub fn is_paused(&self, now: Instant) -> bool {

@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::config::Config;
 use super::context::{HandlerContext, Outbox, Turn};
 use super::output::{HandlerStatus, LastRun, ReportKind};
-use super::retry::{FAILURES_MAX, RetryState, RunResult};
+use super::retry::{RetryState, RunResult};
 use super::tag::{self, Availability, Tag};
 use super::waiting::Waiting;
 use super::world::World;
@@ -169,7 +169,8 @@ impl RunState {
             last: self.last.clone(),
             failures_in_a_row: self.retry.failures,
             config_mismatch_since: None,
-            gave_up: self.retry.gave_up || self.retry.failures >= FAILURES_MAX,
+            gave_up: self.retry.gave_up,
+            is_failing: self.retry.is_failing(),
         }
     }
 }

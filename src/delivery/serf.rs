@@ -97,7 +97,7 @@ impl SerfQueue {
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
         let status = self.state.status(config, world, self.tag());
         let phase = if status.phase == "idle" && !self.is_empty() { "waiting" } else { status.phase };
-        HandlerStatus { phase, gave_up: false, ..status }
+        HandlerStatus { phase, gave_up: false, is_failing: false, ..status }
     }
 }
 

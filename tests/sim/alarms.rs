@@ -122,3 +122,29 @@ fn a_failing_is_repeated_until_it_works() {
     world.run_for(mins(20));
     assert_eq!(reminders(mails(&mut world, 150)), []);
 }
+
+/// The provider refuses all updates for a while, just when a web server stops.
+#[test]
+fn status_is_critical_only_while_a_failing_handler_leaves_dns_wrong() {
+    for_seeds(10, |seed| {
+        let mut world = crate::stories::web(seed, 3);
+        let worst = |world: &mut World| {
+            let replies = [0, 1, 2].map(|index| world.ask(index, r#"{"cmd":"status"}"#));
+            assert!(replies.iter().all(|it| it["handlers"][0]["gave_up"] == false), "{replies:?}");
+            replies.iter().filter_map(|it| it["code"].as_u64()).max()
+        };
+        world.nodes.iter_mut().for_each(|node| node.failing = Some("dns"));
+        world.set_health("n2", "web", Health::Down);
+        world.run_for(secs(45));
+        world.set_health("n2", "web", Health::Up);
+        world.run_for(secs(15));
+        assert_eq!(worst(&mut world), Some(2));
+        world.nodes.iter_mut().for_each(|node| node.failing = None);
+        world.expect_within(mins(1), "DNS is right", |world| worst(world) < Some(2));
+        for _ in 0..900 {
+            assert!(worst(&mut world) < Some(2), "{}", world.picture());
+            world.run_for(secs(1));
+        }
+        assert_eq!(worst(&mut world), Some(0));
+    });
+}

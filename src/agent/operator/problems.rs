@@ -310,6 +310,10 @@ fn problems_of_handlers(handlers: &[control::Handler]) -> Vec<(u8, String)> {
                  `picored reload`"
                 ),
             ));
+        } else if handler.failing {
+            let times = handler.failures_in_a_row;
+            let text = format!("handler {name} failed {times} times in a row: {exit}; it is still retried");
+            problems.push((CRITICAL, text));
         } else if handler.phase == "stuck" {
             problems.push((DEGRADED, format!("handler {name} is stuck and cannot be killed")));
         } else if handler.failures_in_a_row > 0 {
@@ -388,6 +392,9 @@ mod tests {
         assert_eq!(summarized(vec![app("web", "down"), app("db", "down")], vec![]).code, 2);
         assert_eq!(summarized(vec![app("web", "up")], vec![handler(1, false)]).code, 1);
         assert_eq!(summarized(vec![app("web", "up")], vec![handler(3, true)]).code, 2);
+        assert_eq!(summarized(vec![app("web", "up")], vec![handler(3, false)]).code, 1);
+        let failing = control::Handler { failing: true, ..handler(3, false) };
+        assert_eq!(summarized(vec![app("web", "up")], vec![failing]).code, 2);
         let stuck = control::Handler { phase: "stuck".into(), ..handler(0, false) };
         assert_eq!(summarized(vec![app("web", "up")], vec![stuck]).code, 1);
         assert_eq!(summarized(vec![], vec![]).code, 0);

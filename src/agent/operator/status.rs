@@ -119,6 +119,7 @@ impl Agent {
             runner: handler.runner.as_deref().map(str::to_owned),
             differs_for_secs: handler.config_mismatch_since.map(|since| now.since(since).as_secs()),
             failures_in_a_row: handler.failures_in_a_row,
+            failing: handler.is_failing,
             gave_up: handler.gave_up,
             last_run: handler.last.as_ref().map(|run| self.last_run(now, run, verbose)),
         }
