@@ -157,7 +157,9 @@ pub fn inspect(world: &mut World) {
             continue;
         }
         // This costs more than all the other checks together.
-        if world.inspected.is_multiple_of(ANSWERS_EVERY) {
+        // A node that is stopping may exit instead of answering.
+        let is_ending = world.nodes[index].agent.as_ref().is_some_and(|agent| agent.is_ending());
+        if world.inspected.is_multiple_of(ANSWERS_EVERY) && !is_ending {
             world.check_answers(index);
         }
         let view = world.view(index);

@@ -107,12 +107,20 @@ pub struct Underway {
 /// The last finished probe of a public address.
 #[derive(Clone, Copy, Debug)]
 pub struct Tried {
+    pub began: Instant,
     pub ended: Instant,
     pub answered: bool,
     /// When a probe last succeeded.
     pub answered_at: Option<Instant>,
     /// Failures in a row.
     pub failures: u32,
+}
+
+impl Tried {
+    /// Probes overlap, and an answer is newer than the failure of a probe that began before it.
+    pub fn may_serve(&self) -> bool {
+        self.answered_at >= Some(self.began)
+    }
 }
 
 /// How many recent log lines an inspection searches.

@@ -181,7 +181,7 @@ impl Case<'_> {
 
     /// Up and alive, or failed but seen serving.
     fn is_good(&self, world: &World, shown: &Shown) -> bool {
-        let answers = |addr: &IpAddr| self.tried(world, *addr).is_some_and(|tried| tried.answered);
+        let answers = |addr: &IpAddr| self.tried(world, *addr).is_some_and(|tried| tried.may_serve());
         let is_unchecked = shown.member == "failed" || world.node(&shown.node).cannot_fork;
         let serves = || is_unchecked && ["up", "unknown"].contains(&&*shown.app);
         shown.is_good() || (serves() && shown.addrs.iter().any(answers))
@@ -364,7 +364,10 @@ impl Case<'_> {
             // The Lost run rule: after a fault, the set that another process published may be unknown to all.
             let may_be_lost = |start: &Start| {
                 let is_own = start.by == name && start.at >= world.nodes[self.index].started;
-                !is_own && (world.disturbed_at + CALM > start.at || !world.net.is_whole())
+                // A peer that missed the end of this node's run has doubts too, and the Merge rule brings them here.
+                let missed = |peer: &Node| peer.last_noted("node-failed", &name) > Some(start.at);
+                (!is_own || (self.place() == Place::One && world.nodes.iter().any(missed)))
+                    && (world.disturbed_at + CALM > start.at || !world.net.is_whole())
             };
             // An address that such a run was to remove is doubtful too, if its end is unknown.
             let has = |start: &Start| start.told.addrs.contains(&addr) || start.told.remove.contains(&addr);
@@ -414,7 +417,7 @@ impl Case<'_> {
                 let failed_at = failed.iter().filter_map(|event| node.last_noted(event, &shown.node)).max();
                 let failed_at = failed_at.unwrap_or_default();
                 let is_gone = |tried: Tried| {
-                    !tried.answered
+                    !tried.may_serve()
                         && tried.ended > failed_at
                         && world.now.since(failed_at) > DOWN_AFTER
                         && world.now.since(tried.ended) < TRIED_AGAIN
