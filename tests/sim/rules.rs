@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use picored::delivery::Place;
+use picored::safety::backup::Backup;
 use picored::safety::{AllDown, OnNoQuorum};
 
 use crate::electorate::Share;
@@ -75,8 +76,8 @@ pub fn judge(world: &mut World, index: usize, told: &Told) {
         case.enough_are_left(world);
     }
     case.each_addition_is_justified(world);
-    if !withdraws && !is_full {
-        case.each_removal_is_justified(world);
+    if !withdraws {
+        case.each_removal_is_justified(world, is_full);
     }
     case.maintenance_is_set_by_an_operator(world);
     case.nothing_unknown_is_removed(world);
@@ -252,16 +253,40 @@ impl Case<'_> {
     }
 
     /// Every removal needs a reason, and must respect the verify and hold rules.
-    fn each_removal_is_justified(&self, world: &World) {
+    fn each_removal_is_justified(&self, world: &World, is_full: bool) {
         if ["min-up", "fallback"].contains(&&*self.told.guard) && self.settings.all_down != AllDown::All {
             return; // as `all_down` demands
         }
         for addr in &self.removed {
-            if let Err(why) = self.may_go(world, *addr) {
+            if let Err(why) = self.may_go(world, *addr)
+                && !(is_full && self.loses_its_place(world, *addr))
+            {
                 let what = format!("{} removes {addr}, {why}: {:?}", self.name(world), self.told);
                 panic!("{}", world.blame(&what));
             }
         }
+    }
+
+    /// The backup rule. A server that could stay gives way only to those that `prefer` puts before it. Among equals it gives
+    /// way only to one that may be published already.
+    fn loses_its_place(&self, world: &World, addr: IpAddr) -> bool {
+        let prefer = self.settings.backup.as_ref().map_or(&[][..], |backup| &backup.prefer);
+        let place = |addr| {
+            let owner = world.nodes.iter().find(|node| node.had(addr))?;
+            Some(prefer.iter().position(|name| **name == *owner.name).unwrap_or(usize::MAX))
+        };
+        // A `where: all` handler follows the shared one.
+        let shared =
+            world.nodes[self.index].record("dns", &self.told.app).filter(|_| self.place() != Place::One);
+        let shared = shared.map(|record| record.possibly_published().unwrap_or_default());
+        let is_incumbent = |other| match &shared {
+            Some(set) => set.iter().any(|it| it.addr == other) || !set.iter().any(|it| it.addr == addr),
+            None => self.was_published(other) || self.may_be_published(world, other),
+        };
+        let comes_first = |&other: &IpAddr| {
+            place(other) < place(addr) || (place(other) == place(addr) && is_incumbent(other))
+        };
+        self.told.addrs.iter().all(comes_first)
     }
 
     fn may_go(&self, world: &World, addr: IpAddr) -> Result<(), &'static str> {
@@ -404,8 +429,10 @@ impl Case<'_> {
                     noted("node-failed").filter(|at| noted("node-left").is_none_or(|left| left < *at));
                 let back = noted("node-joined").filter(|back| failed.is_some_and(|at| at <= *back));
                 // If the published set is unknown, holding an address back might remove it. A backup is added at once
-                // if a place is free; `backup.rs` tests the wait.
-                let knows = self.told.has_previous && self.settings.backup.is_none();
+                // if a place is free.
+                let takes_a_place = || self.removed.iter().any(|addr| self.may_go(world, *addr).is_err());
+                let has_one_place = |backup: &Backup| backup.publish_max == 1 && takes_a_place();
+                let knows = self.told.has_previous && self.settings.backup.as_ref().is_none_or(has_one_place);
                 knows && shown.node != node.name && back.is_some_and(|at| world.now.since(at) < HOLD_UP)
             };
             // If the published set is unknown, a failed node counts as published until it stops serving.
