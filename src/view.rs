@@ -42,12 +42,12 @@ pub enum Fault {
 impl Instance {
     /// Whether its node is alive or suspected, and the app is up and not in maintenance.
     pub fn is_up(&self) -> bool {
-        self.member.is_running() && self.is_announced_up()
+        self.member.is_running() && self.effective() == AppState::Up
     }
 
-    /// Whether the app is up and not in maintenance, or was so when its node failed.
-    pub fn is_announced_up(&self) -> bool {
-        self.effective() == AppState::Up
+    /// Whether the app is neither down nor in maintenance, as far as its node has said.
+    pub fn may_be_up(&self) -> bool {
+        matches!(self.effective(), AppState::Up | AppState::Unknown)
     }
 
     /// Whether it is up, and other nodes have found no fault.
@@ -87,9 +87,7 @@ impl Instance {
     /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither down
     /// nor in maintenance.
     pub fn may_still_serve(&self) -> bool {
-        let announced = matches!(self.app, AppState::Up | AppState::Unknown);
-        let is_unchecked = self.member == State::Dead || (self.member.is_running() && self.untried);
-        is_unchecked && announced && !self.in_maintenance()
+        (self.member == State::Dead || (self.member.is_running() && self.untried)) && self.may_be_up()
     }
 }
 

@@ -258,7 +258,7 @@ impl Agent {
 
     /// Applies the witness and quorum rules.
     fn check_quorum(&mut self, now: Instant) -> Result<(), Reason> {
-        let is_partner_silent = self.is_partner_silent(now);
+        let partner = self.partner(now);
         let rules = &mut self.rules;
         let untried = rules.probes.witnesses_untried();
         let probes = &rules.probes;
@@ -276,7 +276,7 @@ impl Agent {
                 None => wanted.into_iter().min_by_key(Option::is_some),
             }
         };
-        let results = ProbeResults { witnesses: &witnesses, untried, tried: &tried, is_partner_silent };
+        let results = ProbeResults { witnesses: &witnesses, untried, tried: &tried, partner };
         let found = rules.quorum.check(now, &rules.config, &rules.votes, &results);
         let shown = match rules.quorum.lost_since() {
             Some(since) => witnesses(since),

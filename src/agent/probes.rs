@@ -107,13 +107,13 @@ impl Agent {
 
     /// The verify rule's result for an instance.
     pub(super) fn probe_result(&self, now: Instant, own: &OwnApp, instance: &Instance) -> Probe {
-        match last_probe(&self.rules.probes, &own.app.config().name, instance) {
-            _ if own.policy.verify.is_none() || instance.is_silent() => Probe::Failed,
-            _ if self.has_just_served(now, own, instance) => Probe::Answered,
+        let result = match last_probe(&self.rules.probes, &own.app.config().name, instance) {
+            _ if own.policy.verify.is_none() => return Probe::Failed,
             None => Probe::Pending,
             Some(last) if last.answered => Probe::Answered,
             Some(_) => Probe::Failed,
-        }
+        };
+        self.with_recent_probes(now, own, instance, result)
     }
 }
 

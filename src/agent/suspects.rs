@@ -11,6 +11,8 @@ use crate::limits::WATCHES_MAX;
 use crate::membership::{Member, Watch};
 use crate::safety::addresses::has_instance;
 use crate::safety::deadtime::{Deadtime, Endpoint, PROBES};
+use crate::safety::decide::Probe;
+use crate::safety::quorum::Partner;
 use crate::safety::verify::{Key, Purpose, Wanted};
 use crate::time::Instant;
 use crate::view::{self, Fault, Instance};
@@ -19,31 +21,39 @@ impl Agent {
     /// Marks the silent instances, from the evidence that earlier passes have asked for.
     pub(super) fn mark_silent(&self, now: Instant, own: &OwnApp, instances: &mut [Instance]) {
         for instance in instances {
-            if instance.is_announced_up() && self.is_silent(now, own, instance) {
+            if instance.may_be_up() && self.is_silent(now, own, instance) {
                 instance.fault = Some(Fault::Silent);
             }
         }
     }
 
-    /// Whether the only other voter is silent, with all its apps that can be probed.
-    pub(super) fn is_partner_silent(&self, now: Instant) -> bool {
-        let Some(watch) = self.partner_watch(now) else { return false };
-        let mut is_silent = None;
+    /// What the rule knows about the only other voter, from all its apps that can be probed.
+    pub(super) fn partner(&self, now: Instant) -> Option<Partner> {
+        let (watch, mut is_silent) = (self.partner_watch(now)?, None);
         for own in self.apps.iter().filter(|own| own.policy.verify.is_some()) {
             let instances = view::instances(&own.app.config().name, self.membership.members());
             if let Some(instance) =
                 instances.iter().find(|it| it.node == watch.node && it.withdrawn_by.is_none())
             {
+                if self.deadtime(now).has_just_served(self.endpoint(own, watch)) {
+                    return Some(Partner::Serves);
+                }
                 is_silent = Some(is_silent != Some(false) && self.is_silent(now, own, instance));
             }
         }
-        is_silent == Some(true)
+        (is_silent == Some(true)).then_some(Partner::Silent)
     }
 
-    /// Whether the rule's own probes of this instance have just had an answer.
-    pub(super) fn has_just_served(&self, now: Instant, own: &OwnApp, instance: &Instance) -> bool {
-        self.watch_of(now, instance)
-            .is_some_and(|watch| self.deadtime(now).has_just_served(self.endpoint(own, watch)))
+    /// Corrects the verify rule's `result` by the more frequent probes of this rule.
+    pub(super) fn with_recent_probes(
+        &self,
+        now: Instant,
+        own: &OwnApp,
+        instance: &Instance,
+        result: Probe,
+    ) -> Probe {
+        let watch = self.watch_of(now, instance);
+        watch.map_or(result, |watch| self.deadtime(now).correct(result, self.endpoint(own, watch)))
     }
 
     /// Pings the suspects that this node would remove. Returns the probes of their endpoints, and of the witnesses.
@@ -114,12 +124,11 @@ impl Agent {
         self.membership.watches().find(|watch| !watch.answered && self.deadtime(now).is_partner(&watch.node))
     }
 
-    /// Combines the overlapping probes of one app of a suspect.
+    /// Combines the overlapping probes of one app of a suspect, and those of the rules verify and outside.
     fn endpoint(&self, own: &OwnApp, watch: &Watch) -> Endpoint {
         let (probes, mut answered_at, mut failed) = (&self.rules.probes, None, None);
-        for key in
-            (0..PROBES).map(|nth| Key::node(&own.app.config().name, &watch.node, Purpose::Suspect(nth)))
-        {
+        for purpose in (0..PROBES).map(Purpose::Suspect).chain([Purpose::Failed, Purpose::Observed]) {
+            let key = Key::node(&own.app.config().name, &watch.node, purpose);
             answered_at = answered_at.max(probes.answered_at(&key));
             failed = failed.max(probes.last(&key).filter(|last| !last.answered).map(|last| last.began));
         }

@@ -100,6 +100,7 @@ impl Agent {
                     self.membership.request_records(now, &node);
                     self.drain_membership(now); // it may have failed at once
                 }
+                delivery::Action::FetchTags { node } => self.membership.request_table(now, &node),
                 delivery::Action::Verify { app, since } => self.rules.refresh(now, &app, since),
                 delivery::Action::Signal { id, signal } => {
                     self.actions.push_back(Action::Signal { id, signal });

@@ -8,6 +8,7 @@ use super::config::{Config, Mode, Place};
 use super::config_mismatch::ConfigMismatch;
 use super::context::{HandlerContext, Outbox, Turn};
 use super::output::{HandlerStatus, ReportKind};
+use super::overdue::Overdue;
 use super::peer_runs::PeerRuns;
 use super::record::{Change, Record, hash};
 use super::replica::Replica;
@@ -40,6 +41,7 @@ pub struct Job {
     settings_hash: u32,
     /// The debounce counts from here.
     due_since: Option<Instant>,
+    overdue: Option<Overdue>,
     current: Option<Current>,
     manual: Option<Manual>,
     calls: Calls,
@@ -83,6 +85,7 @@ impl Job {
             created: now,
             settings_hash: config.settings_hash(),
             due_since: None,
+            overdue: None,
             current: None,
             manual: None,
             calls: Calls::default(),
@@ -139,7 +142,7 @@ impl Job {
         if self.manual.take_if(|manual| turn.has_reached(manual.until)).is_some() {
             self.calls.requested_by_sync.clear();
         }
-        let first_run = self.update_availability(turn, handler, app);
+        let (first_run, overdue) = (self.update_availability(turn, handler, app), self.overdue.take());
         let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
         let runner = self.state.runner_without(config, turn.world, self.tag(), is_silent);
         let plan = self.plan(turn.world, config, app, runner);
@@ -161,6 +164,11 @@ impl Job {
             return self.stand_by(turn, handler, None);
         };
         if let Some(waiting) = self.blocked(turn, config, app, &plan, first_run, runner) {
+            if let (Waiting::Runner(Some(runner)), None) = (&waiting, &handler.other_run)
+                && self.is_next(config, turn.world, runner)
+            {
+                self.overdue.insert(overdue.unwrap_or(Overdue::new(turn.now, config))).update(turn, runner);
+            }
             return self.stand_by(turn, handler, Some(waiting));
         }
         if let Some(waiting) = self.delay(turn, handler, app, &plan) {
@@ -168,6 +176,12 @@ impl Job {
             return None;
         }
         Some(self.start(turn, config, app, plan, reason))
+    }
+
+    /// Whether this node would be the runner without `runner`.
+    fn is_next(&self, config: &Config, world: &World<'_>, runner: &str) -> bool {
+        self.state.runner_without(config, world, self.tag(), |member| *member.name == *runner)
+            == Some(world.node)
     }
 
     /// No run is coming up on this node.

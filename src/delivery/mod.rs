@@ -17,6 +17,7 @@ mod handler;
 mod job;
 mod outages;
 mod output;
+mod overdue;
 mod peer_runs;
 mod record;
 mod replica;

@@ -22,6 +22,8 @@ pub enum Action {
     Verify { app: Box<str>, since: Instant },
     /// Ask the member for its records, and call `handle_records` with the result.
     FetchRecords { node: Rc<str> },
+    /// Ask the member for its current tags.
+    FetchTags { node: Rc<str> },
     /// Log it.
     Report(Report),
 }

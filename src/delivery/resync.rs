@@ -35,7 +35,9 @@ impl Resync {
         desired: &[&Instance],
     ) -> Option<Instant> {
         let planned = self.0.take().filter(|(_, after)| *after == last).map(|(at, _)| at);
-        let may_undo_withdrawal = world.peers_withdraw && desired.iter().any(|it| it.member == State::Dead);
+        // Until this side writes, a member that withdraws leaves the same addresses as ours, except for its own.
+        let may_undo_withdrawal =
+            world.peers_withdraw && desired.iter().any(|it| it.member == State::Dead && it.since > last);
         let Some(since) = doubted_since(world, key).filter(|_| config.place.is_one() && !may_undo_withdrawal)
         else {
             return Some(last + config.resync);

@@ -225,6 +225,13 @@ impl Membership {
         }
     }
 
+    /// Starts a push/pull with a member whose tags may be out of date here.
+    pub fn request_table(&mut self, now: Instant, node: &str) {
+        self.begin_input(now);
+        self.ask_for_table(now, node);
+        self.finish_input(now);
+    }
+
     /// Starts a rate-limited push/pull with a member that answers pings but whose alive message we missed. That
     /// message may be a refutation, or announce a new address after a restart.
     pub(super) fn ask_for_table(&mut self, now: Instant, node: &str) {

@@ -251,8 +251,13 @@ impl Membership {
         if claim.incarnation < member.incarnation {
             return self.repeat_refutation(claim);
         }
+        // Peers confirm no suspicion of a member that has already failed there. If it is alive only in the state file, their
+        // word is enough. memberlist would wait for the longest timeout.
+        let is_confirmed = member.failed_elsewhere && !member.heard;
         if let Some(suspicion) = &mut member.suspicion {
-            if suspicion.confirm(claim.from) {
+            if is_confirmed {
+                suspicion.shorten();
+            } else if suspicion.confirm(claim.from) {
                 self.broadcast(claim.node, &Message::Suspect(*claim));
             }
             return;
@@ -266,7 +271,11 @@ impl Membership {
         }
         member.incarnation = claim.incarnation;
         (member.state, member.since) = (State::Suspect, now);
-        member.suspicion = Some(Box::new(Suspicion::new(now, claim.from, members, mult, interval)));
+        let suspicion =
+            member.suspicion.insert(Box::new(Suspicion::new(now, claim.from, members, mult, interval)));
+        if is_confirmed {
+            suspicion.shorten();
+        }
         self.broadcast(claim.node, &Message::Suspect(*claim));
         self.events.push_back(Event::Suspected { node: claim.node.into(), from: claim.from.into() });
     }

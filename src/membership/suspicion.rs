@@ -49,6 +49,12 @@ impl Suspicion {
         true
     }
 
+    /// Counts all wanted confirmations as given.
+    pub fn shorten(&mut self) {
+        self.wanted = 0;
+        self.deadline = self.started + self.min;
+    }
+
     pub fn deadline(&self) -> Instant {
         self.deadline
     }

@@ -7,6 +7,7 @@
 use core::time::Duration;
 
 use super::Config;
+use super::decide::Probe;
 use super::voters::{Voters, Votes};
 use crate::membership::{State, Watch};
 use crate::time::Instant;
@@ -57,7 +58,7 @@ impl Deadtime<'_> {
         // All apps of a partner count, because the quorum depends on their silence.
         let matters = match self.is_partner(&instance.node) {
             true => instance.withdrawn_by.is_none(),
-            false => instance.is_announced_up() && self.votes.has_unsuspected_majority(),
+            false => instance.may_be_up() && self.votes.has_unsuspected_majority(),
         };
         is_suspect && matters && self.config.deadtime.is_some() && !instance.absences.may_be_pausing(self.now)
     }
@@ -82,6 +83,15 @@ impl Deadtime<'_> {
     /// Whether the endpoint has answered too recently to count as gone, whatever a single probe says.
     pub fn has_just_served(&self, endpoint: Endpoint) -> bool {
         endpoint.answered_at.zip(self.config.deadtime).is_some_and(|(at, deadtime)| self.now < at + deadtime)
+    }
+
+    /// The verify rule's `result` may be half a minute old, or come from a restart of the app.
+    pub fn correct(&self, result: Probe, endpoint: Endpoint) -> Probe {
+        match (self.has_just_served(endpoint), endpoint.has_failed, result) {
+            (true, false, _) => Probe::Answered,
+            (true, true, _) | (false, true, Probe::Answered) => Probe::Pending,
+            (false, ..) => result,
+        }
     }
 
     /// Whether other nodes get no answer either. With this node they must be a majority, because the smaller side of a

@@ -100,6 +100,7 @@ impl Facts<'_> {
 
     fn choose(&self, instance: &Instance) -> Choice {
         match (instance.member, instance.effective()) {
+            _ if instance.fault.is_some() => Choice::Remove,
             (State::Alive | State::Suspect, AppState::Up) => self.choose_up(instance),
             (State::Alive | State::Suspect, AppState::Unknown) if instance.untried => {
                 self.choose_untried(instance)
@@ -122,7 +123,6 @@ impl Facts<'_> {
         let held_until = held_until.filter(|&at| at > self.now);
         let node = instance.node.clone();
         match instance.member {
-            _ if instance.fault.is_some() => Choice::Remove,
             _ if is_published => Choice::Publish,
             State::Suspect => Choice::Hold(Reason::Suspected { node }, None),
             _ if held_until.is_some() && !self.needs_backup() => Choice::Hold(
@@ -161,7 +161,6 @@ impl Facts<'_> {
         let (node, down_at) = (instance.node.clone(), instance.since + self.node_down_after);
         match (self.probe)(instance) {
             Probe::Answered => Choice::Hold(Reason::StillServes { node }, None),
-            _ if instance.is_silent() => Choice::Remove,
             _ if down_at > self.now => Choice::Hold(Reason::JustFailed { node }, Some(down_at)),
             Probe::Pending => Choice::Hold(Reason::NotTried { node }, None),
             Probe::Failed => Choice::Remove,

@@ -14,8 +14,14 @@ pub struct ProbeResults<'a> {
     pub untried: usize,
     /// Returns the last probe of a missing node: `None` if it has no endpoint, `Some(None)` if the probe is pending.
     pub tried: &'a dyn Fn(&str) -> Option<Option<LastProbe>>,
-    /// There is one other voter, and the deadtime rule has found it silent.
-    pub is_partner_silent: bool,
+    pub partner: Option<Partner>,
+}
+
+/// What the deadtime rule has found out about the only other voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Partner {
+    Serves,
+    Silent,
 }
 
 /// Tracks how long the majority has been missing.
@@ -42,12 +48,15 @@ impl Quorum {
         votes: &Votes,
         results: &ProbeResults<'_>,
     ) -> Result<(), Reason> {
-        match self.check_votes(now, config, votes, results) {
-            // The silence is newer evidence than any pending delay or probe. But this node may have lost its network since.
-            Err(reason) if results.is_partner_silent && !matches!(reason, Reason::WitnessSilent { .. }) => {
-                Ok(())
+        // The deadtime rule has newer evidence than the probes of this one.
+        match (self.check_votes(now, config, votes, results), results.partner, votes.missing.first()) {
+            // This node may have lost its own network since.
+            (Err(reason @ Reason::WitnessSilent { .. }), ..) => Err(reason),
+            (Err(_), Some(Partner::Silent), _) => Ok(()),
+            (Ok(()), Some(Partner::Serves), Some(node)) if config.quorum => {
+                Err(Reason::MissingServes { node: node.clone() })
             }
-            found => found,
+            (found, ..) => found,
         }
     }
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::node::Health;
+use picored::membership::Timing;
+
+use crate::node::{Behaviour, Health};
 use crate::table::quantile;
 use crate::world::{Down, World};
 use crate::{for_seeds, hours, millis, mins, say, secs};
@@ -451,5 +453,35 @@ fn a_server_that_serves_stays_when_its_picored_dies() {
         world.crash(&format!("n{}", seed % 3 + 1), Down::Process);
         world.run_for(mins(2));
         assert_no_removal(&world);
+    });
+}
+
+/// Goal: two nodes do not leave a run to each other for long.
+/// Method: the runner gives up, and neither gossip nor a periodic push/pull says so.
+#[test]
+fn the_next_in_line_asks_a_runner_that_is_overdue() {
+    for_seeds(5, |seed| {
+        let rarely = |timing: &mut Timing| timing.push_pull_interval = hours(24);
+        let mut world =
+            at_rest(World::new(seed).nodes(2).app("web").timing_of("n1", rarely).timing_of("n2", rarely));
+        let (first, next) = if runner(&world) == "n1" { ("n1", "n2") } else { ("n2", "n1") };
+        world.net.drops_datagrams = true;
+        world.script(first, [Behaviour::Fail(77)]);
+        world.say(world.index(first), r#"{"cmd":"sync"}"#);
+        world.set_health(next, "web", Health::Down);
+        time_until_within(&mut world, secs(35), next, false);
+    });
+}
+
+#[test]
+fn a_node_that_boots_soon_agrees_that_a_server_has_failed_meanwhile() {
+    for_seeds(10, |seed| {
+        let mut world = cluster(seed, 5);
+        world.crash("n1", Down::Machine);
+        world.crash("n2", Down::Machine);
+        world.run_for(mins(3));
+        world.start("n1");
+        let has_lost_one = |world: &mut World| world.view(0).iter().any(|it| it.is(&["failed"]));
+        world.expect_within(secs(30), "n2 has failed", has_lost_one);
     });
 }

@@ -214,6 +214,8 @@ pub struct Node {
     pub has_said_never: bool,
     /// How many runs in a row have failed here, and when the last one ended.
     pub failed_runs: Option<(u32, Instant)>,
+    /// When its process last died or froze during a run.
+    pub run_interrupted_at: Option<Instant>,
     /// Every address that it ever had.
     pub addresses: Vec<IpAddr>,
     /// The model of its voters.
@@ -285,6 +287,7 @@ impl Node {
             restored: false,
             has_said_never: false,
             failed_runs: None,
+            run_interrupted_at: None,
             addresses: vec![first_address(index).ip()],
             shadow: Shadow::default(),
         }

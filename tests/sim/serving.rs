@@ -1,4 +1,4 @@
-//! A server that serves stays published, although its checks cannot be started.
+//! Addresses that stay although their checks do not pass: the checks cannot be started, or no other IPv4 address is left.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::failover::{assert_no_removal, runner, time_until};
 use crate::node::Health;
 use crate::stories::{others, with};
-use crate::world::World;
+use crate::world::{Down, World};
 use crate::{for_seeds, mins, secs};
 
 fn cluster(seed: u64, nodes: usize) -> World {
@@ -102,4 +102,20 @@ fn without_verify_a_check_that_cannot_be_started_fails() {
     let mut world = with(1, 3, |settings| (settings.exec, settings.verify) = (true, false));
     world.node_mut("n2").cannot_fork = true;
     assert!((secs(20)..=secs(31)).contains(&time_until(&mut world, "n2", false)));
+}
+
+#[test]
+fn the_last_ipv4_address_stays_beside_a_server_with_only_ipv6() {
+    let mut world = with(1, 3, |settings| (settings.dual_stack, settings.ipv6_only) = (true, Some(2)));
+    world.always("an A record remains", |world| world.outside.records("web").iter().any(|it| it.is_ipv4()));
+    let published = |world: &mut World| {
+        world.run_for(mins(3));
+        world.outside.records("web").iter().map(|it| it.to_string()).collect::<Vec<_>>().join(" ")
+    };
+    world.crash("n1", Down::Machine);
+    assert_eq!(published(&mut world), "10.0.0.2 2001:db8::2 2001:db8::3");
+    world.set_health("n2", "web", Health::Down);
+    assert_eq!(published(&mut world), "10.0.0.2 2001:db8::3");
+    world.start("n1");
+    assert_eq!(published(&mut world), "10.0.0.1 2001:db8::1 2001:db8::3");
 }

@@ -43,6 +43,8 @@ pub struct Settings {
     pub backup: Option<Backup>,
     /// Each node publishes an IPv6 address, too.
     pub dual_stack: bool,
+    /// The index of a node that publishes only its IPv6 address.
+    pub ipv6_only: Option<usize>,
     /// One `sync` handler named `dns` for all apps.
     pub handler: bool,
     /// Other handlers, besides `dns`.
@@ -84,6 +86,7 @@ impl Default for Settings {
             outside: None,
             backup: None,
             dual_stack: false,
+            ipv6_only: None,
             handler: true,
             handlers: Vec::new(),
             exec: false,
@@ -187,6 +190,7 @@ impl Settings {
             handlers: self.all_handlers(),
             safety: self.safety(),
             publish: match self.dual_stack {
+                _ if self.ipv6_only == Some(index) => vec![second_address(index)],
                 true => vec![advertise.ip(), second_address(index)],
                 false => Vec::new(),
             },

@@ -18,19 +18,25 @@ use crate::{mins, secs};
 pub const DEAD_MAX: Duration = secs(90);
 /// After this long, the two sides of a split that both act slow down.
 const LONG_SPLIT: Duration = mins(15);
+const LOSS_HEAVY: f64 = 0.1;
+/// A suspicion lasts this long if its confirmations get lost.
+const SUSPICION_MAX: Duration = secs(72);
 /// Larger clusters are not judged, because the cost grows with the square of their size.
 const NODES_MAX: usize = 20;
 
 /// The name of a guard, and how the world's facts confirm it.
 type Exception = (&'static str, fn(&Case<'_>) -> bool);
 
-const EXCEPTIONS: [Exception; 7] = [
+const EXCEPTIONS: [Exception; 10] = [
     ("min_up", |case| case.too_few_are_up()),
+    ("last IPv4", |case| case.no_healthy_server_has_ipv4()),
     ("verify", |case| case.serves_the_other_servers()),
     ("grace", |case| case.has_just_started()),
     ("max_remove", |case| case.too_many_would_go()),
     ("stranger", |case| case.has_never_met_a_published_server()),
     ("retry", |case| case.a_handler_backs_off()),
+    ("patience", |case| case.a_run_is_slow_or_was_interrupted()),
+    ("suspicion", |case| case.loss_prolongs_another_suspicion()),
     ("long split", |case| case.is_long_apart_from_the_writer()),
 ];
 
@@ -38,8 +44,6 @@ const EXCEPTIONS: [Exception; 7] = [
 pub struct Visitors {
     /// Visitors have no route to these servers. The servers still reach the provider and the witnesses.
     pub cut_off: BTreeSet<usize>,
-    /// The longest that any address has counted against the promise.
-    pub longest: Duration,
     pub next_look: Instant,
     /// Since when an address has counted, by app, address and the server that should remove it.
     dead_since: BTreeMap<(usize, IpAddr, usize), Instant>,
@@ -84,21 +88,21 @@ pub fn look(world: &mut World) {
                     continue;
                 }
                 let key = (app, addr, server.index);
-                let since = world.visitors.dead_since.get(&key).copied().unwrap_or(world.now);
-                let what = || {
-                    let guards = EXCEPTIONS.map(|(name, _)| name).join(", ");
-                    let server = &server.name;
-                    format!(
-                        "{addr} is dead in DNS for {name} since {since:?}, beside {server}; not by {guards}"
-                    )
-                };
-                assert!(world.now.since(since) <= DEAD_MAX, "{}", world.blame(&what()));
-                dead_since.insert(key, since);
+                dead_since.insert(key, world.visitors.dead_since.get(&key).copied().unwrap_or(world.now));
             }
         }
     }
-    let longest = dead_since.values().map(|since| world.now.since(*since)).max();
-    world.visitors.longest = world.visitors.longest.max(longest.unwrap_or_default());
+    if let Some((&(_, addr, server), since)) =
+        dead_since.iter().find(|(_, at)| world.now.since(**at) > DEAD_MAX)
+    {
+        let guards = EXCEPTIONS.map(|(name, _)| name).join(", ");
+        let awake: Vec<usize> = (0..world.nodes.len()).filter(|&it| world.nodes[it].is_awake()).collect();
+        let why = awake.into_iter().map(|index| world.ask(index, r#"{"cmd":"why"}"#).to_string());
+        let why = why.collect::<Vec<_>>().join("\n  ");
+        let name = &world.nodes[server].name;
+        let what = format!("{addr} is dead in DNS since {since:?}, beside {name}; not by {guards}\n  {why}");
+        panic!("{}", world.blame(&what));
+    }
     world.visitors.dead_since = dead_since;
 }
 
@@ -142,7 +146,7 @@ impl World {
     /// A node's own word is not needed if it has a good connection to most servers. That finds a node that waits for ever.
     fn may_act(&self, node: &Node, side: usize) -> bool {
         let has_majority =
-            2 * side > self.nodes.len() && self.net.link.loss < 0.1 && node.no_route.is_empty();
+            2 * side > self.nodes.len() && self.net.link.loss < LOSS_HEAVY && node.no_route.is_empty();
         node.is_awake() && (has_majority || node.agent.as_ref().is_some_and(|agent| !agent.waits()))
     }
 
@@ -175,8 +179,18 @@ impl Case<'_> {
 
     fn too_few_are_up(&self) -> bool {
         let settings = self.server.settings.as_ref().unwrap_or(&self.world.settings);
-        let up = self.side().filter(|node| self.world.is_healthy(self.app, node)).count();
+        let is_blocked =
+            |node: &Node| self.world.failed_thrice.iter().any(|(addr, _)| node.publishes(addr.ip()));
+        let is_up = |node: &&Node| {
+            self.world.is_healthy(self.app, node) && !(settings.outside.is_some() && is_blocked(node))
+        };
+        let up = self.side().filter(is_up).count();
         up < settings.needed(self.world.nodes.len())
+    }
+
+    fn no_healthy_server_has_ipv4(&self) -> bool {
+        let mut healthy = self.side().filter(|node| self.world.is_healthy(self.app, node));
+        self.addr.is_ipv4() && healthy.all(|node| self.world.settings.ipv6_only == Some(node.index))
     }
 
     /// No server can tell that the route from the visitors is broken.
@@ -216,6 +230,25 @@ impl Case<'_> {
                 self.world.now.since(at) <= pause + pause / 5
             })
         })
+    }
+
+    /// One run at a time is allowed, and the end of an interrupted one is unknown.
+    fn a_run_is_slow_or_was_interrupted(&self) -> bool {
+        let (now, patience) = (self.world.now, self.world.patience("dns"));
+        self.world.nodes.iter().any(|node| {
+            node.runs.values().any(|run| run.told.handler == "dns" && now.since(run.began) > secs(15))
+                || node.run_interrupted_at.is_some_and(|at| now.since(at) < patience)
+        })
+    }
+
+    /// A second server has just vanished. While it is a suspect, it may be the runner, or the quorum may depend on it.
+    fn loss_prolongs_another_suspicion(&self) -> bool {
+        let has_just_vanished = |other: &Node| {
+            let heard_at = self.world.visitors.heard_at.get(&(self.server.index, other.index));
+            heard_at.is_some_and(|at| *at < self.world.now && self.world.now.since(*at) < SUSPICION_MAX)
+        };
+        self.world.net.link.loss >= LOSS_HEAVY
+            && self.world.nodes.iter().any(|other| !other.publishes(self.addr) && has_just_vanished(other))
     }
 
     fn is_long_apart_from_the_writer(&self) -> bool {

@@ -210,6 +210,13 @@ impl World {
         self.disturbed_at = self.now;
     }
 
+    fn interrupt(&mut self, index: usize) {
+        self.disturb();
+        if self.nodes[index].runs.values().any(|run| run.told.handler == "dns") {
+            self.nodes[index].run_interrupted_at = Some(self.now);
+        }
+    }
+
     /// Starts a process with the state file of the previous process.
     pub fn start(&mut self, name: &str) {
         self.start_with(name, Memory::Kept);
@@ -260,7 +267,7 @@ impl World {
     }
 
     pub fn crash_index(&mut self, index: usize, how: Down) {
-        self.disturb();
+        self.interrupt(index);
         let life = self.nodes[index].life;
         match how {
             Down::Machine => self.nodes[index].cut_power(),
@@ -274,7 +281,7 @@ impl World {
 
     /// Stops the process, like SIGSTOP. Its machine keeps running and queues its inputs.
     pub fn freeze(&mut self, name: &str) {
-        self.disturb();
+        self.interrupt(self.index(name));
         let node = self.node_mut(name);
         node.frozen = node.is_running();
     }

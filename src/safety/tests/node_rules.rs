@@ -342,8 +342,7 @@ fn check(
 ) -> Result<(), Reason> {
     let mut quorum = Quorum::default();
     let tried = |_: &str| tried;
-    let results =
-        ProbeResults { witnesses: &|_| witnesses, untried: 0, tried: &tried, is_partner_silent: false };
+    let results = ProbeResults { witnesses: &|_| witnesses, untried: 0, tried: &tried, partner: None };
     _ = quorum.check(at(0), config, votes, &results);
     let found = quorum.check(at(now), config, votes, &results);
     assert!(quorum.next_deadline().is_none_or(|due| due > at(now)), "it would spin");
@@ -387,7 +386,7 @@ fn a_half_acts_after_its_delay_if_a_witness_answers_and_no_missing_node_serves()
     let by_name = |node: &str| tried(node == "d");
     let (four, results) = (
         votes(2, &["c", "d"]),
-        ProbeResults { witnesses: &|_| 1, untried: 0, tried: &by_name, is_partner_silent: false },
+        ProbeResults { witnesses: &|_| 1, untried: 0, tried: &by_name, partner: None },
     );
     _ = quorum.check(at(0), &config(), &four, &results);
     let serves = Err(Reason::MissingServes { node: "d".into() });
@@ -405,7 +404,7 @@ fn witness_answers_from_before_the_loss_of_the_majority_do_not_count() {
             at(now),
             &config(),
             &half,
-            &ProbeResults { witnesses: &answered, untried: 0, tried: &nobody, is_partner_silent: false },
+            &ProbeResults { witnesses: &answered, untried: 0, tried: &nobody, partner: None },
         )
     };
     assert!(matches!(check(10, 9), Err(Reason::Waiting { .. })));
@@ -427,7 +426,7 @@ fn a_minority_freezes_unless_minority_delay_is_set() {
 #[test]
 fn the_delay_restarts_after_a_majority_or_a_change_of_case() {
     let none = |_: &str| None;
-    let results = ProbeResults { witnesses: &|_| 1, untried: 0, tried: &none, is_partner_silent: false };
+    let results = ProbeResults { witnesses: &|_| 1, untried: 0, tried: &none, partner: None };
     let half = votes(1, &["b"]);
     for between in [votes(1, &["b", "c"]), votes(2, &[])] {
         let mut quorum = Quorum::default();
