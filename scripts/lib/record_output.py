@@ -57,7 +57,8 @@ def hot(output: str) -> str:
 
 
 def sim(_output: str) -> str:
-    return record.caption("make sim", "FIRST", "SEEDS") + f"All {int(os.environ['SEEDS']):,} simulated clusters passed."
+    passed = f"All {int(os.environ['SEEDS']):,} clusters passed in each of the three searches."
+    return record.caption("make sim", "FIRST", "SEEDS") + passed
 
 
 if __name__ == "__main__":
