@@ -6,6 +6,7 @@
 pub mod duration;
 pub mod flap;
 pub mod hash;
+pub mod json;
 pub mod limits;
 pub mod queue;
 pub mod rng;

@@ -12,6 +12,7 @@ use crate::agent::tags::VERSION;
 use crate::agent::{Action, Agent, ClientId, event_text, overrides};
 use crate::check::AppState;
 use crate::control::{Done, reply_line};
+use crate::json;
 use crate::limits::APPS_MAX;
 use crate::time::Instant;
 use crate::{delivery, membership, safety};
@@ -84,13 +85,13 @@ impl Saved {
             Some(other) if other != u64::from(FORMAT) => Err(format!(
                 "it has format {other}, but this picored ({VERSION}) reads formats 1 to {FORMAT}"
             )),
-            _ => Self::deserialize(&file).map_err(damaged),
+            _ => json::read(&file).map_err(damaged),
         }
     }
 
     fn read_format1(file: &mut Value) -> serde_json::Result<Self> {
         let old = file.as_object_mut().and_then(|parts| parts.remove("delivery")).unwrap_or_default();
-        let saved = Self::deserialize(&*file)?;
+        let saved: Self = json::read(file)?;
         Ok(Self { delivery: delivery::format1::read(&old, &saved.node)?, ..saved })
     }
 

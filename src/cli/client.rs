@@ -258,9 +258,8 @@ impl Reply {
         Ok(self)
     }
 
-    /// All replies are read through `&Value`, because each further deserializer duplicates the derived code.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Failure> {
-        T::deserialize(&self.value).map_err(|error| invalid(&error.to_string()))
+        crate::json::read(&self.value).map_err(|error| invalid(&error.to_string()))
     }
 }
 

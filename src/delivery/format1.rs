@@ -59,7 +59,7 @@ pub fn read(delivery: &Value, node: &str) -> serde_json::Result<Saved> {
         jobs: old.jobs.into_iter().map(|job| job.convert(node)).collect(),
         queue: old.queue.map(Queue::convert),
     };
-    let handlers = Option::<Vec<Handler>>::deserialize(&delivery["handlers"])?;
+    let handlers: Option<Vec<Handler>> = crate::json::read(&delivery["handlers"])?;
     Ok(Saved { handlers: handlers.into_iter().flatten().map(convert).collect(), outages: Vec::new() })
 }
 
