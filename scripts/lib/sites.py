@@ -1,4 +1,4 @@
-"""The clusters of scripts/failover: three servers with nginx and picored, and a fourth with HAProxy and keepalived.
+"""The clusters of scripts/failover: servers with nginx and picored, and perhaps one with HAProxy and keepalived.
 
 All clusters update one BIND, each under its own name. Everything here needs the namespaces of `wire.alone`.
 """
@@ -27,6 +27,8 @@ from peers import ALIVE, FAILED
 SERVERS = (1, 2, 3)
 BALANCER = 4
 DNS = "10.77.0.53"
+# RFC 6891: a record that allows an answer of 1,232 bytes, enough for 64 addresses.
+EDNS = b"\0\0\x29\x04\xd0\0\0\0\0\0\0"
 POLL = 0.1
 # picored ignores failed checks for 30 s after its start.
 GRACE = 32
@@ -40,7 +42,7 @@ class Trouble(Exception):
 
 
 class Picored(peers.Picored):
-    """Has default settings, apart from those in `app`."""
+    """Has default settings, apart from those in `app`. A pair has BIND as its witness."""
 
     def __init__(self, program: str, handler: Mapping[str, object], app: Mapping[str, object]) -> None:
         self.program, self.handler, self.app = program, handler, app
@@ -50,10 +52,11 @@ class Picored(peers.Picored):
         config = {
             "node": node.name,
             "bind": f"{node.address}:{peers.PORT}",
-            "join": join,
+            "join": join[:3],
             "keys": [peers.KEY],
             "apps": {"web": {**web, **self.app}},
             "handlers": {"dns": self.handler},
+            "safety": {"witness": [f"tcp://{DNS}:53"] if len(join) == 2 else []},
             "state": f"{node.folder}/state.json",
             "control": f"{node.folder}/picored.sock",
         }
@@ -167,12 +170,12 @@ class World:
 def resolve(name: str) -> set[str] | None:
     """Returns the name's IPv4 addresses, or None if BIND does not answer. dig is too slow to poll with."""
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
-    query = b"\0\0\0\0\0\1\0\0\0\0\0\0" + labels + b"\0\0\1\0\1"
+    query = b"\0\0\0\0\0\1\0\0\0\0\0\1" + labels + b"\0\0\1\0\1"
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
         udp.settimeout(1)
         try:
-            udp.sendto(query, (DNS, 53))
-            reply = udp.recv(512)
+            udp.sendto(query + EDNS, (DNS, 53))
+            reply = udp.recv(1232)
         except OSError:
             return None
     # RFC 1035, 4.1: the answers follow the question. With a compressed name each has 16 bytes, the address last.
@@ -188,30 +191,39 @@ class Process(peers.Node):
         folder.mkdir(parents=True, exist_ok=True)
         super().__init__(kind, cluster.wire, place, folder, cluster.world.listener, drill=False)
         self.cluster = cluster
+        self.has_run = threading.Event()
 
     def heard(self, process: subprocess.Popen[bytes], line: str, now: float) -> None:
         super().heard(process, line, now)
-        if self.place != BALANCER or self.kind.said(line):
+        if "event=handler-done" in line:
+            self.has_run.set()
+        if self.place in self.cluster.servers or self.kind.said(line):
             self.cluster.log(f"{self.kind.name} {self.name}", line)
 
 
 class Cluster:
     """`verdicts` has what each program said about the servers. For picored, those are the changes in DNS."""
 
-    def __init__(self, world: World, name: str, app: Mapping[str, object], compared: bool, log: pathlib.Path) -> None:
+    def __init__(
+        self, world: World, name: str, size: int, app: Mapping[str, object], compared: bool, log: pathlib.Path
+    ) -> None:
         self.world, self.folder, self.name = world, world.folder / name, f"{name}.{services.ZONE}"
         self.log_file, self.began, self.closed = log, time.monotonic(), False
+        self.servers = range(1, size + 1)
         handler = {"mode": "sync", "run": [world.handler], "env": dict(world.env, DNS_NAME=self.name)}
         # One cluster at a time, so that the starts do not delay the clusters that are being measured.
         with world.starting:
-            self.wire = wire.Wire(world.free.pop(0), BALANCER)
+            self.wire = wire.Wire(world.free.pop(0), BALANCER if compared else size)
+            if size > BALANCER:
+                self.wire.fix_neighbours()
             self._route_to_dns()
-            self.web = {i: Process(self, Nginx(ROOT), i) for i in SERVERS}
-            self.picored = {i: Process(self, Picored(world.program, handler, app), i) for i in SERVERS}
+            self.addresses = [self.wire.address(i) for i in self.servers]
+            self.web = {i: Process(self, Nginx(ROOT), i) for i in self.servers}
+            self.picored = {i: Process(self, Picored(world.program, handler, app), i) for i in self.servers}
             self.others = [Process(self, kind(ROOT), BALANCER) for kind in OTHERS if compared]
             self.processes = [*self.web.values(), *self.picored.values(), *self.others]
             for process in self.processes:
-                process.start([self.wire.address(i) for i in SERVERS])
+                process.start(self.addresses)
             time.sleep(0.2)
         self.verdicts: dict[str, Verdicts] = {"picored": [], **{one.kind.title: one.said for one in self.others}}
         self.watcher = threading.Thread(target=self._watch_dns, daemon=True)
@@ -220,7 +232,7 @@ class Cluster:
     def _route_to_dns(self) -> None:
         gateway = self.wire.address(254)
         wire.ip(f"addr add {gateway}/24 dev b{self.wire.number}\n")
-        for i in SERVERS:
+        for i in self.servers:
             with self.wire.within(i):
                 wire.ip(f"route add {DNS} via {gateway}\n")
 
@@ -228,7 +240,7 @@ class Cluster:
         known: set[str] = set()
         while not self.closed:
             if (found := resolve(self.name)) is not None and found != known:
-                for i in SERVERS:
+                for i in self.servers:
                     if (address := self.wire.address(i)) in found ^ known:
                         state = ALIVE if address in found else FAILED
                         self.verdicts["picored"].append((time.monotonic(), f"n{i}", state))
@@ -240,7 +252,7 @@ class Cluster:
         """Waits until picored's `grace` is over and all servers are in DNS."""
         time.sleep(GRACE)
         self.check_running()
-        for i in SERVERS:
+        for i in self.servers:
             if self.wait(i, ALIVE, 0, time.monotonic() + 30, ["picored"])["picored"] is None:
                 raise Trouble(f"n{i} is not in DNS after the start")
 
@@ -263,6 +275,15 @@ class Cluster:
         self.picored[i].kill()
         return self.log("FAULT", f"picored on n{i} is killed")
 
+    def stop_picored(self, i: int) -> float:
+        """Sends TERM, as a shutdown does, and returns when picored has ended."""
+        process, began = self.picored[i].process, self.log("FAULT", f"picored on n{i} is stopped")
+        assert process
+        process.terminate()
+        process.wait()
+        self.picored[i].kill()
+        return began
+
     def drop(self, i: int, packets: str | None) -> float:
         self.wire.drop(i, packets)
         return self.log("FAULT", f"n{i} drops incoming packets: {packets or 'none'}")
@@ -273,6 +294,18 @@ class Cluster:
         self.kill_picored(i)
         self.stop_web(i)
         return began
+
+    def power_on(self, i: int) -> float:
+        self.drop(i, None)
+        self.picored[i].start(self.addresses)
+        return self.start_web(i)
+
+    def cut(self, i: int, seconds: float) -> None:
+        """Cuts a server off from the others. It still reaches BIND. The rules expire by themselves, so that a busy
+        machine does not prolong the cut."""
+        self.log("FAULT", f"n{i} is cut off for {seconds:.1f} s")
+        self.wire.isolate(i, seconds)
+        time.sleep(seconds)
 
     def restart_web(self, i: int, seconds: float) -> None:
         self.stop_web(i)
@@ -303,7 +336,8 @@ class Cluster:
     def removals(self, program: str, since: float) -> int:
         """Counts how often the program took any server out. keepalived repeats itself when the reason changes."""
         states = (
-            [state for at, name, state in self.verdicts[program] if at >= since and name == f"n{i}"] for i in SERVERS
+            [state for at, name, state in self.verdicts[program] if at >= since and name == f"n{i}"]
+            for i in self.servers
         )
         return sum(state == FAILED for of_one in states for state, _ in itertools.groupby(of_one))
 

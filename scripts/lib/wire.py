@@ -138,6 +138,28 @@ class Wire:
         with self.within(i):
             subprocess.run(["nft", "-f", "-"], input=rules, text=True, check=True)
 
+    def isolate(self, i: int, seconds: float) -> None:
+        """Makes the bridge drop what node `i` exchanges with the other nodes, for this long."""
+        port = f'"v{self.number}-{i}"'
+        rules = (
+            "add table bridge bench\n"
+            "add set bridge bench cut { type ifname; flags timeout; }\n"
+            "add chain bridge bench forward { type filter hook forward priority 0; }\n"
+            "flush chain bridge bench forward\n"
+            "add rule bridge bench forward iifname @cut drop\n"
+            "add rule bridge bench forward oifname @cut drop\n"
+            f"add element bridge bench cut {{ {port} timeout {round(seconds * 1000)}ms }}\n"
+        )
+        subprocess.run(["nft", "-f", "-"], input=rules, text=True, check=True)
+
+    def fix_neighbours(self) -> None:
+        """Replaces ARP. All namespaces share a limit of 1,024 learned entries, and 64 nodes need four times as many."""
+        macs = {i: f"02:00:00:00:{self.number:02x}:{i:02x}" for i in self.spaces}
+        for i in self.spaces:
+            entries = (f"neigh add {self.address(j)} lladdr {macs[j]} dev eth0 nud permanent\n" for j in macs if j != i)
+            with self.within(i):
+                ip(f"link set eth0 address {macs[i]}\n{''.join(entries)}")
+
     def sent(self) -> tuple[int, ...]:
         """Bytes and packets that all nodes sent, by the counters of the bridge's ports."""
         done = subprocess.run(["ip", "-json", "-stats", "link"], capture_output=True, text=True, check=True)
