@@ -116,7 +116,7 @@ impl fmt::Display for Exit {
     }
 }
 
-/// The trampoline exits with this if it lacks the resources to execute a check. No convention gives the code a meaning.
+/// The trampoline exits with this if it lacks the resources to execute a check. Its message tells it from the check itself.
 pub const EXIT_NO_RESOURCES: u8 = 117;
 
 /// Returns the outcome of an exec check that ended in time. `output` is the start of its output. Nagios
@@ -132,7 +132,9 @@ pub fn exec_outcome(target: &ExecTarget, exit: &Exit, output: &[u8]) -> Outcome 
         Exit::Code(0) if printed.is_empty() => Outcome::Pass("exit 0".into()),
         Exit::Code(0) => Outcome::Pass(printed.into()),
         Exit::Code(1) if target.warn_ok => Outcome::Pass(with("exit 1".into())),
-        Exit::Code(code) if *code == i32::from(EXIT_NO_RESOURCES) => Outcome::NoResources(printed.into()),
+        Exit::Code(code) if *code == i32::from(EXIT_NO_RESOURCES) && printed.starts_with("picored: ") => {
+            Outcome::NoResources(printed.into())
+        }
         Exit::Code(code) => Outcome::Fail(with(format!("exit {code}"))),
         Exit::Signal(signal) => Outcome::Fail(with(format!("killed by signal {signal}"))),
         Exit::NotStarted(why) => {
@@ -190,6 +192,13 @@ mod tests {
         let outcome = exec_outcome(&exec(false), &exit, output.as_bytes());
         assert!(!outcome.passed());
         outcome.text().into()
+    }
+
+    #[test]
+    fn only_the_trampoline_can_report_a_lack_of_resources() {
+        let outcome = |output: &[u8]| exec_outcome(&exec(false), &Exit::Code(117), output);
+        assert!(matches!(outcome(b"picored: cannot run /bin/x: out of memory"), Outcome::NoResources(_)));
+        assert_eq!(outcome(b"needs cleaning"), Outcome::Fail("exit 117: needs cleaning".into()));
     }
 
     #[test]
