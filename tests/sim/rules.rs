@@ -305,11 +305,12 @@ impl Case<'_> {
         let running: Vec<&Shown> = holders.clone().filter(|shown| shown.is_running()).collect();
         if !running.is_empty() {
             let stays = |shown: &&Shown| {
+                let fails_untried = world.node(&shown.node).cannot_fork
+                    && self.tried(world, addr).is_some_and(|it| !it.answered);
                 ["up", "unknown"].contains(&&*shown.app)
                     && !self.is_silent(world, shown, addr)
                     && !self.is_unreachable(world, addr)
-                    && !(world.node(&shown.node).cannot_fork
-                        && self.tried(world, addr).is_some_and(|it| !it.answered))
+                    && !fails_untried
             };
             return match running.iter().any(stays) {
                 true => Err("whose owner runs and is not down"),
