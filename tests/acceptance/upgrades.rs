@@ -1,16 +1,20 @@
-//! A cluster of the released version (see `scripts/released`) is upgraded node by node.
+//! A cluster of a released version (see `scripts/released`) is upgraded node by node.
 //!
 //! Every run must publish exactly the servers that are up, and each change must cause one run. Upgrades, crashes and
-//! takeovers must cause none. Only the downgrade of the runner repeats a run.
+//! takeovers must cause none. Only the downgrade of the runner to 0.1 repeats a run, and so does the Resync rule
+//! while a node is missing.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Write as _};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::daemon::picored;
 use crate::picored::Picored;
+use crate::poller::now;
+use crate::runs::Run;
 use crate::scenario::{BACK, DEAD_APP, Row, scenario};
 use crate::verdict::Limits;
 use crate::world::{Setup, World, install, start_installed};
@@ -19,8 +23,37 @@ use crate::world::{Setup, World, install, start_installed};
 const WATCH_SECS: u64 = 14;
 
 #[test]
-fn runner_first() {
-    upgrade_scenario("An upgrade while web servers fail, the runner first", |cluster| {
+fn runner_first_from_0_1() {
+    runner_first("0.1", "An upgrade from 0.1 while web servers fail, the runner first");
+}
+
+#[test]
+fn runner_first_from_0_2() {
+    runner_first("0.2", "An upgrade from 0.2 while web servers fail, the runner first");
+}
+
+#[test]
+fn runner_last_from_0_1() {
+    runner_last("0.1", "An upgrade from 0.1 while web servers fail, the runner last");
+}
+
+#[test]
+fn runner_last_from_0_2() {
+    runner_last("0.2", "An upgrade from 0.2 while web servers fail, the runner last");
+}
+
+#[test]
+fn without_changes_and_back_to_0_1() {
+    without_changes_and_back("0.1", "An upgrade from 0.1 without failures, then a downgrade");
+}
+
+#[test]
+fn without_changes_and_back_to_0_2() {
+    without_changes_and_back("0.2", "An upgrade from 0.2 without failures, then a downgrade");
+}
+
+fn runner_first(version: &'static str, what: &'static str) {
+    upgrade_scenario(version, what, |cluster| {
         let [runner, second, third] = cluster.runner_and_others();
         cluster.stop_web(second);
         cluster.upgrade(runner);
@@ -37,9 +70,8 @@ fn runner_first() {
     });
 }
 
-#[test]
-fn runner_last() {
-    upgrade_scenario("An upgrade while web servers fail, the runner last", |cluster| {
+fn runner_last(version: &'static str, what: &'static str) {
+    upgrade_scenario(version, what, |cluster| {
         let [runner, second, third] = cluster.runner_and_others();
         cluster.upgrade(second);
         assert_eq!(cluster.stop_web(second), runner);
@@ -56,9 +88,8 @@ fn runner_last() {
     });
 }
 
-#[test]
-fn without_changes_and_back() {
-    upgrade_scenario("An upgrade without failures, then a downgrade", |cluster| {
+fn without_changes_and_back(version: &'static str, what: &'static str) {
+    upgrade_scenario(version, what, |cluster| {
         // In a cluster of some age, every node has been the runner and shows its last run.
         for n in [1, 3, 2] {
             cluster.sync(n);
@@ -75,10 +106,10 @@ fn without_changes_and_back() {
     });
 }
 
-fn upgrade_scenario(what: &'static str, steps: fn(&mut Cluster)) {
-    let Some(released) = released() else { return };
+fn upgrade_scenario(version: &'static str, what: &'static str, steps: fn(&mut Cluster)) {
+    let Some(released) = released(version) else { return };
     scenario(what, |row| {
-        let mut cluster = Cluster::start(released);
+        let mut cluster = Cluster::start(version, released);
         steps(&mut cluster);
         cluster.judge(row);
     });
@@ -86,9 +117,9 @@ fn upgrade_scenario(what: &'static str, steps: fn(&mut Cluster)) {
 
 /// Returns the released program, or `None` if this tree lacks its commit. That is no failure even in CI, which may
 /// use a shallow clone.
-fn released() -> Option<PathBuf> {
+fn released(version: &str) -> Option<PathBuf> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/released");
-    let output = Command::new(script).output().expect("the script exists");
+    let output = Command::new(script).arg(version).output().expect("the script exists");
     let error = String::from_utf8_lossy(&output.stderr);
     if output.status.code() == Some(3) {
         // Unlike `eprintln!`, this bypasses the test harness, which hides the output of passing tests.
@@ -103,7 +134,10 @@ fn released() -> Option<PathBuf> {
 /// Three servers. Each step checks the runs that it caused.
 struct Cluster {
     world: World,
+    version: &'static str,
     released: PathBuf,
+    /// When a node was missing, in Unix time.
+    missing: Range<f64>,
     /// The nodes whose web server runs.
     serving: BTreeSet<u8>,
     changes: u32,
@@ -111,9 +145,17 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn start(released: PathBuf) -> Self {
+    fn start(version: &'static str, released: PathBuf) -> Self {
         let world = World::start(&Setup { installed: Some(released.clone()), ..Setup::picored(3) });
-        Self { serving: world.all().into_iter().collect(), world, released, changes: 0, checked_runs: 0 }
+        Self {
+            serving: world.all().into_iter().collect(),
+            world,
+            version,
+            released,
+            missing: 0.0..0.0,
+            changes: 0,
+            checked_runs: 0,
+        }
     }
 
     fn runner_and_others(&self) -> [u8; 3] {
@@ -132,26 +174,30 @@ impl Cluster {
 
     /// Follows "Go back" in `etc/docs/running.md`.
     fn downgrade(&mut self, n: u8) {
-        let was_runner = n == self.world.runner();
+        let (was_runner, needs_format1) = (n == self.world.runner(), self.version == "0.1");
         self.command(n, &["stop"]);
         let process = self.world.node(n).agent.process_mut();
         process.wait_until_ended();
-        let state = process.folder.file("state/state.json");
-        fs::rename(state.with_extension("json.format1"), state).expect("the upgrade kept the old state file");
+        if needs_format1 {
+            let state = process.folder.file("state/state.json");
+            fs::rename(state.with_extension("json.format1"), state)
+                .expect("the upgrade kept the old state file");
+        }
         let mark = process.log_from(0).len() as u64;
         install(process, &self.released);
         start_installed(process);
-        if was_runner {
+        if was_runner && needs_format1 {
             // Its state file lacks its last run, so it reports the result of that run as unknown.
             self.expect_run("downgrading the runner");
         }
         self.watch(&format!("downgrading n{n}"));
         let log = self.world.node(n).agent.process().log_from(mark);
-        assert!(log.contains("event=state-restored"), "n{n} did not read its old state file:\n{log}");
+        assert!(log.contains("event=state-restored"), "n{n} did not read its state file:\n{log}");
     }
 
     /// Kills picored. The web server keeps running, so its address must stay.
     fn crash(&mut self, n: u8) {
+        self.missing = now()..f64::MAX;
         self.world.kill_all(n, true);
         for other in self.world.others(n) {
             self.world.wait_for_failed(other, n);
@@ -162,6 +208,7 @@ impl Cluster {
     fn recover(&mut self, n: u8) {
         start_installed(self.world.node(n).agent.process_mut());
         self.world.wait("all nodes to see each other", BACK, || self.world.agree());
+        self.missing.end = now();
         self.watch(&format!("starting picored on n{n}"));
     }
 
@@ -186,9 +233,15 @@ impl Cluster {
         self.expect_run(&format!("starting the web server on n{n}"))
     }
 
+    fn runs(&self) -> Vec<Run> {
+        let mut runs = self.world.runs();
+        runs.retain(|run| run.reason != "resync" || !self.missing.contains(&run.began));
+        runs
+    }
+
     /// Waits for the next run, checks it, and returns its node.
     fn expect_run(&mut self, step: &str) -> u8 {
-        let next = || self.world.runs().into_iter().nth(self.checked_runs).filter(|run| run.exit.is_some());
+        let next = || self.runs().into_iter().nth(self.checked_runs).filter(|run| run.exit.is_some());
         self.world.wait(&format!("a run after {step}"), BACK, || next().is_some());
         let run = next().expect("it has ended");
         assert_eq!((&run.set, run.exit), (&self.serving, Some(0)), "the run after {step}");
@@ -209,7 +262,7 @@ impl Cluster {
     /// Checks that a step which changes no address causes no run.
     fn watch(&self, step: &str) {
         self.world.observe(WATCH_SECS);
-        let runs = self.world.runs().split_off(self.checked_runs);
+        let runs = self.runs().split_off(self.checked_runs);
         assert!(runs.is_empty(), "needless runs after {step}: {runs:?}");
     }
 

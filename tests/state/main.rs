@@ -1,6 +1,7 @@
-//! The state files of the released version (commit a41cd61) open without loss.
+//! The state files of the released versions open without loss. Do not edit them.
 //!
-//! That program wrote both files as node n1 of a real cluster on loopback, with `picored.json`. Do not edit them.
+//! Version 0.1 (commit a41cd61) wrote the files of format 1 as node n1 of a real cluster on loopback, with `picored.json`.
+//! Version 0.2 (commit e3c170b) wrote `format2.json` after it had opened `format1.json`.
 //!
 //! - n1, n2 and n3 are alive. n4 has failed but still serves `web`. n5 was forgotten, and n6 has left.
 //! - On n1, `api` is in maintenance and `web` is forced up. n1 also holds `web` on n3 in maintenance.
@@ -19,13 +20,14 @@ use picored::time::Instant;
 use serde_json::{Value, json};
 
 const IDLE: &str = include_str!("format1.json");
+const IDLE2: &str = include_str!("format2.json");
 const RUNNING: &str = include_str!("format1-running.json");
 /// When the later file was written, as Unix time.
 const DATE: Duration = Duration::from_secs(1_798_192_066);
 
 #[test]
 fn members_keep_their_addresses_states_and_tags() {
-    for mut node in Node::open_twice(IDLE) {
+    for mut node in Node::open_idle() {
         let members = &node.ask("members")["members"];
         assert_eq!(
             rows(members, &["name", "address", "state", "tags/a.web", "tags/h.dns.web", "tags/dc"])[1..],
@@ -45,7 +47,7 @@ fn members_keep_their_addresses_states_and_tags() {
 #[test]
 fn voters_forgotten_members_and_check_results_are_written_again() {
     let before: Value = serde_json::from_str(IDLE).unwrap();
-    for node in Node::open_twice(IDLE) {
+    for node in Node::open_idle() {
         let after: Value = serde_json::from_str(&node.written).unwrap();
         for path in ["/safety/voters", "/safety/seen", "/membership/forgotten", "/verdicts"] {
             assert_eq!(after.pointer(path), Some(before.pointer(path).unwrap()), "{path}");
@@ -55,7 +57,7 @@ fn voters_forgotten_members_and_check_results_are_written_again() {
 
 #[test]
 fn maintenance_and_forced_states_keep_their_details() {
-    for mut node in Node::open_twice(IDLE) {
+    for mut node in Node::open_idle() {
         let status = node.ask("status");
         assert_eq!(
             rows(&status["overrides"], &["node", "app", "state", "since", "for_secs", "by", "reason"]),
@@ -72,7 +74,7 @@ fn maintenance_and_forced_states_keep_their_details() {
 
 #[test]
 fn the_published_sets_are_known_at_once() {
-    for mut node in Node::open_twice(IDLE) {
+    for mut node in Node::open_idle() {
         let why = node.ask("why");
         let shown = |app: usize| rows(&why["apps"][app]["addresses"], &["node", "shown"]);
         assert_eq!(rows(&why["apps"], &["name"]), ["api", "web"]);
@@ -86,7 +88,7 @@ fn the_published_sets_are_known_at_once() {
 #[test]
 fn handlers_run_only_after_a_change_and_continue_where_they_were() {
     let variables = ["APP", "GENERATION", "ADD", "REMOVE"];
-    for mut node in Node::open_twice(IDLE) {
+    for mut node in Node::open_idle() {
         node.run_for(180);
         for handler in ["dns", "hosts", "legacy"] {
             assert_eq!(node.runs(handler, &variables), [""; 0], "{handler}");
@@ -104,7 +106,7 @@ fn handlers_run_only_after_a_change_and_continue_where_they_were() {
 
 #[test]
 fn queued_events_are_delivered_in_order() {
-    for mut node in Node::open_twice(IDLE) {
+    for mut node in Node::open_idle() {
         node.run_for(180);
         let runs = node.runs("mail", &["GENERATION", "EVENT", "NODE", "APP", "ADDR", "ATTEMPT"]);
         assert_eq!(runs.len(), 8, "six from the file, then the failures of n2 and n3: {runs:?}");
@@ -144,6 +146,10 @@ struct Node {
 }
 
 impl Node {
+    fn open_idle() -> impl Iterator<Item = Self> {
+        [IDLE, IDLE2].into_iter().flat_map(Self::open_twice)
+    }
+
     /// Returns a node that has opened `state`, and a node that has opened what the first one wrote at its start.
     fn open_twice(state: &str) -> [Self; 2] {
         let first = Self::open(state);
