@@ -64,7 +64,7 @@ was forced by `picored app`. RUNNER is the node that currently runs a handler.
 
 Exit codes: 0 OK; 1 warning (an app is down or in maintenance, a safety rule
 blocks a change, a handler fails, a member failed); 2 critical (no quorum, all
-local apps are down, a handler gave up); 3 no daemon.",
+local apps are down, a handler keeps failing or gave up); 3 no daemon.",
     },
     Help {
         name: "members",
@@ -174,8 +174,8 @@ It lasts until it expires, or until you run `maint off` where you started it.
   --node N       another node, even a failed one; applies while this node runs
   --for TIME     90s, 15m, 2h, 1d (default: 24h)
   --reason TEXT  shown by `picored status`
-  --wait TIME    take turns: wait up to TIME until no other server is in
-                 maintenance. This maintenance ends by itself after a reboot:
+  --wait TIME    take turns: wait up to TIME until no other server is out.
+                 This maintenance ends by itself after a reboot:
                  picored maint on --wait 1h && reboot
 
 Exit codes: 0 done, 1 refused or still published, 64 usage, 69 no daemon,

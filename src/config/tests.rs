@@ -67,6 +67,19 @@ fn the_shipped_example_is_good_and_sets_every_key() {
 }
 
 #[test]
+fn a_timing_in_writing_applies_without_exception() {
+    let timing = |safety: &str, handler: &str| {
+        let handlers = format!(r#""handlers": {{"dns": {{"run": ["/x"]{handler}}}}}"#);
+        let apps = r#""apps": {"web": {"checks": "always_up"}}"#;
+        let agent =
+            good(&format!(r#"{{"insecure": true, {apps}, {handlers}, "safety": {{{safety}}}}}"#)).agent;
+        (agent.safety.pair_deadtime, agent.handlers[0].later_half_resync.as_secs())
+    };
+    assert_eq!(timing("", ""), (true, 900));
+    assert_eq!(timing(r#""half_delay": "15s""#, r#", "resync": "10m""#), (false, 600));
+}
+
+#[test]
 fn the_example_shows_the_defaults() {
     let config = good(EXAMPLE);
     let small = good(
@@ -76,10 +89,7 @@ fn the_example_shows_the_defaults() {
     // The example names witnesses; the default is none.
     let witness = config.agent.safety.witness.clone();
     assert_eq!(witness.len(), 2);
-    // A `half_delay` or `resync` in writing applies without exception.
-    assert!(small.agent.safety.pair_deadtime);
-    let written = crate::safety::Config { witness, pair_deadtime: false, ..small.agent.safety.clone() };
-    assert_eq!(config.agent.safety, written);
+    assert_eq!(config.agent.safety, crate::safety::Config { witness, ..small.agent.safety.clone() });
     assert_eq!(
         (&config.control, &config.state, config.log.max_size),
         (&small.control, &small.state, 1 << 20)
@@ -91,7 +101,6 @@ fn the_example_shows_the_defaults() {
     let (a, b) = (&config.agent.handlers[1], &small.agent.handlers[0]);
     assert_eq!((a.mode, a.place, a.timeout, a.debounce), (b.mode, b.place, b.timeout, b.debounce));
     assert_eq!((a.min_interval, a.resync, &a.apps), (b.min_interval, b.resync, &b.apps));
-    assert_eq!((a.later_half_resync.as_secs(), b.later_half_resync.as_secs()), (600, 900));
     assert_eq!(small.notes, []);
 }
 

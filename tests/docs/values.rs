@@ -283,7 +283,7 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
         "publish_max" => vec![json!(1)],
         "prefer" => vec![json!(["fra1", "par1"])],
         "deadtime" => vec![json!("off")],
-        "debounce" => vec![json!("3s")],
+        "debounce" | "resync" | "half_delay" => vec![json!("3s")],
         "interval" | "fastinter" | "timeout" | "rise" | "fall" => vec![json!(7)],
         "label" => vec![json!("blue")],
         "where" => vec![json!("all"), json!("self")],
