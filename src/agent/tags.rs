@@ -57,7 +57,9 @@ pub fn own_meta(
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
         push_if_fits(&mut tags, "p".into(), view::UNSET);
     }
-    push_if_fits(&mut tags, START_TAG.into(), &format!("{:x}", identity.start));
+    if apps.iter().any(|own| own.app.has_instance()) {
+        push_if_fits(&mut tags, START_TAG.into(), &format!("{:x}", identity.start));
+    }
     // The causes share the remaining room.
     let causes = apps.iter().filter(|own| own.app.has_instance() && !withdrawn);
     let causes: Vec<_> =
