@@ -193,8 +193,10 @@ fn a_failure_is_cleared_when_a_peer_delivers_the_event() {
         scene.end(id, 1);
         scene.run_for(secs(30));
     }
-    assert!(scene.status(|status| status.gave_up));
+    assert_eq!(scene.status(|status| (status.is_failing, status.gave_up)), (true, false));
     scene.tag("par1", &[(&key, &done)]);
+    scene.look();
+    assert!(!scene.status(|status| status.is_failing));
     scene.run_for(secs(600));
     assert_eq!(scene.status(|status| (status.failures_in_a_row, status.gave_up)), (0, false));
 }

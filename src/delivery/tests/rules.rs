@@ -425,8 +425,9 @@ fn a_pause_ends_when_a_peer_publishes_the_set() {
         scene.end(id, 1);
     }
     scene.run_for(secs(9));
+    assert_eq!(scene.status(|status| (status.is_failing, status.gave_up)), (true, false));
     set_tag(&mut scene, "par1", &format!("i:9:{}", goal_hash(&[1])));
-    assert!(scene.status(|status| status.gave_up));
+    assert_eq!(scene.status(|status| (status.is_failing, status.failures_in_a_row)), (false, 3));
     scene.run_for(secs(595));
     assert_eq!(scene.status(|status| (status.failures_in_a_row, status.gave_up)), (0, false));
 }
