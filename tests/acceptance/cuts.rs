@@ -20,7 +20,9 @@ const WRITES: u32 = 4;
 #[test]
 fn two_nodes() {
     scenario("2 servers: the link between them is cut", |row| {
-        let limits = Limits::new(Some(DEAD_HALF), WRITES, &[1, 2]);
+        // Each side publishes itself again once a minute.
+        let resyncs = u32::try_from(2 * cut_secs().div_ceil(60)).expect("a short cut");
+        let limits = Limits::new(Some(DEAD_HALF), WRITES + resyncs, &[1, 2]);
         let world = cut_in_two(row, &Setup::picored(2), &limits, BACK);
         row.judge(&world.verdict(), &limits);
     });
@@ -169,7 +171,8 @@ fn gossip_blocked(row: &Row, nodes: u8, one: bool) {
     world.observe(60);
     world.heal();
     world.observe(20);
-    nothing_changed(row, &world);
+    row.judge(&world.verdict(), &Limits::new(None, 0, &world.all()));
+    world.assert_only_resyncs();
 }
 
 fn nothing_changed(row: &Row, world: &World) {

@@ -114,7 +114,7 @@ fn picored_stopped() {
         world.node(sleeper).agent.cont();
         world.observe(AFTER);
         row.judge(&world.verdict(), &Limits::new(None, 0, &[1, 2, 3]));
-        assert!(world.runs().is_empty(), "runs though nothing was to be changed:\n{}", world.timeline());
+        world.assert_only_resyncs();
     });
 }
 

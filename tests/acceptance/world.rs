@@ -266,6 +266,12 @@ impl World {
         runs
     }
 
+    /// While a node is missing, the Resync rule repeats the handler even if nothing changes.
+    pub fn assert_only_resyncs(&self) {
+        let only_resyncs = self.runs().iter().all(|run| run.reason == "resync");
+        assert!(only_resyncs, "runs though nothing was to be changed:\n{}", self.timeline());
+    }
+
     /// Returns the node that ran the handler last.
     pub fn runner(&self) -> u8 {
         runs::parse(&self.scripts.log()).last().expect("somebody published all").node

@@ -104,7 +104,10 @@ impl Trouble {
         wait_for("all to have seen it fail", SOON, || {
             cluster.nodes[..3].iter().all(|node| node.log().contains("event=node-failed"))
         });
-        assert!(cluster.nodes[jumper].run(&["forget", "n4"]).status.success());
+        // The runner forgets it too, or it would resync while the member is missing.
+        for i in (0..3).filter(|&i| i == jumper || format!("n{}", i + 1) == runner) {
+            assert!(cluster.nodes[i].run(&["forget", "n4"]).status.success());
+        }
         let mut trouble = Self { cluster, dates, preload, jumper, failures: 0, pids };
         trouble.failures = trouble.count_failures();
         trouble

@@ -86,11 +86,13 @@ fn the_published_sets_are_known_at_once() {
 }
 
 #[test]
-fn handlers_run_only_after_a_change_and_continue_where_they_were() {
+fn handlers_change_nothing_at_first_and_continue_where_they_were() {
     let variables = ["APP", "GENERATION", "ADD", "REMOVE"];
     for mut node in Node::open_idle() {
         node.run_for(180);
-        for handler in ["dns", "hosts", "legacy"] {
+        // The other nodes are missing, so the Resync rule applies.
+        assert_eq!(node.runs("dns", &variables), ["web,7,,", "web,8,,", "web,9,,", "web,10,,"]);
+        for handler in ["hosts", "legacy"] {
             assert_eq!(node.runs(handler, &variables), [""; 0], "{handler}");
         }
 
@@ -98,7 +100,7 @@ fn handlers_run_only_after_a_change_and_continue_where_they_were() {
         node.run_for(30);
         node.request(&json!({ "cmd": "maint", "app": "api", "to": "off" }));
         node.run_for(30);
-        assert_eq!(node.runs("dns", &variables), ["web,7,,127.0.0.1", "api,7,127.0.0.1,"]);
+        assert_eq!(node.runs("dns", &variables)[4..], ["web,11,,127.0.0.1", "api,7,127.0.0.1,", "api,8,,"]);
         assert_eq!(node.runs("hosts", &variables), ["web,5,,127.0.0.1"]);
         assert_eq!(node.runs("legacy", &["GENERATION", "ADDR", "STATE"]), ["11,127.0.0.1,up"]);
     }
@@ -131,7 +133,8 @@ fn an_interrupted_run_is_repeated_once_after_its_timeout() {
         node.run_for(30);
         assert_eq!(node.runs("dns", &variables), [""; 0], "the interrupted handler may still be running");
         node.run_for(150);
-        assert_eq!(node.runs("dns", &variables), ["web,8,127.0.0.1 127.0.0.4,127.0.0.2"]);
+        assert_eq!(node.runs("dns", &variables)[0], "web,8,127.0.0.1 127.0.0.4,127.0.0.2");
+        assert!(node.runs("dns", &["REASON"])[1..].iter().all(|reason| reason == "resync"));
     }
 }
 
