@@ -195,10 +195,7 @@ fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
     }
     let seed = seed()
         .map_err(|error| Failure { code: exit::SYSTEM, text: format!("no random numbers: {error}") })?;
-    let now = clock::now();
-    let mut agent = Agent::with_state(config.agent.clone(), seed, now, clock::unix_now(), saved);
-    agent.handle_boot(now, &clock::boot());
-    Ok(agent)
+    Ok(Agent::with_state(config.agent.clone(), seed, clock::now(), clock::unix_now(), saved))
 }
 
 /// Returns the function that compares a reloaded file with the running configuration.

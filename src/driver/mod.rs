@@ -191,6 +191,7 @@ impl Driver {
 
     /// Runs until the agent says that the process ends.
     pub fn run(mut self) -> Ended {
+        self.agent.handle_boot(clock::now(), &clock::boot());
         let mut how = self.run_loop();
         if let Ok(End::Restart(_)) = how {
             self.end_children();
