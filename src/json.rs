@@ -1,7 +1,7 @@
 //! Turns parsed JSON into types.
 //!
-//! serde_json also accepts a list in place of an object, so every struct gets a second reader. Nothing writes that form, and
-//! those readers would be a large part of the binary.
+//! serde_json also accepts a list in place of an object, so every struct gets a second reader. Nothing writes that
+//! form, and those readers would be a large part of the binary.
 
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{Deserialize, Deserializer, Error as _, IntoDeserializer, Visitor};

@@ -84,8 +84,8 @@ impl Instance {
         if self.in_maintenance() { AppState::Maint } else { self.app }
     }
 
-    /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither down
-    /// nor in maintenance.
+    /// Whether only a probe can tell if it serves: its node failed or cannot start a check, while the app was neither
+    /// down nor in maintenance.
     pub fn may_still_serve(&self) -> bool {
         (self.member == State::Dead || (self.member.is_running() && self.untried)) && self.may_be_up()
     }

@@ -29,7 +29,8 @@ const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
 pub struct NodeRules {
     /// Their result in the last pass.
     pub may_act: Result<(), safety::Reason>,
-    /// See [`World::acts_since`]. `None` from the loss of that right to its return. A pending probe or delay is no loss.
+    /// See [`World::acts_since`]. `None` from the loss of that right to its return. A pending probe or delay is no
+    /// loss.
     pub acts_since: Option<Instant>,
     pub config: safety::Config,
     /// `members` of the configuration.

@@ -12,8 +12,8 @@ use crate::time::Instant;
 
 /// How long this node announces its apps as withdrawn before it leaves. This covers a few gossip rounds.
 const WITHDRAW_TIME: Duration = Duration::from_secs(2);
-/// After a run, a node that stops stays for this long. In three gossip rounds its peers learn the result and fetch the record.
-/// Otherwise they would wait out the handler's timeout.
+/// After a run, a node that stops stays for this long. In three gossip rounds its peers learn the result and fetch the
+/// record. Otherwise they would wait out the handler's timeout.
 const ANNOUNCE_TIME: Duration = Duration::from_millis(1_500);
 /// The longest time that leaving is delayed for handler runs.
 const RUN_TIME_MAX: Duration = Duration::from_secs(60);

@@ -44,8 +44,8 @@ pub struct Saved {
     /// See [`Agent::handle_boot`]. Empty if unknown.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub boot: Box<str>,
-    /// Since when this node may act, in Unix time. Only a restart in place saves it: after any other end, the next process
-    /// cannot know how long it was away.
+    /// Since when this node may act, in Unix time. Only a restart in place saves it: after any other end, the next
+    /// process cannot know how long it was away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acts_since: Option<u64>,
     /// Since when each server has been out, in Unix time.

@@ -85,8 +85,8 @@ impl Agent {
         wanted
     }
 
-    /// The instances that the rule applies to, and that one of this node's jobs would have to remove. A partner is watched
-    /// in any case, because its silence gives this node the quorum.
+    /// The instances that the rule applies to, and that one of this node's jobs would have to remove. A partner is
+    /// watched in any case, because its silence gives this node the quorum.
     fn suspects<'a>(&'a self, now: Instant, app: &'a AppDecision) -> impl Iterator<Item = &'a Instance> {
         let would_remove = move |instance: &Instance, config: &Config, job: &Job| {
             let members: Vec<&Member> = self.membership.members().collect();

@@ -72,8 +72,8 @@ pub enum Outcome {
     Fail(Box<str>),
     /// A server responded, but not as expected (`http 502`). Equal texts mean equal responses.
     Wrong(Box<str>),
-    /// A local problem, such as a missing route, prevented the attempt. This fails a local check, but proves nothing about
-    /// a remote server.
+    /// A local problem, such as a missing route, prevented the attempt. This fails a local check, but proves nothing
+    /// about a remote server.
     NotTried(Box<str>),
     /// This machine lacks the processes, memory or descriptors for the attempt. That proves nothing about any server.
     NoResources(Box<str>),
@@ -116,7 +116,8 @@ impl fmt::Display for Exit {
     }
 }
 
-/// The trampoline exits with this if it lacks the resources to execute a check. Its message tells it from the check itself.
+/// The trampoline exits with this if it lacks the resources to execute a check. Its message tells it from the check
+/// itself.
 pub const EXIT_NO_RESOURCES: u8 = 117;
 
 /// Returns the outcome of an exec check that ended in time. `output` is the start of its output. Nagios

@@ -258,7 +258,8 @@ impl App {
         self.hold.shown() == AppState::Up
     }
 
-    /// Whether the state is unknown because a check cannot be started. Other nodes then test the app (`safety::decide`).
+    /// Whether the state is unknown because a check cannot be started. Other nodes then test the app
+    /// (`safety::decide`).
     pub fn is_untried(&self) -> bool {
         self.state == AppState::Unknown && self.has_untried_check()
     }

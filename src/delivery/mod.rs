@@ -164,8 +164,8 @@ impl Delivery {
         }
     }
 
-    /// The machine has booted since the state file was written, so what a `sync` handler made here may be gone. A shared
-    /// handler writes elsewhere, unless this node `is_alone`.
+    /// The machine has booted since the state file was written, so what a `sync` handler made here may be gone. A
+    /// shared handler writes elsewhere, unless this node `is_alone`.
     pub fn handle_reboot(&mut self, is_alone: bool) {
         let is_local = |config: &Config| config.mode == Mode::Sync && (is_alone || !config.place.is_one());
         let local = self.handlers.iter_mut().filter(|handler| is_local(&handler.config));

@@ -1,5 +1,6 @@
-//! The Overdue rule. The runner is computed from tags, but gossip can miss a node, above all in a partition. Two nodes may
-//! then each leave a run to the other. So if the runner does not start a run that is due, the next in line asks for its tags.
+//! The Overdue rule. The runner is computed from tags, but gossip can miss a node, above all in a partition. Two nodes
+//! may then each leave a run to the other. So if the runner does not start a run that is due, the next in line asks for
+//! its tags.
 
 use core::time::Duration;
 

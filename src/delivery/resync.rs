@@ -1,8 +1,8 @@
 //! The Resync rule: when a `sync` handler runs although the record says that all is well.
 //!
-//! The record is only what this node believes is published. A missing member may have written since, from the other side
-//! of a partition or while this node was off. So the runs are frequent for a while after a member went missing, or after
-//! this node got the right to act. Once all members are back, their records show what they wrote.
+//! The record is only what this node believes is published. A missing member may have written since, from the other
+//! side of a partition or while this node was off. So the runs are frequent for a while after a member went missing, or
+//! after this node got the right to act. Once all members are back, their records show what they wrote.
 
 use core::time::Duration;
 

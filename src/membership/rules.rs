@@ -251,8 +251,8 @@ impl Membership {
         if claim.incarnation < member.incarnation {
             return self.repeat_refutation(claim);
         }
-        // Peers confirm no suspicion of a member that has already failed there. If it is alive only in the state file, their
-        // word is enough. memberlist would wait for the longest timeout.
+        // Peers confirm no suspicion of a member that has already failed there. If it is alive only in the state file,
+        // their word is enough. memberlist would wait for the longest timeout.
         let is_confirmed = member.failed_elsewhere && !member.heard;
         if let Some(suspicion) = &mut member.suspicion {
             if is_confirmed {

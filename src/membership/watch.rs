@@ -14,7 +14,8 @@ use crate::time::Instant;
 const ROUND: Duration = Duration::from_secs(1);
 /// A ping counts as unanswered after this time, which covers a round trip between continents.
 const ACK_TIME: Duration = Duration::from_millis(300);
-/// The relays of one round. The rule needs nacks from a majority within three rounds, so it works with about 100 voters.
+/// The relays of one round. The rule needs nacks from a majority within three rounds, so it works with about 100
+/// voters.
 const RELAYS: usize = 24;
 
 /// What the pings have shown about one suspect. It is dropped when the member refutes, or this process stalls.

@@ -1,5 +1,5 @@
-//! The deadtime rule: a server loses an app's addresses as soon as neither its node nor that app has answered for a while,
-//! whether or not it is declared failed.
+//! The deadtime rule: a server loses an app's addresses as soon as neither its node nor that app has answered for a
+//! while, whether or not it is declared failed.
 //!
 //! Only nodes that would run a handler gather the evidence. `membership::watch` sends the pings, and `verify` makes the
 //! connections. Other nodes must confirm the silence. In a pair there are none, so the witnesses stand in for them.
@@ -18,11 +18,11 @@ use crate::view::Instance;
 pub const PROBES: u32 = 3;
 /// How long a nack counts. A node that has just been cut off must not act on an earlier one.
 const NACK_AGE_MAX: Duration = Duration::from_secs(3);
-/// The rule goes on for this long after the member has failed. A shutdown stops picored first, and systemd gives the web
-/// server 90 s.
+/// The rule goes on for this long after the member has failed. A shutdown stops picored first, and systemd gives the
+/// web server 90 s.
 const AFTER_FAILURE: Duration = Duration::from_secs(120);
-/// A witness proves only this node's own network, so both sides of a cut pair act. The later one by name waits this much
-/// longer, or each could delete the other's DNS record in the same second.
+/// A witness proves only this node's own network, so both sides of a cut pair act. The later one by name waits this
+/// much longer, or each could delete the other's DNS record in the same second.
 const LATER_OF_PAIR: Duration = Duration::from_secs(10);
 
 /// The rule, with the facts of one pass.

@@ -4,8 +4,8 @@
 //! node reads these tags as [`Reports`], so all reach the same verdict. A removal is remembered until an observer gets an
 //! answer, so it outlasts a restart of the app or of an observer.
 //!
-//! One answering address counts for the whole server. If it has several, each is also observed by itself, under the name
-//! [`subject`]. That only leads to a warning.
+//! One answering address counts for the whole server. If it has several, each is also observed by itself, under the
+//! name [`subject`]. That only leads to a warning.
 
 use core::fmt::Write as _;
 use core::net::IpAddr;

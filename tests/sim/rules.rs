@@ -136,8 +136,8 @@ impl Case<'_> {
             })
     }
 
-    /// The deadtime rule for a pair: a witness has answered since the suspicion began, and no app of the partner has for
-    /// `deadtime`. The later node by name waits 10 s more.
+    /// The deadtime rule for a pair: a witness has answered since the suspicion began, and no app of the partner has
+    /// for `deadtime`. The later node by name waits 10 s more.
     fn is_partner_silent(&self, world: &World, name: &str) -> bool {
         let node = &world.nodes[self.index];
         let Some(suspected) = node.last_noted("node-suspect", name).filter(|at| *at >= node.started) else {
@@ -267,8 +267,8 @@ impl Case<'_> {
         }
     }
 
-    /// The backup rule. A server that could stay gives way only to those that `prefer` puts before it. Among equals it gives
-    /// way only to one that may be published already.
+    /// The backup rule. A server that could stay gives way only to those that `prefer` puts before it. Among equals it
+    /// gives way only to one that may be published already.
     fn loses_its_place(&self, world: &World, addr: IpAddr) -> bool {
         let prefer = self.settings.backup.as_ref().map_or(&[][..], |backup| &backup.prefer);
         let place = |addr| {

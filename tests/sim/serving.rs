@@ -1,4 +1,5 @@
-//! Addresses that stay although their checks do not pass: the checks cannot be started, or no other IPv4 address is left.
+//! Addresses that stay although their checks do not pass: the checks cannot be started, or no other IPv4 address is
+//! left.
 
 use std::time::Duration;
 

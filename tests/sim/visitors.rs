@@ -143,7 +143,8 @@ impl World {
         self.nodes.iter().filter(move |other| sends(node, other) && sends(other, node))
     }
 
-    /// A node's own word is not needed if it has a good connection to most servers. That finds a node that waits for ever.
+    /// A node's own word is not needed if it has a good connection to most servers. That finds a node that waits for
+    /// ever.
     fn may_act(&self, node: &Node, side: usize) -> bool {
         let has_majority =
             2 * side > self.nodes.len() && self.net.link.loss < LOSS_HEAVY && node.no_route.is_empty();

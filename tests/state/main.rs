@@ -1,7 +1,7 @@
 //! The state files of the released versions open without loss. Do not edit them.
 //!
-//! Version 0.1 (commit a41cd61) wrote the files of format 1 as node n1 of a real cluster on loopback, with `picored.json`.
-//! Version 0.2 (commit e3c170b) wrote `format2.json` after it had opened `format1.json`.
+//! Version 0.1 (commit a41cd61) wrote the files of format 1 as node n1 of a real cluster on loopback, with
+//! `picored.json`. Version 0.2 (commit e3c170b) wrote `format2.json` after it had opened `format1.json`.
 //!
 //! - n1, n2 and n3 are alive. n4 has failed but still serves `web`. n5 was forgotten, and n6 has left.
 //! - On n1, `api` is in maintenance and `web` is forced up. n1 also holds `web` on n3 in maintenance.

@@ -140,8 +140,8 @@ impl Agent {
         (good < needed).then(|| format!("{} is up on {good} other servers, and min_up is {needed}", app.name))
     }
 
-    /// Each app gets its own override, so that it returns to DNS whether or not the others do. The server has the turn until
-    /// the last one ends.
+    /// Each app gets its own override, so that it returns to DNS whether or not the others do. The server has the turn
+    /// until the last one ends.
     fn begin_turn(&mut self, now: Instant, asked: &MaintRequest<'_>) -> Result<String, String> {
         let time = asked.time.unwrap_or(Duration::from_secs(MAINT_SECS));
         let entry = self.new_override(now, AppState::Maint, Some(time), (asked.by, asked.reason));
