@@ -269,14 +269,14 @@ fn a_server_is_removed_soon_after_the_end_of_a_shutdown() {
 
 #[test]
 fn a_web_server_may_restart_while_its_picored_is_stopped() {
-    for_seeds(20, |seed| {
-        let mut world = cluster(seed, 3);
+    for step in 1..=20 {
+        let mut world = cluster(step, 3);
         world.stop("n2");
-        world.run_for(secs(4 * seed));
+        world.run_for(secs(4 * step));
         restart(&mut world, "n2", secs(5));
         world.run_for(mins(2));
         assert_no_removal(&world);
-    });
+    }
 }
 
 #[test]
@@ -332,6 +332,23 @@ fn a_server_that_flaps_is_held_out() {
             assert!(time > mins(9), "{time:?}");
         }
     });
+}
+
+/// The last by name flaps here, because a server that becomes the runner knows nothing of its own outages.
+#[test]
+fn a_restart_does_not_forget_that_a_server_flaps() {
+    let mut world = cluster(1, 3);
+    for _ in 0..6 {
+        world.crash("n3", Down::Machine);
+        world.run_for(secs(20));
+        world.start("n3");
+        world.run_for(secs(40));
+    }
+    for index in [0, 1] {
+        world.say(index, r#"{"cmd":"restart"}"#);
+        world.run_for(mins(1));
+        assert_eq!(world.records("web"), ["n1", "n2"]);
+    }
 }
 
 #[test]
@@ -395,6 +412,15 @@ fn short_stalls_remove_nothing() {
 #[test]
 fn short_cuts_remove_nothing() {
     assert_eq!([2, 3].map(|nodes| troubles(nodes, [secs(7), secs(8)], false, cut)), [0, 0]);
+}
+
+#[test]
+fn the_last_ping_of_deadtime_gets_time_for_its_answer() {
+    let far_cut = |world: &mut World, node: &str, time| {
+        world.net.link.delay = millis(100);
+        cut(world, node, time);
+    };
+    assert_eq!([2, 3].map(|nodes| troubles(nodes, [millis(7_900), secs(8)], false, far_cut)), [0, 0]);
 }
 
 #[test]

@@ -98,12 +98,13 @@ fn a_cut_of_a_day_stays_within_the_limits_of_desec() {
 
 #[test]
 fn the_halves_of_a_new_cut_never_run_at_the_same_time() {
-    for_seeds(50, |seed| {
+    // Few cuts are noticed by both sides at the same moment, so one seed would show nothing.
+    for seed in 1..=50 {
         let mut world = pair(seed);
         world.cut("n1", "n2");
         world.always("one runs at a time", |world| world.nodes.iter().any(|node| node.runs.is_empty()));
         world.run_for(mins(15));
-    });
+    }
 }
 
 #[test]
