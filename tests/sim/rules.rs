@@ -399,6 +399,11 @@ impl Case<'_> {
             let has = |start: &Start| start.told.addrs.contains(&addr) || start.told.remove.contains(&addr);
             // A withdrawal or a single call settles only its own addresses.
             let is_partial = !success.told.quorum || success.told.call.is_some();
+            // The record then stays uncertain, and does not replace the doubts of a peer that lost this run.
+            let stays_uncertain = is_partial
+                && success.record.doubtful.iter().any(|it| {
+                    !success.told.add.contains(&it.addr) && !success.told.remove.contains(&it.addr)
+                });
             // A node that lost its state may have lost runs with it.
             let has_forgotten = |node: &Node| node.forgot_all || node.restored || node.disk.failed;
             let may_be_forgotten =
@@ -406,6 +411,7 @@ impl Case<'_> {
             success.told.addrs.contains(&addr)
                 || may_be_forgotten
                 || (is_partial && success.record.doubtful.iter().any(|it| it.addr == addr))
+                || (stays_uncertain && may_be_lost(success))
                 || unknown.any(|start| has(start) || may_be_lost(start))
         })
     }
