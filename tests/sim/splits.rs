@@ -1,5 +1,5 @@
-//! Clusters that are split, and servers that are up by turns. The faults last for minutes and all settings are the
-//! defaults, so [`crate::visitors`] sees what DNS answers meanwhile.
+//! Clusters that are split, and servers that are up by turns. The faults last for minutes and the timing is the
+//! default, so [`crate::visitors`] sees what DNS answers meanwhile.
 
 use std::time::Duration;
 
