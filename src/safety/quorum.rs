@@ -68,12 +68,14 @@ impl Quorum {
         results: &ProbeResults<'_>,
     ) -> Result<(), Reason> {
         self.due = None;
+        let is_enough = !config.quorum || votes.has_majority();
+        // Even a majority with suspects restarts the delay, because other servers may be missing afterwards.
+        self.lost = self.lost.filter(|_| !is_enough);
         if config.quorum && depends_on_suspects(votes) {
             let (alive, suspects, voters) = (votes.alive, votes.suspects, votes.voters);
             return Err(Reason::Suspecting { alive, suspects, voters });
         }
-        if !config.quorum || votes.has_majority() {
-            self.lost = None;
+        if is_enough {
             return Ok(());
         }
         let case = if votes.is_half() { Case::Half } else { Case::Minority };

@@ -146,6 +146,28 @@ fn a_minority_gains_no_quorum_when_the_cut_moves() {
 }
 
 #[test]
+fn a_half_of_other_servers_waits_anew() {
+    for_seeds(10, |seed| {
+        let mut world = cluster(seed, 4);
+        let sees_n2 = |state| {
+            move |world: &mut World| world.view(0).iter().any(|it| it.name == "n2" && it.is(&[state]))
+        };
+        let acts = |world: &mut World| world.node("n1").agent.as_ref().is_some_and(|it| !it.waits());
+        world.crash("n3", Down::Machine);
+        world.crash("n4", Down::Machine);
+        world.run_for(mins(3));
+        assert!(acts(&mut world));
+        world.crash("n2", Down::Machine);
+        world.expect_within(secs(30), "n2 is suspected", sees_n2("suspect"));
+        world.start("n3");
+        world.expect_within(mins(2), "n2 has failed", sees_n2("failed"));
+        let since = world.now;
+        world.expect_within(mins(1), "the new half acts", acts);
+        assert!(world.now.since(since) >= secs(14), "{:?}", world.now.since(since));
+    });
+}
+
+#[test]
 fn splits() {
     for_seeds(120, |seed| [lasting_split, moving_cut, up_by_turns][seed as usize % 3](seed));
 }
