@@ -452,6 +452,8 @@ impl Case<'_> {
                 let failed_at = failed_at.unwrap_or_default();
                 let is_gone = |tried: Tried| {
                     !tried.may_serve()
+                        // It may only be restarting.
+                        && tried.answered_at.is_none_or(|at| world.now.since(at) > DEADTIME)
                         && tried.ended > failed_at
                         && world.now.since(failed_at) > DOWN_AFTER
                         && world.now.since(tried.ended) < TRIED_AGAIN
