@@ -36,7 +36,7 @@ const EXCEPTIONS: [Exception; 10] = [
     ("stranger", |case| case.has_never_met_a_published_server()),
     ("retry", |case| case.a_handler_backs_off()),
     ("patience", |case| case.a_run_is_slow_or_was_interrupted()),
-    ("suspicion", |case| case.loss_prolongs_another_suspicion()),
+    ("suspicion", |case| case.another_suspicion_lacks_confirmations()),
     ("long split", |case| case.is_long_apart_from_the_writer()),
 ];
 
@@ -243,12 +243,14 @@ impl Case<'_> {
     }
 
     /// A second server has just vanished. While it is a suspect, it may be the runner, or the quorum may depend on it.
-    fn loss_prolongs_another_suspicion(&self) -> bool {
+    /// That lasts long if confirmations get lost, or if too few servers remain, which only `"quorum": "off"` lets act.
+    fn another_suspicion_lacks_confirmations(&self) -> bool {
         let has_just_vanished = |other: &Node| {
             let heard_at = self.world.visitors.heard_at.get(&(self.server.index, other.index));
             heard_at.is_some_and(|at| *at < self.world.now && self.world.now.since(*at) < SUSPICION_MAX)
         };
-        self.world.net.link.loss >= LOSS_HEAVY
+        let are_too_few = !self.world.settings.quorum && self.side().count() < 3;
+        (self.world.net.link.loss >= LOSS_HEAVY || are_too_few)
             && self.world.nodes.iter().any(|other| !other.publishes(self.addr) && has_just_vanished(other))
     }
 
