@@ -233,12 +233,17 @@ impl Case<'_> {
         })
     }
 
-    /// One run at a time is allowed, and the end of an interrupted one is unknown.
+    /// One run at a time is allowed, and the end of an interrupted one is unknown. A node that cannot store its state
+    /// begins that wait anew after a restart, unless a later run has written.
     fn a_run_is_slow_or_was_interrupted(&self) -> bool {
         let (now, patience) = (self.world.now, self.world.patience("dns"));
+        let waits_anew = |interrupted: Instant| {
+            self.world.outside.writes.last().is_none_or(|write| write.at <= interrupted)
+                && self.side().any(|node| node.disk.failed && now.since(node.started) < patience)
+        };
         self.world.nodes.iter().any(|node| {
             node.runs.values().any(|run| run.told.handler == "dns" && now.since(run.began) > secs(15))
-                || node.run_interrupted_at.is_some_and(|at| now.since(at) < patience)
+                || node.run_interrupted_at.is_some_and(|at| now.since(at) < patience || waits_anew(at))
         })
     }
 
