@@ -9,7 +9,7 @@ use core::time::Duration;
 use super::config::Config;
 use super::tag::Tag;
 use super::world::World;
-use crate::membership::State;
+use crate::membership::{Member, State};
 use crate::time::{Instant, earliest};
 use crate::view::Instance;
 
@@ -43,7 +43,7 @@ impl Resync {
             return Some(last + config.resync);
         };
         let longest = if world.is_later_half { config.later_half_resync } else { config.resync };
-        let at_once = world.acts_since.filter(|at| *at > last);
+        let at_once = world.acts_since.filter(|at| *at > last && was_missing_at(world, key, *at));
         // A further loss restarts the schedule, but must not postpone its next run.
         let at = earliest([at_once, planned, Some(scheduled(since, last, longest, world.is_later_half))])?;
         self.0 = Some((at, last));
@@ -54,10 +54,18 @@ impl Resync {
 
 /// Since when another node may have written unnoticed. `None` if no node that can run the job is missing.
 fn doubted_since(world: &World<'_>, key: &str) -> Option<Instant> {
-    let failed =
-        world.others().filter(|member| member.state == State::Dead && Tag::of(member, key).is_some());
-    let lost_at = failed.map(|member| member.since).max();
+    let lost_at = failed(world, key).map(|member| member.since).max();
     lost_at.max(world.acts_since).filter(|_| lost_at.is_some() || world.never_seen.is_some())
+}
+
+/// Whether a node that is missing now was already missing at `at`. The others have shown their records since.
+fn was_missing_at(world: &World<'_>, key: &str, at: Instant) -> bool {
+    world.never_seen.is_some() || failed(world, key).any(|member| member.since <= at || !member.heard)
+}
+
+/// The failed members that can run the job.
+fn failed<'a>(world: &World<'a>, key: &str) -> impl Iterator<Item = &'a Member> {
+    world.others().filter(move |member| member.state == State::Dead && Tag::of(member, key).is_some())
 }
 
 /// The first run after `last` in the schedule that began at `since`. The two halves of a split keep half a pause apart,

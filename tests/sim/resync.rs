@@ -141,6 +141,21 @@ fn a_restart_in_place_runs_nothing_even_beside_a_dead_server() {
 }
 
 #[test]
+fn a_death_after_the_runners_reboot_causes_one_run() {
+    for_seeds(5, |seed| {
+        let mut world = with(seed, 5, |settings| settings.verify = false);
+        let runner = runner(&world);
+        world.crash(&runner, Down::Process);
+        world.start(&runner);
+        world.run_for(mins(1));
+        let (since, victim) = (world.now, others(&world, &runner).remove(0));
+        world.crash(&victim, Down::Machine);
+        world.expect_within(mins(1), "it is removed", |world| world.records("web").len() == 4);
+        assert_eq!(runs(&world, "dns", since), 1, "{}", world.picture());
+    });
+}
+
+#[test]
 fn a_reboot_repeats_a_local_sync_handler_and_nothing_else() {
     for_seeds(5, |seed| {
         let mut world = World::new(seed).nodes(3).app("web");
