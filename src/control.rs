@@ -11,7 +11,9 @@ pub mod text;
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+
+use crate::json::objects;
 
 pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, Switch, event, level, target_text, targets};
 
@@ -29,17 +31,19 @@ pub fn error_line(error: &str) -> String {
     serde_json::to_string(&Refused { error: error.into() }).unwrap_or_default()
 }
 
-/// The request was not carried out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refused {
-    /// Why, and what to do instead.
-    pub error: String,
-}
+objects! {
+    /// The request was not carried out.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Refused requires error {
+        /// Why, and what to do instead.
+        pub error: String,
+    }
 
-/// The request was carried out (or, for `stop` and `leave`, has begun).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Done {
-    pub message: String,
+    /// The request was carried out (or, for `stop` and `leave`, has begun).
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Done requires message {
+        pub message: String,
+    }
 }
 
 /// The reply to `take-turn` while the node has to wait.
@@ -48,15 +52,16 @@ pub struct NotYet {
     pub waiting: String,
 }
 
-/// The reply to `reload`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Reloaded {
-    /// Keys of the file whose new values are in effect.
-    pub changed: Vec<String>,
-    /// Keys of the file whose new values take effect at a restart.
-    pub at_restart: Vec<String>,
-    pub notes: Vec<String>,
+objects! {
+    /// The reply to `reload`.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Reloaded {
+        /// Keys of the file whose new values are in effect.
+        pub changed: Vec<String>,
+        /// Keys of the file whose new values take effect at a restart.
+        pub at_restart: Vec<String>,
+        pub notes: Vec<String>,
+    }
 }
 
 impl Reloaded {
@@ -76,408 +81,384 @@ impl Reloaded {
     }
 }
 
-/// The reply to `sync`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Synced {
-    pub dry_run: bool,
-    pub jobs: Vec<SyncJob>,
-}
+objects! {
+    /// The reply to `sync`.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Synced {
+        pub dry_run: bool,
+        pub jobs: Vec<SyncJob>,
+    }
 
-/// One app of one `sync` or `picored1` handler.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct SyncJob {
-    pub handler: String,
-    pub app: String,
-    /// The desired set. It is `null` while unknown, and no handler runs then.
-    pub publish: Option<Vec<String>>,
-    /// The difference from the published set.
-    pub add: Vec<String>,
-    pub remove: Vec<String>,
-    /// The safety rule that changed the desired set.
-    pub guard: Option<String>,
-    /// The node that runs the handler. It is `null` if every node does, or if none can.
-    pub runner: Option<String>,
-    /// Whether this node runs the handler.
-    pub here: bool,
-    /// A description of the action.
-    pub text: String,
-}
+    /// One app of one `sync` or `picored1` handler.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct SyncJob {
+        pub handler: String,
+        pub app: String,
+        /// The desired set. It is `null` while unknown, and no handler runs then.
+        pub publish: Option<Vec<String>>,
+        /// The difference from the published set.
+        pub add: Vec<String>,
+        pub remove: Vec<String>,
+        /// The safety rule that changed the desired set.
+        pub guard: Option<String>,
+        /// The node that runs the handler. It is `null` if every node does, or if none can.
+        pub runner: Option<String>,
+        /// Whether this node runs the handler.
+        pub here: bool,
+        /// A description of the action.
+        pub text: String,
+    }
 
-/// The result of `test-handler`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct TestResult {
-    pub handler: String,
-    pub argv: Vec<String>,
-    pub user: Option<String>,
-    /// Names and values; those of `env_file` are masked.
-    pub env: Vec<(String, String)>,
-    pub stdin: String,
-    pub output: String,
-    /// `exit 0`, `signal 9`, `not started: …`.
-    pub exit: String,
-    /// What picored would do after a real run with this result.
-    pub meaning: String,
-    pub succeeded: bool,
-    pub took_ms: u64,
-}
+    /// The result of `test-handler`.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct TestResult {
+        pub handler: String,
+        pub argv: Vec<String>,
+        pub user: Option<String>,
+        /// Names and values; those of `env_file` are masked.
+        pub env: Vec<(String, String)>,
+        pub stdin: String,
+        pub output: String,
+        /// `exit 0`, `signal 9`, `not started: …`.
+        pub exit: String,
+        /// What picored would do after a real run with this result.
+        pub meaning: String,
+        pub succeeded: bool,
+        pub took_ms: u64,
+    }
 
-/// Why each address is published or not.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Why {
-    pub node: String,
-    /// Why settle, self-check, witness or quorum keeps this node from making changes.
-    pub waiting: Option<String>,
-    /// Describes anything that was omitted to limit the reply's size.
-    pub short: Option<String>,
-    pub apps: Vec<WhyApp>,
-}
+    /// Why each address is published or not.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Why {
+        pub node: String,
+        /// Why settle, self-check, witness or quorum keeps this node from making changes.
+        pub waiting: Option<String>,
+        /// Describes anything that was omitted to limit the reply's size.
+        pub short: Option<String>,
+        pub apps: Vec<WhyApp>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct WhyApp {
-    pub name: String,
-    /// The safety rule that changed the desired set.
-    pub guard: Option<String>,
-    pub addresses: Vec<WhyAddress>,
-    /// This node does not serve the app.
-    pub not_served: bool,
-    /// The answer of `picored holds`. Older versions have none.
-    pub holds: Option<bool>,
-    pub jobs: Vec<WhyJob>,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct WhyApp {
+        pub name: String,
+        /// The safety rule that changed the desired set.
+        pub guard: Option<String>,
+        pub addresses: Vec<WhyAddress>,
+        /// This node does not serve the app.
+        pub not_served: bool,
+        /// The answer of `picored holds`. Older versions have none.
+        pub holds: Option<bool>,
+        pub jobs: Vec<WhyJob>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct WhyAddress {
-    pub address: String,
-    /// Empty if the address belongs to no member.
-    pub node: String,
-    /// Whether the address is in the desired set, if that is known.
-    pub publish: Option<bool>,
-    /// Whether the address is in the published set, if that is known.
-    pub shown: Option<bool>,
-    pub why: String,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct WhyAddress {
+        pub address: String,
+        /// Empty if the address belongs to no member.
+        pub node: String,
+        /// Whether the address is in the desired set, if that is known.
+        pub publish: Option<bool>,
+        /// Whether the address is in the published set, if that is known.
+        pub shown: Option<bool>,
+        pub why: String,
+    }
 
-/// A handler that publishes the app.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct WhyJob {
-    pub handler: String,
-    pub runner: Option<String>,
-    pub phase: String,
-    pub waits: Option<String>,
-    /// Each node's name and its tag for this job.
-    pub records: Vec<(String, String)>,
-}
+    /// A handler that publishes the app.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct WhyJob {
+        pub handler: String,
+        pub runner: Option<String>,
+        pub phase: String,
+        pub waits: Option<String>,
+        /// Each node's name and its tag for this job.
+        pub records: Vec<(String, String)>,
+    }
 
-/// First line of the reply to `events`; that many event lines follow ([`EventLine`]), and more when following.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Events {
-    pub events: usize,
-}
+    /// First line of the reply to `events`; that many event lines follow ([`EventLine`]), and more when following.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Events requires events {
+        pub events: usize,
+    }
 
-/// The first line of the reply to `ping-members` and `join`. `count` lines of [`Pinged`] or [`Joined`]
-/// follow. A refusal ends them early if the request times out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trying {
-    pub count: usize,
-}
+    /// The first line of the reply to `ping-members` and `join`. `count` lines of [`Pinged`] or [`Joined`]
+    /// follow. A refusal ends them early if the request times out.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Trying requires count {
+        pub count: usize,
+    }
 
-/// The ping results for one member. Each path has a round-trip time or a reason for its failure.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Pinged {
-    pub node: String,
-    pub address: String,
-    /// As `members` shows it.
-    pub state: String,
-    pub udp_ms: Option<f64>,
-    pub udp_why: Option<String>,
-    /// The time of a ping relayed by other members.
-    pub indirect_ms: Option<f64>,
-    pub indirect_why: Option<String>,
-    /// The members that were asked to ping it for us.
-    pub relays: Vec<String>,
-    /// The relay that answered first.
-    pub via: Option<String>,
-    /// Includes the time to connect.
-    pub tcp_ms: Option<f64>,
-    pub tcp_why: Option<String>,
-    /// What that means and what to do; `null` if both UDP and TCP get through.
-    pub problem: Option<String>,
-}
+    /// The ping results for one member. Each path has a round-trip time or a reason for its failure.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Pinged {
+        pub node: String,
+        pub address: String,
+        /// As `members` shows it.
+        pub state: String,
+        pub udp_ms: Option<f64>,
+        pub udp_why: Option<String>,
+        /// The time of a ping relayed by other members.
+        pub indirect_ms: Option<f64>,
+        pub indirect_why: Option<String>,
+        /// The members that were asked to ping it for us.
+        pub relays: Vec<String>,
+        /// The relay that answered first.
+        pub via: Option<String>,
+        /// Includes the time to connect.
+        pub tcp_ms: Option<f64>,
+        pub tcp_why: Option<String>,
+        /// What that means and what to do; `null` if both UDP and TCP get through.
+        pub problem: Option<String>,
+    }
 
-/// The result for one target of `join`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Joined {
-    /// With its port.
-    pub target: String,
-    pub joined: bool,
-    pub why: Option<String>,
-}
+    /// The result for one target of `join`.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Joined {
+        /// With its port.
+        pub target: String,
+        pub joined: bool,
+        pub why: Option<String>,
+    }
 
-/// One event as a line of JSON. Beside these fields it has those of its kind: `node`, `app`, `handler`, `from`, ….
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct EventLine {
-    /// RFC 3339, UTC, with milliseconds; empty as long as the date is not known.
-    pub time: String,
-    /// `error`, `warn`, `info`.
-    pub level: String,
-    /// The kind: `node-failed`, `app-up`, `handler-failed`, ….
-    pub event: String,
-    pub message: String,
-}
+    /// One event as a line of JSON. Beside these fields it has those of its kind: `node`, `app`, `handler`, `from`, ….
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct EventLine requires time, level, event, message {
+        /// RFC 3339, UTC, with milliseconds; empty as long as the date is not known.
+        pub time: String,
+        /// `error`, `warn`, `info`.
+        pub level: String,
+        /// The kind: `node-failed`, `app-up`, `handler-failed`, ….
+        pub event: String,
+        pub message: String,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Members {
-    pub members: Vec<Member>,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Members {
+        pub members: Vec<Member>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Member {
-    pub name: String,
-    pub address: String,
-    /// `alive`, `suspect`, `failed`, `left`.
-    pub state: String,
-    /// Seconds since 1970.
-    pub since: u64,
-    pub since_secs: u64,
-    pub incarnation: u32,
-    pub apps: Vec<MemberApp>,
-    /// The member's picored version, or `null` if it runs other software.
-    pub version: Option<String>,
-    /// UDP to or from it is blocked: only TCP or other members reach it.
-    pub udp_blocked: bool,
-    /// Maintenance that other nodes have set for this member. It applies while they run.
-    pub maint: Vec<MaintElsewhere>,
-    /// The node that answers.
-    #[serde(rename = "self")]
-    pub is_self: bool,
-    /// The raw gossip tags.
-    pub tags: BTreeMap<String, String>,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Member {
+        pub name: String,
+        pub address: String,
+        /// `alive`, `suspect`, `failed`, `left`.
+        pub state: String,
+        /// Seconds since 1970.
+        pub since: u64,
+        pub since_secs: u64,
+        pub incarnation: u32,
+        pub apps: Vec<MemberApp>,
+        /// The member's picored version, or `null` if it runs other software.
+        pub version: Option<String>,
+        /// UDP to or from it is blocked: only TCP or other members reach it.
+        pub udp_blocked: bool,
+        /// Maintenance that other nodes have set for this member. It applies while they run.
+        pub maint: Vec<MaintElsewhere>,
+        /// The node that answers.
+        pub is_self as "self": bool,
+        /// The raw gossip tags.
+        pub tags: BTreeMap<String, String>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct MaintElsewhere {
-    /// The node on which the operator ran the command.
-    pub held_by: String,
-    /// Names of apps, or `*`.
-    pub apps: String,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct MaintElsewhere {
+        /// The node on which the operator ran the command.
+        pub held_by: String,
+        /// Names of apps, or `*`.
+        pub apps: String,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct MemberApp {
-    pub name: String,
-    /// `up`, `down`, `maint`, `unknown`.
-    pub state: String,
-    pub forced: bool,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct MemberApp {
+        pub name: String,
+        /// `up`, `down`, `maint`, `unknown`.
+        pub state: String,
+        pub forced: bool,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Status {
-    /// The exit code of `picored status`: 0 healthy, 1 degraded, 2 critical.
-    pub code: u8,
-    /// One line: `PICORED OK - …`.
-    pub summary: String,
-    /// The most severe problem comes first.
-    pub problems: Vec<String>,
-    pub node: String,
-    pub cluster: String,
-    pub version: String,
-    pub address: String,
-    pub uptime_secs: u64,
-    /// `running`, `stopping`, `leaving`.
-    pub phase: String,
-    /// Why settle, self-check, witness or quorum keeps this node from making changes.
-    pub waiting: Option<String>,
-    /// `null` with `"quorum": "off"`.
-    pub quorum: Option<Quorum>,
-    /// How many witnesses respond, such as `2/3`. It is `null` if none are configured.
-    pub witness: Option<String>,
-    /// The active overrides that were set on this node.
-    pub overrides: Vec<Override>,
-    /// Why the state file cannot be written. New overrides are then kept in memory only.
-    pub state_problem: Option<String>,
-    pub members: MemberCounts,
-    pub apps: Vec<App>,
-    pub handlers: Vec<Handler>,
-    /// 0 while unknown.
-    pub rss_kib: u64,
-    pub descriptors: u32,
-    pub loop_late: Late,
-    /// Lifeguard's local health, 0 (well) to 7.
-    pub health_score: u32,
-    pub incarnation: u32,
-    /// With `verbose` only.
-    pub counters: Option<Counters>,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Status {
+        /// The exit code of `picored status`: 0 healthy, 1 degraded, 2 critical.
+        pub code: u8,
+        /// One line: `PICORED OK - …`.
+        pub summary: String,
+        /// The most severe problem comes first.
+        pub problems: Vec<String>,
+        pub node: String,
+        pub cluster: String,
+        pub version: String,
+        pub address: String,
+        pub uptime_secs: u64,
+        /// `running`, `stopping`, `leaving`.
+        pub phase: String,
+        /// Why settle, self-check, witness or quorum keeps this node from making changes.
+        pub waiting: Option<String>,
+        /// `null` with `"quorum": "off"`.
+        pub quorum: Option<Quorum>,
+        /// How many witnesses respond, such as `2/3`. It is `null` if none are configured.
+        pub witness: Option<String>,
+        /// The active overrides that were set on this node.
+        pub overrides: Vec<Override>,
+        /// Why the state file cannot be written. New overrides are then kept in memory only.
+        pub state_problem: Option<String>,
+        pub members: MemberCounts,
+        pub apps: Vec<App>,
+        pub handlers: Vec<Handler>,
+        /// 0 while unknown.
+        pub rss_kib: u64,
+        pub descriptors: u32,
+        pub loop_late: Late,
+        /// Lifeguard's local health, 0 (well) to 7.
+        pub health_score: u32,
+        pub incarnation: u32,
+        /// With `verbose` only.
+        pub counters: Option<Counters>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Quorum {
-    pub has: bool,
-    /// The number of voters that are alive.
-    pub alive: usize,
-    pub electorate: usize,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Quorum {
+        pub has: bool,
+        /// The number of voters that are alive.
+        pub alive: usize,
+        pub electorate: usize,
+    }
 
-/// A forced state or maintenance that an operator has set.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Override {
-    /// `null` means all apps of the node.
-    pub app: Option<String>,
-    pub node: String,
-    /// `up`, `down`, `maint`.
-    pub state: String,
-    /// The time until the override expires, if it does.
-    pub for_secs: Option<u64>,
-    /// Seconds since 1970.
-    pub since: u64,
-    pub since_secs: u64,
-    /// Empty if not known.
-    pub by: String,
-    pub reason: String,
-    /// It belongs to a turn of `maint on --wait`, and the app was down when that began.
-    pub was_down: bool,
-}
+    /// A forced state or maintenance that an operator has set.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Override {
+        /// `null` means all apps of the node.
+        pub app: Option<String>,
+        pub node: String,
+        /// `up`, `down`, `maint`.
+        pub state: String,
+        /// The time until the override expires, if it does.
+        pub for_secs: Option<u64>,
+        /// Seconds since 1970.
+        pub since: u64,
+        pub since_secs: u64,
+        /// Empty if not known.
+        pub by: String,
+        pub reason: String,
+        /// It belongs to a turn of `maint on --wait`, and the app was down when that began.
+        pub was_down: bool,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct MemberCounts {
-    pub known: usize,
-    pub alive: usize,
-    pub suspect: usize,
-    pub failed: usize,
-    pub left: usize,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct MemberCounts {
+        pub known: usize,
+        pub alive: usize,
+        pub suspect: usize,
+        pub failed: usize,
+        pub left: usize,
+    }
 
-/// Delays of the event loop.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Late {
-    /// The longest in the last one to two minutes.
-    pub recent_max_ms: u64,
-    /// The longest since the start.
-    pub max_ms: u64,
-    /// How often it was more than 2 s.
-    pub count: u64,
-}
+    /// Delays of the event loop.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Late {
+        /// The longest in the last one to two minutes.
+        pub recent_max_ms: u64,
+        /// The longest since the start.
+        pub max_ms: u64,
+        /// How often it was more than 2 s.
+        pub count: u64,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct App {
-    pub name: String,
-    /// `none` for an app that has no checks here, hence no instance.
-    pub state: String,
-    pub forced: bool,
-    /// The time until the override expires, if it does.
-    pub forced_for_secs: Option<u64>,
-    pub since: u64,
-    pub since_secs: u64,
-    /// Describes the worst check, such as `2/3 failed: connection refused`.
-    pub summary: String,
-    /// The desired set. It is `null` while unknown, and no handler runs then.
-    pub publish: Option<Vec<String>>,
-    /// The safety rule that changed the desired set.
-    pub guard: Option<String>,
-    pub instances: Vec<Instance>,
-    /// With `verbose` only.
-    pub checks: Vec<Check>,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct App {
+        pub name: String,
+        /// `none` for an app that has no checks here, hence no instance.
+        pub state: String,
+        pub forced: bool,
+        /// The time until the override expires, if it does.
+        pub forced_for_secs: Option<u64>,
+        pub since: u64,
+        pub since_secs: u64,
+        /// Describes the worst check, such as `2/3 failed: connection refused`.
+        pub summary: String,
+        /// The desired set. It is `null` while unknown, and no handler runs then.
+        pub publish: Option<Vec<String>>,
+        /// The safety rule that changed the desired set.
+        pub guard: Option<String>,
+        pub instances: Vec<Instance>,
+        /// With `verbose` only.
+        pub checks: Vec<Check>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Instance {
-    pub node: String,
-    pub member: String,
-    pub state: String,
-    pub forced: bool,
-    /// The node whose `m.NODE` tag withdraws it.
-    pub withdrawn_by: Option<String>,
-    pub addrs: Vec<String>,
-    pub published: bool,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Instance {
+        pub node: String,
+        pub member: String,
+        pub state: String,
+        pub forced: bool,
+        /// The node whose `m.NODE` tag withdraws it.
+        pub withdrawn_by: Option<String>,
+        pub addrs: Vec<String>,
+        pub published: bool,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Check {
-    /// `tcp 127.0.0.1:80`, `http://127.0.0.1:80/health`, `exec /usr/lib/…`.
-    pub target: String,
-    pub state: String,
-    pub passes: u16,
-    pub fails: u16,
-    /// The latest check result.
-    pub last: Option<String>,
-    pub last_passed: Option<bool>,
-    pub last_secs_ago: Option<u64>,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Check {
+        /// `tcp 127.0.0.1:80`, `http://127.0.0.1:80/health`, `exec /usr/lib/…`.
+        pub target: String,
+        pub state: String,
+        pub passes: u16,
+        pub fails: u16,
+        /// The latest check result.
+        pub last: Option<String>,
+        pub last_passed: Option<bool>,
+        pub last_secs_ago: Option<u64>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Handler {
-    pub name: String,
-    pub app: Option<String>,
-    pub mode: String,
-    #[serde(rename = "where")]
-    pub place: String,
-    /// `idle`, `debouncing`, `running`, `stuck`, `backoff`, `waiting`, `stands back`.
-    pub phase: String,
-    /// Why the handler is waiting, if it is.
-    pub waits: Option<String>,
-    /// The node that runs the handler. It is `null` if every node does, or if none can.
-    pub runner: Option<String>,
-    /// How long this node's desired set has differed from the set that the runner published. Brief
-    /// differences are not reported.
-    pub differs_for_secs: Option<u64>,
-    pub failures_in_a_row: u32,
-    /// It has failed three times in a row, and no other node has done its work since. It is still retried.
-    pub failing: bool,
-    /// It does not run here again until a reload.
-    pub gave_up: bool,
-    pub last_run: Option<LastRun>,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Handler {
+        pub name: String,
+        pub app: Option<String>,
+        pub mode: String,
+        pub place as "where": String,
+        /// `idle`, `debouncing`, `running`, `stuck`, `backoff`, `waiting`, `stands back`.
+        pub phase: String,
+        /// Why the handler is waiting, if it is.
+        pub waits: Option<String>,
+        /// The node that runs the handler. It is `null` if every node does, or if none can.
+        pub runner: Option<String>,
+        /// How long this node's desired set has differed from the set that the runner published. Brief
+        /// differences are not reported.
+        pub differs_for_secs: Option<u64>,
+        pub failures_in_a_row: u32,
+        /// It has failed three times in a row, and no other node has done its work since. It is still retried.
+        pub failing: bool,
+        /// It does not run here again until a reload.
+        pub gave_up: bool,
+        pub last_run: Option<LastRun>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct LastRun {
-    pub started: u64,
-    pub started_secs_ago: u64,
-    /// `null` while it runs.
-    pub took_ms: Option<u64>,
-    pub ended_secs_ago: Option<u64>,
-    /// `exit 0`, `signal 9`, `not started: …`; `null` while it runs.
-    pub exit: Option<String>,
-    pub ok: bool,
-    /// The end of what it printed, if it failed, with `verbose` only.
-    pub output: Option<String>,
-}
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct LastRun {
+        pub started: u64,
+        pub started_secs_ago: u64,
+        /// `null` while it runs.
+        pub took_ms: Option<u64>,
+        pub ended_secs_ago: Option<u64>,
+        /// `exit 0`, `signal 9`, `not started: …`; `null` while it runs.
+        pub exit: Option<String>,
+        pub ok: bool,
+        /// The end of what it printed, if it failed, with `verbose` only.
+        pub output: Option<String>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Counters {
-    pub packets_in: u64,
-    pub packets_out: u64,
-    pub bytes_in: u64,
-    pub bytes_out: u64,
-    pub streams_in: u64,
-    pub streams_out: u64,
-    pub send_errors: u64,
-    /// Invalid packets and streams, by kind.
-    pub bad: BTreeMap<String, u64>,
-    pub not_allowed: u64,
-    pub refused: u64,
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Counters {
+        pub packets_in: u64,
+        pub packets_out: u64,
+        pub bytes_in: u64,
+        pub bytes_out: u64,
+        pub streams_in: u64,
+        pub streams_out: u64,
+        pub send_errors: u64,
+        /// Invalid packets and streams, by kind.
+        pub bad: BTreeMap<String, u64>,
+        pub not_allowed: u64,
+        pub refused: u64,
+    }
 }
 
 #[cfg(test)]

@@ -1,105 +1,146 @@
-//! Turns parsed JSON into types.
+//! The structs that serde_json reads: replies, requests, records and the state file.
 //!
-//! serde_json also accepts a list in place of an object, so every struct gets a second reader. Nothing writes that
-//! form, and those readers would be a large part of the binary.
+//! `#[derive(Deserialize)]` takes about 350 bytes of the binary for each field. `objects!` implements the same trait by
+//! overwriting the fields of a default value, which takes a fraction of that.
 
-use serde::de::value::{MapDeserializer, SeqDeserializer};
-use serde::de::{Deserialize, Deserializer, Error as _, IntoDeserializer, Visitor};
-use serde_json::{Error, Value};
+use core::fmt;
 
-/// Use this for all types, because each further deserializer duplicates the derived code.
-pub fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, Error> {
-    T::deserialize(Reader(value))
+use serde::de::{Deserialize, Error, IgnoredAny, MapAccess, Visitor};
+
+/// Use this for all JSON. Each other entry point of serde_json links a second copy of its parser.
+pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> serde_json::Result<T> {
+    serde_json::from_slice(text.as_ref())
 }
 
-struct Reader<'a>(&'a Value);
-
-/// serde_json reads the values that contain no struct.
-macro_rules! forward {
-    ($($method:ident($($name:ident: $type:ty),*))*) => {$(
-        fn $method<V: Visitor<'a>>(self, $($name: $type,)* visitor: V) -> Result<V::Value, Error> {
-            self.0.$method($($name,)* visitor)
+/// Declares structs with `Default` and `Deserialize`.
+///
+/// Unknown keys are ignored. A field that is missing or `null` keeps its default, unless `requires` lists it.
+/// `field as "key"` gives a field another name in JSON.
+macro_rules! objects {
+    ($(
+        $(#[$meta:meta])*
+        $vis:vis struct $name:ident $(requires $($required:ident),+)? {
+            $($(#[$field_meta:meta])* $field_vis:vis $field:ident $(as $key:literal)?: $type:ty,)+
         }
-    )*};
+    )+) => {$(
+        $(#[$meta])*
+        #[derive(Default)]
+        $vis struct $name {
+            $($(#[$field_meta])* $(#[serde(rename = $key)])? $field_vis $field: $type,)+
+        }
+
+        impl $crate::json::Object for $name {
+            const REQUIRED: &[&str] = &[$($(stringify!($required)),+)?];
+
+            fn read_field<'de, M: serde::de::MapAccess<'de>>(
+                &mut self,
+                key: &str,
+                map: &mut M,
+            ) -> Result<bool, M::Error> {
+                $(if key == [$($key,)? stringify!($field)][0] {
+                    return $crate::json::read_value(map, &mut self.$field);
+                })+
+                $crate::json::skip_value(map)
+            }
+        }
+
+        impl<'de> serde::Deserialize<'de> for $name {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let mut object = Self::default();
+                deserializer.deserialize_map($crate::json::Fields(&mut object))?;
+                Ok(object)
+            }
+        }
+    )+};
+}
+pub(crate) use objects;
+
+/// A struct that `objects!` has declared.
+pub(crate) trait Object {
+    const REQUIRED: &[&str];
+    /// Reads the value of `key`. Returns whether that has set a field.
+    fn read_field<'de, M: MapAccess<'de>>(&mut self, key: &str, map: &mut M) -> Result<bool, M::Error>;
 }
 
-impl<'a> Deserializer<'a> for Reader<'a> {
-    type Error = Error;
+pub(crate) struct Fields<'a, T>(pub &'a mut T);
 
-    forward! {
-        deserialize_any() deserialize_ignored_any() deserialize_identifier() deserialize_bool() deserialize_unit()
-        deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64() deserialize_f32() deserialize_f64()
-        deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64()
-        deserialize_char() deserialize_str() deserialize_string() deserialize_bytes() deserialize_byte_buf()
-        deserialize_unit_struct(name: &'static str) deserialize_tuple_struct(name: &'static str, len: usize)
-        deserialize_enum(name: &'static str, variants: &'static [&'static str])
+impl<'de, T: Object> Visitor<'de> for Fields<'_, T> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a JSON object")
     }
 
-    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        if self.0.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_newtype_struct(self)
-    }
-
-    fn deserialize_seq<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        let items = self.0.as_array().ok_or_else(|| wrong_type("a list"))?;
-        SeqDeserializer::new(items.iter().map(Reader)).deserialize_any(visitor)
-    }
-
-    fn deserialize_tuple<V: Visitor<'a>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_seq(visitor)
-    }
-
-    fn deserialize_map<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, Error> {
-        let fields = self.0.as_object().ok_or_else(|| wrong_type("an object"))?;
-        visitor.visit_map(MapDeserializer::new(fields.iter().map(|(key, value)| (&**key, Reader(value)))))
-    }
-
-    fn deserialize_struct<V: Visitor<'a>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
-        self.deserialize_map(visitor)
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<(), M::Error> {
+        read_fields(&mut map, T::REQUIRED, &mut |key, map| self.0.read_field(key, map))
     }
 }
 
-impl<'a> IntoDeserializer<'a, Error> for Reader<'a> {
-    type Deserializer = Self;
+type ReadField<'a, M, E> = &'a mut dyn FnMut(&str, &mut M) -> Result<bool, E>;
 
-    fn into_deserializer(self) -> Self {
-        self
+fn read_fields<'de, M: MapAccess<'de>>(
+    map: &mut M,
+    required: &[&'static str],
+    read_field: ReadField<'_, M, M::Error>,
+) -> Result<(), M::Error> {
+    let mut missing = required.to_vec();
+    while let Some(key) = map.next_key::<String>()? {
+        if read_field(&key, map)? {
+            missing.retain(|name| *name != key);
+        }
     }
+    missing.first().map_or(Ok(()), |name| Err(Error::missing_field(name)))
 }
 
-fn wrong_type(expected: &str) -> Error {
-    Error::custom(format_args!("invalid type, expected {expected}"))
+pub(crate) fn read_value<'de, M: MapAccess<'de>, T: Deserialize<'de>>(
+    map: &mut M,
+    field: &mut T,
+) -> Result<bool, M::Error> {
+    Ok(map.next_value::<Option<T>>()?.map(|value| *field = value).is_some())
+}
+
+pub(crate) fn skip_value<'de, M: MapAccess<'de>>(map: &mut M) -> Result<bool, M::Error> {
+    map.next_value().map(|IgnoredAny| false)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
-    use serde_json::json;
-
     use super::*;
 
-    #[derive(Debug, PartialEq, serde::Deserialize)]
-    struct Sample {
-        pairs: Vec<(String, Option<u32>)>,
-        inner: Option<BTreeMap<String, Sample>>,
+    objects! {
+        #[derive(Debug, PartialEq, serde::Serialize)]
+        struct Sample requires name {
+            name: String,
+            is_self as "self": bool,
+            inner: Vec<Sample>,
+        }
     }
 
     #[test]
-    fn it_reads_what_serde_json_reads() {
-        let value = json!({"pairs": [["a", 1], ["b", null]], "inner": {"c": {"pairs": [], "new": [{}]}}});
-        assert_eq!(read::<Sample>(&value).unwrap(), Sample::deserialize(&value).unwrap());
+    fn what_was_written_reads_back() {
+        let sample = Sample { name: "a".into(), is_self: true, inner: vec![Sample::default()] };
+        let text = serde_json::to_string(&sample).unwrap();
+        assert!(text.starts_with(r#"{"name":"a","self":true,"#), "{text}");
+        assert_eq!(read::<Sample>(&text).unwrap(), sample);
+    }
+
+    #[test]
+    fn unknown_missing_and_null_fields_change_nothing() {
+        let found: Sample =
+            read(r#"{"new": [{"self": 1}], "name": "a", "inner": null, "is_self": true}"#).unwrap();
+        assert_eq!(found, Sample { name: "a".into(), ..Sample::default() });
     }
 
     #[test]
     fn wrong_shapes_are_errors() {
-        let error = |value: Value| read::<Sample>(&value).unwrap_err().to_string();
-        assert_eq!(error(json!([[], null])), "invalid type, expected an object");
-        assert_eq!(error(json!({"pairs": {}})), "invalid type, expected a list");
-        assert_eq!(error(json!({})), "missing field `pairs`");
-        assert!(error(json!({"pairs": [["a", 1, 2]]})).starts_with("invalid length 3"));
+        for (text, reason) in [
+            (r#"["a", true, []]"#, "expected a JSON object"),
+            (r#"{"name": "a", "inner": {}}"#, "expected a sequence"),
+            (r#"{"name": "a", "inner": [{}]}"#, "missing field `name`"),
+            (r#"{"name": null}"#, "missing field `name`"),
+        ] {
+            let error = read::<Sample>(text).unwrap_err().to_string();
+            assert!(error.contains(reason), "{text}: {error}");
+        }
     }
 }

@@ -8,6 +8,7 @@ pub mod flap;
 pub mod hash;
 pub mod json;
 pub mod limits;
+pub mod names;
 pub mod queue;
 pub mod rng;
 pub mod time;

@@ -5,11 +5,13 @@
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::agent::operator::Claim;
 use crate::check::AppState;
+use crate::json::objects;
 use crate::limits::OVERRIDES_MAX;
+use crate::names::names;
 use crate::time::{Date, Instant, earliest};
 
 /// This node claims the turn of a rolling maintenance.
@@ -37,12 +39,12 @@ pub struct Override {
     pub was_down: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Turn {
-    Taken,
-    /// picored has started anew since. The maintenance ends when the app is up.
-    Rebooted,
+names! {
+    pub enum Turn {
+        Taken = "taken",
+        /// picored has started anew since. The maintenance ends when the app is up.
+        Rebooted = "rebooted",
+    }
 }
 
 impl Override {
@@ -197,34 +199,33 @@ fn rounded_up(time: Duration) -> u64 {
     time.as_secs() + u64::from(time.subsec_nanos() > 0)
 }
 
-/// The overrides in the state file.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Saved {
-    #[serde(rename = "words")]
-    entries: Vec<SavedOverride>,
-}
+objects! {
+    /// The overrides in the state file.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Saved {
+        entries as "words": Vec<SavedOverride>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-struct SavedOverride {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    node: Option<Box<str>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    app: Option<Box<str>>,
-    state: Box<str>,
-    /// Seconds since 1970.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    until: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    for_secs: Option<u64>,
-    at: u64,
-    by: Box<str>,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    reason: Box<str>,
-    /// What the next process assumes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    turn: Option<Turn>,
-    #[serde(skip_serializing_if = "core::ops::Not::not")]
-    was_down: bool,
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    struct SavedOverride {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        node: Option<Box<str>>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        app: Option<Box<str>>,
+        state: Box<str>,
+        /// Seconds since 1970.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        until: Option<u64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        for_secs: Option<u64>,
+        at: u64,
+        by: Box<str>,
+        #[serde(skip_serializing_if = "str::is_empty")]
+        reason: Box<str>,
+        /// What the next process assumes.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        turn: Option<Turn>,
+        #[serde(skip_serializing_if = "core::ops::Not::not")]
+        was_down: bool,
+    }
 }

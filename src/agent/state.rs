@@ -5,14 +5,14 @@ use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hasher};
 use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::agent::tags::VERSION;
 use crate::agent::{Action, Agent, ClientId, event_text, overrides};
 use crate::check::AppState;
 use crate::control::{Done, reply_line};
-use crate::json;
+use crate::json::{self, objects};
 use crate::limits::APPS_MAX;
 use crate::time::Instant;
 use crate::{delivery, membership, safety};
@@ -24,33 +24,30 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay after a failed write.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The content of the state file.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Saved {
-    /// The version of the format.
-    pub v: u32,
-    pub node: Box<str>,
-    #[serde(default)]
-    pub membership: membership::Saved,
-    #[serde(default)]
-    pub delivery: delivery::Saved,
-    #[serde(default)]
-    pub safety: safety::Saved,
-    #[serde(default)]
-    pub overrides: overrides::Saved,
-    /// The last state of each local app, so that a change during a restart causes an event.
-    #[serde(default, rename = "verdicts")]
-    pub check_results: Vec<(Box<str>, Box<str>)>,
-    /// See [`Agent::handle_boot`]. Empty if unknown.
-    #[serde(default, skip_serializing_if = "str::is_empty")]
-    pub boot: Box<str>,
-    /// Since when this node may act, in Unix time. Only a restart in place saves it: after any other end, the next
-    /// process cannot know how long it was away.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub acts_since: Option<u64>,
-    /// Since when each server has been out, in Unix time.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub out_since: Vec<(Rc<str>, u64)>,
+objects! {
+    /// The content of the state file.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Saved requires v, node {
+        /// The version of the format.
+        pub v: u32,
+        pub node: Box<str>,
+        pub membership: membership::Saved,
+        pub delivery: delivery::Saved,
+        pub safety: safety::Saved,
+        pub overrides: overrides::Saved,
+        /// The last state of each local app, so that a change during a restart causes an event.
+        pub check_results as "verdicts": Vec<(Box<str>, Box<str>)>,
+        /// See [`Agent::handle_boot`]. Empty if unknown.
+        #[serde(skip_serializing_if = "str::is_empty")]
+        pub boot: Box<str>,
+        /// Since when this node may act, in Unix time. Only a restart in place saves it: after any other end, the next
+        /// process cannot know how long it was away.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub acts_since: Option<u64>,
+        /// Since when each server has been out, in Unix time.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub out_since: Vec<(Rc<str>, u64)>,
+    }
 }
 
 /// Serializes like [`Saved`], but borrows the members.
@@ -79,19 +76,28 @@ impl Saved {
             return Err("it is empty".into());
         }
         let damaged = |error: serde_json::Error| format!("it is damaged: {error}");
-        let mut file: Value = serde_json::from_slice(text.as_bytes()).map_err(damaged)?;
-        match file["v"].as_u64() {
-            Some(1) => Self::read_format1(&mut file).map_err(damaged),
-            Some(other) if other != u64::from(FORMAT) => Err(format!(
+        match Self::format_of(text).map_err(damaged)? {
+            1 => Self::read_format1(text).map_err(damaged),
+            FORMAT => json::read(text).map_err(damaged),
+            other => Err(format!(
                 "it has format {other}, but this picored ({VERSION}) reads formats 1 to {FORMAT}"
             )),
-            _ => json::read(&file).map_err(damaged),
         }
     }
 
-    fn read_format1(file: &mut Value) -> serde_json::Result<Self> {
+    pub fn format_of(text: &str) -> serde_json::Result<u32> {
+        objects! {
+            struct Header requires v {
+                v: u32,
+            }
+        }
+        json::read(text).map(|Header { v }| v)
+    }
+
+    fn read_format1(text: &str) -> serde_json::Result<Self> {
+        let mut file: Value = json::read(text)?;
         let old = file.as_object_mut().and_then(|parts| parts.remove("delivery")).unwrap_or_default();
-        let saved: Self = json::read(file)?;
+        let saved: Self = json::read(&serde_json::to_vec(&file)?)?;
         Ok(Self { delivery: delivery::format1::read(&old, &saved.node)?, ..saved })
     }
 

@@ -15,6 +15,7 @@ use crate::config::schema::{CONTROL_DEFAULT, STATE_DEFAULT};
 use crate::control::Request;
 use crate::control::text::{typed, visible};
 use crate::driver::control::connect;
+use crate::json;
 use crate::limits::{CLIENT_BACKLOG_MAX, CONFIG_FILE_MAX, REQUEST_MAX};
 
 /// The default wait for a line. The daemon never blocks, so a longer silence means that it is stuck.
@@ -38,7 +39,7 @@ pub fn named(config: &Path) -> DaemonPaths {
         let _ = file.take(CONFIG_FILE_MAX as u64).read_to_end(&mut bytes);
     }
     let text = String::from_utf8_lossy(&bytes);
-    let found = serde_json::from_slice::<Value>(text.as_bytes()).ok().filter(Value::is_object);
+    let found = json::read::<Value>(&*text).ok().filter(Value::is_object);
     let path = |key: &str, default: &str| {
         let value = match &found {
             Some(value) => value.get(key).and_then(Value::as_str).map(str::to_owned),
@@ -243,7 +244,7 @@ pub struct Reply {
 
 impl Reply {
     pub fn new(line: String) -> Result<Self, Failure> {
-        match serde_json::from_slice(line.as_bytes()) {
+        match json::read(&line) {
             Ok(value @ Value::Object(_)) => Ok(Self { line, value }),
             Ok(_) => Err(invalid("not a JSON object")),
             Err(error) => Err(invalid(&error.to_string())),
@@ -259,7 +260,7 @@ impl Reply {
     }
 
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, Failure> {
-        crate::json::read(&self.value).map_err(|error| invalid(&error.to_string()))
+        json::read(&self.line).map_err(|error| invalid(&error.to_string()))
     }
 }
 

@@ -15,6 +15,7 @@ use crate::cli::{has_colour, print, render};
 use crate::control::text::escape_controls;
 use crate::control::{Request, SyncJob, Synced, TestResult};
 use crate::driver::files::read_bounded;
+use crate::json;
 use crate::limits::CONFIG_FILE_MAX;
 
 const DRY_RUN: &[u8] = b"PICORED_DRY_RUN";
@@ -72,9 +73,7 @@ fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String
 /// Reads the handler's program from the file. The daemon refuses the test if it has loaded a different one.
 fn program_of(config: &Path, handler: &str) -> Result<PathBuf, String> {
     let text = read_bounded(config, CONFIG_FILE_MAX).map_err(|error| error.to_string());
-    let found = text.and_then(|(text, _)| {
-        serde_json::from_slice::<Value>(text.as_bytes()).map_err(|error| error.to_string())
-    });
+    let found = text.and_then(|(text, _)| json::read::<Value>(&text).map_err(|error| error.to_string()));
     let found = found.map_err(|why| format!("{} cannot be read: {why}", config.display()))?;
     let program = found["handlers"][handler]["run"][0].as_str().map(PathBuf::from);
     program.ok_or_else(|| format!("{} has no such handler", config.display()))

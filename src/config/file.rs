@@ -9,6 +9,8 @@ use std::borrow::Cow;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
+use crate::json;
+
 /// The nesting limit. A configuration needs six levels.
 const DEPTH_MAX: usize = 10;
 
@@ -78,7 +80,7 @@ pub fn parse(text: &str) -> Result<Value<'_>, SyntaxError> {
     if text.trim_ascii().is_empty() {
         return Err(SyntaxError { line: 1, column: 1, text: "the file is empty".into() });
     }
-    let raw: &RawValue = serde_json::from_str(text).map_err(|e| explain(text, &e))?;
+    let raw: &RawValue = json::read(text).map_err(|e| explain(text, &e))?;
     read(text, raw.get(), 0)
 }
 
@@ -92,12 +94,12 @@ fn read<'a>(text: &'a str, part: &'a str, depth: usize) -> Result<Value<'a>, Syn
     let bad = |_| error_at(text, at, "a string here is not valid (half of a surrogate pair?)");
     let kind = match part.as_bytes().first() {
         Some(b'{') => {
-            let pairs: Pairs<'a> = serde_json::from_str(part).map_err(bad)?;
+            let pairs: Pairs<'a> = json::read(part).map_err(bad)?;
             let entries = pairs.0.into_iter().map(|(key, value)| entry(text, key, value, depth));
             Kind::Object(entries.filter_map(Result::transpose).collect::<Result<_, _>>()?)
         }
         Some(b'[') => {
-            let items: Vec<&'a RawValue> = serde_json::from_str(part).map_err(bad)?;
+            let items: Vec<&'a RawValue> = json::read(part).map_err(bad)?;
             Kind::List(items.into_iter().map(|v| read(text, v.get(), depth + 1)).collect::<Result<_, _>>()?)
         }
         Some(b'"') => Kind::Text(string(part).map_err(bad)?),
@@ -125,9 +127,9 @@ fn entry<'a>(
 
 fn string(part: &str) -> Result<Cow<'_, str>, serde_json::Error> {
     if part.contains('\\') {
-        return serde_json::from_str::<String>(part).map(Cow::Owned);
+        return json::read::<String>(part).map(Cow::Owned);
     }
-    serde_json::from_str::<&str>(part).map(Cow::Borrowed)
+    json::read::<&str>(part).map(Cow::Borrowed)
 }
 
 /// Where `part`, a part of `text`, begins in it.

@@ -1,27 +1,27 @@
 //! The requests of the control socket.
 
 use log::LevelFilter;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IntoDeserializer};
 
 use super::text;
 use crate::delivery::EventKind;
+use crate::json::{self, objects};
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::membership::Target;
+use crate::names::names;
 
 /// One JSON object, such as `{"cmd":"why","app":"web"}`. Unknown fields are ignored.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "cmd", rename_all = "kebab-case")]
 pub enum Request {
     Status {
-        #[serde(default)]
         verbose: bool,
     },
     Members,
     /// Lists the newest `n` events, or all. With `follow`, new events are sent as they happen.
     Events {
         n: Option<usize>,
-        #[serde(default)]
         follow: bool,
     },
     /// Overrides the state of an app on this node.
@@ -36,7 +36,6 @@ pub enum Request {
     Maint {
         to: Switch,
         /// Ends only the override with exactly this app and node.
-        #[serde(default)]
         exact: bool,
         app: Option<String>,
         node: Option<String>,
@@ -63,10 +62,8 @@ pub enum Request {
     Sync {
         handler: Option<String>,
         /// Only reports what would be published.
-        #[serde(default)]
         dry_run: bool,
         /// Ignores `max_remove` once.
-        #[serde(default)]
         force: bool,
     },
     /// Runs the handler with PICORED_DRY_RUN=1.
@@ -111,10 +108,8 @@ impl Request {
         let invalid = |why: &str| {
             format!("not a request ({}); send one line like {{\"cmd\":\"status\"}}", text::visible(why))
         };
-        let mut value: Value = serde_json::from_slice(line).map_err(|error| invalid(&error.to_string()))?;
-        let fields = value.as_object_mut().ok_or_else(|| invalid("not a JSON object"))?;
-        fields.retain(|_, field| !field.is_null());
-        let mut request = Self::deserialize(&value).map_err(|error| invalid(&error.to_string()))?;
+        let line: Line = json::read(line).map_err(|error| invalid(&error.to_string()))?;
+        let mut request = line.request().map_err(|error| invalid(&error.to_string()))?;
         if let Self::App { for_secs, by, .. }
         | Self::Maint { for_secs, by, .. }
         | Self::TakeTurn { for_secs, by, .. } = &mut request
@@ -145,35 +140,122 @@ impl Request {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Switch {
-    On,
-    Off,
+names! {
+    pub enum Switch {
+        On = "on",
+        Off = "off",
+    }
 }
 
-/// The state that an operator forces on an app.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ForceTo {
-    Up,
-    Down,
-    /// Ends the override, so that the checks decide again.
-    Auto,
+names! {
+    /// The state that an operator forces on an app.
+    pub enum ForceTo {
+        Up = "up",
+        Down = "down",
+        /// Ends the override, so that the checks decide again.
+        Auto = "auto",
+    }
 }
 
-impl ForceTo {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Up => "up",
-            Self::Down => "down",
-            Self::Auto => "auto",
-        }
+objects! {
+    /// A request as it was written, with the fields of all commands.
+    struct Line {
+        cmd: Option<Command>,
+        app: Option<String>,
+        by: Option<String>,
+        dry_run: bool,
+        event: Option<String>,
+        exact: bool,
+        follow: bool,
+        for_secs: Option<u64>,
+        force: bool,
+        handler: Option<String>,
+        level: Option<String>,
+        n: Option<usize>,
+        node: Option<String>,
+        program: Option<String>,
+        reason: Option<String>,
+        targets: Option<Vec<String>>,
+        to: Option<String>,
+        verbose: bool,
     }
-    /// The inverse of [`ForceTo::as_str`].
-    pub fn parse(word: &str) -> Option<Self> {
-        [Self::Up, Self::Down, Self::Auto].into_iter().find(|to| to.as_str() == word)
+}
+
+names! {
+    enum Command {
+        Status = "status",
+        Members = "members",
+        Events = "events",
+        App = "app",
+        Maint = "maint",
+        TakeTurn = "take-turn",
+        CancelTurn = "cancel-turn",
+        Why = "why",
+        Sync = "sync",
+        TestHandler = "test-handler",
+        PingMembers = "ping-members",
+        Join = "join",
+        Forget = "forget",
+        Leave = "leave",
+        Stop = "stop",
+        Restart = "restart",
+        Reload = "reload",
+        LogLevel = "log-level",
+        Ping = "ping",
     }
+}
+
+impl Line {
+    fn request(self) -> serde_json::Result<Request> {
+        let Self {
+            app,
+            by,
+            dry_run,
+            event,
+            exact,
+            follow,
+            for_secs,
+            force,
+            handler,
+            n,
+            node,
+            program,
+            reason,
+            ..
+        } = self;
+        Ok(match required(self.cmd, "cmd")? {
+            Command::Status => Request::Status { verbose: self.verbose },
+            Command::Members => Request::Members,
+            Command::Events => Request::Events { n, follow },
+            Command::App => Request::App { app: required(app, "app")?, to: to(self.to)?, for_secs, by },
+            Command::Maint => Request::Maint { to: to(self.to)?, exact, app, node, for_secs, reason, by },
+            Command::TakeTurn => Request::TakeTurn { app, for_secs, reason, by },
+            Command::CancelTurn => Request::CancelTurn { app },
+            Command::Why => Request::Why { app },
+            Command::Sync => Request::Sync { handler, dry_run, force },
+            Command::TestHandler => {
+                Request::TestHandler { handler: required(handler, "handler")?, program, event, app, node }
+            }
+            Command::PingMembers => Request::PingMembers { node },
+            Command::Join => Request::Join { targets: required(self.targets, "targets")? },
+            Command::Forget => Request::Forget { node: required(node, "node")? },
+            Command::Leave => Request::Leave,
+            Command::Stop => Request::Stop,
+            Command::Restart => Request::Restart,
+            Command::Reload => Request::Reload,
+            Command::LogLevel => Request::LogLevel { level: required(self.level, "level")? },
+            Command::Ping => Request::Ping,
+        })
+    }
+}
+
+fn required<T>(value: Option<T>, field: &'static str) -> serde_json::Result<T> {
+    value.ok_or_else(|| serde::de::Error::missing_field(field))
+}
+
+/// The type of `to` depends on the command.
+fn to<T: DeserializeOwned>(word: Option<String>) -> serde_json::Result<T> {
+    T::deserialize(required(word, "to")?.into_deserializer())
 }
 
 /// The longest time for which a state can be forced, or maintenance lasts: a year.
@@ -248,6 +330,8 @@ mod tests {
             r#"{"cmd":"events","n":7,"follow":true}"#,
             r#"{"cmd":"app","app":"web","to":"down","for_secs":60,"by":"anna"}"#,
             r#"{"cmd":"maint","to":"off","exact":true,"app":"a","node":"n","for_secs":1,"reason":"r","by":"b"}"#,
+            r#"{"cmd":"take-turn","app":"a","for_secs":1,"reason":"r","by":"b"}"#,
+            r#"{"cmd":"cancel-turn","app":"a"}"#,
             r#"{"cmd":"why","app":"web"}"#,
             r#"{"cmd":"sync","handler":"dns","dry_run":true,"force":true}"#,
             r#"{"cmd":"test-handler","handler":"h","program":"/p","event":"app-up","app":"a","node":"n"}"#,
@@ -276,7 +360,7 @@ mod tests {
     fn a_bad_request_is_refused_with_the_reason() {
         for (line, reason) in [
             ("hello", r#"{"cmd":"status"}"#),
-            (r#"["stop"]"#, "not a JSON object"),
+            (r#"["stop"]"#, "expected a JSON object"),
             ("{}", "missing field `cmd`"),
             (r#"{"cmd":7}"#, "invalid type"),
             (r#"{"cmd":"dance\u001b"}"#, r"`dance\u{1b}`, expected one of `status`"),

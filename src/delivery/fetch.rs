@@ -6,12 +6,13 @@
 use core::time::Duration;
 use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::context::Turn;
 use super::output::Action;
 use super::record::Record;
 use super::replica::MissingRun;
+use crate::json::objects;
 use crate::limits::FETCH_PEERS_MAX;
 use crate::membership::Member;
 use crate::time::Instant;
@@ -22,13 +23,15 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// Between requests to a new peer that has not answered yet.
 const RETRY_PEER_AFTER: Duration = Duration::from_secs(30);
 
-#[derive(Serialize, Deserialize)]
-pub struct SharedRecord {
-    pub handler: Box<str>,
-    /// See [`super::Config::kind`].
-    pub kind: Box<str>,
-    pub app: Box<str>,
-    pub record: Record,
+objects! {
+    #[derive(Serialize)]
+    pub struct SharedRecord requires handler, kind, app, record {
+        pub handler: Box<str>,
+        /// See [`super::Config::kind`].
+        pub kind: Box<str>,
+        pub app: Box<str>,
+        pub record: Record,
+    }
 }
 
 #[derive(Default)]

@@ -2,53 +2,46 @@
 
 use std::rc::Rc;
 
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::{Record, RunEntry, hash};
 use super::saved::{Saved, SavedEvent, SavedHandler, SavedJob, SavedQueue};
 use super::tag::{Hash, Tag};
+use crate::json::{self, objects};
 use crate::safety::addresses::{Address, sorted};
 
-#[derive(Deserialize)]
-struct Handler {
-    name: Box<str>,
-    #[serde(default)]
-    kind: Box<str>,
-    #[serde(default)]
-    jobs: Vec<Job>,
-    queue: Option<Queue>,
-}
+objects! {
+    struct Handler requires name {
+        name: Box<str>,
+        kind: Box<str>,
+        jobs: Vec<Job>,
+        queue: Option<Queue>,
+    }
 
-#[derive(Deserialize)]
-struct Job {
-    app: Box<str>,
-    record: Runs,
-    /// The published set, and the number of the run that published it.
-    outside: Option<Vec<Address>>,
-    #[serde(default)]
-    outside_lc: u32,
-    told_with: Option<u32>,
-    #[serde(default)]
-    round: Vec<Address>,
-}
+    struct Job requires app, record {
+        app: Box<str>,
+        record: Runs,
+        /// The published set, and the number of the run that published it.
+        outside: Option<Vec<Address>>,
+        outside_lc: u32,
+        told_with: Option<u32>,
+        round: Vec<Address>,
+    }
 
-#[derive(Deserialize)]
-struct Queue {
-    record: Runs,
-    events: Vec<SavedEvent>,
-}
+    struct Queue requires record, events {
+        record: Runs,
+        events: Vec<SavedEvent>,
+    }
 
-#[derive(Deserialize)]
-struct Runs {
-    /// This node's tag.
-    own: Box<str>,
-    running_since: Option<u64>,
-    /// The number, node and hash of the newest run.
-    greatest: Option<(u32, Rc<str>, Box<str>)>,
-    /// Two runs overlapped.
-    #[serde(default)]
-    repeat: bool,
+    struct Runs requires own {
+        /// This node's tag.
+        own: Box<str>,
+        running_since: Option<u64>,
+        /// The number, node and hash of the newest run.
+        greatest: Option<(u32, Rc<str>, Box<str>)>,
+        /// Two runs overlapped.
+        repeat: bool,
+    }
 }
 
 /// `node` is the node that wrote the file.
@@ -59,7 +52,7 @@ pub fn read(delivery: &Value, node: &str) -> serde_json::Result<Saved> {
         jobs: old.jobs.into_iter().map(|job| job.convert(node)).collect(),
         queue: old.queue.map(Queue::convert),
     };
-    let handlers: Option<Vec<Handler>> = crate::json::read(&delivery["handlers"])?;
+    let handlers: Option<Vec<Handler>> = json::read(&serde_json::to_vec(&delivery["handlers"])?)?;
     Ok(Saved { handlers: handlers.into_iter().flatten().map(convert).collect(), outages: Vec::new() })
 }
 

@@ -40,6 +40,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::check::attempt::Exit;
+use crate::json;
 use crate::membership::Member;
 use crate::queue;
 use crate::rng::Rng;
@@ -147,7 +148,7 @@ impl Delivery {
 
     /// The result of [`Action::FetchRecords`]; `None` if the request failed.
     pub fn handle_records(&mut self, now: Instant, node: &str, answer: Option<&[u8]>) {
-        let records = answer.and_then(|json| serde_json::from_slice::<Vec<SharedRecord>>(json).ok());
+        let records = answer.and_then(|text| json::read::<Vec<SharedRecord>>(text).ok());
         self.fetcher.handle_answer(now, node, records.is_some());
         for Handler { config, work, .. } in shared(&mut self.handlers) {
             for job in work.jobs_mut() {

@@ -1,20 +1,22 @@
 //! The outages that are going on. They tell an alarm since when it holds, a recovery what has ended, and `remind` what to
 //! repeat.
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::config::EventKind;
 use super::world::Occurrence;
+use crate::json::objects;
 use crate::limits::OUTAGES_MAX;
 
-/// The outage that an event begins, repeats or ends. Times are seconds since 1970, as this node saw them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Outage {
-    pub why: Box<str>,
-    pub since: u64,
-    pub ended: Option<u64>,
-    pub is_reminder: bool,
+objects! {
+    /// The outage that an event begins, repeats or ends. Times are seconds since 1970, as this node saw them.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Outage {
+        pub why: Box<str>,
+        pub since: u64,
+        pub ended: Option<u64>,
+        pub is_reminder: bool,
+    }
 }
 
 /// The alarms that no recovery has followed yet.

@@ -5,35 +5,37 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::tag::{NUMBER_MAX, set_hash};
+use crate::json::objects;
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, MEMBERS_MAX, NAME_MAX, RECORD_RUNS_MAX};
 use crate::safety::addresses::{Address, Addresses, difference, union};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Record {
-    /// The last run of each node. Like a version vector, it shows which of two records is newer.
-    pub(super) runs: BTreeMap<Rc<str>, RunEntry>,
-    /// Runs with smaller numbers count as known, so they need no entry.
-    pub(super) known_below: u32,
-    /// The set that the last successful run published. `None`: unknown.
-    pub published: Option<Addresses>,
-    /// The number of that run.
-    pub generation: u32,
-    /// Addresses that an unfinished, failed or overlapping run may have added or removed.
-    pub doubtful: Vec<Address>,
-    /// Exactly `published` is published. Otherwise another run is due.
-    pub certain: bool,
-}
+objects! {
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Record {
+        /// The last run of each node. Like a version vector, it shows which of two records is newer.
+        pub(super) runs: BTreeMap<Rc<str>, RunEntry>,
+        /// Runs with smaller numbers count as known, so they need no entry.
+        pub(super) known_below: u32,
+        /// The set that the last successful run published. `None`: unknown.
+        pub published: Option<Addresses>,
+        /// The number of that run.
+        pub generation: u32,
+        /// Addresses that an unfinished, failed or overlapping run may have added or removed.
+        pub doubtful: Vec<Address>,
+        /// Exactly `published` is published. Otherwise another run is due.
+        pub certain: bool,
+    }
 
-/// A run as its node's tag shows it. A successful run sorts after its own start.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct RunEntry {
-    pub number: u32,
-    /// The hash of the set that it published. `None`: it has not ended, or it failed.
-    pub hash: Option<u32>,
+    /// A run as its node's tag shows it. A successful run sorts after its own start.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+    pub struct RunEntry requires number {
+        pub number: u32,
+        /// The hash of the set that it published. `None`: it has not ended, or it failed.
+        pub hash: Option<u32>,
+    }
 }
 
 /// The addresses that a run adds and removes.

@@ -2,72 +2,71 @@
 
 use core::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::config::EventKind;
 use super::outages::Outage;
 use super::record::Record;
 use super::world::Occurrence;
 use crate::check::AppState;
+use crate::json::objects;
 use crate::limits::ADDRESSES_PER_INSTANCE_MAX;
 use crate::safety::addresses::Address;
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Saved {
-    pub(super) handlers: Vec<SavedHandler>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) outages: Vec<SavedEvent>,
-}
+objects! {
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Saved {
+        pub(super) handlers: Vec<SavedHandler>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub(super) outages: Vec<SavedEvent>,
+    }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SavedHandler {
-    pub name: Box<str>,
-    /// See [`super::Config::kind`]. Empty matches any kind.
-    #[serde(default)]
-    pub kind: Box<str>,
-    #[serde(default)]
-    pub jobs: Vec<SavedJob>,
-    pub queue: Option<SavedQueue>,
-}
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedHandler requires name {
+        pub name: Box<str>,
+        /// See [`super::Config::kind`]. Empty matches any kind.
+        pub kind: Box<str>,
+        pub jobs: Vec<SavedJob>,
+        pub queue: Option<SavedQueue>,
+    }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SavedJob {
-    pub app: Box<str>,
-    pub record: Record,
-    /// When the current run started, in seconds since 1970.
-    pub running_since: Option<u64>,
-    /// See [`super::Config::settings_hash`].
-    pub settings: Option<u32>,
-    /// `picored1` calls that are still to be repeated.
-    pub repeat: Vec<Address>,
-}
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedJob requires app, record, repeat {
+        pub app: Box<str>,
+        pub record: Record,
+        /// When the current run started, in seconds since 1970.
+        pub running_since: Option<u64>,
+        /// See [`super::Config::settings_hash`].
+        pub settings: Option<u32>,
+        /// `picored1` calls that are still to be repeated.
+        pub repeat: Vec<Address>,
+    }
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct SavedQueue {
-    /// The number of this node's last run.
-    pub number: u32,
-    /// The highest run number of any node.
-    pub greatest: u32,
-    pub delivered: Option<u32>,
-    pub running_since: Option<u64>,
-    pub events: Vec<SavedEvent>,
-}
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedQueue requires number, greatest, events {
+        /// The number of this node's last run.
+        pub number: u32,
+        /// The highest run number of any node.
+        pub greatest: u32,
+        pub delivered: Option<u32>,
+        pub running_since: Option<u64>,
+        pub events: Vec<SavedEvent>,
+    }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct SavedEvent {
-    kind: Box<str>,
-    app: Option<Box<str>>,
-    node: Box<str>,
-    addrs: Vec<IpAddr>,
-    state: Box<str>,
-    incarnation: u32,
-    /// In seconds since 1970; 0 if unknown.
-    pub at: u64,
-    #[serde(default)]
-    pub attempts: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    outage: Option<Outage>,
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedEvent requires kind, node, addrs, state, incarnation, at {
+        kind: Box<str>,
+        app: Option<Box<str>>,
+        node: Box<str>,
+        addrs: Vec<IpAddr>,
+        state: Box<str>,
+        incarnation: u32,
+        /// In seconds since 1970; 0 if unknown.
+        pub at: u64,
+        pub attempts: u32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        outage: Option<Outage>,
+    }
 }
 
 impl Saved {

@@ -15,6 +15,7 @@ use super::world::{AppDecision, Occurrence, World};
 use super::{Delivery, serf};
 use crate::check::AppState;
 use crate::check::attempt::Exit;
+use crate::json;
 use crate::membership::Member;
 use crate::time::Instant;
 use crate::view::{self, Instance};
@@ -198,7 +199,7 @@ fn mark(run: &mut Run, event: Option<EventKind>) {
             _ => {}
         }
     }
-    if let Ok(Value::Object(mut input)) = serde_json::from_slice(&run.stdin) {
+    if let Ok(Value::Object(mut input)) = json::read(&run.stdin) {
         input.insert("dry_run".into(), true.into());
         if input.contains_key("event") {
             input.insert("event".into(), event.into());

@@ -6,8 +6,6 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::Deserialize;
-
 use super::files::{read_bounded, reason};
 use super::keyfile::{folder, give_to_owner, temp_path};
 use crate::agent::state::Saved;
@@ -289,11 +287,7 @@ fn remove_temp_files(path: &Path) {
 }
 
 fn is_format1(text: &str) -> bool {
-    #[derive(Deserialize)]
-    struct Header {
-        v: u32,
-    }
-    serde_json::from_str::<Header>(text).is_ok_and(|header| header.v == 1)
+    Saved::format_of(text).is_ok_and(|format| format == 1)
 }
 
 /// Resolves links. Unlike `canonicalize`, this also works if the target does not exist.

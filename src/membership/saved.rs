@@ -9,7 +9,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::member::{AddrBytes, Source};
 use super::retention::{TOMBSTONE_TIME, Tombstone};
 use super::{Absences, Event, Member, Membership, Refusal, State};
+use crate::json::objects;
 use crate::limits;
+use crate::names::names;
 use crate::time::{Date, Instant};
 use crate::wire::stream::NodeState;
 use crate::wire::{Alive, base64};
@@ -20,19 +22,17 @@ const REJOINS_AT_ONCE: usize = 2;
 /// The resolution of the file's timestamp. The file is written at least this often.
 pub const STAMP: Duration = Duration::from_secs(3_600);
 
-/// The saved state, as it is read.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Saved {
-    /// This node's incarnation, or 0 if unknown.
-    #[serde(default, deserialize_with = "or_default")]
-    pub incarnation: u32,
-    /// The Unix time of the contents, rounded down to a [`STAMP`], or 0 if unknown.
-    #[serde(default, deserialize_with = "or_default")]
-    at: u64,
-    #[serde(default, deserialize_with = "or_default")]
-    members: Vec<SavedMember>,
-    #[serde(default, deserialize_with = "or_default")]
-    forgotten: Vec<Forgotten>,
+objects! {
+    /// The saved state, as it is read.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Saved {
+        /// This node's incarnation, or 0 if unknown.
+        pub incarnation: u32,
+        /// The Unix time of the contents, rounded down to a [`STAMP`], or 0 if unknown.
+        at: u64,
+        members: Vec<SavedMember>,
+        forgotten: Vec<Forgotten>,
+    }
 }
 
 /// A member other than this node.
@@ -63,13 +63,13 @@ struct SavedMember {
     vsn: [u8; 6],
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum SavedState {
-    /// Includes suspects, because a suspicion does not survive a restart.
-    Alive,
-    Failed,
-    Left,
+names! {
+    enum SavedState {
+        /// Includes suspects, because a suspicion does not survive a restart.
+        Alive = "alive",
+        Failed = "failed",
+        Left = "left",
+    }
 }
 
 /// A forgotten member.

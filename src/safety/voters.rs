@@ -6,8 +6,9 @@
 use core::time::Duration;
 use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
+use crate::json::objects;
 use crate::limits::TOMBSTONES_MAX;
 use crate::time::{Instant, earliest};
 
@@ -140,12 +141,13 @@ fn remove(names: &mut Names, name: &str) {
     }
 }
 
-/// The voters in the state file.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Saved {
-    pub voters: Option<Names>,
-    pub seen: Names,
+objects! {
+    /// The voters in the state file.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Saved {
+        pub voters: Option<Names>,
+        pub seen: Names,
+    }
 }
 
 #[derive(Debug, Default)]
