@@ -8,14 +8,20 @@
 
 mod request;
 pub mod text;
+mod word;
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::check::AppState;
+use crate::delivery::{Mode, Phase, Where};
 use crate::json::objects;
+use crate::membership::State;
+use crate::names::names;
 
 pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, Switch, event, level, target_text, targets};
+pub use word::Word;
 
 /// Serialises the struct `body` with `"ok":true` before its fields.
 pub fn reply_line(body: &impl Serialize) -> String {
@@ -168,7 +174,7 @@ objects! {
     pub struct WhyJob {
         pub handler: String,
         pub runner: Option<String>,
-        pub phase: String,
+        pub phase: Word<Phase>,
         pub waits: Option<String>,
         /// Each node's name and its tag for this job.
         pub records: Vec<(String, String)>,
@@ -192,8 +198,8 @@ objects! {
     pub struct Pinged {
         pub node: String,
         pub address: String,
-        /// As `members` shows it.
-        pub state: String,
+        /// [`FORGOTTEN`] if it is no longer a member.
+        pub state: Word<State>,
         pub udp_ms: Option<f64>,
         pub udp_why: Option<String>,
         /// The time of a ping relayed by other members.
@@ -224,8 +230,7 @@ objects! {
     pub struct EventLine requires time, level, event, message {
         /// RFC 3339, UTC, with milliseconds; empty as long as the date is not known.
         pub time: String,
-        /// `error`, `warn`, `info`.
-        pub level: String,
+        pub level: Word<Level>,
         /// The kind: `node-failed`, `app-up`, `handler-failed`, ….
         pub event: String,
         pub message: String,
@@ -240,8 +245,7 @@ objects! {
     pub struct Member {
         pub name: String,
         pub address: String,
-        /// `alive`, `suspect`, `failed`, `left`.
-        pub state: String,
+        pub state: Word<State>,
         /// Seconds since 1970.
         pub since: u64,
         pub since_secs: u64,
@@ -270,8 +274,7 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct MemberApp {
         pub name: String,
-        /// `up`, `down`, `maint`, `unknown`.
-        pub state: String,
+        pub state: Word<AppState>,
         pub forced: bool,
     }
 
@@ -288,8 +291,7 @@ objects! {
         pub version: String,
         pub address: String,
         pub uptime_secs: u64,
-        /// `running`, `stopping`, `leaving`.
-        pub phase: String,
+        pub phase: Word<Lifecycle>,
         /// Why settle, self-check, witness or quorum keeps this node from making changes.
         pub waiting: Option<String>,
         /// `null` with `"quorum": "off"`.
@@ -328,8 +330,7 @@ objects! {
         /// `null` means all apps of the node.
         pub app: Option<String>,
         pub node: String,
-        /// `up`, `down`, `maint`.
-        pub state: String,
+        pub state: Word<AppState>,
         /// The time until the override expires, if it does.
         pub for_secs: Option<u64>,
         /// Seconds since 1970.
@@ -365,8 +366,8 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct App {
         pub name: String,
-        /// `none` for an app that has no checks here, hence no instance.
-        pub state: String,
+        /// [`NOT_SERVED`] for an app that has no checks here, hence no instance.
+        pub state: Word<AppState>,
         pub forced: bool,
         /// The time until the override expires, if it does.
         pub forced_for_secs: Option<u64>,
@@ -386,8 +387,8 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Instance {
         pub node: String,
-        pub member: String,
-        pub state: String,
+        pub member: Word<State>,
+        pub state: Word<AppState>,
         pub forced: bool,
         /// The node whose `m.NODE` tag withdraws it.
         pub withdrawn_by: Option<String>,
@@ -399,7 +400,7 @@ objects! {
     pub struct Check {
         /// `tcp 127.0.0.1:80`, `http://127.0.0.1:80/health`, `exec /usr/lib/…`.
         pub target: String,
-        pub state: String,
+        pub state: Word<AppState>,
         pub passes: u16,
         pub fails: u16,
         /// The latest check result.
@@ -412,10 +413,9 @@ objects! {
     pub struct Handler {
         pub name: String,
         pub app: Option<String>,
-        pub mode: String,
-        pub place as "where": String,
-        /// `idle`, `debouncing`, `running`, `stuck`, `backoff`, `waiting`, `stands back`.
-        pub phase: String,
+        pub mode: Word<Mode>,
+        pub place as "where": Word<Where>,
+        pub phase: Word<Phase>,
         /// Why the handler is waiting, if it is.
         pub waits: Option<String>,
         /// The node that runs the handler. It is `null` if every node does, or if none can.
@@ -458,6 +458,49 @@ objects! {
         pub bad: BTreeMap<String, u64>,
         pub not_allowed: u64,
         pub refused: u64,
+    }
+}
+
+impl MemberCounts {
+    pub fn by_state(&self) -> [(State, usize); 4] {
+        [
+            (State::Alive, self.alive),
+            (State::Suspect, self.suspect),
+            (State::Dead, self.failed),
+            (State::Left, self.left),
+        ]
+    }
+}
+
+pub const NOT_SERVED: Word<AppState> = Word::other("none");
+pub const FORGOTTEN: Word<State> = Word::other("forgotten");
+
+names! {
+    /// What the daemon is doing.
+    pub enum Lifecycle {
+        Running = "running",
+        Restarting = "restarting",
+        Stopping = "stopping",
+        Leaving = "leaving",
+    }
+}
+
+names! {
+    /// How serious an event is.
+    pub enum Level {
+        Error = "error",
+        Warn = "warn",
+        Info = "info",
+    }
+}
+
+impl From<Level> for log::Level {
+    fn from(level: Level) -> Self {
+        match level {
+            Level::Error => Self::Error,
+            Level::Warn => Self::Warn,
+            Level::Info => Self::Info,
+        }
     }
 }
 

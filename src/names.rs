@@ -25,6 +25,10 @@ macro_rules! names {
             fn name(self) -> &'static str {
                 self.as_str()
             }
+
+            fn named(name: &str) -> Option<Self> {
+                Self::parse(name)
+            }
         }
 
         impl core::fmt::Display for $enum {
@@ -52,6 +56,7 @@ pub(crate) use names;
 /// An enum that `names!` has declared.
 pub trait Named: Copy {
     fn name(self) -> &'static str;
+    fn named(name: &str) -> Option<Self>;
 }
 
 pub(crate) fn position(names: &[&str], name: &str) -> Option<usize> {

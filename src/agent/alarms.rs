@@ -2,7 +2,6 @@
 
 use crate::agent::Agent;
 use crate::agent::tags::why_key;
-use crate::check::AppState;
 use crate::control::text::{cut, printable};
 use crate::delivery::{EventKind, Occurrence};
 use crate::limits::REASON_MAX;
@@ -51,7 +50,15 @@ impl Agent {
                 EventKind::AppUnreachable => {
                     self.apps.iter().any(|own| *own.app.config().name == *app && own.observer.is_unreachable)
                 }
-                _ => self.transitions.state(&alarm.node, app) == Some(alarm.state),
+                EventKind::AppDown | EventKind::AppMaint => {
+                    self.transitions.state(&alarm.node, app) == Some(alarm.state)
+                }
+                EventKind::AppUp
+                | EventKind::AppReachable
+                | EventKind::NodeJoined
+                | EventKind::NodeLeft
+                | EventKind::NodeAddress
+                | EventKind::Quorum => false,
             }
         });
     }
@@ -59,13 +66,12 @@ impl Agent {
 
 /// An event about a node, without its outage.
 pub fn of_node(kind: EventKind, member: &Member) -> Occurrence {
-    let is_up = matches!(kind, EventKind::NodeJoined | EventKind::Quorum);
     Occurrence {
         kind,
         app: None,
         node: member.name.clone(),
         addrs: view::published_by(member),
-        state: if is_up { AppState::Up } else { AppState::Down },
+        state: kind.state(),
         incarnation: member.incarnation,
         outage: None,
     }

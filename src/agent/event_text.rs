@@ -3,8 +3,6 @@
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
-use log::Level;
-
 use crate::agent::Identity;
 use crate::agent::events::{Event, TEXT_MAX};
 use crate::agent::log_throttle::Kind;
@@ -13,6 +11,7 @@ use crate::agent::tags::VERSION;
 use crate::agent::transitions::Change;
 use crate::check::AppState;
 use crate::check::attempt::Exit;
+use crate::control::Level;
 use crate::control::Reloaded;
 use crate::control::text::{cut, duration, printable, push_field};
 use crate::delivery::{Occurrence, Report, ReportKind};

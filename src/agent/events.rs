@@ -3,9 +3,9 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use log::Level;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
+use crate::control::Level;
 use crate::control::text::{cut, printable, push_field, rfc3339};
 use crate::limits::{EVENTS_MAX, REASON_MAX};
 use crate::time::{Date, Instant};
@@ -94,23 +94,13 @@ impl Serialize for Dated<'_> {
         let mut map = serializer.serialize_map(None)?;
         let time = self.wall.unix(self.event.at).map(rfc3339).unwrap_or_default();
         map.serialize_entry("time", &time)?;
-        map.serialize_entry("level", level_name(self.event.level))?;
+        map.serialize_entry("level", &self.event.level)?;
         map.serialize_entry("event", self.event.kind)?;
         for (key, value) in &self.event.fields {
             map.serialize_entry(key, value)?;
         }
         map.serialize_entry("message", &self.event.text)?;
         map.end()
-    }
-}
-
-fn level_name(level: Level) -> &'static str {
-    match level {
-        Level::Error => "error",
-        Level::Warn => "warn",
-        Level::Info => "info",
-        Level::Debug => "debug",
-        Level::Trace => "trace",
     }
 }
 

@@ -1,8 +1,7 @@
 //! Counts events that could flood the log, and logs each kind at most once a minute.
 
-use log::Level;
-
 use crate::agent::events::Event;
+use crate::control::Level;
 use crate::limits::{LOG_REPEAT, MEMBERS_MAX};
 use crate::time::{Instant, earliest};
 use crate::wire;

@@ -19,7 +19,7 @@ impl Agent {
     }
 
     pub(super) fn log(&mut self, event: &Event) {
-        self.actions.push_back(Action::Log { level: event.level, line: event.log_line() });
+        self.actions.push_back(Action::Log { level: event.level.into(), line: event.log_line() });
     }
 
     pub(super) fn log_throttled(&mut self, event: Option<Event>) {

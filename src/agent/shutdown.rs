@@ -6,7 +6,7 @@ use core::time::Duration;
 use serde::Serialize;
 
 use crate::agent::{Action, Agent, ClientId, event_text};
-use crate::control::{Done, reply_line};
+use crate::control::{Done, Lifecycle, reply_line};
 use crate::delivery::{AppDecision, Mode};
 use crate::time::Instant;
 
@@ -86,12 +86,12 @@ impl Shutdown {
             *done = true;
         }
     }
-    pub fn as_str(&self) -> &'static str {
+    pub fn phase(&self) -> Lifecycle {
         match self {
-            Self::Not => "running",
-            Self::Stopping { restart: true, .. } => "restarting",
-            Self::Stopping { .. } | Self::Ended => "stopping",
-            Self::Withdrawing { .. } | Self::Leaving { .. } => "leaving",
+            Self::Not => Lifecycle::Running,
+            Self::Stopping { restart: true, .. } => Lifecycle::Restarting,
+            Self::Stopping { .. } | Self::Ended => Lifecycle::Stopping,
+            Self::Withdrawing { .. } | Self::Leaving { .. } => Lifecycle::Leaving,
         }
     }
     /// Clients that wait for the end.
@@ -142,7 +142,7 @@ impl Agent {
     pub(super) fn can_start_runs(&self) -> Result<(), String> {
         match self.shutdown {
             Shutdown::Not => Ok(()),
-            _ => Err(format!("this node is {} and starts no more handlers", self.shutdown.as_str())),
+            _ => Err(format!("this node is {} and starts no more handlers", self.shutdown.phase())),
         }
     }
 
@@ -166,7 +166,7 @@ impl Agent {
             Shutdown::Not => {}
             Shutdown::Stopping { restart: true, .. } => return Ok(()),
             _ => {
-                let what = self.shutdown.as_str();
+                let what = self.shutdown.phase();
                 return Err(format!(
                     "cannot restart: picored is already {what}; start it again after it has exited"
                 ));
@@ -187,7 +187,7 @@ impl Agent {
         match self.shutdown {
             Shutdown::Not => {}
             Shutdown::Stopping { .. } => {
-                let what = self.shutdown.as_str();
+                let what = self.shutdown.phase();
                 return Err(format!(
                     "cannot leave: picored is already {what}; the other nodes will see it as failed"
                 ));

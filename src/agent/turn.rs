@@ -114,7 +114,7 @@ impl Agent {
                     self.emit(event);
                     if let Some((level, output)) = output {
                         let line = event_text::output_line(&report, output);
-                        self.actions.push_back(Action::Log { level, line });
+                        self.actions.push_back(Action::Log { level: level.into(), line });
                     }
                 }
             }

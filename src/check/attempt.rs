@@ -70,8 +70,10 @@ pub enum Outcome {
     Pass(Box<str>),
     /// Carries the reason, such as `connection refused`.
     Fail(Box<str>),
-    /// A server responded, but not as expected (`http 502`). Equal texts mean equal responses.
+    /// A server responded, but not as expected (`http 404`). Equal texts mean equal responses.
     Wrong(Box<str>),
+    /// Like [`Outcome::Wrong`], with a status from 500 to 599.
+    ServerError(Box<str>),
     /// A local problem, such as a missing route, prevented the attempt. This fails a local check, but proves nothing
     /// about a remote server.
     NotTried(Box<str>),
@@ -88,6 +90,7 @@ impl Outcome {
             Self::Pass(text)
             | Self::Fail(text)
             | Self::Wrong(text)
+            | Self::ServerError(text)
             | Self::NotTried(text)
             | Self::NoResources(text) => text,
         }

@@ -80,7 +80,7 @@ impl Exchange {
             Phase::Head { held, .. } if held.is_empty() => Outcome::Wrong("closed without an answer".into()),
             Phase::Head { .. } => Outcome::Wrong("answer ended within its head".into()),
             Phase::Body { code, framing: Framing::UntilClose, matcher } => verdict(*code, matcher.end()),
-            Phase::Body { code, .. } => Outcome::Wrong(format!("http {code}, body ended early").into()),
+            Phase::Body { code, .. } => wrong(*code, ", body ended early"),
         };
         self.phase = Phase::Done(outcome.clone());
         outcome
@@ -119,9 +119,9 @@ impl Exchange {
             false => self.status.contains(&code),
         };
         match framing {
-            _ if !passes => fail(&format!("http {code}")),
+            _ if !passes => Phase::Done(wrong(code, "")),
             _ if self.wanted == Body::Any => Phase::Done(verdict(code, Ok(()))),
-            Err(reason) => fail(&format!("http {code}, {reason}")),
+            Err(reason) => Phase::Done(verdict(code, Err(reason.into()))),
             Ok(framing) => Phase::Body { code, framing, matcher: Matcher::new(&self.wanted) },
         }
     }
@@ -132,7 +132,7 @@ fn read_body(code: u16, framing: &mut Framing, matcher: &mut Matcher, data: &[u8
     let mut data = data;
     loop {
         let Ok(part) = framing.take(data) else {
-            return Some(Outcome::Wrong(format!("http {code}, bad chunked body").into()));
+            return Some(wrong(code, ", bad chunked body"));
         };
         if let Some(result) = matcher.look(part.body) {
             return Some(verdict(code, result));
@@ -150,8 +150,13 @@ fn read_body(code: u16, framing: &mut Framing, matcher: &mut Matcher, data: &[u8
 fn verdict(code: u16, body: Result<(), String>) -> Outcome {
     match body {
         Ok(()) => Outcome::Pass(format!("http {code}").into()),
-        Err(reason) => Outcome::Wrong(format!("http {code}, {reason}").into()),
+        Err(reason) => wrong(code, &format!(", {reason}")),
     }
+}
+
+fn wrong(code: u16, detail: &str) -> Outcome {
+    let text = format!("http {code}{detail}").into();
+    if (500..=599).contains(&code) { Outcome::ServerError(text) } else { Outcome::Wrong(text) }
 }
 
 fn fail(reason: &str) -> Phase {

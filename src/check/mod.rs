@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 
 use crate::duration;
 use crate::limits::CHECKS_MAX;
+use crate::names::names;
 use crate::rng::Rng;
 use crate::time::{Instant, earliest};
 use attempt::{Outcome, Target};
@@ -22,27 +23,14 @@ use schedule::{Schedule, Step};
 /// The summary of an app that has nothing to check.
 pub const ALWAYS_UP: &str = "always up";
 
-/// The state of an app on one node, as its gossip tag reports it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum AppState {
-    Unknown,
-    Up,
-    Down,
-    Maint,
-}
-
-impl AppState {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Unknown => "unknown",
-            Self::Up => "up",
-            Self::Down => "down",
-            Self::Maint => "maint",
-        }
-    }
-    /// The inverse of [`AppState::as_str`].
-    pub fn parse(s: &str) -> Option<Self> {
-        [Self::Unknown, Self::Up, Self::Down, Self::Maint].into_iter().find(|state| state.as_str() == s)
+names! {
+    /// The state of an app on one node, as its gossip tag reports it.
+    #[derive(PartialOrd, Ord)]
+    pub enum AppState {
+        Unknown = "unknown",
+        Up = "up",
+        Down = "down",
+        Maint = "maint",
     }
 }
 

@@ -17,7 +17,7 @@ const VARIABLES_MAX: usize = 100;
 
 pub fn notes(config: &Config) -> Vec<Problem> {
     let mut notes = Vec::new();
-    let mut note = |path: String, text: String| notes.push(Problem { line: 0, column: 0, path, text });
+    let mut note = |path: String, text: String| notes.push(Problem::unplaced(&path, text));
     cluster(config, &mut note);
     apps(config, &mut note);
     for handler in &config.agent.handlers {

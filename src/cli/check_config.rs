@@ -28,7 +28,7 @@ use crate::safety::backup::Backup;
 pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     let (mut config, programs) = match files::load_parts(path) {
         Ok(loaded) => loaded,
-        Err(error) => return (error_text(&error), CONFIGURATION),
+        Err(error) => return (error_text(error), CONFIGURATION),
     };
     let mut problems: Vec<Problem> = programs.into_iter().map(|(problem, _)| problem).collect();
     if let Some(unlisted) = config.unlisted.take() {
@@ -42,10 +42,10 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     config.notes.extend(advice::notes(&config));
     // The daemon does not start if the state path names something other than a file.
     let state = StateFile::new(Path::new(&*config.state).into()).problem();
-    problems.extend(state.map(|text| Problem { line: 0, column: 0, path: String::new(), text }));
+    problems.extend(state.map(|text| Problem::unplaced("", text)));
     if !problems.is_empty() {
         let error = LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) };
-        let mut out = error_text(&error);
+        let mut out = error_text(error);
         push_notes(&mut out, &config.notes);
         return (out, CONFIGURATION);
     }
@@ -58,15 +58,9 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     (summary(path, &config), DONE)
 }
 
-/// Formats the error. Shortens a very long path, and includes the omitted problems in the count.
-fn error_text(error: &LoadError) -> String {
-    let path = error.path.display().to_string();
-    let text = error.to_string().replacen(&path, &typed(&path), 1);
-    let LoadErrorKind::Problems(shown) = &error.kind else { return text + "\n" };
-    let rest = shown.last().and_then(|last| last.text.strip_prefix("and ")?.strip_suffix(" more"));
-    let more: usize = rest.and_then(|rest| rest.parse().ok()).unwrap_or(1);
-    let count = |count: usize| format!(": {count} problem");
-    text.replacen(&count(shown.len()), &count(shown.len() - 1 + more), 1) + "\n"
+/// Shortens a very long path.
+fn error_text(error: LoadError) -> String {
+    format!("{}\n", LoadError { path: typed(&error.path.to_string_lossy()).into(), ..error })
 }
 
 /// Runs the check as the user of the daemon at `socket`, because file permissions depend on the user.
@@ -88,7 +82,7 @@ fn check_as_owner(socket: &Path, path: &Path) -> Option<(String, u8)> {
 fn logs_nowhere(config: &Config) -> Option<Problem> {
     let text = "not set: the log goes to standard error, which is discarded under `run --cron`; for cron, set it \
          to \"/var/log/picored.log\"";
-    let note = Problem { line: 0, column: 0, path: "log.file".into(), text: text.into() };
+    let note = Problem::unplaced("log.file", text.into());
     config.log.file.is_none().then_some(note)
 }
 
@@ -97,12 +91,7 @@ fn publishes_private(config: &Config) -> Option<Problem> {
     let local = config.bind.first().filter(|_| config.advertise.is_none())?;
     let found = advertise::find_advertise(*local, &config.agent.membership.join)?;
     let text = config::private_default(&config.agent, found.ip())?;
-    Some(Problem {
-        line: 0,
-        column: 0,
-        path: "publish".into(),
-        text: format!("{text} (found on this machine)"),
-    })
+    Some(Problem::unplaced("publish", format!("{text} (found on this machine)")))
 }
 
 fn push_line(out: &mut String, line: core::fmt::Arguments<'_>) {
@@ -158,7 +147,7 @@ fn summary(path: &Path, config: &Config) -> String {
         }
     }
     for handler in &config.agent.handlers {
-        let (mode, place) = (handler.mode.as_str(), handler.place.as_str());
+        let (mode, place) = (handler.mode, handler.place.configured());
         let program = handler.run.first().map_or("", AsRef::as_ref);
         push_line(&mut out, format_args!("  handler   {}: {mode}, where {place}, {program}", handler.name));
     }

@@ -2,7 +2,9 @@
 //!
 //! Every node reports itself, so a sum over all nodes counts nothing twice. Only its runner reports a handler's last run.
 
-use crate::control::{App, Handler, Status};
+use crate::check::AppState;
+use crate::control::{App, Handler, NOT_SERVED, Status};
+use crate::delivery::Where;
 
 /// The values of a metric's labels, and the number. `None` leaves the line out.
 type Sample<'a> = (Vec<&'a str>, Option<u64>);
@@ -31,10 +33,8 @@ impl Metrics {
         self.one("quorum", "Whether this node has quorum.", status.quorum.as_ref().map(|it| it.has.into()));
         let witnesses = status.witness.as_ref().and_then(|text| text.split('/').next()?.parse().ok());
         self.one("witnesses_answering", "Witnesses that answer this node.", witnesses);
-        let it = &status.members;
         let members =
-            [("alive", it.alive), ("suspect", it.suspect), ("failed", it.failed), ("left", it.left)];
-        let members = members.map(|(state, count)| (vec![state], Some(count as u64))).into();
+            status.members.by_state().map(|(state, count)| (vec![state.as_str()], Some(count as u64))).into();
         self.add("members", "Members as this node sees them.", &["state"], members);
         self.one("uptime_seconds", "The time since the daemon started.", Some(status.uptime_secs));
         self.one("resident_memory_bytes", "The daemon's memory.", Some(status.rss_kib * 1024));
@@ -45,14 +45,14 @@ impl Metrics {
 
     fn apps(&mut self, status: &Status) {
         let mut add = |name, help, value: &dyn Fn(&App) -> u64| {
-            let served = status.apps.iter().filter(|app| app.state != "none");
+            let served = status.apps.iter().filter(|app| app.state != NOT_SERVED);
             self.add(name, help, &["app"], served.map(|app| (vec![&*app.name], Some(value(app)))).collect());
         };
         let own =
             |app: &App| app.instances.iter().find(|it| it.node == status.node).cloned().unwrap_or_default();
-        add("app_up", "Whether the app is up here.", &|app| (app.state == "up").into());
+        add("app_up", "Whether the app is up here.", &|app| (app.state == AppState::Up).into());
         add("app_maintenance", "Whether the app is in maintenance here.", &|app| {
-            (app.state == "maint" || own(app).withdrawn_by.is_some()).into()
+            (app.state == AppState::Maint || own(app).withdrawn_by.is_some()).into()
         });
         add("app_wanted", "Whether this server should be published.", &|app| own(app).published.into());
     }
@@ -63,7 +63,7 @@ impl Metrics {
             let samples = all.map(|it| (vec![&*it.name, it.app.as_deref().unwrap_or_default()], value(it)));
             self.add(name, help, &["handler", "app"], samples.collect());
         };
-        let is_runner = |it: &Handler| it.place != "one" || it.runner.as_ref() == Some(&status.node);
+        let is_runner = |it: &Handler| it.place != Where::One || it.runner.as_ref() == Some(&status.node);
         let last = |it: &Handler| it.last_run.clone().filter(|run| is_runner(it) && run.exit.is_some());
         add("handler_runner", "Whether this node runs the handler.", &|it| Some(is_runner(it).into()));
         add("handler_failures", "Failed runs in a row here.", &|it| Some(it.failures_in_a_row.into()));

@@ -67,9 +67,9 @@ fn why_job(out: &mut String, job: &WhyJob) {
 
 fn yes_or_no(table: &mut Table, value: Option<bool>) {
     match value {
-        Some(true) => table.word("yes", "ok"),
-        Some(false) => table.word("no", "down"),
-        None => table.word("?", "unknown"),
+        Some(true) => table.toned("yes", Tone::Good),
+        Some(false) => table.toned("no", Tone::Bad),
+        None => table.toned("?", Tone::Warning),
     }
 }
 
@@ -143,6 +143,7 @@ pub fn reloaded(reloaded: &Reloaded) -> String {
 mod tests {
     use super::*;
     use crate::cli::table::WIDTH;
+    use crate::control::Word;
     use crate::control::{SyncJob, WhyAddress};
 
     fn fits(text: &str) {
@@ -162,7 +163,7 @@ mod tests {
         let job = WhyJob {
             handler: "dns".into(),
             runner: Some("fra1".into()),
-            phase: "debouncing".into(),
+            phase: Word::other("debouncing"),
             waits: Some("for a moment".into()),
             records: vec![("fra1".into(), "i:41:00c0ffee".into()); 9],
         };

@@ -47,10 +47,7 @@ pub fn run(config_path: &Path, cron: bool) -> u8 {
 
 /// On failure, prints the problems and returns the exit code.
 fn load(config_path: &Path) -> Result<Config, u8> {
-    files::load(config_path).map_err(|failure| {
-        let _ = writeln!(io::stderr(), "{}", failure.text(", not started"));
-        exit::CONFIGURATION
-    })
+    files::load(config_path).map_err(|failure| fail(exit::CONFIGURATION, &failure.text(", not started")))
 }
 
 /// Detaches from cron's session and runs the daemon.
@@ -202,7 +199,7 @@ fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
 fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
     Box::new(move |mut disk, words| {
         let new = files::load_from(&config_path, &mut disk)
-            .map_err(|failure| failure.without_name(", nothing was changed"))?;
+            .map_err(|failure| failure.text(", nothing was changed"))?;
         // Check everything first, so that a failed reload changes nothing.
         if let Some(problem) = running.reload_problem(&new, words) {
             return Err(format!("{}: {problem}; nothing was changed", config_path.display()));

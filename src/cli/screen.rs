@@ -4,7 +4,9 @@ use core::time::Duration;
 
 use crate::cli::table::{Table, Tone, WIDTH, wrap};
 use crate::control::text::{columns, duration, visible};
-use crate::control::{Counters, EventLine, Handler, Joined, Members, Pinged, Status};
+use crate::control::{Counters, EventLine, Handler, Joined, Members, NOT_SERVED, Pinged, Status};
+use crate::delivery::Where;
+use crate::membership::State;
 
 /// Lists the members. A star marks this node.
 pub fn members(members: &Members, colour: bool) -> String {
@@ -26,10 +28,10 @@ pub fn members(members: &Members, colour: bool) -> String {
         table.cell(&[name.as_str(), if member.is_self { " *" } else { "" }].concat());
         table.cell(address);
         if member.udp_blocked {
-            table.word(&[state, " (no UDP)"].concat(), "WARNING");
+            table.toned(&[&**state, " (no UDP)"].concat(), Tone::Warning);
             blocked.push([name, " (", address, ")"].concat());
         } else {
-            table.word(state, state);
+            table.word(state);
         }
         table.cell(&secs(member.since_secs));
         table.cell(if runs.is_empty() { "-".into() } else { runs.join(" ") }.as_str());
@@ -56,7 +58,7 @@ pub fn pinged(all: &[Pinged], colour: bool) -> String {
     for pinged in all {
         let via = pinged.via.as_deref().map_or(String::new(), |via| [" via ", via].concat());
         table.cell(&pinged.node);
-        table.word(&pinged.state, &pinged.state);
+        table.word(&pinged.state);
         answer(&mut table, pinged.udp_ms, "");
         // Without relays, no indirect ping was sent.
         match pinged.relays[..] {
@@ -74,8 +76,8 @@ pub fn pinged(all: &[Pinged], colour: bool) -> String {
 
 fn answer(table: &mut Table, ms: Option<f64>, via: &str) {
     match ms {
-        Some(ms) => table.word(&[&three_digits(ms), " ms", via].concat(), "ok"),
-        None => table.word("no answer", "failed"),
+        Some(ms) => table.toned(&[&three_digits(ms), " ms", via].concat(), Tone::Good),
+        None => table.toned("no answer", Tone::Bad),
     }
 }
 
@@ -101,11 +103,7 @@ pub fn joined(tried: &Joined) -> String {
 
 /// One line for programs such as grep; on a terminal, wrapped between words.
 pub fn event(event: &EventLine, is_terminal: bool, colour: bool) -> String {
-    let tone = match event.level.as_str() {
-        "error" => Tone::Bad,
-        "warn" => Tone::Warning,
-        _ => Tone::Plain,
-    };
+    let tone = Tone::from(&event.level);
     let (time, name) = (visible(or_dash(&event.time)), visible(&event.event));
     let level = tone.paint(&padded(&visible(&event.level), 5), colour);
     let message = visible(&event.message);
@@ -152,14 +150,9 @@ fn cluster(out: &mut String, status: &Status) {
     labelled(out, "node", &[&status.node, " at ", &status.address, ", cluster ", &status.cluster].concat());
     let members = &status.members;
     let mut counts = Vec::new();
-    for (name, count) in [
-        ("alive", members.alive),
-        ("suspect", members.suspect),
-        ("failed", members.failed),
-        ("left", members.left),
-    ] {
-        if count > 0 || name == "alive" {
-            counts.push(format!("{count} {name}"));
+    for (state, count) in members.by_state() {
+        if count > 0 || state == State::Alive {
+            counts.push(format!("{count} {state}"));
         }
     }
     labelled(out, "members", &format!("{} known: {}", members.known, counts.join(", ")));
@@ -219,8 +212,8 @@ fn apps(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     let mut table = Table::new(&["APP", "HERE", "FOR", "CHECKS", "WANTED ADDRESSES"]);
     for app in &status.apps {
         table.cell(&app.name);
-        table.word(&state_text(&app.state, app.forced), &app.state);
-        let age = if app.state == "none" { "-".into() } else { secs(app.since_secs) };
+        table.toned(&state_text(&app.state, app.forced), Tone::from(&app.state));
+        let age = if app.state == NOT_SERVED { "-".into() } else { secs(app.since_secs) };
         table.cell(&age);
         table.cell(&app.summary);
         table.cell(&match app.publish.as_deref() {
@@ -246,7 +239,7 @@ fn overrides(out: &mut String, status: &Status, colour: bool) {
     for entry in &status.overrides {
         table.cell(entry.app.as_deref().unwrap_or("all apps"));
         table.cell(&entry.node);
-        table.word(&entry.state, &entry.state);
+        table.word(&entry.state);
         table.cell(&entry.for_secs.map_or("never".into(), secs));
         table.cell(&[or_dash(&entry.by), ", ", &secs(entry.since_secs), " ago"].concat());
         table.cell(&entry.reason);
@@ -266,8 +259,8 @@ fn instances(out: &mut String, status: &Status, colour: bool) {
             }
             table.cell(&app.name);
             table.cell(&instance.node);
-            table.word(&instance.member, &instance.member);
-            table.word(&state, &instance.state);
+            table.word(&instance.member);
+            table.toned(&state, Tone::from(&instance.state));
             table.cell(if instance.published { "yes" } else { "no" });
             table.cell(&instance.addrs.join(" "));
         }
@@ -286,7 +279,7 @@ fn checks(out: &mut String, status: &Status, colour: bool) {
             };
             table.cell(&app.name);
             table.cell(&check.target);
-            table.word(&check.state, &check.state);
+            table.word(&check.state);
             table.cell(&row);
             table.cell(check.last.as_deref().unwrap_or("-"));
             table.cell(&check.last_secs_ago.map_or("-".into(), secs));
@@ -302,12 +295,12 @@ fn handlers(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     let mut table = Table::new(&["HANDLER", "APP", "MODE", "RUNNER", "PHASE", "LAST RUN"]);
     for handler in &status.handlers {
         let (place, phase) = (&handler.place, &handler.phase);
-        let nobody = if place == "one" { "nobody" } else { "each" };
+        let nobody = if *place == Where::One { "nobody" } else { "each" };
         table.cell(&handler.name);
         table.cell(handler.app.as_deref().unwrap_or("-"));
-        table.cell(&[&handler.mode, "/", place].concat());
+        table.cell(&[&*handler.mode, "/", place].concat());
         table.cell(handler.runner.as_deref().unwrap_or(nobody));
-        table.word(phase, phase);
+        table.word(phase);
         last_run(&mut table, handler);
     }
     add(out, &table, colour);
@@ -335,14 +328,14 @@ fn last_run(table: &mut Table, handler: &Handler) {
     let (ended, took) = (secs(ended), run.took_ms.map(|ms| duration(Duration::from_millis(ms))));
     let (and, took) = took.as_ref().map_or(("", ""), |took| (", took ", took));
     if run.ok {
-        return table.word(&["ok ", &ended, " ago", and, took].concat(), "ok");
+        return table.toned(&["ok ", &ended, " ago", and, took].concat(), Tone::Good);
     }
     let row = match handler.failures_in_a_row {
         0 | 1 => String::new(),
         times => format!(", {times} in a row"),
     };
     let exit = run.exit.as_deref().unwrap_or("failed");
-    table.word(&[exit, " ", &ended, " ago", and, took, &row].concat(), "failed");
+    table.toned(&[exit, " ", &ended, " ago", and, took, &row].concat(), Tone::Bad);
 }
 
 fn traffic(out: &mut String, counters: &Counters) {
@@ -409,6 +402,7 @@ fn secs(secs: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::control::Word;
     use crate::control::{App, Check, Instance, LastRun, Member, MemberApp, MemberCounts};
 
     fn members(reply: &Members) -> String {
@@ -426,21 +420,21 @@ mod tests {
 
     #[test]
     fn members_show_what_they_run_and_serf_agents_their_tags() {
-        let app = MemberApp { name: "web".into(), state: "up".into(), forced: true };
+        let app = MemberApp { name: "web".into(), state: Word::other("up"), forced: true };
         let own = Member {
             name: "fra1".into(),
             address: "203.0.113.10:7946".into(),
-            state: "alive".into(),
+            state: Word::other("alive"),
             since_secs: 192,
             apps: vec![app],
             version: Some("0.1.0".into()),
             is_self: true,
             ..Member::default()
         };
-        let serf = Member { name: "serf1".into(), state: "failed".into(), ..Member::default() };
+        let serf = Member { name: "serf1".into(), state: Word::other("failed"), ..Member::default() };
         let tags = [("dc", "fra"), ("role", "a\u{1b}[1m")].map(|(name, value)| (name.into(), value.into()));
         let tagged =
-            Member { name: "serf2".into(), state: "alive".into(), tags: tags.into(), ..serf.clone() };
+            Member { name: "serf2".into(), state: Word::other("alive"), tags: tags.into(), ..serf.clone() };
         let text = members(&Members { members: vec![own.clone(), serf.clone(), tagged] });
         assert_eq!(
             text,
@@ -458,7 +452,7 @@ mod tests {
         let member = Member {
             name: "nyc1".into(),
             address: "192.0.2.5:7946".into(),
-            state: "alive".into(),
+            state: Word::other("alive"),
             udp_blocked: true,
             ..Member::default()
         };
@@ -476,7 +470,7 @@ mod tests {
     fn pings_show_times_and_what_a_missing_answer_means() {
         let well = Pinged {
             node: "par1".into(),
-            state: "alive".into(),
+            state: Word::other("alive"),
             udp_ms: Some(0.412),
             indirect_ms: Some(23.456),
             relays: vec!["nyc1".into()],
@@ -486,7 +480,7 @@ mod tests {
         };
         let ill = Pinged {
             node: "ber1".into(),
-            state: "failed".into(),
+            state: Word::other("failed"),
             problem: Some("ber1 does not answer \x1b".into()),
             ..Pinged::default()
         };
@@ -508,8 +502,8 @@ mod tests {
     fn full() -> Status {
         let instance = Instance {
             node: "amsterdam-very-long-name-1".into(),
-            member: "suspect".into(),
-            state: "down".into(),
+            member: Word::other("suspect"),
+            state: Word::other("down"),
             addrs: vec!["2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".into(), "203.0.113.110".into()],
             ..Instance::default()
         };
@@ -521,7 +515,7 @@ mod tests {
         };
         let app = App {
             name: "web".into(),
-            state: "down".into(),
+            state: Word::other("down"),
             summary: "3/3 failed: connection refused by 127.0.0.1:8080".into(),
             publish: Some(vec!["203.0.113.10".into(), "2001:db8::10".into()]),
             guard: Some("fewer than min_up".into()),
@@ -539,9 +533,9 @@ mod tests {
         let handler = Handler {
             name: "dns".into(),
             app: Some("web".into()),
-            mode: "sync".into(),
-            place: "one".into(),
-            phase: "backoff".into(),
+            mode: Word::other("sync"),
+            place: Word::other("one"),
+            phase: Word::other("backoff"),
             failures_in_a_row: 2,
             last_run: Some(run),
             ..Handler::default()
@@ -591,7 +585,7 @@ mod tests {
     fn on_a_terminal_an_event_is_wrapped_between_words() {
         let line = EventLine {
             time: "2026-11-23T00:50:00.042Z".into(),
-            level: "info".into(),
+            level: Word::other("info"),
             event: "publish".into(),
             message: "web should point to 192.0.2.5, 2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".into(),
         };
@@ -608,7 +602,7 @@ mod tests {
     fn in_a_pipe_an_event_is_one_line_whatever_it_says() {
         let line = EventLine {
             time: "2026-11-23T00:50:00.042Z".into(),
-            level: "warn".into(),
+            level: Word::other("warn"),
             event: "node-failed".into(),
             message: "x\ny failed".into(),
         };

@@ -1,6 +1,11 @@
 //! Tables that fit 80 columns, with colour where it is wanted.
 
+use crate::check::AppState;
 use crate::control::text::{columns, visible, width};
+use crate::control::{Level, Word};
+use crate::delivery::Phase;
+use crate::membership::State;
+use crate::names::Named;
 
 /// The width of the screen in columns.
 pub const WIDTH: usize = 80;
@@ -20,18 +25,6 @@ pub enum Tone {
 }
 
 impl Tone {
-    /// Returns the tone for a state such as `alive`.
-    pub fn of(word: &str) -> Self {
-        match word {
-            "alive" | "up" | "ok" | "OK" | "running" | "open" => Self::Good,
-            "suspect" | "unknown" | "maint" | "left" | "WARNING" | "backoff" | "stopping" | "leaving" => {
-                Self::Warning
-            }
-            "failed" | "down" | "CRITICAL" | "UNKNOWN" | "stands back" => Self::Bad,
-            _ => Self::Plain,
-        }
-    }
-
     /// `text` in this tone's colour, if `colour` is wanted at all.
     pub fn paint(self, text: &str, colour: bool) -> String {
         let code = match self {
@@ -41,6 +34,53 @@ impl Tone {
             Self::Plain => return text.into(),
         };
         if colour { format!("\x1b[{code}m{text}\x1b[0m") } else { text.into() }
+    }
+}
+
+impl<T: Named + Into<Self>> From<&Word<T>> for Tone {
+    fn from(word: &Word<T>) -> Self {
+        word.known().map_or(Self::Plain, Into::into)
+    }
+}
+
+impl From<State> for Tone {
+    fn from(state: State) -> Self {
+        match state {
+            State::Alive => Self::Good,
+            State::Suspect | State::Left => Self::Warning,
+            State::Dead => Self::Bad,
+        }
+    }
+}
+
+impl From<AppState> for Tone {
+    fn from(state: AppState) -> Self {
+        match state {
+            AppState::Up => Self::Good,
+            AppState::Unknown | AppState::Maint => Self::Warning,
+            AppState::Down => Self::Bad,
+        }
+    }
+}
+
+impl From<Phase> for Tone {
+    fn from(phase: Phase) -> Self {
+        match phase {
+            Phase::Running => Self::Good,
+            Phase::Backoff => Self::Warning,
+            Phase::StandsBack => Self::Bad,
+            Phase::Idle | Phase::Debouncing | Phase::Waiting | Phase::Stuck => Self::Plain,
+        }
+    }
+}
+
+impl From<Level> for Tone {
+    fn from(level: Level) -> Self {
+        match level {
+            Level::Error => Self::Bad,
+            Level::Warn => Self::Warning,
+            Level::Info => Self::Plain,
+        }
     }
 }
 
@@ -69,12 +109,12 @@ impl Table {
         self.toned(text, Tone::Plain);
     }
 
-    /// The next cell, in the colour of `word`.
-    pub fn word(&mut self, text: &str, word: &str) {
-        self.toned(text, Tone::of(word));
+    /// The next cell, in the colour of its state.
+    pub fn word<T: Named + Into<Tone>>(&mut self, word: &Word<T>) {
+        self.toned(word, word.into());
     }
 
-    fn toned(&mut self, text: &str, tone: Tone) {
+    pub fn toned(&mut self, text: &str, tone: Tone) {
         self.cells.push(Cell { text: visible(text).into_owned(), tone });
     }
 
@@ -174,7 +214,7 @@ mod tests {
         let mut table = Table::new(&["NAME", "STATE", "WHY"]);
         for row in rows {
             table.cell(row[0]);
-            table.word(row[1], row[1]);
+            table.cell(row[1]);
             table.cell(row[2]);
         }
         table.render(false)
@@ -247,7 +287,7 @@ mod tests {
     #[test]
     fn colour_changes_nothing_but_colour() {
         let mut table = Table::new(&["STATE", "X"]);
-        table.word("up", "up");
+        table.toned("up", Tone::Good);
         table.cell("y");
         let coloured = table.render(true);
         assert!(coloured.contains("\x1b[32mup\x1b[0m     y"), "{coloured:?}");

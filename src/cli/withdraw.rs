@@ -7,10 +7,12 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::check::AppState;
 use crate::cli::client::{Failure, reply_to};
 use crate::cli::{exit, print, render};
 use crate::control::text::{duration, visible};
 use crate::control::{Instance, Members, Request, Status, Switch, Why, WhyAddress, WhyJob};
+use crate::membership::State;
 
 /// Allows for gossip, the handler's debounce and one run.
 const WAIT_MAX: Duration = Duration::from_secs(20);
@@ -200,12 +202,12 @@ fn is_desired(address: &WhyAddress) -> bool {
 }
 
 fn is_running(instance: &Instance) -> bool {
-    matches!(instance.member.as_str(), "alive" | "suspect")
+    instance.member.known().is_some_and(State::is_running)
 }
 
 /// Whether a safety rule keeps a running instance published although it is in maintenance.
 fn is_kept_in_maint(instance: &Instance) -> bool {
     is_running(instance)
         && instance.published
-        && (instance.state == "maint" || instance.withdrawn_by.is_some())
+        && (instance.state == AppState::Maint || instance.withdrawn_by.is_some())
 }

@@ -290,7 +290,7 @@ fn status(report: &mut Report, section: &Section<'_>) -> Vec<u16> {
         let number = if let Kind::Number(digits) = spot.value.kind { units::whole(digits) } else { None };
         match number.and_then(|n| u16::try_from(n).ok()).filter(|n| (100..=599).contains(n)) {
             Some(code) => codes.push(code),
-            None => report.wrong_type(spot, "a status code from 100 to 599"),
+            None => report.wrong_bare_type(spot, "a status code from 100 to 599"),
         }
     }
     if let Some(spot) = section.spot("status")
@@ -532,7 +532,7 @@ fn count_or_share(report: &mut Report, spot: &Spot<'_>) -> Option<MinUp> {
         _ => None,
     };
     if read.is_none() {
-        report.wrong_type(
+        report.wrong_bare_type(
             spot,
             &format!("a number of nodes from 0 to {MEMBERS_MAX}, or a share such as \"50%\""),
         );

@@ -132,9 +132,8 @@ pub fn node(report: &mut Report, root: &Section<'_>, default_node: &str) -> Box<
 /// Reads a name that becomes a tag's value. It may contain the characters of node names and `_`.
 fn name(report: &mut Report, root: &Section<'_>, key: &str) -> Box<str> {
     let name = root.text_or_default(report, key);
-    if let (Err(why), Some(spot)) = (address::plain_name(&name.replace('.', "-")), root.spot(key)) {
-        let why = why.replace("names of apps and handlers are", "may contain");
-        report.at(&spot, why.replace("- and _ only", "-, _ and . only"));
+    if let (Err(_), Some(spot)) = (address::plain_name(&name.replace('.', "-")), root.spot(key)) {
+        report.at(&spot, "may contain letters, digits, -, _ and . only, at most 64");
     }
     name
 }

@@ -11,26 +11,9 @@ use super::schema::HANDLER;
 use super::section::{Section, word};
 use super::{Programs, ReadSecret};
 use crate::agent::AppConfig;
-use crate::delivery::{Config, EventKind, MemberEvent, Mode, Place};
+use crate::delivery::{Config, EventKind, MemberEvent, Mode, Place, Where};
 use crate::limits::HANDLERS_MAX;
-
-const EVENTS: &[&str] = &[
-    "app-up",
-    "app-down",
-    "app-maint",
-    "node-joined",
-    "node-failed",
-    "node-left",
-    "node-address",
-    "quorum",
-    "no-quorum",
-    "handler-failing",
-    "witness-failing",
-    "app-unreachable",
-    "app-reachable",
-];
-const MEMBER_EVENTS: &[&str] =
-    &["member-join", "member-leave", "member-failed", "member-update", "member-reap"];
+use crate::names::Named;
 
 /// All handlers, sorted by name.
 pub fn read(
@@ -116,7 +99,7 @@ fn handler(
 /// Records the effective values that the getters of `Section` cannot know.
 fn show(report: &mut Report, config: &Config) {
     report.show_list("run", &config.run);
-    report.show("where", config.place.as_str());
+    report.show("where", config.place.configured().as_str());
     // The values may be secrets.
     report.show_list("// env", config.env.iter().map(|(name, _)| name));
     report.hide("env_file");
@@ -144,12 +127,7 @@ fn ignore_unused_keys(report: &mut Report, section: &Section<'_>, mode: Mode) {
 }
 
 fn mode(report: &mut Report, section: &Section<'_>) -> Mode {
-    match section.word(report, "mode") {
-        "event" => Mode::Event,
-        "picored1" => Mode::Picored1,
-        "serf" => Mode::Serf,
-        _ => Mode::Sync,
-    }
+    Mode::parse(section.word(report, "mode")).unwrap_or(Mode::Sync)
 }
 
 /// Which node runs it, and whether that takes a quorum.
@@ -176,10 +154,10 @@ fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
 
 /// The default depends on the mode.
 fn read_where(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
-    match (section.word(report, "where"), mode) {
-        ("one", _) => Place::One,
-        ("all", _) => Place::All,
-        ("self", Mode::Sync) => {
+    match (Where::parse(section.word(report, "where")), mode) {
+        (Some(Where::One), _) => Place::One,
+        (Some(Where::All), _) => Place::All,
+        (Some(Where::SelfOnly), Mode::Sync) => {
             if let Some(spot) = section.spot("where") {
                 report.at(
                     &spot,
@@ -189,9 +167,9 @@ fn read_where(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
             }
             Place::One
         }
-        ("self", _) => Place::SelfOnly,
-        (_, Mode::Sync | Mode::Event) => Place::One,
-        (_, Mode::Picored1 | Mode::Serf) => Place::All,
+        (Some(Where::SelfOnly), _) => Place::SelfOnly,
+        (None, Mode::Sync | Mode::Event) => Place::One,
+        (None, Mode::Picored1 | Mode::Serf) => Place::All,
     }
 }
 
@@ -255,10 +233,8 @@ fn events(report: &mut Report, section: &Section<'_>, mode: Mode) -> (Vec<EventK
     let none = (Vec::new(), Vec::new());
     let Some(spot) = section.spot("events") else { return none };
     match mode {
-        Mode::Serf => {
-            (Vec::new(), chosen(report, &spot, MEMBER_EVENTS, &MemberEvent::ALL, MemberEvent::as_str))
-        }
-        Mode::Event => (chosen(report, &spot, EVENTS, &EventKind::ALL, EventKind::as_str), Vec::new()),
+        Mode::Serf => (Vec::new(), chosen(report, &spot, MemberEvent::NAMES)),
+        Mode::Event => (chosen(report, &spot, EventKind::NAMES), Vec::new()),
         Mode::Sync | Mode::Picored1 => {
             report.at(&spot, "applies only to handlers with \"mode\": \"event\" or \"serf\"");
             none
@@ -267,26 +243,23 @@ fn events(report: &mut Report, section: &Section<'_>, mode: Mode) -> (Vec<EventK
 }
 
 /// The events that the list at `spot` names.
-fn chosen<E: Copy + PartialEq>(
+fn chosen<E: Named + PartialEq>(
     report: &mut Report,
     spot: &Spot<'_>,
     words: &'static [&'static str],
-    all: &[E],
-    name: fn(E) -> &'static str,
 ) -> Vec<E> {
     let mut events = Vec::new();
     let items = spot.list(report);
     for spot in items.iter().flatten() {
-        let Some(text) = word(report, spot, words) else { continue };
-        match all.iter().find(|&&event| name(event) == text) {
-            Some(event) if events.contains(event) => report.at(spot, "is the same event again; remove it"),
+        match word(report, spot, words).and_then(E::named) {
+            Some(event) if events.contains(&event) => report.at(spot, "is the same event again; remove it"),
             event => events.extend(event),
         }
     }
     if items.is_some_and(|items| items.is_empty()) {
         report.at(spot, "names no event, so it would never run; leave it out for all events");
     }
-    report.show_list("events", events.iter().copied().map(name));
+    report.show_list("events", events.iter().copied().map(E::name));
     events
 }
 
@@ -302,12 +275,6 @@ fn user(report: &mut Report, section: &Section<'_>) -> Option<Box<str>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_event_has_its_word() {
-        assert_eq!(EventKind::ALL.map(EventKind::as_str), EVENTS);
-        assert_eq!(MemberEvent::ALL.map(MemberEvent::as_str), MEMBER_EVENTS);
-    }
 
     /// Where the handler runs, or the problems with it; and the notes.
     fn read_one(handler: &str) -> (Result<Place, String>, Vec<String>) {

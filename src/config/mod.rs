@@ -43,6 +43,18 @@ pub struct Problem {
     pub path: String,
     /// `unknown key; did you mean "interval"?`
     pub text: String,
+    /// How many problems it stands for. Only the last entry of a list that was cut has more than 1.
+    pub count: usize,
+}
+
+impl Problem {
+    pub fn unplaced(path: &str, text: String) -> Self {
+        Self::placed((0, 0), path, text)
+    }
+
+    fn placed((line, column): (usize, usize), path: &str, text: String) -> Self {
+        Self { line, column, path: path.into(), text, count: 1 }
+    }
 }
 
 impl fmt::Display for Problem {
@@ -104,9 +116,7 @@ impl Config {
         secrets_allowed: Result<(), String>,
         read_secret: ReadSecret<'_>,
     ) -> Result<Self, Vec<Problem>> {
-        let value = file::parse(text).map_err(|e| {
-            vec![Problem { line: e.line, column: e.column, path: String::new(), text: e.text }]
-        })?;
+        let value = file::parse(text).map_err(|e| vec![Problem::placed((e.line, e.column), "", e.text)])?;
         let mut report = Report::default();
         let mut programs = Programs(Vec::new());
         let checked = read(&mut report, &value, default_node, &secrets_allowed, read_secret, &mut programs);
@@ -168,8 +178,7 @@ fn read(
         read_for(&mut other, Some(entry), &mut Programs(Vec::new()));
         report.merge(other);
     }
-    config.unlisted =
-        nodes.unlisted(&name).map(|text| Problem { line: 0, column: 0, path: "nodes".into(), text });
+    config.unlisted = nodes.unlisted(&name).map(|text| Problem::unplaced("nodes", text));
     config
 }
 
@@ -304,8 +313,7 @@ impl Programs {
     fn placed(self, text: &str) -> Vec<Problem> {
         let mut places = file::Places::new(text);
         let place = |(at, path, program): (usize, String, Box<str>)| {
-            let (line, column) = places.of(at);
-            Problem { line, column, path, text: program.into() }
+            Problem::placed(places.of(at), &path, program.into())
         };
         self.0.into_iter().map(place).collect()
     }

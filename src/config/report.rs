@@ -44,27 +44,38 @@ impl Report {
     }
 
     pub fn wrong_type(&mut self, spot: &Spot<'_>, wanted: &str) {
+        self.must_be(spot, wanted, "");
+    }
+
+    /// Like [`Report::wrong_type`], for a value that is written without quotes.
+    pub fn wrong_bare_type(&mut self, spot: &Spot<'_>, wanted: &str) {
+        let is_bare = |text: &str| units::whole(text).is_some() || matches!(text, "true" | "false");
+        self.must_be(
+            spot,
+            wanted,
+            if spot.value.text().is_some_and(is_bare) { "; leave out the quotes" } else { "" },
+        );
+    }
+
+    pub fn not_a_list(&mut self, spot: &Spot<'_>) {
+        let instead = match &spot.value.kind {
+            Kind::Text(text) if text.len() <= QUOTED_MAX => {
+                let parts = text.split([',', ' ']).filter(|part| !part.is_empty());
+                format!("; write [{}]", parts.map(quoted).collect::<Vec<_>>().join(", "))
+            }
+            Kind::Number(digits) => format!("; write [{}]", shortened(digits)),
+            Kind::Object(_) => "; put it between [ and ]".into(),
+            _ => String::new(),
+        };
+        self.must_be(spot, "a list", &instead);
+    }
+
+    fn must_be(&mut self, spot: &Spot<'_>, wanted: &str, instead: &str) {
         let found = match &spot.value.kind {
             Kind::Text(text) => quoted(text),
             Kind::Number(digits) => shortened(digits).into_owned(),
             Kind::Null => "null (leave the key out for its default)".into(),
             _ => spot.value.kind_name().into(),
-        };
-        let is_bare =
-            ["a whole number", "a number", "a status code", "true"].iter().any(|w| wanted.starts_with(w));
-        let instead = match &spot.value.kind {
-            Kind::Text(text) if wanted == "a list" && text.len() <= QUOTED_MAX => {
-                let parts = text.split([',', ' ']).filter(|part| !part.is_empty());
-                format!("; write [{}]", parts.map(quoted).collect::<Vec<_>>().join(", "))
-            }
-            Kind::Number(_) if wanted == "a list" => format!("; write [{found}]"),
-            Kind::Object(_) if wanted == "a list" => "; put it between [ and ]".into(),
-            Kind::Text(text)
-                if is_bare && (units::whole(text).is_some() || matches!(&**text, "true" | "false")) =>
-            {
-                "; leave out the quotes".into()
-            }
-            _ => String::new(),
         };
         self.at(spot, format!("must be {wanted}, not {found}{instead}"));
     }
@@ -145,14 +156,10 @@ fn placed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
     let more = found.len().saturating_sub(PROBLEMS_MAX);
     found.truncate(PROBLEMS_MAX);
     let mut places = file::Places::new(text);
-    let problem = |found: Found| {
-        let (line, column) = places.of(found.at);
-        Problem { line, column, path: found.path, text: found.text }
-    };
+    let problem = |found: Found| Problem::placed(places.of(found.at), &found.path, found.text);
     let mut problems: Vec<Problem> = found.into_iter().map(problem).collect();
     if more > 0 {
-        let text = format!("and {more} more");
-        problems.push(Problem { line: 0, column: 0, path: String::new(), text });
+        problems.push(Problem { count: more, ..Problem::unplaced("", format!("and {more} more")) });
     }
     problems
 }

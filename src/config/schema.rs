@@ -3,6 +3,7 @@
 //! `tests/docs` compares the manual page and the JSON Schema with these tables.
 
 use super::section::{Key, Type};
+use crate::delivery::{Mode, Where};
 use crate::limits::MEMBERS_MAX;
 use Type::{Duration, Flag, List, Object, Other, Path, Size, Text, Whole, Word};
 
@@ -115,10 +116,10 @@ pub const CHECK: &[Key] = &[
 /// One handler.
 pub const HANDLER: &[Key] = &[
     key("run", List, ""),
-    key("mode", Word(&["sync", "event", "picored1", "serf"]), "sync"),
+    key("mode", Word(Mode::NAMES), "sync"),
     key("apps", List, ""),
     // The default depends on the mode.
-    key("where", Word(&["one", "self", "all"]), ""),
+    key("where", Word(Where::NAMES), ""),
     key("quorum", Word(&["auto", "off"]), "auto"),
     key("timeout", Duration(100, DAY), "30s"),
     key("debounce", Duration(0, HOUR), "3s"),

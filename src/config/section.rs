@@ -46,7 +46,7 @@ impl<'v> Spot<'v> {
     /// Returns the elements, or reports that the value is not a list.
     pub fn list(&self, report: &mut Report) -> Option<Vec<Spot<'v>>> {
         let Kind::List(items) = &self.value.kind else {
-            report.wrong_type(self, "a list");
+            report.not_a_list(self);
             return None;
         };
         let spot = |(i, value)| Spot { path: format!("{}[{i}]", self.path), value };
@@ -182,7 +182,7 @@ impl<'v> Section<'v> {
         let (spot, key) = (self.spot(name)?, self.key(name)?);
         let Type::Whole(from, to) = key.of else { return None };
         let Kind::Number(digits) = spot.value.kind else {
-            report.wrong_type(&spot, "a whole number");
+            report.wrong_bare_type(&spot, "a whole number");
             return None;
         };
         let number = units::whole(digits).filter(|n| (from..=to).contains(n));
@@ -236,7 +236,7 @@ impl<'v> Section<'v> {
         if let Some(spot) = self.spot(name) {
             match spot.value.kind {
                 Kind::Bool(value) => flag = value,
-                _ => report.wrong_type(&spot, "true or false"),
+                _ => report.wrong_bare_type(&spot, "true or false"),
             }
         }
         report.show(name, flag);

@@ -305,10 +305,8 @@ pub fn level(word: &str) -> Result<LevelFilter, String> {
 
 /// Parses the name of an event.
 pub fn event(word: &str) -> Result<EventKind, String> {
-    EventKind::ALL.into_iter().find(|kind| kind.as_str() == word).ok_or_else(|| {
-        let known: Vec<&str> = EventKind::ALL.iter().map(|kind| kind.as_str()).collect();
-        format!("{}: an event is one of {}", text::typed(word), known.join(", "))
-    })
+    EventKind::parse(word)
+        .ok_or_else(|| format!("{}: an event is one of {}", text::typed(word), EventKind::NAMES.join(", ")))
 }
 
 fn shorten(text: &mut Option<String>, max: usize) {

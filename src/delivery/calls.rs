@@ -2,9 +2,11 @@
 
 use core::net::IpAddr;
 
-use super::config::{EventKind, Place};
+use super::config::Place;
+use super::event_kind::EventKind;
+use super::occurrence::Occurrence;
 use super::record::Change;
-use super::world::{AppDecision, Occurrence};
+use super::world::AppDecision;
 use crate::check::AppState;
 use crate::safety::Decision;
 use crate::safety::addresses::{Address, contains, union};

@@ -16,7 +16,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::config::MemberEvent;
+use super::event_kind::MemberEvent;
 use crate::limits::SERF_KNOWN_MAX;
 use crate::time::{Instant, earliest};
 

@@ -2,7 +2,9 @@
 
 use core::time::Duration;
 
+use super::event_kind::{EventKind, MemberEvent};
 use crate::hash::Fnv;
+use crate::names::names;
 use crate::safety::addresses::Addresses;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -80,32 +82,32 @@ impl Config {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
-    Sync,
-    Event,
-    Picored1,
-    Serf,
+names! {
+    pub enum Mode {
+        Sync = "sync",
+        Event = "event",
+        Picored1 = "picored1",
+        Serf = "serf",
+    }
 }
 
 impl Mode {
-    /// As the configuration and PICORED_MODE spell it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Sync => "sync",
-            Self::Event => "event",
-            Self::Picored1 => "picored1",
-            Self::Serf => "serf",
-        }
-    }
-
     /// Whether handlers of this mode publish addresses. The others receive events.
     pub fn publishes(self) -> bool {
         matches!(self, Self::Sync | Self::Picored1)
     }
 }
 
-/// `where` it runs.
+names! {
+    /// The setting `where`.
+    pub enum Where {
+        One = "one",
+        SelfOnly = "self",
+        All = "all",
+    }
+}
+
+/// `where` it runs, together with the setting `quorum`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     One,
@@ -116,106 +118,16 @@ pub enum Place {
 }
 
 impl Place {
-    /// As the configuration spells it.
-    pub fn as_str(self) -> &'static str {
+    pub fn configured(self) -> Where {
         match self {
-            Self::One | Self::OnePerSide => "one",
-            Self::SelfOnly => "self",
-            Self::All => "all",
+            Self::One | Self::OnePerSide => Where::One,
+            Self::SelfOnly => Where::SelfOnly,
+            Self::All => Where::All,
         }
     }
 
     /// Whether the nodes agree on one that runs it.
     pub fn is_one(self) -> bool {
         matches!(self, Self::One | Self::OnePerSide)
-    }
-}
-
-/// The events of `event` handlers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EventKind {
-    AppUp,
-    AppDown,
-    AppMaint,
-    NodeJoined,
-    NodeFailed,
-    NodeLeft,
-    NodeAddress,
-    Quorum,
-    NoQuorum,
-    /// A `sync` or `picored1` handler works on no node, or gave up on this one.
-    HandlerFailing,
-    /// Too few witnesses answer.
-    WitnessFailing,
-    /// The observers cannot reach this node's public endpoint, or can again.
-    AppUnreachable,
-    AppReachable,
-}
-
-impl EventKind {
-    pub const ALL: [Self; 13] = [
-        Self::AppUp,
-        Self::AppDown,
-        Self::AppMaint,
-        Self::NodeJoined,
-        Self::NodeFailed,
-        Self::NodeLeft,
-        Self::NodeAddress,
-        Self::Quorum,
-        Self::NoQuorum,
-        Self::HandlerFailing,
-        Self::WitnessFailing,
-        Self::AppUnreachable,
-        Self::AppReachable,
-    ];
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::AppUp => "app-up",
-            Self::AppDown => "app-down",
-            Self::AppMaint => "app-maint",
-            Self::NodeJoined => "node-joined",
-            Self::NodeFailed => "node-failed",
-            Self::NodeLeft => "node-left",
-            Self::NodeAddress => "node-address",
-            Self::Quorum => "quorum",
-            Self::NoQuorum => "no-quorum",
-            Self::HandlerFailing => "handler-failing",
-            Self::WitnessFailing => "witness-failing",
-            Self::AppUnreachable => "app-unreachable",
-            Self::AppReachable => "app-reachable",
-        }
-    }
-
-    pub fn is_about_app(self) -> bool {
-        matches!(
-            self,
-            Self::AppUp | Self::AppDown | Self::AppMaint | Self::AppUnreachable | Self::AppReachable
-        )
-    }
-}
-
-/// The events of `serf` handlers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MemberEvent {
-    Join,
-    Leave,
-    Failed,
-    /// Its tags or its address changed. Scripts see a new address as a failure and a join.
-    Update,
-    /// It is forgotten.
-    Reap,
-}
-
-impl MemberEvent {
-    pub const ALL: [Self; 5] = [Self::Join, Self::Leave, Self::Failed, Self::Update, Self::Reap];
-    /// As Serf and the configuration spell it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Join => "member-join",
-            Self::Leave => "member-leave",
-            Self::Failed => "member-failed",
-            Self::Update => "member-update",
-            Self::Reap => "member-reap",
-        }
     }
 }

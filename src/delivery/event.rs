@@ -6,17 +6,18 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use super::config::{Config, EventKind, Mode, Place};
+use super::config::{Config, Mode, Place};
 use super::context::{HandlerContext, Outbox, Turn};
-use super::outages::{Outage, Outages};
-use super::output::{HandlerStatus, ReportKind};
+use super::occurrence::{Occurrence, Outage};
+use super::outages::Outages;
+use super::output::{HandlerStatus, Phase, ReportKind};
 use super::retry::RunResult;
 use super::run::{Run, RunInput};
 use super::run_state::RunState;
 use super::saved::{SavedEvent, SavedQueue};
 use super::tag::{Availability, Hash, NUMBER_MAX, Tag};
 use super::waiting::Waiting;
-use super::world::{AppDecision, Occurrence, World};
+use super::world::{AppDecision, World};
 use crate::hash::Fnv;
 use crate::limits::{HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
 use crate::safety::addresses::Addresses;
@@ -320,8 +321,8 @@ impl EventQueue {
         let status = self.state.status(config, world, self.tag());
         let is_paused = config.place.is_one() && self.state.availability == Availability::Paused;
         match status.phase {
-            "idle" if is_paused || self.state.retry.gave_up => {
-                HandlerStatus { phase: Waiting::Paused.phase(), ..status }
+            Phase::Idle if is_paused || self.state.retry.gave_up => {
+                HandlerStatus { phase: Phase::StandsBack, ..status }
             }
             _ => status,
         }
@@ -377,9 +378,7 @@ fn sync_handlers(config: &Config, all: &[Config]) -> Vec<(Box<str>, Box<str>)> {
 
 /// Only this node has queued a local event, so it delivers the event itself, whatever `where` says.
 fn is_local(event: &Occurrence) -> bool {
-    use EventKind::{AppReachable, AppUnreachable, HandlerFailing, NoQuorum, Quorum, WitnessFailing};
-    matches!(event.kind, Quorum | NoQuorum | HandlerFailing | WitnessFailing | AppUnreachable | AppReachable)
-        || event.is_reminder()
+    event.kind.is_local() || event.is_reminder()
 }
 
 /// An app event's incarnation may be off by one. When the runner's own app changes, it raises its incarnation for the app's

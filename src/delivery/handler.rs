@@ -9,7 +9,7 @@ use super::config::{Config, Mode, Place};
 use super::context::{HandlerContext, Outbox, Turn};
 use super::event::EventQueue;
 use super::job::Job;
-use super::output::{HandlerStatus, RunId};
+use super::output::{HandlerStatus, Phase, RunId};
 use super::peer_runs::PeerRuns;
 use super::run::Run;
 use super::run_state::RunState;
@@ -219,8 +219,8 @@ impl Handler {
             Work::Events(queue) => vec![queue.status(&self.config, world)],
             Work::Serf(queue) => vec![queue.status(&self.config, world)],
         };
-        for status in list.iter_mut().filter(|status| status.phase == "running" && !self.is_running()) {
-            status.phase = "stuck";
+        for status in list.iter_mut().filter(|status| status.phase == Phase::Running && !self.is_running()) {
+            status.phase = Phase::Stuck;
         }
         list
     }

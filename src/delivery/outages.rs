@@ -1,23 +1,9 @@
 //! The outages that are going on. They tell an alarm since when it holds, a recovery what has ended, and `remind` what to
 //! repeat.
 
-use serde::Serialize;
-
-use super::config::EventKind;
-use super::world::Occurrence;
-use crate::json::objects;
+use super::event_kind::Role;
+use super::occurrence::{Occurrence, Outage};
 use crate::limits::OUTAGES_MAX;
-
-objects! {
-    /// The outage that an event begins, repeats or ends. Times are seconds since 1970, as this node saw them.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-    pub struct Outage {
-        pub why: Box<str>,
-        pub since: u64,
-        pub ended: Option<u64>,
-        pub is_reminder: bool,
-    }
-}
 
 /// The alarms that no recovery has followed yet.
 #[derive(Default)]
@@ -26,12 +12,12 @@ pub struct Outages(Vec<Occurrence>);
 impl Outages {
     /// Returns the event with its outage. `why` is the cause of an alarm, and `at` is when the event happened.
     pub fn track(&mut self, mut event: Occurrence, why: &str, at: u64) -> Occurrence {
-        let Some((topic, is_alarm)) = topic(event.kind) else { return event };
+        let role @ (Role::Alarm(topic) | Role::Recovery(topic)) = event.kind.role() else { return event };
         let is_same = |it: &Occurrence| {
-            self::topic(it.kind) == Some((topic, true)) && (&it.node, &it.app) == (&event.node, &event.app)
+            it.kind.role() == Role::Alarm(topic) && (&it.node, &it.app) == (&event.node, &event.app)
         };
         let before = self.0.iter().position(is_same).map(|index| self.0.swap_remove(index));
-        if !is_alarm {
+        if role == Role::Recovery(topic) {
             event.outage = before.and_then(|it| it.outage).map(|it| Outage { ended: Some(at), ..it });
             return event;
         }
@@ -56,18 +42,4 @@ impl Outages {
     pub fn iter(&self) -> impl Iterator<Item = &Occurrence> {
         self.0.iter()
     }
-}
-
-/// What an event is about, named by its usual alarm, and whether the event is an alarm or a recovery.
-fn topic(kind: EventKind) -> Option<(EventKind, bool)> {
-    use EventKind::*;
-    Some(match kind {
-        AppDown | AppMaint => (AppDown, true),
-        AppUp => (AppDown, false),
-        NodeJoined | NodeLeft => (NodeFailed, false),
-        Quorum => (NoQuorum, false),
-        AppReachable => (AppUnreachable, false),
-        NodeFailed | NoQuorum | AppUnreachable | HandlerFailing | WitnessFailing => (kind, true),
-        NodeAddress => return None,
-    })
 }

@@ -8,6 +8,7 @@ use super::config::Config;
 use super::run::Run;
 use super::waiting::Waiting;
 use crate::check::attempt::Exit;
+use crate::names::names;
 use crate::time::Instant;
 
 pub type RunId = u32;
@@ -89,8 +90,7 @@ pub struct HandlerStatus<'a> {
     pub app: Option<&'a str>,
     /// `None` if no node can run it, or if every node does (`all`, `self`).
     pub runner: Option<Box<str>>,
-    /// `idle`, `debouncing`, `running`, `stuck`, `backoff`, `waiting` or `stands back`.
-    pub phase: &'static str,
+    pub phase: Phase,
     pub waiting: Option<&'a Waiting>,
     pub last: Option<LastRun>,
     pub failures_in_a_row: u32,
@@ -100,6 +100,33 @@ pub struct HandlerStatus<'a> {
     pub gave_up: bool,
     /// It has failed three times in a row, and its work is still undone.
     pub is_failing: bool,
+}
+
+names! {
+    /// What a job or a queue is doing.
+    pub enum Phase {
+        Idle = "idle",
+        Debouncing = "debouncing",
+        Waiting = "waiting",
+        Running = "running",
+        /// Its run has survived KILL.
+        Stuck = "stuck",
+        Backoff = "backoff",
+        /// It has failed here, and leaves the work to other nodes.
+        StandsBack = "stands back",
+    }
+}
+
+impl Phase {
+    pub(super) fn of(waiting: &Waiting) -> Self {
+        match waiting {
+            Waiting::Debounce { .. } => Self::Debouncing,
+            Waiting::Backoff { .. } => Self::Backoff,
+            Waiting::Paused | Waiting::GaveUp => Self::StandsBack,
+            Waiting::Runner(_) | Waiting::Undecided(_) | Waiting::Shutdown => Self::Idle,
+            _ => Self::Waiting,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

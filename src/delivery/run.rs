@@ -5,9 +5,11 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
-use super::config::{Config, EventKind, Mode};
+use super::config::{Config, Mode};
+use super::event_kind::EventKind;
+use super::occurrence::Occurrence;
 use super::record::{Change, Record};
-use super::world::{AppDecision, Occurrence, World};
+use super::world::{AppDecision, World};
 use crate::check::AppState;
 use crate::limits::REASON_MAX;
 use crate::membership::State;

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use super::config::Config;
 use super::context::{HandlerContext, Outbox, Turn};
-use super::output::{HandlerStatus, LastRun, ReportKind};
+use super::output::{HandlerStatus, LastRun, Phase, ReportKind};
 use super::retry::{RetryState, RunResult};
 use super::tag::{self, Availability, Tag};
 use super::waiting::Waiting;
@@ -164,7 +164,11 @@ impl RunState {
             config,
             app: None,
             runner: self.runner(config, world, own).filter(|_| config.place.is_one()).map(Into::into),
-            phase: if is_running { "running" } else { self.waiting.as_ref().map_or("idle", Waiting::phase) },
+            phase: if is_running {
+                Phase::Running
+            } else {
+                self.waiting.as_ref().map_or(Phase::Idle, Phase::of)
+            },
             waiting: self.waiting.as_ref(),
             last: self.last.clone(),
             failures_in_a_row: self.retry.failures,

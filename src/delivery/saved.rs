@@ -4,10 +4,9 @@ use core::net::IpAddr;
 
 use serde::Serialize;
 
-use super::config::EventKind;
-use super::outages::Outage;
+use super::event_kind::EventKind;
+use super::occurrence::{Occurrence, Outage};
 use super::record::Record;
-use super::world::Occurrence;
 use crate::check::AppState;
 use crate::json::objects;
 use crate::limits::ADDRESSES_PER_INSTANCE_MAX;
@@ -98,7 +97,7 @@ impl SavedEvent {
 
     /// Returns `None` for an event that this version does not know.
     pub fn occurrence(self) -> Option<Occurrence> {
-        let kind = EventKind::ALL.into_iter().find(|kind| *kind.as_str() == *self.kind)?;
+        let kind = EventKind::parse(&self.kind)?;
         let state = AppState::parse(&self.state)?;
         let Self { app, node, mut addrs, incarnation, outage, .. } = self;
         addrs.truncate(ADDRESSES_PER_INSTANCE_MAX);

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use super::coalesce::{Batch, Flushed};
 use super::config::{Config, Place};
 use super::context::{HandlerContext, Outbox, Turn};
-use super::output::{HandlerStatus, ReportKind};
+use super::output::{HandlerStatus, Phase, ReportKind};
 use super::retry::RunResult;
 use super::run::Run;
 use super::run_state::RunState;
@@ -96,7 +96,8 @@ impl SerfQueue {
 
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
         let status = self.state.status(config, world, self.tag());
-        let phase = if status.phase == "idle" && !self.is_empty() { "waiting" } else { status.phase };
+        let phase =
+            if status.phase == Phase::Idle && !self.is_empty() { Phase::Waiting } else { status.phase };
         HandlerStatus { phase, gave_up: false, is_failing: false, ..status }
     }
 }

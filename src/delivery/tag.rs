@@ -5,6 +5,7 @@ use core::net::IpAddr;
 
 use crate::hash::Fnv;
 use crate::membership::Member;
+use crate::names::names;
 use crate::wire::serf;
 
 /// What one node announces about one job.
@@ -16,14 +17,15 @@ pub struct Tag {
     pub hash: Hash,
 }
 
-/// Whether a node can run the handler.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Availability {
-    Idle,
-    Running,
-    /// It failed several times in a row, so other nodes go first.
-    Paused,
-    Unable,
+names! {
+    /// Whether a node can run the handler.
+    pub enum Availability {
+        Idle = "i",
+        Running = "r",
+        /// It failed several times in a row, so other nodes go first.
+        Paused = "f",
+        Unable = "n",
+    }
 }
 
 /// The last field of a tag.
@@ -57,28 +59,11 @@ impl Tag {
 
 impl fmt::Display for Tag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}:", self.state.letter(), self.number)?;
+        write!(f, "{}:{}:", self.state, self.number)?;
         match self.hash {
             Hash::Nothing => write!(f, "-"),
             Hash::Unknown => write!(f, "?"),
             Hash::Of(hash) => write!(f, "{hash:08x}"),
-        }
-    }
-}
-
-impl Availability {
-    fn parse(letter: &str) -> Option<Self> {
-        [Self::Idle, Self::Running, Self::Paused, Self::Unable]
-            .into_iter()
-            .find(|state| state.letter() == letter)
-    }
-
-    fn letter(self) -> &'static str {
-        match self {
-            Self::Idle => "i",
-            Self::Running => "r",
-            Self::Paused => "f",
-            Self::Unable => "n",
         }
     }
 }

@@ -6,14 +6,15 @@ use serde_json::Value;
 
 use super::child::Child;
 use super::coalesce::{Batch, Line};
-use super::config::{Config, EventKind, MemberEvent, Mode, Place};
+use super::config::{Config, Mode, Place};
+use super::event_kind::{EventKind, MemberEvent};
+use super::occurrence::Occurrence;
 use super::outages::Outages;
 use super::output::RunId;
 use super::retry::RunResult;
 use super::run::{Run, RunInput};
-use super::world::{AppDecision, Occurrence, World};
+use super::world::{AppDecision, World};
 use super::{Delivery, serf};
-use crate::check::AppState;
 use crate::check::attempt::Exit;
 use crate::json;
 use crate::membership::Member;
@@ -159,19 +160,12 @@ fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Op
         (None, Some(member)) => view::published_by(member),
         (None, None) => Vec::new(),
     };
-    let state = match kind {
-        EventKind::AppUp | EventKind::AppReachable | EventKind::NodeJoined | EventKind::Quorum => {
-            AppState::Up
-        }
-        EventKind::AppMaint => AppState::Maint,
-        _ => AppState::Down,
-    };
     Occurrence {
         kind,
         app: app.filter(|_| is_of_app).map(|app| app.name.clone()),
         node: node.into(),
         addrs,
-        state,
+        state: kind.state(),
         incarnation: member.map_or(0, |member| member.incarnation),
         outage: None,
     }

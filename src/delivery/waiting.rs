@@ -80,17 +80,6 @@ impl Waiting {
         }
     }
 
-    /// The `phase` that `status` shows.
-    pub(super) fn phase(&self) -> &'static str {
-        match self {
-            Self::Debounce { .. } => "debouncing",
-            Self::Backoff { .. } => "backoff",
-            Self::Paused | Self::GaveUp => "stands back",
-            Self::Runner(_) | Self::Undecided(_) | Self::Shutdown => "idle",
-            _ => "waiting",
-        }
-    }
-
     pub fn is_skipped_by_sync(&self) -> bool {
         matches!(
             self,

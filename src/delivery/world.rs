@@ -1,11 +1,8 @@
 //! The input of `delivery`: the cluster as the agent sees it, and the decisions of the safety rules.
 
-use core::net::IpAddr;
 use std::rc::Rc;
 
-use super::config::{EventKind, Place};
-use super::outages::Outage;
-use crate::check::AppState;
+use super::config::Place;
 use crate::membership::Member;
 use crate::safety::addresses::{self, Address, Addresses};
 use crate::safety::{Decision, Reason};
@@ -61,27 +58,6 @@ pub struct Verified {
     pub answered: bool,
     /// When a later probe began that this machine could not send. Such a member stays published and delays no run.
     pub unsendable_at: Option<Instant>,
-}
-
-/// An event for `event` handlers.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Occurrence {
-    pub kind: EventKind,
-    /// `None` for node events.
-    pub app: Option<Box<str>>,
-    pub node: Rc<str>,
-    pub addrs: Vec<IpAddr>,
-    /// Node events have `up` for a join and `down` otherwise.
-    pub state: AppState,
-    /// The incarnation of `node`.
-    pub incarnation: u32,
-    pub outage: Option<Outage>,
-}
-
-impl Occurrence {
-    pub fn is_reminder(&self) -> bool {
-        self.outage.as_ref().is_some_and(|outage| outage.is_reminder)
-    }
 }
 
 impl<'a> World<'a> {

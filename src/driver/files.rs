@@ -41,27 +41,20 @@ impl LoadError {
     pub fn text(&self, follows: &str) -> String {
         let path = self.path.display();
         match &self.kind {
-            LoadErrorKind::Unreadable(why) => format!("picored: {path}: {why}"),
+            LoadErrorKind::Unreadable(why) => format!("{path}: {why}"),
             LoadErrorKind::Problems(problems) => {
-                let plural = if problems.len() == 1 { "problem" } else { "problems" };
-                let heading = format!("picored: {path}: {} {plural}{follows}", problems.len());
+                let count: usize = problems.iter().map(|problem| problem.count).sum();
+                let plural = if count == 1 { "problem" } else { "problems" };
+                let heading = format!("{path}: {count} {plural}{follows}");
                 problems.iter().fold(heading, |text, problem| format!("{text}\n{problem}"))
             }
         }
     }
 }
 
-impl LoadError {
-    /// Like [`LoadError::text`], without the prefix "picored: ".
-    pub fn without_name(&self, follows: &str) -> String {
-        let text = self.text(follows);
-        text.strip_prefix("picored: ").unwrap_or(&text).to_owned()
-    }
-}
-
 impl fmt::Display for LoadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text(""))
+        write!(f, "picored: {}", self.text(""))
     }
 }
 
@@ -114,7 +107,7 @@ fn load_parts_from(path: &Path, disk: &mut Disk) -> Result<(Config, Vec<(Problem
     let root = rustix::process::geteuid().is_root();
     let writable = disk.ask(|| Ok(writable_by_others(path).filter(|_| root).unwrap_or_default()));
     let writable = writable.ok().filter(|text| !text.is_empty());
-    config.notes.extend(writable.map(|text| Problem { line: 0, column: 0, path: String::new(), text }));
+    config.notes.extend(writable.map(|text| Problem::unplaced("", text)));
     let wrong = |problem: &Problem| {
         // An empty text means that the program is fine.
         let found = disk.ask(|| match inspect_program(Path::new(&problem.text), root) {
@@ -137,7 +130,7 @@ fn unknown_users(config: &Config, passwd: &str) -> impl Iterator<Item = Problem>
     config.agent.handlers.iter().filter_map(move |handler| {
         let user = handler.user.as_deref().filter(|user| !is_known(user))?;
         let text = format!("there is no user {user} in /etc/passwd");
-        Some(Problem { line: 0, column: 0, path: format!("handlers.{}.user", handler.name), text })
+        Some(Problem::unplaced(&format!("handlers.{}.user", handler.name), text))
     })
 }
 

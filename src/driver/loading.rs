@@ -97,7 +97,7 @@ impl Driver {
             ReadRequest::Restart => {
                 let result = disk.and_then(|mut disk| {
                     let loaded = files::load_from(&self.reader.path, &mut disk);
-                    loaded.map(drop).map_err(|failure| failure.without_name(""))
+                    loaded.map(drop).map_err(|failure| failure.text(""))
                 });
                 self.restart_for_address(now, result);
             }

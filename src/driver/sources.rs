@@ -329,7 +329,7 @@ fn answer(request: &[u8], config_path: &Path, why: &str) -> Result<(Interrupt, S
 }
 
 fn check_config(path: &Path) -> Result<(), String> {
-    let checked = files::load(path).map(drop).map_err(|failure| failure.without_name(""));
+    let checked = files::load(path).map(drop).map_err(|failure| failure.text(""));
     checked.inspect_err(|error| ::log::warn!("event=reload-failed {error}"))
 }
 

@@ -4,6 +4,8 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::rc::Rc;
 
+use crate::names::names;
+
 /// What happened in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
@@ -207,21 +209,11 @@ pub enum Answer {
     Missing(Box<str>),
 }
 
-/// The key operation that a query requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyChange {
-    Install,
-    Use,
-    Remove,
-}
-
-impl KeyChange {
-    /// The suffix of the log event's name, as in `keys-install`.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Install => "install",
-            Self::Use => "use",
-            Self::Remove => "remove",
-        }
+names! {
+    /// The key operation that a query requests.
+    pub enum KeyChange {
+        Install = "install",
+        Use = "use",
+        Remove = "remove",
     }
 }

@@ -8,7 +8,8 @@ use core::net::{IpAddr, SocketAddr};
 use super::member::{AddrBytes, Member};
 use super::streams::Cause;
 use super::target::{
-    Join, JoinEntry, LeadsTo, Phase, RETRY_MIN, THIS_MACHINE, is_own_loopback, is_own_name, other_addrs,
+    Join, JoinEntry, JoinError, LeadsTo, Phase, RETRY_MIN, THIS_MACHINE, is_own_loopback, is_own_name,
+    other_addrs,
 };
 use super::{Action, Changeable, Config, Event, Membership, ResolveId, Target};
 use crate::limits;
@@ -99,7 +100,7 @@ impl Membership {
             Ok(leads_to) => leads_to,
             Err(error) => {
                 self.events.push_back(Event::NotResolved { host: host.clone(), error: error.into() });
-                join.record_error(None, error);
+                join.record_error(None, JoinError::new(error));
                 return join.back_off(now, &mut self.rng);
             }
         };
@@ -165,8 +166,14 @@ impl Membership {
     }
 
     /// A push/pull with target `i` ended.
-    pub(super) fn target_tried(&mut self, now: Instant, i: usize, peer: SocketAddr, error: Option<Box<str>>) {
-        let is_repeat = self.joins.targets[i].record_exchange(peer, error.as_deref());
+    pub(super) fn target_tried(
+        &mut self,
+        now: Instant,
+        i: usize,
+        peer: SocketAddr,
+        error: Option<JoinError>,
+    ) {
+        let is_repeat = self.joins.targets[i].record_exchange(peer, error.clone());
         if error.is_none() {
             self.announce_first_join();
         }
@@ -176,7 +183,7 @@ impl Membership {
         }
         self.joins.needs_review = true;
         // A target behind a NAT is retried forever. Reporting each success as a join would flood the event log.
-        self.events.push_back(Event::Synced { addr: peer, join: !is_repeat, error });
+        self.events.push_back(Event::Synced { addr: peer, join: !is_repeat, error: error.map(|it| it.text) });
     }
 
     /// Matches targets with members, and retries the targets at which no member is known to run. That includes a server

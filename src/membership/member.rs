@@ -7,31 +7,24 @@ use std::rc::Rc;
 
 use super::absence::Absences;
 use super::suspicion::Suspicion;
+use crate::names::names;
 use crate::rng::Rng;
 use crate::time::Instant;
 use crate::wire::stream::WireState;
 use crate::wire::{Alive, Claim};
 
-/// A member's state, as memberlist names it. Operators see [`State::as_str`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum State {
-    Alive,
-    Suspect,
-    /// Shown as `failed`.
-    Dead,
-    Left,
+names! {
+    /// A member's state. The variants have memberlist's names.
+    #[derive(PartialOrd, Ord)]
+    pub enum State {
+        Alive = "alive",
+        Suspect = "suspect",
+        Dead = "failed",
+        Left = "left",
+    }
 }
 
 impl State {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Alive => "alive",
-            Self::Suspect => "suspect",
-            Self::Dead => "failed",
-            Self::Left => "left",
-        }
-    }
-
     pub fn is_running(self) -> bool {
         matches!(self, Self::Alive | Self::Suspect)
     }

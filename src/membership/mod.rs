@@ -62,7 +62,7 @@ pub use member::{Member, State};
 pub use probe::Evidence;
 pub use rules::NotForgotten;
 pub use saved::{Saved, Saving, stamp};
-pub use target::{IS_THERE, JoinEntry, THIS_MACHINE};
+pub use target::{JoinEntry, JoinError, THIS_MACHINE};
 pub use watch::Watch;
 
 /// The state machine. After each input, drain `poll_transmit`, `poll_action` and `poll_event`.

@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::rc::Rc;
 
-use super::target::{IS_THERE, RETRY_MIN};
+use super::target::{JoinError, RETRY_MIN};
 use super::transmit::source;
 use super::{Action, Event, Membership, Refusal, StreamEvent, StreamId, TryId};
 use crate::limits;
@@ -170,7 +170,7 @@ impl Membership {
 
     pub(super) fn expire_streams(&mut self, now: Instant) {
         while let Some(at) = self.streams.open.iter().position(|stream| stream.deadline <= now) {
-            self.stream_failed(now, at, NO_ANSWER);
+            self.end_stream(now, at, JoinError::new(NO_ANSWER), NO_ANSWER);
         }
     }
 
@@ -379,14 +379,16 @@ impl Membership {
     }
 
     fn stream_failed(&mut self, now: Instant, at: usize, reason: &str) {
+        let was_sent = self.streams.open[at].request.is_empty();
+        let error = if was_sent { JoinError::refusal(reason) } else { JoinError::new(reason) };
+        self.end_stream(now, at, error, reason);
+    }
+
+    /// A push/pull fails with `error`, and a ping with `reason`.
+    fn end_stream(&mut self, now: Instant, at: usize, error: JoinError, reason: &str) {
         let stream = self.close_stream(at);
         match stream.purpose {
-            Purpose::PushPull { cause } => {
-                // A peer that accepts the request and hangs up is reachable. memberlist does that on a wrong label.
-                let is_there = stream.request.is_empty() && reason != NO_ANSWER;
-                let error = if is_there { format!("{IS_THERE} {reason}") } else { reason.into() };
-                self.push_pull_done(now, stream.peer, cause, Some(error.into()));
-            }
+            Purpose::PushPull { cause } => self.push_pull_done(now, stream.peer, cause, Some(error)),
             Purpose::Ping { seq } => self.ping_by_tcp_done(now, seq, Some(reason)),
             Purpose::Records { node } => self.events.push_back(Event::RecordsReceived { node, answer: None }),
             Purpose::Accepted | Purpose::User => {}

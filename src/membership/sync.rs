@@ -6,6 +6,7 @@ use core::time::Duration;
 use super::enquiry::ASK_AGAIN;
 use super::member::{AddrBytes, Source, State};
 use super::streams::Cause;
+use super::target::JoinError;
 use super::versions::{Versions, speaks, verify_protocol};
 use super::{Event, Member, Membership};
 use crate::rng::Rng;
@@ -150,7 +151,7 @@ impl Membership {
             // The peer replied before it read that it is suspected, and its gossip may not reach anybody.
             self.push_pull(now, peer, Cause::Refutation);
         }
-        self.push_pull_done(now, peer, cause, error);
+        self.push_pull_done(now, peer, cause, error.as_deref().map(JoinError::new));
     }
 
     pub(super) fn push_pull_done(
@@ -158,7 +159,7 @@ impl Membership {
         now: Instant,
         peer: SocketAddr,
         cause: Cause,
-        error: Option<Box<str>>,
+        error: Option<JoinError>,
     ) {
         match cause {
             Cause::Member | Cause::Refutation => {}
@@ -171,14 +172,14 @@ impl Membership {
                 self.announce_first_join();
             }
             Cause::Operator(id) => {
-                self.operator_join_tried(now, id, error.clone());
+                self.operator_join_tried(now, id, error.clone().map(|it| it.text));
                 if error.is_some() {
                     return; // only the operator gets the error
                 }
             }
         }
         let join = cause.is_join();
-        self.events.push_back(Event::Synced { addr: peer, join, error });
+        self.events.push_back(Event::Synced { addr: peer, join, error: error.map(|it| it.text) });
     }
 
     /// Fetches the accuser's table when an unknown member is declared dead. That member was already failing when we

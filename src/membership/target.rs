@@ -19,10 +19,6 @@ pub(super) const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(60);
 const RETRY_JITTER_PERCENT: u32 = 20;
 
-/// The prefix of errors about a server that answers but has another key, label or cluster. Such a server is running, so
-/// operators must not be advised to forget it.
-pub const IS_THERE: &str = "it is reachable, but";
-
 /// A marker in the result of a lookup: the name is this machine's, and so are the addresses before the marker.
 pub const THIS_MACHINE: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
@@ -34,8 +30,26 @@ pub struct JoinEntry<'a> {
     pub member: Option<&'a str>,
     /// The literal address, or the result of the last successful lookup.
     pub addrs: &'a [SocketAddr],
-    /// Why the last attempt failed; see [`IS_THERE`].
-    pub error: Option<&'a str>,
+    /// Why the last attempt failed.
+    pub error: Option<&'a JoinError>,
+}
+
+/// Why a push/pull or a lookup failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JoinError {
+    pub text: Box<str>,
+    /// The peer took the request, and then hung up or gave a wrong answer. memberlist does that on a wrong label.
+    pub is_refusal: bool,
+}
+
+impl JoinError {
+    pub(super) fn new(text: &str) -> Self {
+        Self { text: text.into(), is_refusal: false }
+    }
+
+    pub(super) fn refusal(reason: &str) -> Self {
+        Self { text: format!("it is reachable, but {reason}").into(), is_refusal: true }
+    }
 }
 
 /// The state of one entry. It is retried for as long as no member is known to run there.
@@ -53,7 +67,7 @@ pub(super) struct Join {
     /// The addresses whose last push/pull succeeded.
     answered: Vec<SocketAddr>,
     /// The last error and its address. A failed lookup has no address.
-    error: Option<(Option<SocketAddr>, Box<str>)>,
+    error: Option<(Option<SocketAddr>, JoinError)>,
     member: Option<Rc<str>>,
     /// An operator forgot the member there. The target is not tried until a member runs there again.
     forgotten: bool,
@@ -134,12 +148,12 @@ impl Join {
             target: &self.target,
             member: self.member.as_deref(),
             addrs: &self.addrs,
-            error: self.error.as_ref().map(|(_, error)| &**error),
+            error: self.error.as_ref().map(|(_, error)| error),
         })
     }
 
     /// Records the result of a push/pull with `peer`. Returns true if both this one and the previous one succeeded.
-    pub fn record_exchange(&mut self, peer: SocketAddr, error: Option<&str>) -> bool {
+    pub fn record_exchange(&mut self, peer: SocketAddr, error: Option<JoinError>) -> bool {
         let answered_before = self.answered.contains(&peer);
         self.answered.retain(|addr| *addr != peer && self.addrs.contains(addr));
         if let Some(error) = error {
@@ -153,11 +167,11 @@ impl Join {
     }
 
     /// Stores `error`, unless that would hide the more useful fact that another address answers and refuses us.
-    pub fn record_error(&mut self, at: Option<SocketAddr>, error: &str) {
-        let another_refuses = matches!(&self.error, Some((Some(addr), text))
-            if text.starts_with(IS_THERE) && Some(*addr) != at && self.addrs.contains(addr));
-        if error.starts_with(IS_THERE) || !another_refuses {
-            self.error = Some((at, error.into()));
+    pub fn record_error(&mut self, at: Option<SocketAddr>, error: JoinError) {
+        let another_refuses = matches!(&self.error, Some((Some(addr), before))
+            if before.is_refusal && Some(*addr) != at && self.addrs.contains(addr));
+        if error.is_refusal || !another_refuses {
+            self.error = Some((at, error));
         }
     }
 

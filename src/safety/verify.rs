@@ -134,9 +134,9 @@ impl Comparison {
     fn handle(&mut self, outcome: &Outcome) -> bool {
         match (outcome, self.asked) {
             (Outcome::Pass(_), 0) => return true,
-            (Outcome::Wrong(_), 0) => self.wrong.push(outcome.clone()),
-            (Outcome::Wrong(_), _) if self.wrong.contains(outcome) => return true,
-            (Outcome::Pass(_) | Outcome::Wrong(_), _) => self.differs = true,
+            (Outcome::Wrong(_) | Outcome::ServerError(_), 0) => self.wrong.push(outcome.clone()),
+            (Outcome::Wrong(_) | Outcome::ServerError(_), _) if self.wrong.contains(outcome) => return true,
+            (Outcome::Pass(_) | Outcome::Wrong(_) | Outcome::ServerError(_), _) => self.differs = true,
             (Outcome::Fail(_) | Outcome::NotTried(_) | Outcome::NoResources(_), _) => {}
         }
         false
@@ -144,8 +144,7 @@ impl Comparison {
 
     /// The result if no answer matched. If no healthy server answered, anything but a 5xx status counts as serving.
     fn serves(&self) -> bool {
-        let is_server_error = |outcome: &Outcome| outcome.text().starts_with("http 5");
-        !self.differs && self.wrong.iter().any(|outcome| !is_server_error(outcome))
+        !self.differs && self.wrong.iter().any(|outcome| !matches!(outcome, Outcome::ServerError(_)))
     }
 }
 

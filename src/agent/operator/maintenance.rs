@@ -319,7 +319,7 @@ impl Agent {
         let shown = |entry: &Override| control::Override {
             app: entry.app.as_deref().map(str::to_owned),
             node: entry.node.as_deref().unwrap_or(&self.identity.node).into(),
-            state: entry.state.as_str().into(),
+            state: entry.state.into(),
             for_secs: entry.until.map(|(at, _)| at.since(now).as_secs()),
             since: entry.at,
             since_secs: if entry.at == 0 { 0 } else { unix_now.saturating_sub(entry.at) },

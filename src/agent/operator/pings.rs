@@ -75,7 +75,7 @@ impl Agent {
     }
 
     fn refuse_join(&mut self, client: ClientId) {
-        let error = format!("this node is {} and cannot join others", self.shutdown.as_str());
+        let error = format!("this node is {} and cannot join others", self.shutdown.phase());
         self.reply(client, error_line(&error));
     }
 
@@ -194,11 +194,12 @@ impl Agent {
             Answer::Took(_) => None,
             Answer::Missing(why) => Some(why.to_string()),
         };
-        let state = self.membership.member(&pinged.node).map_or("forgotten", |member| member.state.as_str());
+        let state =
+            self.membership.member(&pinged.node).map_or(control::FORGOTTEN, |member| member.state.into());
         control::Pinged {
             node: pinged.node.to_string(),
             address: pinged.addr.to_string(),
-            state: state.into(),
+            state,
             udp_ms: took(&pinged.udp),
             udp_why: why(&pinged.udp),
             indirect_ms: took(&pinged.indirect),
@@ -249,7 +250,7 @@ fn not_tried(task: &Task) -> control::Pinged {
         Task::Join(target) => target_text(target),
     };
     let problem = Some(format!("{node} is no longer a member"));
-    control::Pinged { node, state: "forgotten".into(), problem, ..control::Pinged::default() }
+    control::Pinged { node, state: control::FORGOTTEN, problem, ..control::Pinged::default() }
 }
 
 /// Converts to milliseconds with microsecond precision.

@@ -9,7 +9,7 @@ use crate::check::{ALWAYS_UP, AppState};
 use crate::control::text::{duration, printable};
 use crate::control::{self, target_text};
 use crate::delivery::{AppDecision, HandlerStatus, Waiting};
-use crate::membership::{IS_THERE, JoinEntry, Member, State};
+use crate::membership::{JoinEntry, Member, State};
 use crate::safety::Reason;
 use crate::safety::addresses::has_instance;
 use crate::time::Instant;
@@ -75,10 +75,10 @@ impl Agent {
         if self.rules.is_past_settle() && !self.membership.is_joined() {
             let failed = self.unreached();
             // `mismatch` reports the servers that answer but cannot be joined.
-            let silent =
-                |entry: &JoinEntry<'_>| !entry.error.is_some_and(|error| error.starts_with(IS_THERE));
+            let silent = |entry: &JoinEntry<'_>| !entry.error.is_some_and(|error| error.is_refusal);
             let failed = failed.filter(silent);
-            let why = |entry: JoinEntry<'_>| Some(format!("{}: {}", target_text(entry.target), entry.error?));
+            let why =
+                |entry: JoinEntry<'_>| Some(format!("{}: {}", target_text(entry.target), entry.error?.text));
             let why = first_few(failed.filter_map(why).collect(), "; ");
             let text = "some servers in \"join\" have not been reached since the start";
             problems.push((DEGRADED, if why.is_empty() { text.into() } else { format!("{text} ({why})") }));
@@ -158,9 +158,9 @@ impl Agent {
         let mut answers = None;
         for entry in self.unreached() {
             missing.extend(entry.addrs);
-            let error = entry.error.filter(|error| error.starts_with(IS_THERE));
+            let error = entry.error.filter(|error| error.is_refusal);
             answers = answers
-                .or_else(|| Some(format!("{} cannot be joined: {}", target_text(entry.target), error?)));
+                .or_else(|| Some(format!("{} cannot be joined: {}", target_text(entry.target), error?.text)));
         }
         let silent = members.iter().filter(|member| matches!(member.state, State::Dead | State::Suspect));
         missing.extend(silent.map(|member| member.addr));
@@ -242,9 +242,9 @@ fn summarize(status: &mut control::Status, mut problems: Vec<(u8, String)>) {
 
 fn problems_of_apps(apps: &[control::App], node: &str) -> Vec<(u8, String)> {
     let mut problems = Vec::new();
-    let down = AppState::Down.as_str();
+    let down = AppState::Down;
     // An app that cannot fail must not hide that all others have.
-    let own = || apps.iter().filter(|app| app.state != "none" && app.summary != ALWAYS_UP);
+    let own = || apps.iter().filter(|app| app.state != control::NOT_SERVED && app.summary != ALWAYS_UP);
     if own().count() > 0 && own().all(|app| app.state == down) {
         problems.push((CRITICAL, "all apps of this node are down".to_owned()));
     }
@@ -252,7 +252,7 @@ fn problems_of_apps(apps: &[control::App], node: &str) -> Vec<(u8, String)> {
         if let Some(guard) = &app.guard {
             problems.push((DEGRADED, format!("{}: {guard}", app.name)));
         }
-        let is_running = |member: &str| member != State::Dead.as_str() && member != State::Left.as_str();
+        let is_running = |member: &control::Word<State>| member.known().is_some_and(State::is_running);
         for instance in
             app.instances.iter().filter(|instance| instance.state == down && is_running(&instance.member))
         {
@@ -264,7 +264,7 @@ fn problems_of_apps(apps: &[control::App], node: &str) -> Vec<(u8, String)> {
             };
             problems.push((DEGRADED, format!("{} is down at {}{why}", app.name, instance.node)));
         }
-        let maint = AppState::Maint.as_str();
+        let maint = AppState::Maint;
         for instance in app.instances.iter().filter(|instance| is_running(&instance.member)) {
             let text = format!("{} is in maintenance at {}", app.name, instance.node);
             match &instance.withdrawn_by {
@@ -286,9 +286,9 @@ fn problem_of_override(entry: &control::Override) -> Option<(u8, String)> {
         .for_secs
         .map_or(String::new(), |secs| format!(" for another {}", duration(Duration::from_secs(secs))));
     let reason = if entry.reason.is_empty() { String::new() } else { format!(": {}", entry.reason) };
-    let state = match entry.state.as_str() {
-        "maint" => "in maintenance",
-        "up" => "forced up (checks ignored)",
+    let state = match entry.state.known()? {
+        AppState::Maint => "in maintenance",
+        AppState::Up => "forced up (checks ignored)",
         _ => return None,
     };
     Some((DEGRADED, format!("{what} at {}: {state}{left}{by}{reason}", entry.node)))
@@ -314,7 +314,7 @@ fn problems_of_handlers(handlers: &[control::Handler]) -> Vec<(u8, String)> {
             let times = handler.failures_in_a_row;
             let text = format!("handler {name} failed {times} times in a row: {exit}; it is still retried");
             problems.push((CRITICAL, text));
-        } else if handler.phase == "stuck" {
+        } else if handler.phase == crate::delivery::Phase::Stuck {
             problems.push((DEGRADED, format!("handler {name} is stuck and cannot be killed")));
         } else if handler.failures_in_a_row > 0 {
             let times = match handler.failures_in_a_row {
@@ -361,14 +361,19 @@ pub(crate) fn without_advice(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn app(name: &str, state: &str) -> control::App {
+    fn app(name: &str, state: &'static str) -> control::App {
         let here = control::Instance {
             node: "fra1".into(),
-            member: "alive".into(),
-            state: state.into(),
+            member: control::Word::other("alive"),
+            state: control::Word::other(state),
             ..Default::default()
         };
-        control::App { name: name.into(), state: state.into(), instances: vec![here], ..Default::default() }
+        control::App {
+            name: name.into(),
+            state: control::Word::other(state),
+            instances: vec![here],
+            ..Default::default()
+        }
     }
 
     fn summarized(apps: Vec<control::App>, handlers: Vec<control::Handler>) -> control::Status {
@@ -395,7 +400,7 @@ mod tests {
         assert_eq!(summarized(vec![app("web", "up")], vec![handler(3, false)]).code, 1);
         let failing = control::Handler { failing: true, ..handler(3, false) };
         assert_eq!(summarized(vec![app("web", "up")], vec![failing]).code, 2);
-        let stuck = control::Handler { phase: "stuck".into(), ..handler(0, false) };
+        let stuck = control::Handler { phase: control::Word::other("stuck"), ..handler(0, false) };
         assert_eq!(summarized(vec![app("web", "up")], vec![stuck]).code, 1);
         assert_eq!(summarized(vec![], vec![]).code, 0);
         let nightly = control::App { summary: ALWAYS_UP.into(), ..app("nightly", "up") };

@@ -124,7 +124,7 @@ impl Agent {
         if matches!(self.shutdown, Shutdown::Ended) {
             return self.reply(client, reply_line(&Done { message: "picored has already stopped".into() }));
         }
-        let mut message = self.shutdown.as_str().to_owned();
+        let mut message = self.shutdown.phase().to_string();
         if self.delivery.is_running() {
             message.push_str("; waiting for the running handler to finish or time out");
         }

@@ -24,12 +24,12 @@ impl Agent {
         let apps = serf::tags(&member.meta).filter_map(|(name, value)| {
             let (state, forced) = view::parse_state(value)?;
             let name = name.strip_prefix("a.")?.to_owned();
-            Some(control::MemberApp { name, state: state.as_str().into(), forced })
+            Some(control::MemberApp { name, state: state.into(), forced })
         });
         control::Member {
             name: member.name.to_string(),
             address: member.addr.to_string(),
-            state: member.state.as_str().into(),
+            state: member.state.into(),
             since: self.wall.unix_secs(member.since),
             since_secs: now.since(member.since).as_secs(),
             incarnation: member.incarnation,
@@ -54,7 +54,7 @@ impl Agent {
             version: VERSION.into(),
             address: self.identity.advertise.to_string(),
             uptime_secs: now.since(self.started).as_secs(),
-            phase: self.shutdown.as_str().into(),
+            phase: self.shutdown.phase().into(),
             waiting: self.waiting_text(now),
             quorum: self.rules.quorum(),
             witness: self.rules.witnesses().answering().map(Into::into),
@@ -84,8 +84,8 @@ impl Agent {
         let publish = decision.overall.desired.as_ref();
         let instances = decision.instances.iter().map(|instance| control::Instance {
             node: instance.node.to_string(),
-            member: instance.member.as_str().into(),
-            state: instance.app.as_str().into(),
+            member: instance.member.into(),
+            state: instance.app.into(),
             forced: instance.forced,
             withdrawn_by: instance.withdrawn_by.as_deref().map(str::to_owned),
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),
@@ -95,7 +95,7 @@ impl Agent {
         let checks = own.app.checks().filter(|_| verbose);
         control::App {
             name: decision.name.to_string(),
-            state: if has_instance { own.app.state().as_str().into() } else { "none".into() },
+            state: if has_instance { own.app.state().into() } else { control::NOT_SERVED },
             forced: own.app.is_forced(),
             forced_for_secs: own.app.forced_until().map(|until| until.since(now).as_secs()),
             since: self.wall.unix_secs(own.app.since()),
@@ -112,8 +112,8 @@ impl Agent {
         control::Handler {
             name: handler.config.name.to_string(),
             app: handler.app.map(str::to_owned),
-            mode: handler.config.mode.as_str().into(),
-            place: handler.config.place.as_str().into(),
+            mode: handler.config.mode.into(),
+            place: handler.config.place.configured().into(),
             phase: handler.phase.into(),
             waits: self.waits_for(handler),
             runner: handler.runner.as_deref().map(str::to_owned),
@@ -169,7 +169,7 @@ fn count(members: &[&Member]) -> control::MemberCounts {
 fn check_status(now: Instant, check: &CheckStatus<'_>) -> control::Check {
     control::Check {
         target: check.target.to_string(),
-        state: check.state.as_str().into(),
+        state: check.state.into(),
         passes: check.passes,
         fails: check.fails,
         last: check.last.map(|outcome| outcome.text().to_owned()),

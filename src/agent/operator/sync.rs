@@ -2,7 +2,7 @@
 
 use crate::agent::{Agent, ClientId};
 use crate::control::{SyncJob, Synced, error_line, reply_line};
-use crate::delivery::{Config, HandlerStatus, Place, Waiting, test_run};
+use crate::delivery::{Config, HandlerStatus, Phase, Place, Waiting, test_run};
 use crate::membership::Member;
 use crate::safety::Address;
 use crate::time::Instant;
@@ -62,7 +62,7 @@ impl Agent {
         let before = |job: HandlerStatus<'_>| JobBeforeSync {
             handler: job.config.name.clone(),
             app: job.app.map(Into::into),
-            is_running: job.phase == "running",
+            is_running: job.phase == Phase::Running,
             runner: job.runner,
         };
         self.delivery.status(&world).into_iter().map(before).collect()
@@ -134,7 +134,7 @@ impl Agent {
             return Err(format!("does not run: it is not yet known which addresses to publish{later}"));
         }
         // After `sync`, a job that neither runs nor waits has given up.
-        if !dry_run && job.phase == "idle" && job.waiting.is_none() {
+        if !dry_run && job.phase == Phase::Idle && job.waiting.is_none() {
             return Err(GAVE_UP.into());
         }
         self.when_it_runs(job, was, dry_run)
@@ -149,7 +149,7 @@ impl Agent {
         let is_one = job.config.place == Place::One;
         let other = was.runner.as_deref().filter(|runner| is_one && **runner != *self.identity.node);
         match (dry_run, job.waiting, other) {
-            _ if job.phase == "stuck" => Ok("runs here after the stuck run has ended".into()),
+            _ if job.phase == Phase::Stuck => Ok("runs here after the stuck run has ended".into()),
             _ if was.is_running => Ok("is already running, and will run once more".into()),
             (true, _, Some(runner)) => {
                 let name = &job.config.name;
@@ -161,7 +161,7 @@ impl Agent {
             }
             (true, ..) => Ok("would run here".into()),
             (false, Some(waiting), _) => Ok(format!("runs here after a wait: {waiting}")),
-            (false, None, _) if job.phase != "running" => Ok("runs here next".into()),
+            (false, None, _) if job.phase != Phase::Running => Ok("runs here next".into()),
             (false, None, Some(runner)) => Ok(format!("runs here now, though {runner} was the runner")),
             (false, None, None) => Ok("runs here now".into()),
         }

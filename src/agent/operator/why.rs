@@ -8,7 +8,7 @@ use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};
 use crate::control::{Why, WhyAddress, WhyApp, WhyJob, error_line, reply_line};
-use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Place, Verified};
+use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Phase, Place, Verified};
 use crate::membership::{Member, State};
 use crate::safety::addresses::{self, Address, contains, difference, union};
 use crate::time::Instant;
@@ -227,7 +227,7 @@ impl Agent {
     /// Describes what the job is waiting for, if anything.
     pub(crate) fn waits_for(&self, job: &HandlerStatus<'_>) -> Option<String> {
         match job.phase {
-            "stuck" => Some("a run is stuck and cannot be killed".into()),
+            Phase::Stuck => Some("a run is stuck and cannot be killed".into()),
             _ => job.waiting.map(ToString::to_string),
         }
     }

@@ -147,7 +147,7 @@ fn a_check_whose_timeout_is_its_interval_counts_each_run_once_and_leaves_none_be
         begun += world.done.iter().filter(|action| matches!(action, Action::Attempt { .. })).count();
         ended += world.done.iter().filter(|action| matches!(action, Action::AttemptAbort { .. })).count();
         assert!(begun - ended <= 1, "{begun} were begun and {ended} ended");
-        assert_eq!(world.status().apps[0].state == "up", ended < 3, "after {ended}");
+        assert_eq!(&*world.status().apps[0].state == "up", ended < 3, "after {ended}");
     }
     assert!((119..=121).contains(&begun), "{begun}");
 }
@@ -322,5 +322,5 @@ fn an_app_without_a_result_blocks_the_node_only_for_minutes() {
         waited.push(world.agent.rules.may_act.is_err());
     }
     assert!(waited[100] && !waited[299], "{:?}", world.waiting());
-    assert_eq!(world.status().apps[0].state, "unknown");
+    assert_eq!(&*world.status().apps[0].state, "unknown");
 }

@@ -46,7 +46,8 @@ fn passes(body: Body, response: &str) {
 
 #[track_caller]
 fn fails(body: Body, response: &str, reason: &str) {
-    assert_eq!(answer(body, response.as_bytes()), Outcome::Wrong(reason.into()));
+    let outcome = if reason.starts_with("http 5") { Outcome::ServerError } else { Outcome::Wrong };
+    assert_eq!(answer(body, response.as_bytes()), outcome(reason.into()));
 }
 
 const OK: &str = "HTTP/1.1 200 OK\r\n\r\n";

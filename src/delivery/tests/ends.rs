@@ -61,7 +61,7 @@ fn a_run_under_way_is_shown_even_if_there_is_nothing_to_publish_any_more() {
     scene.only_run();
     scene.goal = None;
     scene.run_for(secs(1));
-    assert_eq!(scene.status(|status| status.phase), "running");
+    assert_eq!(scene.status(|status| status.phase.as_str()), "running");
 }
 
 /// Counts the warnings about runs that take too long.
@@ -85,7 +85,7 @@ fn a_run_that_survives_kill_blocks_neither_peers_nor_shutdown() {
     assert!(!scene.delivery.is_running());
     // The stuck run still blocks all apps of the handler on this node.
     assert!(scene.delivery.tags().iter().all(|(_, value)| value.starts_with("n:")));
-    assert_eq!(scene.status(|status| status.phase), "stuck");
+    assert_eq!(scene.status(|status| status.phase.as_str()), "stuck");
     scene.run_for(secs(3_600));
     assert_eq!(scene.runs(), []);
     assert!(scene.delivery.next_deadline().is_none());

@@ -326,7 +326,7 @@ fn a_run_that_fails_is_logged_and_counted_but_not_repeated_and_never_given_up() 
 #[test]
 fn changes_during_a_run_are_delivered_afterwards_in_order() {
     let mut scene = scene();
-    let phase = |scene: &Scene| scene.status(|status| status.phase);
+    let phase = |scene: &Scene| scene.status(|status| status.phase.as_str());
     assert_eq!(phase(&scene), "idle");
     happen(&mut scene, &[(Join, "a")]);
     scene.run_for(secs(1));

@@ -83,7 +83,7 @@ fn another_servers_name_at_a_loopback_address_is_an_error_and_not_this_node() {
     net.run(60 * SECOND);
     let entries: Vec<JoinEntry<'_>> = net.nodes[0].join_entries().collect();
     assert!(!net.nodes[0].is_joined() && entries.len() == 1);
-    assert!(entries[0].error.is_some_and(|error| error.contains("/etc/hosts")), "{entries:?}");
+    assert!(entries[0].error.is_some_and(|it| it.text.contains("/etc/hosts")), "{entries:?}");
 }
 
 /// Goal: a renamed server whose /etc/hosts has only its old name does not wait for that name.
@@ -328,7 +328,7 @@ fn a_target_with_a_duplicate_name_is_not_reached_until_it_is_renamed() {
     net.run(30 * SECOND);
     for (node, error) in [(0, "name of another member"), (1, "this node's name"), (2, "this node's name")] {
         assert!(!net.nodes[node].is_joined());
-        let says_so = |entry: &JoinEntry<'_>| entry.error.is_some_and(|text| text.contains(error));
+        let says_so = |entry: &JoinEntry<'_>| entry.error.is_some_and(|it| it.text.contains(error));
         assert_eq!(net.nodes[node].join_entries().filter(says_so).count(), 1);
     }
     net.stopped[2] = true;

@@ -266,14 +266,15 @@ fn an_endpoint_is_the_template_at_the_address() {
 #[test]
 fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
     let wrong = |text: &str| Outcome::Wrong(text.into());
+    let error = |text: &str| Outcome::ServerError(text.into());
     for (its, live, serves) in [
         (wrong("http 403"), vec![wrong("http 403")], true), // forbidden to others
         (wrong("http 404"), vec![answer(), wrong("http 403")], false),
         (wrong("http 301"), vec![answer(), wrong("http 301")], true), // one of them is enough
         (wrong("http 404"), vec![silence(), untried()], true),        // nobody to compare with
         (wrong("http 404"), vec![silence(), answer()], false),
-        (wrong("http 502"), vec![silence(), untried()], false), // nothing serves behind it
-        (wrong("http 502"), vec![wrong("http 502")], true),     // no worse than the others
+        (error("http 502"), vec![silence(), untried()], false), // nothing serves behind it
+        (error("http 502"), vec![error("http 502")], true),     // no worse than the others
         (silence(), vec![], false),
         (answer(), vec![], true),
     ] {

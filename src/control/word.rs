@@ -1,0 +1,80 @@
+//! A state or a phase in a reply.
+
+use core::marker::PhantomData;
+use core::ops::Deref;
+use std::borrow::Cow;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::names::Named;
+
+/// The name of a `T`. A daemon of another version may send one that is unknown here, which is shown as it came and
+/// equals no `T`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Word<T>(Cow<'static, str>, PhantomData<T>);
+
+impl<T> Word<T> {
+    /// A word that stands in where there is no `T`.
+    pub const fn other(word: &'static str) -> Self {
+        Self(Cow::Borrowed(word), PhantomData)
+    }
+}
+
+impl<T: Named> Word<T> {
+    pub fn known(&self) -> Option<T> {
+        T::named(self)
+    }
+}
+
+impl<T: Named> From<T> for Word<T> {
+    fn from(value: T) -> Self {
+        Self::other(value.name())
+    }
+}
+
+impl<T: Named> PartialEq<T> for Word<T> {
+    fn eq(&self, value: &T) -> bool {
+        self.0 == value.name()
+    }
+}
+
+impl<T> Default for Word<T> {
+    fn default() -> Self {
+        Self::other("")
+    }
+}
+
+impl<T> Deref for Word<T> {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
+impl<T> Serialize for Word<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self)
+    }
+}
+
+impl<'de, T> Deserialize<'de> for Word<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer).map(|word| Self(word.into(), PhantomData))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::State;
+
+    #[test]
+    fn the_word_of_a_later_version_is_kept_and_equals_no_state() {
+        let [failed, later] =
+            [r#""failed""#, r#""draining""#].map(|text| crate::json::read::<Word<State>>(text).unwrap());
+        assert_eq!((failed.known(), failed == State::Dead), (Some(State::Dead), true));
+        assert_eq!((later.known(), &*later), (None, "draining"));
+        assert!(State::ALL.into_iter().all(|state| later != state));
+    }
+}

@@ -1,0 +1,98 @@
+//! The events that `event` and `serf` handlers can get.
+
+use crate::check::AppState;
+use crate::names::names;
+
+names! {
+    /// The events of `event` handlers. Matches on it list all variants, so that the compiler names each place that a
+    /// new one needs.
+    pub enum EventKind {
+        AppUp = "app-up",
+        AppDown = "app-down",
+        AppMaint = "app-maint",
+        NodeJoined = "node-joined",
+        NodeFailed = "node-failed",
+        NodeLeft = "node-left",
+        NodeAddress = "node-address",
+        Quorum = "quorum",
+        NoQuorum = "no-quorum",
+        /// A `sync` or `picored1` handler works on no node, or gave up on this one.
+        HandlerFailing = "handler-failing",
+        /// Too few witnesses answer.
+        WitnessFailing = "witness-failing",
+        /// The observers cannot reach this node's public endpoint, or can again.
+        AppUnreachable = "app-unreachable",
+        AppReachable = "app-reachable",
+    }
+}
+
+/// What an event is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    AnyApp,
+    AnyNode,
+    OwnApp,
+    OwnNode,
+}
+
+/// An event's part in an outage.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// It begins the outage that this alarm usually begins.
+    Alarm(EventKind),
+    /// It ends the outage of this alarm.
+    Recovery(EventKind),
+    Neither,
+}
+
+impl EventKind {
+    fn properties(self) -> (Subject, AppState, Role) {
+        use AppState::{Down, Maint, Up};
+        use Role::{Alarm, Neither, Recovery};
+        use Subject::{AnyApp, AnyNode, OwnApp, OwnNode};
+        match self {
+            Self::AppUp => (AnyApp, Up, Recovery(Self::AppDown)),
+            Self::AppDown => (AnyApp, Down, Alarm(self)),
+            Self::AppMaint => (AnyApp, Maint, Alarm(Self::AppDown)),
+            Self::NodeJoined => (AnyNode, Up, Recovery(Self::NodeFailed)),
+            Self::NodeFailed => (AnyNode, Down, Alarm(self)),
+            Self::NodeLeft => (AnyNode, Down, Recovery(Self::NodeFailed)),
+            Self::NodeAddress => (AnyNode, Down, Neither),
+            Self::Quorum => (OwnNode, Up, Recovery(Self::NoQuorum)),
+            Self::NoQuorum | Self::HandlerFailing | Self::WitnessFailing => (OwnNode, Down, Alarm(self)),
+            Self::AppUnreachable => (OwnApp, Down, Alarm(self)),
+            Self::AppReachable => (OwnApp, Up, Recovery(Self::AppUnreachable)),
+        }
+    }
+
+    pub fn is_about_app(self) -> bool {
+        matches!(self.properties().0, Subject::AnyApp | Subject::OwnApp)
+    }
+
+    /// Whether only the node that it is about raises it.
+    pub fn is_local(self) -> bool {
+        matches!(self.properties().0, Subject::OwnApp | Subject::OwnNode)
+    }
+
+    /// The state that handlers see with it.
+    pub fn state(self) -> AppState {
+        self.properties().1
+    }
+
+    pub fn role(self) -> Role {
+        self.properties().2
+    }
+}
+
+names! {
+    /// The events of `serf` handlers, as Serf spells them.
+    pub enum MemberEvent {
+        Join = "member-join",
+        Leave = "member-leave",
+        Failed = "member-failed",
+        /// Its tags or its address changed. Scripts see a new address as a failure and a join.
+        Update = "member-update",
+        /// It is forgotten.
+        Reap = "member-reap",
+    }
+}
