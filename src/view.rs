@@ -6,8 +6,8 @@ use std::rc::Rc;
 use crate::check::AppState;
 use crate::limits::ADDRESSES_PER_INSTANCE_MAX;
 use crate::membership::{Absences, Member, State};
+use crate::tags::Name;
 use crate::time::Instant;
-use crate::wire::serf;
 
 /// An app on one node, as its tags and its member state show it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ impl Instance {
 pub fn instances<'a>(app: &str, members: impl Iterator<Item = &'a Member>) -> Vec<Instance> {
     let (mut found, mut withdrawn) = (Vec::new(), Vec::new());
     for member in members {
-        found.extend(instance(app, member, serf::tags(&member.meta)));
+        found.extend(instance(app, member));
         if member.state.is_running() {
             withdrawn.extend(withdrawn_by(app, member));
         }
@@ -114,8 +114,9 @@ pub fn instances<'a>(app: &str, members: impl Iterator<Item = &'a Member>) -> Ve
 /// Returns the nodes where `member`'s `m.NODE` tags put `app` into maintenance. Each is paired with
 /// `member`'s name.
 fn withdrawn_by<'a>(app: &'a str, member: &'a Member) -> impl Iterator<Item = (&'a str, &'a str)> {
-    serf::tags(&member.meta)
-        .filter_map(|(key, value)| Some((key.strip_prefix("m.")?, value)))
+    member
+        .tags()
+        .each(Name::Maint)
         .filter(move |(_, value)| lists_app(value, app))
         .map(|(node, _)| (node, &*member.name))
 }
@@ -125,27 +126,15 @@ pub fn lists_app(value: &str, app: &str) -> bool {
     value.split(',').map(str::trim).any(|name| name == "*" || name == app)
 }
 
-/// `member`'s instance of `app`, if its `tags` show one.
-fn instance<'t>(
-    app: &str,
-    member: &Member,
-    tags: impl Iterator<Item = (&'t str, &'t str)>,
-) -> Option<Instance> {
-    let (mut state, mut of_app, mut of_node) = (None, None, None);
-    for (key, value) in tags {
-        match key.strip_prefix("a.") {
-            Some(name) if name == app => state = Some(value),
-            _ if key == "p" => of_node = Some(value),
-            _ if key.strip_prefix("p.") == Some(app) => of_app = Some(value),
-            _ => {}
-        }
-    }
-    let state = state?;
+/// `member`'s instance of `app`, if its tags show one.
+fn instance(app: &str, member: &Member) -> Option<Instance> {
+    let tags = member.tags();
+    let state = tags.get(Name::App(app))?;
     // A state from a later version counts as unknown, so it neither adds nor removes an address.
     let (announced, forced) = parse_state(state).unwrap_or((AppState::Unknown, state.ends_with('!')));
     // The tags of a running member that is known only from the state file may be stale.
     let app_state = if member.state.is_running() && !member.heard { AppState::Unknown } else { announced };
-    let addrs = [of_app, of_node].into_iter().flatten().map(parse_addresses).find(|addrs| !addrs.is_empty());
+    let addrs = tags.get(Name::PublishApp(app)).map(parse_addresses).filter(|addrs| !addrs.is_empty());
     Some(Instance {
         node: member.name.clone(),
         member: member.state,
@@ -155,14 +144,14 @@ fn instance<'t>(
         withdrawn_by: None,
         since: member.since,
         absences: member.absences,
-        addrs: addrs.unwrap_or_else(|| vec![member.addr.ip().to_canonical()]),
+        addrs: addrs.unwrap_or_else(|| published_by(member)),
         fault: None,
     })
 }
 
 /// Returns a node's default addresses: `p`, or else its gossip address.
 pub fn published_by(member: &Member) -> Vec<IpAddr> {
-    let tagged = serf::tag(&member.meta, "p").map(parse_addresses).filter(|addrs| !addrs.is_empty());
+    let tagged = member.tags().get(Name::Publish).map(parse_addresses).filter(|addrs| !addrs.is_empty());
     tagged.unwrap_or_else(|| vec![member.addr.ip().to_canonical()])
 }
 
@@ -187,8 +176,8 @@ pub fn unset<'a>(app: &str, instances: &[Instance], members: impl Iterator<Item 
         return Vec::new(); // the usual case, which needs no look at the tags
     }
     let unset = |member: &Member| {
-        let announced = serf::tag(&member.meta, "p");
-        let of_app = serf::tags(&member.meta).any(|(key, _)| key.strip_prefix("p.") == Some(app));
+        let announced = member.tags().get(Name::Publish);
+        let of_app = member.tags().has(Name::PublishApp(app));
         let is_unset = !of_app && announced.is_none_or(|announced| announced == UNSET);
         let is_shown = || private.iter().any(|i| i.node == member.name);
         (is_unset && is_shown()).then(|| Unset { node: member.name.clone(), is_sure: announced.is_some() })
@@ -256,13 +245,16 @@ fn sorted(mut addrs: Vec<IpAddr>) -> Vec<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::serf;
 
     fn member() -> Member {
         Member::new("fra1", "[::ffff:192.0.2.1]:7946".parse().expect("an address"), Instant::ZERO)
     }
 
     fn with(tags: &[(&str, &str)]) -> Option<Instance> {
-        instance("web", &member(), tags.iter().copied())
+        let mut member = member();
+        member.meta = serf::encode_tags(tags.iter().copied()).into();
+        instance("web", &member)
     }
 
     fn addrs(tags: &[(&str, &str)]) -> Vec<String> {

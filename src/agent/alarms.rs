@@ -1,14 +1,13 @@
 //! Gives events their cause, and tells `delivery::outages` which outages still go on.
 
 use crate::agent::Agent;
-use crate::agent::tags::why_key;
 use crate::control::text::{cut, printable};
 use crate::delivery::{EventKind, Occurrence};
 use crate::limits::REASON_MAX;
 use crate::membership::{Member, State};
+use crate::tags::Name;
 use crate::time::Instant;
 use crate::view;
-use crate::wire::serf;
 
 impl Agent {
     /// Returns the event with its outage. Call this also for changes that no handler hears of.
@@ -31,7 +30,7 @@ impl Agent {
             true => {
                 self.apps.iter().find(|own| *own.app.config().name == *app)?.cause(&self.operator.overrides)
             }
-            false => serf::tag(&self.membership.member(node)?.meta, &why_key(app)),
+            false => self.membership.member(node)?.tags().get(Name::Why(app)),
         }
     }
 

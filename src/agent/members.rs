@@ -1,15 +1,14 @@
 //! Turns membership events into log events and events for handlers.
 
 use crate::agent::log_throttle::Kind;
-use crate::agent::overrides::UNTIL_TAG;
 use crate::agent::transitions::Change;
 use crate::agent::{Agent, alarms, event_text};
 use crate::check::AppState;
 use crate::delivery::{EventKind, MemberEvent, Occurrence};
 use crate::membership::{self, Member};
+use crate::tags::Name;
 use crate::time::Instant;
 use crate::view;
-use crate::wire::serf;
 
 /// The cause of `node-failed`.
 const NO_ANSWER: &str = "its picored does not answer";
@@ -109,8 +108,7 @@ impl Agent {
             EventKind::NodeFailed => !member.failed_elsewhere || self.rules.has_settled(),
             _ => self.rules.has_settled(),
         };
-        let why =
-            if serf::tag(&member.meta, UNTIL_TAG).is_some() { "it is its turn to reboot" } else { NO_ANSWER };
+        let why = if member.tags().has(Name::Until) { "it is its turn to reboot" } else { NO_ANSWER };
         let event = self.track(now, alarms::of_node(kind, member), why);
         if should_report && node != &*self.identity.node {
             self.delivery.handle_occurrence(now, &event);
@@ -123,16 +121,14 @@ impl Agent {
         let Some(member) = self.membership.member(node) else { return };
         let settled = self.rules.has_settled();
         let mut changes = Vec::new();
-        for (name, value) in serf::tags(&member.meta) {
-            let Some(app) = name.strip_prefix("a.") else { continue };
+        for (app, value) in member.tags().each(Name::App) {
             let Some((state, forced)) = view::parse_state(value) else { continue };
             let change = self.transitions.learn(&member.name, app, state, settled);
             if change != Change::Nothing {
                 changes.push((change, app_occurrence(member, app, state), forced));
             }
         }
-        let has = |app: &str| serf::tags(&member.meta).any(|(name, _)| name.strip_prefix("a.") == Some(app));
-        self.transitions.keep(node, has);
+        self.transitions.keep(node, |app| member.tags().has(Name::App(app)));
         for (change, occurrence, forced) in changes {
             // A check's output does not explain a state that an operator set.
             let why =

@@ -30,7 +30,7 @@ mod shutdown;
 mod similar_names;
 pub mod state;
 mod suspects;
-mod tags;
+pub(crate) mod tags;
 #[cfg(test)]
 mod tests;
 mod transitions;
@@ -199,7 +199,7 @@ pub(crate) struct Identity {
     advertise: SocketAddr,
     publish: Vec<IpAddr>,
     tags: Vec<(Box<str>, Box<str>)>,
-    /// The random value of [`membership::START_TAG`].
+    /// The random value of the tag `t.start`.
     start: u16,
 }
 

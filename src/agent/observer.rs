@@ -12,9 +12,9 @@ use crate::membership::{Member, Membership};
 use crate::safety::Reason;
 use crate::safety::outside::{self, Observation, Reports, Verdict};
 use crate::safety::verify::{Key, Purpose, Wanted};
+use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::{Fault, Instance};
-use crate::wire::serf;
 
 /// The outside rule's state for one app.
 #[derive(Default)]
@@ -199,8 +199,7 @@ impl Agent {
 
 /// The nodes that can observe `app`, sorted. This node is always among them.
 fn observers<'a>(membership: &'a Membership, me: &str, app: &str) -> Vec<&'a str> {
-    let key = outside::key(app);
-    let announces = |member: &Member| member.state.is_running() && serf::tag(&member.meta, &key).is_some();
+    let announces = |member: &Member| member.state.is_running() && member.tags().has(Name::Observer(app));
     membership.members().filter(|it| *it.name == *me || announces(it)).map(|it| &*it.name).collect()
 }
 

@@ -12,12 +12,8 @@ use crate::check::AppState;
 use crate::json::objects;
 use crate::limits::OVERRIDES_MAX;
 use crate::names::names;
+use crate::tags::{Entry, Name};
 use crate::time::{Date, Instant, earliest};
-
-/// This node claims the turn of a rolling maintenance.
-pub const CLAIM_TAG: &str = "t.claim";
-/// When this node's turn ends at the latest, in seconds since 1970.
-pub const UNTIL_TAG: &str = "t.until";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Override {
@@ -128,15 +124,15 @@ impl Overrides {
     }
 
     /// Returns the tags of a rolling maintenance, and the `m.NODE` tags, which announce maintenance of other nodes.
-    pub fn tags(&self) -> Vec<(String, String)> {
-        let mut tags: Vec<(String, String)> = Vec::new();
-        tags.extend(self.claim.as_ref().map(|_| (CLAIM_TAG.into(), "1".into())));
+    pub fn tags(&self) -> Vec<Entry> {
+        let mut tags: Vec<Entry> = Vec::new();
+        tags.extend(self.claim.as_ref().map(|_| Name::Claim.with("1")));
         let turns = self.entries.iter().filter(|entry| entry.turn.is_some());
         let until = turns.filter_map(|entry| Some(entry.at.saturating_add(entry.until?.1.as_secs()))).max();
-        tags.extend(until.map(|until| (UNTIL_TAG.into(), until.to_string())));
+        tags.extend(until.map(|until| Name::Until.with(&until.to_string())));
         for entry in &self.entries {
             let Some(node) = &entry.node else { continue };
-            let (name, app) = (format!("m.{node}"), entry.app.as_deref().unwrap_or("*"));
+            let (name, app) = (Name::Maint(node).to_string(), entry.app.as_deref().unwrap_or("*"));
             match tags.iter_mut().find(|(known, _)| *known == name) {
                 None => tags.push((name, app.into())),
                 Some((_, apps)) if app == "*" || apps == "*" => *apps = "*".into(),

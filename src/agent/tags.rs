@@ -3,15 +3,14 @@
 use core::net::IpAddr;
 
 use crate::agent::overrides::Overrides;
-use crate::agent::{Identity, OwnApp};
+use crate::agent::{AppConfig, Identity, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{cut, printable};
 use crate::delivery::{self, Delivery};
 use crate::limits::{META_MAX, REASON_MAX};
-use crate::membership::START_TAG;
 use crate::safety::outside;
+use crate::tags::{Entry, Name, encode, node_in_maint};
 use crate::view;
-use crate::wire::serf;
 
 /// This version, as the tag `v` and `--version` show it.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -37,10 +36,20 @@ pub fn own_meta(
     overrides: &Overrides,
     withdrawn: bool,
 ) -> OwnMeta {
-    let mut tags = own_tags(identity, apps, withdrawn);
+    let node = identity.in_tags();
+    let mut tags = node.own();
+    for own in apps.iter().filter(|own| own.app.has_instance()) {
+        let state = if withdrawn { AppState::Maint } else { own.app.state() };
+        let mark = if own.app.is_forced() && !withdrawn { "!" } else { "" };
+        let word = if own.app.is_untried() && !withdrawn { view::UNTRIED } else { state.as_str() };
+        node.add_app(&mut tags, &own.app.config().name, &format!("{word}{mark}"), &own.publish);
+    }
+    for own in apps {
+        tags.extend(own.observer.tag().map(|value| Name::Observer(&own.app.config().name).with(&value)));
+    }
     tags.extend(delivery.tags());
     tags.extend(overrides.tags());
-    tags.extend(identity.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())));
+    tags.extend(node.of_operator());
     // Peers never add an unintended private address (`view::unset`). This tag also lets them remove one that is already
     // published. If the tag does not fit, the address stays.
     let sees_public = |own: &OwnApp| {
@@ -55,32 +64,28 @@ pub fn own_meta(
         left_out.extend(tags.pop().map(|(name, _)| name));
     }
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
-        push_if_fits(&mut tags, "p".into(), view::UNSET);
+        push_if_fits(&mut tags, Name::Publish.with(view::UNSET));
     }
     if apps.iter().any(|own| own.app.has_instance()) {
-        push_if_fits(&mut tags, START_TAG.into(), &format!("{:x}", identity.start));
+        push_if_fits(&mut tags, Name::Start.with(&format!("{:x}", identity.start)));
     }
     // The causes share the remaining room.
     let causes = apps.iter().filter(|own| own.app.has_instance() && !withdrawn);
-    let causes: Vec<_> =
-        causes.filter_map(|own| Some((why_key(&own.app.config().name), own.cause(overrides)?))).collect();
+    let causes: Vec<_> = causes
+        .filter_map(|own| Some((Name::Why(&own.app.config().name).to_string(), own.cause(overrides)?)))
+        .collect();
     let room = (META_MAX - encode(&tags).unwrap_or_default().len()) / causes.len().max(1);
     for (key, cause) in causes {
         let cause = cut(cause, room.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
         if !cause.is_empty() {
-            push_if_fits(&mut tags, key, cause);
+            push_if_fits(&mut tags, (key, cause.into()));
         }
     }
     OwnMeta { bytes: encode(&tags).unwrap_or_default(), left_out }
 }
 
-/// The tag that says why `app` is down or in maintenance.
-pub fn why_key(app: &str) -> String {
-    format!("w.{app}")
-}
-
-fn push_if_fits(tags: &mut Vec<(String, String)>, name: String, value: &str) {
-    tags.push((name, value.into()));
+fn push_if_fits(tags: &mut Vec<Entry>, tag: Entry) {
+    tags.push(tag);
     if encode(tags).is_none() {
         tags.pop();
     }
@@ -93,7 +98,7 @@ pub fn tags_problem(left_out: &[String]) -> Option<String> {
     }
     let listed = |names: &[&str]| printable(&names.join(", ")).into_owned();
     let names: Vec<&str> = left_out.iter().map(|name| &**name).collect();
-    let nodes: Vec<&str> = names.iter().filter_map(|name| name.strip_prefix("m.")).collect();
+    let nodes: Vec<&str> = names.iter().filter_map(|name| node_in_maint(name)).collect();
     let advice = match nodes.is_empty() {
         true => String::new(),
         false => format!(
@@ -109,55 +114,57 @@ pub fn tags_problem(left_out: &[String]) -> Option<String> {
     ))
 }
 
-/// Returns all tags with the longest values that apps and handlers can produce.
+/// Returns the tags that must always fit, with the longest values that apps and handlers can produce.
 pub fn longest(
-    identity: &Identity,
-    apps: &[OwnApp],
+    node: &Node<'_>,
+    apps: &[AppConfig],
     handlers: &[delivery::Config],
-    overrides: &Overrides,
-) -> Vec<(String, String)> {
-    const LONGEST: &str = "unknown!";
-    let mut tags = own_tags(identity, apps, false);
-    for (_, state) in tags.iter_mut().filter(|(name, _)| name.starts_with("a.")) {
-        *state = LONGEST.into();
+    overrides: &[Entry],
+) -> Vec<Entry> {
+    let mut tags = node.own();
+    for app in apps.iter().filter(|app| app.check.is_served()) {
+        node.add_app(&mut tags, &app.check.name, "unknown!", &app.publish);
     }
-    tags.retain(|(name, _)| !name.starts_with("o."));
-    let observed = apps.iter().filter(|own| own.policy.outside.is_some());
-    tags.extend(observed.map(|own| (outside::key(&own.app.config().name), outside::longest_tag())));
+    let observed = apps.iter().filter(|app| app.policy.outside.is_some());
+    tags.extend(observed.map(|app| Name::Observer(&app.check.name).with(&outside::longest_tag())));
     tags.extend(Delivery::tags_max(handlers));
-    tags.extend(overrides.tags());
-    tags.extend(identity.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())));
+    tags.extend(node.of_operator());
+    tags.extend_from_slice(overrides);
     tags
 }
 
-fn encode(tags: &[(String, String)]) -> Option<Vec<u8>> {
-    let mut sorted: Vec<(&str, &str)> = tags.iter().map(|(name, value)| (&**name, &**value)).collect();
-    // The sort is stable, so picored's tag wins over an operator's tag with the same name.
-    sorted.sort_by_key(|&(name, _)| name);
-    sorted.dedup_by_key(|&mut (name, _)| name);
-    let meta = serf::encode_tags(sorted.into_iter());
-    (meta.len() <= META_MAX).then_some(meta)
+/// The settings of a node that go into its tags.
+pub struct Node<'a> {
+    pub cluster: &'a str,
+    /// `None` while the address is not known.
+    pub gossip: Option<IpAddr>,
+    pub publish: &'a [IpAddr],
+    /// The configuration has left out those that would collide with picored's own.
+    pub tags: &'a [(Box<str>, Box<str>)],
 }
 
-fn own_tags(identity: &Identity, apps: &[OwnApp], withdrawn: bool) -> Vec<(String, String)> {
-    let gossip = [identity.advertise.ip().to_canonical()];
-    let publish: &[IpAddr] = if identity.publish.is_empty() { &gossip } else { &identity.publish };
-    let mut tags =
-        vec![("cluster".to_owned(), identity.cluster.to_string()), ("v".to_owned(), VERSION.to_owned())];
-    tags.extend(view::publish_tag(&identity.publish, &gossip).map(|value| ("p".to_owned(), value)));
-    for own in apps.iter().filter(|own| own.app.has_instance()) {
-        let name = &own.app.config().name;
-        let state = if withdrawn { AppState::Maint } else { own.app.state() };
-        let mark = if own.app.is_forced() && !withdrawn { "!" } else { "" };
-        let word = if own.app.is_untried() && !withdrawn { view::UNTRIED } else { state.as_str() };
-        tags.push((format!("a.{name}"), format!("{word}{mark}")));
-        if !own.publish.is_empty() {
-            let value = view::publish_tag(&own.publish, publish);
-            tags.extend(value.map(|value| (format!("p.{name}"), value)));
-        }
+impl Node<'_> {
+    fn own(&self) -> Vec<Entry> {
+        let mut tags = vec![Name::Cluster.with(self.cluster), Name::Version.with(VERSION)];
+        let publish = view::publish_tag(self.publish, self.gossip.as_slice());
+        tags.extend(publish.map(|value| Name::Publish.with(&value)));
+        tags
     }
-    for own in apps {
-        tags.extend(own.observer.tag().map(|value| (outside::key(&own.app.config().name), value)));
+
+    fn add_app(&self, tags: &mut Vec<Entry>, app: &str, state: &str, publish: &[IpAddr]) {
+        let default = if self.publish.is_empty() { self.gossip.as_slice() } else { self.publish };
+        tags.push(Name::App(app).with(state));
+        tags.extend(view::publish_tag(publish, default).map(|value| Name::PublishApp(app).with(&value)));
     }
-    tags
+
+    fn of_operator(&self) -> impl Iterator<Item = Entry> {
+        self.tags.iter().map(|(name, value)| (name.to_string(), value.to_string()))
+    }
+}
+
+impl Identity {
+    pub fn in_tags(&self) -> Node<'_> {
+        let gossip = Some(self.advertise.ip().to_canonical());
+        Node { cluster: &self.cluster, gossip, publish: &self.publish, tags: &self.tags }
+    }
 }

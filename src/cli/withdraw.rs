@@ -12,7 +12,9 @@ use crate::cli::client::{Failure, reply_to};
 use crate::cli::{exit, print, render};
 use crate::control::text::{duration, visible};
 use crate::control::{Instance, Members, Request, Status, Switch, Why, WhyAddress, WhyJob};
+use crate::delivery::tag::{self, Hash, Tag};
 use crate::membership::State;
+use crate::tags::Name;
 
 /// Allows for gossip, the handler's debounce and one run.
 const WAIT_MAX: Duration = Duration::from_secs(20);
@@ -180,15 +182,14 @@ fn cancel(socket: &Path, what: Withdrawn<'_>) -> Result<(), Failure> {
 
 /// Whether the latest run is unfinished or failed, so that its effect is unknown.
 fn is_in_doubt(job: &WhyJob) -> bool {
-    let number = |record: &str| record.split(':').nth(1).and_then(|text| text.parse::<u32>().ok());
-    let last = job.records.iter().max_by_key(|(node, record)| (number(record), node));
-    last.is_some_and(|(_, record)| record.ends_with('?'))
+    let tags = job.records.iter().filter_map(|(node, record)| Some((Tag::parse(record)?, node)));
+    tags.max_by_key(|(tag, node)| (tag.number, *node)).is_some_and(|(tag, _)| tag.hash == Hash::Unknown)
 }
 
 /// Whether another node has a handler for the app: its record is among the tags.
 fn has_handler_elsewhere(socket: &Path, app: &str) -> Result<bool, Failure> {
     let Members { members } = reply_to(socket, &Request::Members)?.require("members")?.parse()?;
-    let is_of_app = |name: &str| name.starts_with("h.") && name.ends_with(&format!(".{app}"));
+    let is_of_app = |name: &str| matches!(Name::parse(name), Some(Name::Handler(key)) if tag::split_key(key).1 == Some(app));
     Ok(members.iter().any(|member| member.tags.keys().any(|name| is_of_app(name))))
 }
 

@@ -19,6 +19,7 @@ mod report;
 mod safety;
 pub mod schema;
 pub mod section;
+mod tags;
 #[cfg(test)]
 mod tests;
 pub mod units;
@@ -204,13 +205,16 @@ fn read_node(
     let apps = report.nested("apps", |report| apps::read(report, root, reader, programs));
     let handlers =
         report.nested("handlers", |report| handlers::read(report, root, &apps, programs, read_secret));
+    let safety = report.nested("safety", |report| safety::read(report, root));
+    let publish = apps::addresses(report, root, "publish");
+    let tags = report.nested("tags", |report| tags::read(report, root, reader.entry, &apps));
     let agent = agent::Config {
         membership,
         apps,
         handlers,
-        safety: report.nested("safety", |report| safety::read(report, root)),
-        publish: apps::addresses(report, root, "publish"),
-        tags: report.nested("tags", |report| all_tags(report, root, reader.entry)),
+        safety,
+        publish,
+        tags,
         // Any error is already reported.
         keys_file: root.text(&mut Report::default(), "keys_file").map(Into::into),
     };
@@ -251,41 +255,8 @@ pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<Strin
     })
 }
 
-/// The common tags and the node's own, which win.
-fn all_tags(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>) -> Vec<(Box<str>, Box<str>)> {
-    let mut all = tags(report, root);
-    let own = entry.map(|entry| tags(report, &entry.section)).unwrap_or_default();
-    all.retain(|(name, _)| own.iter().all(|(other, _)| other != name));
-    all.extend(own);
-    all
-}
-
-/// Reads the operator's tags and rejects the names that picored reserves.
-fn tags(report: &mut Report, root: &Section<'_>) -> Vec<(Box<str>, Box<str>)> {
-    let mut tags = Vec::new();
-    for (name, at, spot) in root.spot("tags").and_then(|spot| spot.members(report)).unwrap_or_default() {
-        let own = matches!(name, "cluster" | "v" | "p");
-        let prefix = ["a.", "p.", "h.", "m."].into_iter().find(|prefix| name.starts_with(prefix));
-        if own || prefix.is_some() {
-            let what = prefix.map_or("is a tag", |_| "begins like a tag");
-            report.problem(at, &spot.path, format!("{what} reserved by picored; choose another name"));
-        } else if name.is_empty() || name.chars().any(char::is_control) {
-            report.problem(at, &spot.path, "is not a valid tag name");
-        }
-        match spot.value.text() {
-            Some(text) if !text.chars().any(char::is_control) => {
-                report.show(name, text);
-                tags.push((name.into(), text.into()));
-            }
-            Some(_) => report.at(&spot, "must not contain control characters"),
-            None => report.wrong_type(&spot, "a string in double quotes"),
-        }
-    }
-    tags
-}
-
 fn check_metadata(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>, agent: &agent::Config) {
-    let Some(text) = metadata::problem(agent, &agent.tags) else { return };
+    let Some(text) = metadata::problem(agent) else { return };
     match (entry, ["apps", "handlers", "tags"].into_iter().find_map(|name| root.spot(name))) {
         (Some(entry), _) => report.problem(entry.section.at, &entry.section.path, text),
         (None, Some(spot)) => report.at(&spot, text),

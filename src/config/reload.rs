@@ -71,7 +71,7 @@ impl Config {
     fn new_tags_fit(&self, new: &Self) -> bool {
         let mut agent = new.agent.clone();
         agent.membership.cluster.clone_from(&self.agent.membership.cluster);
-        metadata::problem(&agent, &new.agent.tags).is_none()
+        metadata::problem(&agent).is_none()
     }
 }
 

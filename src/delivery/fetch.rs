@@ -15,8 +15,8 @@ use super::replica::MissingRun;
 use crate::json::objects;
 use crate::limits::FETCH_PEERS_MAX;
 use crate::membership::Member;
+use crate::tags::Name;
 use crate::time::Instant;
-use crate::wire::serf;
 
 /// Between requests for the same missing run.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
@@ -50,14 +50,14 @@ enum Peer {
 }
 
 impl Fetcher {
-    /// Asks the next peer, if there is a reason. `keys` are the tag names of this node's shared jobs.
+    /// Asks the next peer, if there is a reason. `keys` are those of the tags of this node's shared jobs.
     pub fn update<'a>(
         &mut self,
         turn: &mut Turn<'_>,
         keys: &[Box<str>],
         missing: impl Iterator<Item = (&'a Rc<str>, &'a mut MissingRun)>,
     ) {
-        let shares_a_job = |member: &Member| keys.iter().any(|key| serf::tag(&member.meta, key).is_some());
+        let shares_a_job = |member: &Member| keys.iter().any(|key| member.tags().has(Name::Handler(key)));
         let can_answer =
             |m: &&Member| m.state.is_running() && m.heard && shares_a_job(m) && serves_records(m);
         let peers: Vec<&Rc<str>> =
@@ -122,5 +122,5 @@ fn peer_for_missing_run<'a>(
 
 /// Version 0.1 has the same tags, but does not know the request.
 pub fn serves_records(member: &Member) -> bool {
-    serf::tag(&member.meta, "v").is_some_and(|version| !version.starts_with("0.1."))
+    member.tags().get(Name::Version).is_some_and(|version| !version.starts_with("0.1."))
 }

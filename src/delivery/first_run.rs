@@ -9,7 +9,6 @@ use super::waiting::FirstRunWait;
 use super::world::{AppDecision, World};
 use crate::membership::Member;
 use crate::time::Instant;
-use crate::wire::serf;
 
 /// The time that an operator gets to load a new job on all nodes.
 pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
@@ -43,9 +42,9 @@ fn for_voters_and_checks(world: &World<'_>, app: &AppDecision) -> Option<FirstRu
 /// A running member that has the handler, but not for `app`. After [`ROLLOUT_TIME`] that counts as intended, unless the member
 /// has an app that is unknown here: it may be the same app under another name.
 fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> Option<FirstRunWait> {
-    let prefix = tag::key(&config.name, Some(""));
     let lacks_app = |member: &&Member| {
-        let apps = || serf::tags(&member.meta).filter_map(|(key, _)| key.strip_prefix(&prefix));
+        let apps =
+            || tag::jobs_of(member).filter(|(handler, _)| **handler == *config.name).map(|(_, app)| app);
         apps().all(|other| other != app) && apps().any(|other| is_new || !config.has_app(other))
     };
     let member = world.others().filter(|member| member.state.is_running()).find(lacks_app)?;

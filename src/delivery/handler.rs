@@ -19,8 +19,8 @@ use super::tag::Tag;
 use super::waiting::Waiting;
 use super::world::World;
 use crate::check::attempt::Exit;
+use crate::tags::{Name, Tags};
 use crate::time::Instant;
-use crate::wire::serf;
 
 /// When the safety rules have blocked this node for this long, its tags ask others to take over.
 const HAND_OVER_AFTER: Duration = Duration::from_secs(5);
@@ -94,7 +94,7 @@ impl Handler {
 
     /// A peer still has these tags of this node.
     pub fn handle_own_tags(&mut self, now: Instant, unix_now: u64, meta: &[u8]) {
-        let tag = |state: &RunState| serf::tag(meta, &state.key).and_then(Tag::parse);
+        let tag = |state: &RunState| Tags(meta).get(Name::Handler(&state.key)).and_then(Tag::parse);
         for job in self.work.jobs_mut() {
             if let Some(tag) = tag(&job.state) {
                 job.replica.handle_tag(now, &job.replica.me.clone(), tag);

@@ -46,6 +46,7 @@ use crate::json;
 use crate::membership::Member;
 use crate::queue;
 use crate::rng::Rng;
+use crate::tags::{Entry, Name};
 use crate::time::{Instant, earliest};
 use coalesce::Coalescer;
 pub use config::{Config, Mode, Place, Where};
@@ -321,18 +322,19 @@ impl Delivery {
     }
 
     /// This node's `h.*` tags.
-    pub fn tags(&self) -> Vec<(String, String)> {
+    pub fn tags(&self) -> Vec<Entry> {
         let tags =
             self.handlers.iter().filter(|handler| handler.config.place.is_one()).flat_map(Handler::tags);
-        tags.map(|(state, tag)| (state.key.to_string(), tag.to_string())).collect()
+        tags.map(|(state, tag)| Name::Handler(&state.key).with(&tag.to_string())).collect()
     }
 
     /// The longest that these tags can get, to check that they fit into the metadata.
-    pub fn tags_max(configs: &[Config]) -> Vec<(String, String)> {
+    pub fn tags_max(configs: &[Config]) -> Vec<Entry> {
         let longest = Tag { state: Availability::Running, number: NUMBER_MAX, hash: Hash::Of(u32::MAX) };
         let mut tags = Vec::new();
         for config in configs.iter().filter(|config| config.place.is_one()) {
-            let mut add = |app, tag: Tag| tags.push((tag::key(&config.name, app), tag.to_string()));
+            let mut add =
+                |app, tag: Tag| tags.push(Name::Handler(&tag::key(&config.name, app)).with(&tag.to_string()));
             match config.mode {
                 Mode::Sync | Mode::Picored1 => config.apps.iter().for_each(|app| add(Some(&**app), longest)),
                 Mode::Event => add(None, longest),

@@ -7,8 +7,8 @@ use super::context::Turn;
 use super::tag::{self, Availability, Tag};
 use super::waiting::Waiting;
 use crate::limits::PEER_RUNS_MAX;
+use crate::tags::Name;
 use crate::time::Instant;
-use crate::wire::serf;
 
 /// Other nodes' runs of one handler.
 ///
@@ -35,11 +35,10 @@ impl PeerRuns {
                 _ => !expired,
             }
         });
-        let (prefix, until) = (tag::key(&config.name, None), turn.now + config.patience());
-        let is_ours =
-            |key: &str| key.strip_prefix(&prefix).is_some_and(|app| app.is_empty() || app.starts_with('.'));
+        let until = turn.now + config.patience();
+        let is_ours = |key: &str| *tag::split_key(key).0 == *config.name;
         for member in turn.world.others() {
-            for (key, value) in serf::tags(&member.meta).filter(|(key, _)| is_ours(key)) {
+            for (key, value) in member.tags().each(Name::Handler).filter(|(key, _)| is_ours(key)) {
                 if let Some(Tag { state: Availability::Running, number, .. }) = Tag::parse(value)
                     && self.find(&member.name, key).is_none()
                     && self.0.len() < PEER_RUNS_MAX

@@ -14,7 +14,7 @@ use crate::membership::Member;
 use crate::time::Instant;
 
 pub struct RunState {
-    /// The name of the tag.
+    /// See [`tag::key`].
     pub key: Box<str>,
     pub availability: Availability,
     pub retry: RetryState,

@@ -6,7 +6,7 @@ use core::net::IpAddr;
 use crate::hash::Fnv;
 use crate::membership::Member;
 use crate::names::names;
-use crate::wire::serf;
+use crate::tags::Name;
 
 /// What one node announces about one job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub const NUMBER_MAX: u32 = 4_000_000_000;
 
 impl Tag {
     pub fn of(member: &Member, key: &str) -> Option<Self> {
-        serf::tag(&member.meta, key).and_then(Self::parse)
+        member.tags().get(Name::Handler(key)).and_then(Self::parse)
     }
 
     pub fn parse(value: &str) -> Option<Self> {
@@ -86,12 +86,22 @@ impl Hash {
     }
 }
 
-/// The tag's name. `event` and `serf` handlers have one tag for all apps.
+/// What follows `h.` in the tag's name. `event` and `serf` handlers have one tag for all apps.
 pub fn key(handler: &str, app: Option<&str>) -> String {
     match app {
-        Some(app) => format!("h.{handler}.{app}"),
-        None => format!("h.{handler}"),
+        Some(app) => format!("{handler}.{app}"),
+        None => handler.into(),
     }
+}
+
+/// The inverse of [`key`]: the handler and the app.
+pub fn split_key(key: &str) -> (&str, Option<&str>) {
+    key.split_once('.').map_or((key, None), |(handler, app)| (handler, Some(app)))
+}
+
+/// The handler and the app of each job that the member announces.
+pub fn jobs_of(member: &Member) -> impl Iterator<Item = (&str, &str)> {
+    member.tags().each(Name::Handler).filter_map(|(key, _)| key.split_once('.'))
 }
 
 /// The Runner rule: the available node that ran last stays the runner. Before the first run, rendezvous hashing picks

@@ -5,9 +5,6 @@ use core::time::Duration;
 use crate::flap;
 use crate::time::Instant;
 
-/// The tag that differs between a member's processes. It tells a server that was off from one that only paused.
-pub const START_TAG: &str = "t.start";
-
 /// A shorter silence is no absence.
 const SILENCE_SHORT: Duration = Duration::from_secs(4);
 /// A longer silence is an outage, like a failure. Packet loss rarely causes one.

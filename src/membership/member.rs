@@ -9,6 +9,7 @@ use super::absence::Absences;
 use super::suspicion::Suspicion;
 use crate::names::names;
 use crate::rng::Rng;
+use crate::tags::Tags;
 use crate::time::Instant;
 use crate::wire::stream::WireState;
 use crate::wire::{Alive, Claim};
@@ -61,7 +62,7 @@ pub struct Member {
     pub(super) source: Source,
     /// The system refused to send the last datagram to it.
     pub(super) unsendable: bool,
-    /// Serf-format tags ([`crate::wire::serf::tags`]).
+    /// See [`Member::tags`].
     pub meta: Box<[u8]>,
     pub vsn: [u8; 6],
     /// It is reachable by TCP or through relays, but direct UDP pings go unanswered.
@@ -124,6 +125,10 @@ impl Member {
             asked_at: None,
             failed_elsewhere: false,
         }
+    }
+
+    pub fn tags(&self) -> Tags<'_> {
+        Tags(&self.meta)
     }
 
     /// Stores the contents of an accepted alive message.

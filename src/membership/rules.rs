@@ -9,11 +9,12 @@ use super::enquiry::{ASK_AGAIN, FOREIGN_AGAIN};
 use super::member::{AddrBytes, PreviousOwner};
 use super::retention::Tombstone;
 use super::suspicion::{self, Suspicion};
-use super::{Event, Member, Membership, Refusal, START_TAG, State, versions};
+use super::{Event, Member, Membership, Refusal, State, versions};
 use crate::limits;
+use crate::tags::{Name, Tags};
 use crate::time::Instant;
 use crate::wire::stream::WireState;
-use crate::wire::{self, Alive, Claim, Message, serf};
+use crate::wire::{self, Alive, Claim, Message};
 
 /// The longest expected time from a leave intent to the first suspicion. It is twice the sum of the two steps of
 /// leaving (5 s each), the next probe and a slow prober's second attempt.
@@ -108,7 +109,7 @@ impl Membership {
             self.counters.not_allowed += 1;
             return None;
         }
-        let cluster = serf::tag(alive.meta, "cluster");
+        let cluster = Tags(alive.meta).get(Name::Cluster);
         if let Some(cluster) = cluster.filter(|cluster| **cluster != *self.config.cluster) {
             self.refuse_foreign(now, alive, cluster, (addr, port), from);
             return None;
@@ -197,7 +198,7 @@ impl Membership {
                 State::Dead => Duration::MAX,
                 State::Alive | State::Left => Duration::ZERO,
             };
-            let is_new_process = serf::tag(alive.meta, START_TAG) != serf::tag(&member.meta, START_TAG);
+            let is_new_process = Tags(alive.meta).get(Name::Start) != member.tags().get(Name::Start);
             member.absences.handle_return(now, silence, is_new_process);
             // A leave intent from before its return no longer applies.
             member.intent_leaves &= before.is_running();

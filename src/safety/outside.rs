@@ -16,9 +16,9 @@ use super::verify::LastProbe;
 use crate::hash::Fnv;
 use crate::limits::OBSERVED_MAX;
 use crate::membership::Member;
+use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::Instance;
-use crate::wire::serf;
 
 /// The observers of one server.
 const OBSERVERS: usize = 2;
@@ -118,11 +118,6 @@ impl Mark {
     }
 }
 
-/// The name of an app's tag. A node that announces it is available as an observer.
-pub fn key(app: &str) -> String {
-    format!("o.{app}")
-}
-
 /// The value of the tag, such as `1a2b3c4d+,5e6f7a8b!`. `removed` lists the servers that the rule has removed. Single
 /// `addresses` get the room that the servers leave, and only if they do not answer.
 pub fn tag(servers: &[Observation], addresses: &[Observation], removed: &[Rc<str>]) -> String {
@@ -187,9 +182,10 @@ pub enum Verdict {
 
 impl<'a> Reports<'a> {
     pub fn read(app: &str, members: impl Iterator<Item = &'a Member>) -> Self {
-        let (key, mut reports) = (key(app), Vec::new());
+        let mut reports = Vec::new();
         for member in members.filter(|member| member.state.is_running() && member.heard) {
-            let entries = serf::tag(&member.meta, &key).unwrap_or_default().split(',').take(OBSERVED_MAX);
+            let entries =
+                member.tags().get(Name::Observer(app)).unwrap_or_default().split(',').take(OBSERVED_MAX);
             reports.extend(entries.filter_map(|entry| Report::parse(&member.name, entry)));
         }
         reports.sort_by_key(|report| report.id);
@@ -247,6 +243,7 @@ impl<'a> Report<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::serf;
 
     const HOLD_UP: Duration = Duration::from_secs(30);
 

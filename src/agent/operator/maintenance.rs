@@ -4,13 +4,14 @@ use core::time::Duration;
 
 use crate::agent::operator::Claim;
 use crate::agent::overrides::{Override, Scope};
-use crate::agent::{Agent, ClientId, event_text, tags};
+use crate::agent::{Agent, ClientId, OwnApp, event_text, tags};
 use crate::check::AppState;
 use crate::control::text::{duration, typed, visible};
 use crate::control::{self, ForceTo, MAINT_SECS, error_line};
 use crate::limits::{META_MAX, NAME_MAX, OVERRIDES_MAX};
+use crate::tags::{Entry, Name, node_in_maint, size, size_of};
 use crate::time::Instant;
-use crate::wire::serf;
+use crate::view;
 
 pub struct MaintRequest<'a> {
     pub app: Option<&'a str>,
@@ -160,7 +161,7 @@ impl Agent {
         }
         if let (Some(node), Some(app)) = (scope.node, scope.app)
             && let Some(member) = self.membership.member(node)
-            && serf::tag(&member.meta, &format!("a.{app}")).is_none()
+            && !member.tags().has(Name::App(app))
         {
             message.push_str(&format!(". But {node} has no app {app}: check the name"));
         }
@@ -203,9 +204,9 @@ impl Agent {
             ));
         }
         let announces_maint = |member: &&crate::membership::Member| {
-            let mut tags =
-                serf::tags(&member.meta).filter_map(|(name, value)| Some((name.strip_prefix("a.")?, value)));
-            tags.any(|(app, value)| scope.app.is_none_or(|own| own == app) && value.starts_with("maint"))
+            let is_maint = |value| matches!(view::parse_state(value), Some((AppState::Maint, _)));
+            let mut apps = member.tags().each(Name::App);
+            apps.any(|(app, value)| scope.app.is_none_or(|own| own == app) && is_maint(value))
         };
         if let Some(member) = scope.node.and_then(|node| self.membership.member(node)).filter(announces_maint)
         {
@@ -213,7 +214,7 @@ impl Agent {
         }
         // Skip this node's tags, which may not be updated yet.
         let is_match = |held: &&control::MaintElsewhere| {
-            let is_its = |app: &str| crate::view::lists_app(&held.apps, app);
+            let is_its = |app: &str| view::lists_app(&held.apps, app);
             *held.held_by != *self.identity.node && scope.app.is_none_or(is_its)
         };
         let elsewhere = self.maint_elsewhere(node);
@@ -227,10 +228,9 @@ impl Agent {
 
     /// Lists the running members whose `m.NODE` tags put `node` into maintenance.
     pub(crate) fn maint_elsewhere(&self, node: &str) -> Vec<control::MaintElsewhere> {
-        let key = format!("m.{node}");
         let holders = self.membership.members().filter(|member| member.state.is_running());
         let found = holders.filter_map(|member| {
-            let apps = serf::tag(&member.meta, &key)?;
+            let apps = member.tags().get(Name::Maint(node))?;
             Some(control::MaintElsewhere { held_by: member.name.to_string(), apps: apps.into() })
         });
         found.collect()
@@ -304,13 +304,14 @@ impl Agent {
             return Err(format!("{OVERRIDES_MAX} overrides (`maint`, `app`) are already set; end one first"));
         }
         let configs: Vec<_> = self.delivery.configs().cloned().collect();
-        fits(&tags::longest(&self.identity, &self.apps, &configs, &overrides))?;
+        let apps: Vec<_> = self.apps.iter().map(OwnApp::config).collect();
+        fits(&tags::longest(&self.identity.in_tags(), &apps, &configs, &overrides.tags()))?;
         self.operator.overrides = overrides;
         Ok(())
     }
 
     /// Returns the tags that the overrides need.
-    pub fn maintenance_tags(&self) -> Vec<(String, String)> {
+    pub fn maintenance_tags(&self) -> Vec<Entry> {
         self.operator.overrides.tags()
     }
 
@@ -358,18 +359,13 @@ fn quoted(argument: &str) -> String {
 }
 
 /// Checks that the tags fit into the gossip metadata.
-fn fits(tags: &[(String, String)]) -> Result<(), String> {
-    let size = |tags: &[(String, String)]| {
-        serf::encode_tags(tags.iter().map(|(name, value)| (&**name, &**value))).len()
-    };
+fn fits(tags: &[Entry]) -> Result<(), String> {
     let total = size(tags);
     if total <= META_MAX {
         return Ok(());
     }
-    let entries: Vec<_> = tags.iter().filter(|(name, _)| name.starts_with("m.")).cloned().collect();
-    let ours = entries.iter().map(|entry| size(core::slice::from_ref(entry)) - size(&[]));
-    let parts: Vec<String> =
-        entries.iter().zip(ours).map(|((name, _), size)| format!("{} {size}", visible(name))).collect();
+    let of_maint = tags.iter().filter(|(name, _)| node_in_maint(name).is_some());
+    let parts: Vec<String> = of_maint.map(|tag| format!("{} {}", visible(&tag.0), size_of(tag))).collect();
     Err(format!(
         "this node's gossip metadata could reach {total} bytes, and the limit is {META_MAX} (maintenance \
          takes: {}); end another maintenance here, or run the command on another node",

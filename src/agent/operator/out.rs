@@ -3,12 +3,12 @@
 use std::rc::Rc;
 
 use crate::agent::Agent;
-use crate::agent::overrides::UNTIL_TAG;
 use crate::check::AppState;
+use crate::delivery::tag;
 use crate::membership::{Member, State};
+use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::{self, Fault};
-use crate::wire::serf;
 
 /// Since when each server has been out without a break, sorted by name.
 pub type OutSince = Vec<(Rc<str>, Instant)>;
@@ -29,7 +29,7 @@ pub enum Out<'a> {
 impl Agent {
     /// The members that run picored and have not left, including this node.
     pub(super) fn servers(&self) -> impl Iterator<Item = &Member> {
-        self.membership.members().filter(|it| it.state != State::Left && serf::tag(&it.meta, "v").is_some())
+        self.membership.members().filter(|it| it.state != State::Left && it.tags().has(Name::Version))
     }
 
     /// Runs in every pass.
@@ -55,9 +55,8 @@ impl Agent {
     pub(super) fn servers_out(&self) -> Vec<(&Member, Out<'_>)> {
         let published = self.published_apps();
         let running = self.membership.members().filter(|member| member.state.is_running());
-        let tags = running.flat_map(|member| serf::tags(&member.meta));
         let withdrawn: Vec<(&str, &str)> =
-            tags.filter_map(|(key, apps)| Some((key.strip_prefix("m.")?, apps))).collect();
+            running.flat_map(|member| member.tags().each(Name::Maint)).collect();
         let why = |member| self.why_out(member, &published, &withdrawn);
         self.servers().filter_map(|member| Some((member, why(member)?))).collect()
     }
@@ -65,9 +64,8 @@ impl Agent {
     /// The apps that a handler of any node publishes.
     pub(super) fn published_apps(&self) -> Vec<&str> {
         let mut apps: Vec<&str> = self.delivery.jobs().map(|(_, job)| &*job.app).collect();
-        for (key, _) in self.servers().flat_map(|member| serf::tags(&member.meta)) {
-            let app = key.strip_prefix("h.").and_then(|job| Some(job.split_once('.')?.1));
-            apps.extend(app.filter(|app| !apps.contains(app)));
+        for (_, app) in self.servers().flat_map(tag::jobs_of) {
+            apps.extend((!apps.contains(&app)).then_some(app));
         }
         apps
     }
@@ -88,18 +86,16 @@ impl Agent {
                 .and_then(|it| it.instance(&member.name))
                 .is_some_and(|it| it.fault == Some(Fault::Unreachable))
         };
-        let of_tag = |(key, value): (&'a str, &'a str)| {
-            let Some(app) = key.strip_prefix("a.") else { return (key == UNTIL_TAG).then_some(Out::Turn) };
-            match view::parse_state(value).map_or(AppState::Unknown, |(state, _)| state) {
-                state if state == AppState::Maint || is_withdrawn(app) => Some(Out::Maintenance(app)),
-                _ if !published.contains(&app) => None,
-                AppState::Unknown => Some(Out::Unknown),
-                state => (state == AppState::Down || is_unreachable(app)).then_some(Out::Down(app)),
-            }
+        let of_tag = |(app, value): (&'a str, &'a str)| match view::parse_state(value)
+            .map_or(AppState::Unknown, |(state, _)| state)
+        {
+            state if state == AppState::Maint || is_withdrawn(app) => Some(Out::Maintenance(app)),
+            _ if !published.contains(&app) => None,
+            AppState::Unknown => Some(Out::Unknown),
+            state => (state == AppState::Down || is_unreachable(app)).then_some(Out::Down(app)),
         };
-        serf::tags(&member.meta)
-            .filter_map(of_tag)
-            .max()
-            .max((member.state == State::Dead).then_some(Out::Failed))
+        let of_apps = member.tags().each(Name::App).filter_map(of_tag).max();
+        let turn = member.tags().has(Name::Until).then_some(Out::Turn);
+        of_apps.max(turn).max((member.state == State::Dead).then_some(Out::Failed))
     }
 }

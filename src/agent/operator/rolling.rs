@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::out::Out;
-use crate::agent::overrides::{CLAIM_TAG, Override, Scope, Turn, UNTIL_TAG};
+use crate::agent::overrides::{Override, Scope, Turn};
 use crate::agent::{Agent, ClientId, OwnApp, event_text};
 use crate::check::AppState;
 use crate::control::text::duration;
@@ -17,9 +17,9 @@ use crate::control::{MAINT_SECS, NotYet, reply_line};
 use crate::delivery::AppDecision;
 use crate::membership::{Member, State, Target, Tried, TryId};
 use crate::safety::Reason;
+use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::Instance;
-use crate::wire::serf;
 
 /// A claim ends if the command line has not repeated its request for this long, for example after Control-C.
 const CLAIM_TIME: Duration = Duration::from_secs(5);
@@ -213,11 +213,11 @@ impl Agent {
 
 /// If the member has the turn: until when, in seconds since 1970.
 pub(super) fn turn_ends(member: &Member) -> Option<u64> {
-    serf::tag(&member.meta, UNTIL_TAG)?.parse().ok()
+    member.tags().get(Name::Until)?.parse().ok()
 }
 
 fn claims(member: &Member) -> bool {
-    serf::tag(&member.meta, CLAIM_TAG).is_some()
+    member.tags().has(Name::Claim)
 }
 
 /// Names the server that is in the way, and what the operator can do.

@@ -10,9 +10,10 @@ use crate::check::attempt::Outcome;
 use crate::control;
 use crate::delivery::{AppDecision, HandlerStatus, LastRun};
 use crate::membership::{Member, State};
+use crate::tags::Name;
 use crate::time::Instant;
 use crate::view;
-use crate::wire::{self, serf};
+use crate::wire;
 
 impl Agent {
     pub(crate) fn members(&self, now: Instant) -> control::Members {
@@ -21,10 +22,9 @@ impl Agent {
     }
 
     fn member(&self, now: Instant, member: &Member) -> control::Member {
-        let apps = serf::tags(&member.meta).filter_map(|(name, value)| {
+        let apps = member.tags().each(Name::App).filter_map(|(name, value)| {
             let (state, forced) = view::parse_state(value)?;
-            let name = name.strip_prefix("a.")?.to_owned();
-            Some(control::MemberApp { name, state: state.into(), forced })
+            Some(control::MemberApp { name: name.into(), state: state.into(), forced })
         });
         control::Member {
             name: member.name.to_string(),
@@ -34,11 +34,11 @@ impl Agent {
             since_secs: now.since(member.since).as_secs(),
             incarnation: member.incarnation,
             apps: apps.collect(),
-            version: serf::tag(&member.meta, "v").map(str::to_owned),
+            version: member.tags().get(Name::Version).map(str::to_owned),
             udp_blocked: member.udp_blocked && member.state.is_running(),
             maint: self.maint_elsewhere(&member.name),
             is_self: member.name == self.identity.node,
-            tags: serf::tags(&member.meta).map(|(name, value)| (name.into(), value.into())).collect(),
+            tags: member.tags().all().map(|(name, value)| (name.into(), value.into())).collect(),
         }
     }
 

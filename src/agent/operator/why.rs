@@ -8,12 +8,12 @@ use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};
 use crate::control::{Why, WhyAddress, WhyApp, WhyJob, error_line, reply_line};
-use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Phase, Place, Verified};
+use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Phase, Place, Verified, tag};
 use crate::membership::{Member, State};
 use crate::safety::addresses::{self, Address, contains, difference, union};
+use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::Instance;
-use crate::wire::serf;
 
 /// The most addresses in a shortened reply. With the longest names and reasons they fill half of [`LINE_MAX`].
 const ADDRESSES_MAX: usize = 500;
@@ -212,9 +212,10 @@ impl Agent {
     }
 
     fn why_job(&self, job: &HandlerStatus<'_>) -> WhyJob {
-        let key = format!("h.{}.{}", job.config.name, job.app.unwrap_or_default());
-        let record =
-            |member: &Member| Some((member.name.to_string(), serf::tag(&member.meta, &key)?.to_owned()));
+        let key = tag::key(&job.config.name, job.app);
+        let record = |member: &Member| {
+            Some((member.name.to_string(), member.tags().get(Name::Handler(&key))?.to_owned()))
+        };
         WhyJob {
             handler: job.config.name.to_string(),
             runner: job.runner.as_deref().map(str::to_owned),

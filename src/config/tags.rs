@@ -1,0 +1,98 @@
+//! The operator's own tags.
+
+use super::nodes::Node;
+use super::report::Report;
+use super::section::Section;
+use crate::agent::AppConfig;
+use crate::tags::Name;
+
+type Tags = Vec<(Box<str>, Box<str>)>;
+
+/// The common tags and the node's own, which win.
+pub fn read(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>, apps: &[AppConfig]) -> Tags {
+    let mut all = of_section(report, root, apps);
+    let own = entry.map(|entry| of_section(report, &entry.section, apps)).unwrap_or_default();
+    all.retain(|(name, _)| own.iter().all(|(other, _)| other != name));
+    all.extend(own);
+    all
+}
+
+fn of_section(report: &mut Report, section: &Section<'_>, apps: &[AppConfig]) -> Tags {
+    let mut tags = Vec::new();
+    for (name, at, spot) in section.spot("tags").and_then(|spot| spot.members(report)).unwrap_or_default() {
+        let usage = usage(name, apps);
+        match usage {
+            Usage::Reserved(what) => {
+                report.problem(at, &spot.path, format!("{what} reserved by picored; choose another name"));
+            }
+            Usage::Collides => {
+                report.note(
+                    at,
+                    &spot.path,
+                    "is a tag that picored uses itself, so it is left out; choose another name",
+                );
+            }
+            Usage::Free if name.is_empty() || name.chars().any(char::is_control) => {
+                report.problem(at, &spot.path, "is not a valid tag name");
+            }
+            Usage::Free => {}
+        }
+        match spot.value.text() {
+            Some(text) if text.chars().any(char::is_control) => {
+                report.at(&spot, "must not contain control characters")
+            }
+            Some(_) if usage == Usage::Collides => {}
+            Some(text) => {
+                report.show(name, text);
+                tags.push((name.into(), text.into()));
+            }
+            None => report.wrong_type(&spot, "a string in double quotes"),
+        }
+    }
+    tags
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Usage {
+    Free,
+    /// An error since version 0.1. The text begins the message.
+    Reserved(&'static str),
+    /// A later version took the name, and the file must stay valid.
+    Collides,
+}
+
+fn usage(name: &str, apps: &[AppConfig]) -> Usage {
+    let app = |name: &str| apps.iter().find(|app| *app.check.name == *name);
+    let collides = match Name::parse(name) {
+        None => false,
+        Some(Name::Cluster | Name::Version | Name::Publish) => return Usage::Reserved("is a tag"),
+        Some(Name::App(_) | Name::PublishApp(_) | Name::Handler(_) | Name::Maint(_)) => {
+            return Usage::Reserved("begins like a tag");
+        }
+        Some(Name::Start | Name::Claim | Name::Until) => true,
+        Some(Name::Why(name)) => app(name).is_some(),
+        Some(Name::Observer(name)) => app(name).is_some_and(|app| app.policy.outside.is_some()),
+    };
+    if collides { Usage::Collides } else { Usage::Free }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Config;
+
+    #[test]
+    fn only_a_tag_that_collides_is_left_out_and_the_file_stays_valid() {
+        let text = r#"{ "bind": "127.0.0.1",
+            "apps": {
+                "web": { "checks": [{ "tcp": "127.0.0.1:80" }], "outside": "60s" },
+                "db": { "checks": [{ "tcp": "127.0.0.1:5432" }] } },
+            "tags": { "t.claim": "1", "t.until": "1", "t.start": "1", "w.web": "1", "o.web": "1",
+                "w.zone": "1", "o.db": "1", "t.team": "1" } }"#;
+        let config = Config::parse(text, "fra1", Ok(()), &mut |_| Err(String::new())).unwrap();
+        let kept: Vec<&str> = config.agent.tags.iter().map(|(name, _)| &**name).collect();
+        assert_eq!(kept, ["w.zone", "o.db", "t.team"]);
+        let left_out = config.notes.iter().filter(|note| note.text.contains("so it is left out"));
+        let left_out: Vec<&str> = left_out.map(|note| &*note.path).collect();
+        assert_eq!(left_out, ["tags.t.claim", "tags.t.until", "tags.t.start", "tags.w.web", "tags.o.web"]);
+    }
+}

@@ -1,0 +1,177 @@
+//! The gossip tags: their names, how to read them from a member's metadata, and their size.
+//!
+//! Each value is parsed by the module that gives it meaning. `src/README.md` describes the values.
+
+use core::fmt;
+
+use crate::limits::META_MAX;
+use crate::wire::serf;
+
+/// The name of one of picored's own tags.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Name<'a> {
+    Cluster,
+    Version,
+    /// The addresses to publish for the node.
+    Publish,
+    /// The addresses to publish for this app.
+    PublishApp(&'a str),
+    /// The state of this app.
+    App(&'a str),
+    /// Why this app is down or in maintenance.
+    Why(&'a str),
+    /// What the node has observed of this app on other servers.
+    Observer(&'a str),
+    /// The apps of this other node that the node has put into maintenance.
+    Maint(&'a str),
+    /// The runs of `HANDLER` or `HANDLER.APP`.
+    Handler(&'a str),
+    /// It differs between a member's processes, and so tells a server that was off from one that only paused.
+    Start,
+    /// The node claims the turn of a rolling maintenance.
+    Claim,
+    /// When the node's turn ends at the latest, in seconds since 1970.
+    Until,
+}
+
+/// A tag's name and value.
+pub type Entry = (String, String);
+
+impl<'a> Name<'a> {
+    /// Returns `None` for a name that only an operator or another program uses.
+    pub fn parse(name: &'a str) -> Option<Self> {
+        let subject = name.split_once('.').map_or("", |(_, subject)| subject);
+        let with_subject =
+            [Self::PublishApp, Self::App, Self::Why, Self::Observer, Self::Maint, Self::Handler];
+        let plain = [Self::Cluster, Self::Version, Self::Publish, Self::Start, Self::Claim, Self::Until];
+        plain
+            .into_iter()
+            .chain(with_subject.map(|kind| kind(subject)))
+            .find(|known| known.is(name.as_bytes()))
+    }
+
+    pub fn with(self, value: &str) -> Entry {
+        (self.to_string(), value.into())
+    }
+
+    /// The fixed start of the name, and the rest.
+    fn parts(self) -> (&'static str, &'a str) {
+        match self {
+            Self::Cluster => ("cluster", ""),
+            Self::Version => ("v", ""),
+            Self::Publish => ("p", ""),
+            Self::PublishApp(app) => ("p.", app),
+            Self::App(app) => ("a.", app),
+            Self::Why(app) => ("w.", app),
+            Self::Observer(app) => ("o.", app),
+            Self::Maint(node) => ("m.", node),
+            Self::Handler(job) => ("h.", job),
+            Self::Start => ("t.start", ""),
+            Self::Claim => ("t.claim", ""),
+            Self::Until => ("t.until", ""),
+        }
+    }
+
+    fn is(self, name: &[u8]) -> bool {
+        let (start, rest) = self.parts();
+        name.len() == start.len() + rest.len()
+            && name.split_at(start.len()) == (start.as_bytes(), rest.as_bytes())
+    }
+}
+
+impl fmt::Display for Name<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (start, rest) = self.parts();
+        write!(f, "{start}{rest}")
+    }
+}
+
+/// The tags in a member's metadata.
+#[derive(Clone, Copy)]
+pub struct Tags<'a>(pub &'a [u8]);
+
+impl<'a> Tags<'a> {
+    /// The last duplicate wins, as in Go's map.
+    pub fn get(self, name: Name<'_>) -> Option<&'a str> {
+        let named = serf::raw_tags(self.0).filter(|(key, _)| name.is(key));
+        named.filter_map(|(_, value)| core::str::from_utf8(value).ok()).last()
+    }
+
+    pub fn has(self, name: Name<'_>) -> bool {
+        self.get(name).is_some()
+    }
+
+    /// The subject and the value of each tag of one kind. `each(Name::App)` yields pairs such as `("web", "up")`.
+    pub fn each(self, kind: fn(&'a str) -> Name<'a>) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let (start, _) = kind("").parts();
+        self.all().filter_map(move |(name, value)| Some((name.strip_prefix(start)?, value)))
+    }
+
+    /// All names and values, including the operator's.
+    pub fn all(self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        serf::tags(self.0)
+    }
+}
+
+/// Returns the metadata, or `None` if it would exceed [`META_MAX`]. The first entry of a name wins.
+pub fn encode(entries: &[Entry]) -> Option<Vec<u8>> {
+    let mut sorted: Vec<(&str, &str)> = entries.iter().map(|(name, value)| (&**name, &**value)).collect();
+    sorted.sort_by_key(|&(name, _)| name);
+    sorted.dedup_by_key(|&mut (name, _)| name);
+    Some(serf::encode_tags(sorted.into_iter())).filter(|meta| meta.len() <= META_MAX)
+}
+
+/// The bytes that the entries take as metadata.
+pub fn size(entries: &[Entry]) -> usize {
+    serf::encode_tags(entries.iter().map(|(name, value)| (&**name, &**value))).len()
+}
+
+/// The bytes that one entry adds.
+pub fn size_of(entry: &Entry) -> usize {
+    size(core::slice::from_ref(entry)) - size(&[])
+}
+
+/// The node whose maintenance the tag with this name announces.
+pub fn node_in_maint(name: &str) -> Option<&str> {
+    if let Name::Maint(node) = Name::parse(name)? { Some(node) } else { None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Other versions read these names.
+    #[test]
+    fn every_name_keeps_its_spelling() {
+        for (name, text) in [
+            (Name::Cluster, "cluster"),
+            (Name::Version, "v"),
+            (Name::Publish, "p"),
+            (Name::PublishApp("web"), "p.web"),
+            (Name::App("web"), "a.web"),
+            (Name::Why("web"), "w.web"),
+            (Name::Observer("web"), "o.web"),
+            (Name::Maint("par1.example.net"), "m.par1.example.net"),
+            (Name::Handler("dns.web"), "h.dns.web"),
+            (Name::Start, "t.start"),
+            (Name::Claim, "t.claim"),
+            (Name::Until, "t.until"),
+        ] {
+            assert_eq!((name.to_string(), Name::parse(text)), (text.to_owned(), Some(name)));
+        }
+        for other in ["", "a", "vv", "t.zone", "dc.a.web", "ü.ü"] {
+            assert_eq!(Name::parse(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn tags_are_found_by_their_whole_name() {
+        let meta = serf::encode_tags([("a.web", "up"), ("a.web2", "down"), ("p.web", "x")].into_iter());
+        let tags = Tags(&meta);
+        assert_eq!(
+            [Name::App("web"), Name::App("we"), Name::Publish].map(|it| tags.get(it)),
+            [Some("up"), None, None]
+        );
+        assert!(tags.each(Name::App).eq([("web", "up"), ("web2", "down")]));
+    }
+}
