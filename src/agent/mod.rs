@@ -1,41 +1,16 @@
 //! Connects membership, checks, safety rules and delivery. The driver reports inputs and polls for actions. The agent
 //! does no I/O, reads no clock and draws no entropy.
 //!
-//! Start with `turn`, which runs after every input.
-//!
-//! - Inputs: `members`, `transitions`, `own_app` (checks), `probes`, `suspects`, `observer`, `attempts`, `lateness`.
-//! - Decisions: `node_rules` (whether this node may act), `decide` (the desired sets).
-//! - Outputs: `tags` (gossip), `alarms` (events), `state` (the state file).
-//! - Commands: `operator`, `overrides`, `reload`, `keys`, `shutdown`.
-//! - Logging: `events`, `event_text`, `logging`, `log_throttle`, and the warnings in `witness` and `similar_names`.
+//! Start with `turn`, which runs after every input. The folders hold the five kinds of work in it.
 
-mod alarms;
-mod attempts;
-mod decide;
-mod event_text;
-pub mod events;
-mod keys;
-mod lateness;
-mod log_throttle;
+mod decisions;
+mod inputs;
 mod logging;
-mod members;
-mod node_rules;
-mod observer;
 mod operator;
-mod overrides;
-mod own_app;
-mod probes;
-pub mod reload;
-mod shutdown;
-mod similar_names;
-pub mod state;
-mod suspects;
-pub(crate) mod tags;
+pub(crate) mod outputs;
 #[cfg(test)]
 mod tests;
-mod transitions;
 mod turn;
-mod witness;
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -50,16 +25,20 @@ use crate::rng::{Rng, Seed};
 use crate::time::{Date, Instant, earliest};
 use crate::wire::crypt::KeyRing;
 use crate::{check, delivery, membership, queue, safety};
-use attempts::Attempts;
-use events::{RecentEvents, WallClock};
-use lateness::Lateness;
-use log_throttle::LogThrottle;
-use node_rules::NodeRules;
-use operator::Operator;
-use overrides::Overrides;
-use own_app::OwnApp;
-use shutdown::Shutdown;
-use transitions::Transitions;
+use decisions::node_rules::NodeRules;
+use inputs::attempts::Attempts;
+use inputs::lateness::Lateness;
+use inputs::own_app::OwnApp;
+use inputs::transitions::Transitions;
+use logging::event_text;
+use logging::events::{RecentEvents, WallClock};
+use logging::throttle::LogThrottle;
+use operator::overrides::Overrides;
+pub use operator::reload;
+use operator::shutdown::Shutdown;
+use operator::{Operator, keys};
+pub use outputs::state;
+use outputs::tags;
 
 /// The agent's validated configuration.
 #[derive(Clone)]
@@ -83,6 +62,9 @@ pub struct AppConfig {
     /// Overrides the node's `publish` unless it is empty.
     pub publish: Vec<IpAddr>,
 }
+
+/// This version, as the tag `v` and `--version` show it.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 pub type AttemptId = u32;
 pub type ClientId = u32;

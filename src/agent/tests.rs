@@ -192,7 +192,7 @@ fn a_check_that_passes_shows_in_the_own_tags() {
     let members: crate::control::Members =
         serde_json::from_str(&world.ask(r#"{"cmd":"members"}"#)[0]).unwrap();
     let own = &members.members[0];
-    assert!(own.is_self && own.version.as_deref() == Some(tags::VERSION), "{own:?}");
+    assert!(own.is_self && own.version.as_deref() == Some(VERSION), "{own:?}");
     let tag = |name: &str| own.tags.get(name).map(String::as_str);
     assert_eq!((tag("a.web"), tag("dc"), tag("p")), (Some("up"), Some("fra"), None));
     assert_eq!(tag("cluster"), Some("tny"), "the operator's tags must not replace ours");
@@ -351,7 +351,7 @@ fn script() -> delivery::Config {
 fn serf_handlers_see_the_local_start_and_tag_changes() {
     let mut world = World::new(vec![script()]);
     world.run_for(secs(30));
-    let version = tags::VERSION;
+    let version = VERSION;
     let start = world.agent.identity.start;
     let line =
         |app| format!("fra1\t192.0.2.1\t\ta.web={app},cluster=tny,dc=fra,t.start={start:x},v={version}\n");

@@ -1,7 +1,9 @@
 //! The work around every input, and the pass that decides the sets and starts handlers.
 
-use crate::agent::log_throttle::Kind;
-use crate::agent::{Action, Agent, event_text, tags};
+use crate::agent::logging::event_text;
+use crate::agent::logging::throttle::Kind;
+use crate::agent::outputs::tags;
+use crate::agent::{Action, Agent};
 use crate::control::text;
 use crate::delivery::{self, EventKind, MemberEvent, ReportKind};
 use crate::membership::Member;

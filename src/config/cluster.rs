@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use super::file::{Kind, Spot};
+use super::lists::{limited, node_names};
 use super::report::{Report, quoted};
 use super::section::Section;
 use super::{ReadSecret, Reader, address, apps, keys, profile};
-use crate::limits::MEMBERS_MAX;
 use crate::membership::{Cidr, Config, Target};
 
 pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, Option<SocketAddr>) {
@@ -218,37 +218,6 @@ fn members(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec<
     names
 }
 
-/// Reads a list of node names.
-pub fn node_names(report: &mut Report, section: &Section<'_>, key: &str) -> Vec<Box<str>> {
-    let mut names: Vec<Box<str>> = Vec::new();
-    // Grouped by the lowercase first label, which similar names share.
-    let mut known: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for spot in limited(report, section, key) {
-        let Some(text) = spot.text(report, 300) else { continue };
-        if let Err(why) = address::node_name(text) {
-            report.at(&spot, why);
-            continue;
-        }
-        let known = known.entry(text.split('.').next().unwrap_or_default().to_ascii_lowercase()).or_default();
-        if known.contains(&text) {
-            report.at(&spot, "appears twice; remove one");
-            continue;
-        }
-        if let Some(other) = known.iter().find(|other| Target::are_alike(other, text)) {
-            let (other, text) = (quoted(other), quoted(text));
-            let text = format!(
-                "{text} and {other} count as two servers, because names must match letter for letter; if \
-                 they are one, remove the wrong name, or picored waits for a server that never comes"
-            );
-            report.note(spot.value.at, &spot.path, text);
-        }
-        known.push(text);
-        names.push(text.into());
-    }
-    report.show_list(key, &names);
-    names
-}
-
 fn note_not_a_member(report: &mut Report, root: &Section<'_>, names: &[Box<str>], node: &str) {
     if let Some(spot) = root.spot("members").filter(|_| !names.iter().any(|name| name.as_ref() == node)) {
         let meant = names.iter().find(|name| Target::are_alike(name, node));
@@ -294,16 +263,6 @@ fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
         );
     }
     networks
-}
-
-/// Reads a list of at most [`MEMBERS_MAX`] entries.
-fn limited<'v>(report: &mut Report, root: &Section<'v>, name: &str) -> Vec<Spot<'v>> {
-    let mut spots = root.list(report, name);
-    if let Some(spot) = spots.get(MEMBERS_MAX) {
-        report.at(spot, format!("there are {} entries; at most {MEMBERS_MAX} are allowed", spots.len()));
-    }
-    spots.truncate(MEMBERS_MAX);
-    spots
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use core::cmp::Reverse;
 
 use crate::agent;
-use crate::agent::tags::Node;
+use crate::agent::outputs::tags::Node;
 use crate::control::text::{cut, printable};
 use crate::limits::META_MAX;
 use crate::tags::{Entry, node_in_maint, size, size_of};
@@ -41,7 +41,7 @@ pub fn problem_of_reload(old: &agent::Config, new: &agent::Config, maint_tags: &
 
 fn longest(cluster: &str, config: &agent::Config, maint_tags: &[Entry]) -> Vec<Entry> {
     let node = Node { cluster, gossip: None, publish: &config.publish, tags: &config.tags };
-    agent::tags::longest(&node, &config.apps, &config.handlers, maint_tags)
+    agent::outputs::tags::longest(&node, &config.apps, &config.handlers, maint_tags)
 }
 
 /// Returns an error with the size of each tag if they do not fit.

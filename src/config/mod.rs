@@ -11,6 +11,7 @@ mod examples;
 mod file;
 mod handlers;
 pub mod keys;
+mod lists;
 mod metadata;
 mod nodes;
 pub mod profile;

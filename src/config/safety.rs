@@ -6,7 +6,7 @@ use super::file::{Kind, Spot};
 use super::report::Report;
 use super::schema::SAFETY;
 use super::section::{Section, duration};
-use super::{address, cluster, units};
+use super::{address, lists, units};
 use crate::check::attempt::Target;
 use crate::limits::WITNESSES_MAX;
 use crate::safety::backup::Backup;
@@ -98,7 +98,7 @@ pub fn backup(report: &mut Report, app: &Section<'_>) -> Option<Backup> {
         return None;
     }
     let publish_max = usize::try_from(app.whole(report, "publish_max")).unwrap_or(usize::MAX);
-    Some(Backup { publish_max, prefer: cluster::node_names(report, app, "prefer") })
+    Some(Backup { publish_max, prefer: lists::node_names(report, app, "prefer") })
 }
 
 fn share(report: &mut Report, spot: &Spot<'_>) -> Option<u8> {

@@ -2,9 +2,11 @@
 
 use core::time::Duration;
 
-use crate::agent::operator::Claim;
-use crate::agent::overrides::{Override, Scope};
-use crate::agent::{Agent, ClientId, OwnApp, event_text, tags};
+use crate::agent::logging::event_text;
+use crate::agent::operator::claim::Claim;
+use crate::agent::operator::overrides::{Override, Scope};
+use crate::agent::outputs::tags;
+use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, typed, visible};
 use crate::control::{self, ForceTo, MAINT_SECS, error_line};

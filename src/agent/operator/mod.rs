@@ -1,19 +1,21 @@
-//! The commands of the control socket. `requests.rs` dispatches them to the other files.
+//! The operator's commands and signals. `requests.rs` dispatches those of the control socket to the other files.
 
+mod claim;
+pub mod keys;
 mod maintenance;
 mod out;
+pub mod overrides;
 mod pings;
-mod problems;
+pub mod reload;
 mod requests;
 mod rolling;
+pub mod shutdown;
 mod status;
 mod sync;
 mod test_handler;
-mod why;
 
 use crate::agent::ClientId;
-use crate::agent::overrides::Overrides;
-pub use rolling::Claim;
+use crate::agent::operator::overrides::Overrides;
 
 /// The state that commands set or show.
 #[derive(Default)]

@@ -2,8 +2,9 @@
 
 use core::time::Duration;
 
+use crate::agent::logging::event_text;
 use crate::agent::operator::maintenance::MaintRequest;
-use crate::agent::{Action, Agent, ClientId, Shutdown, event_text};
+use crate::agent::{Action, Agent, ClientId, Shutdown};
 use crate::control::text::{nearest, typed, visible};
 use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
 use crate::delivery::test_run::TestRequest;

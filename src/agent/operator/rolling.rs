@@ -4,18 +4,19 @@
 //! in its tags, and then makes a push/pull with each other server. Of two nodes that claim at once, at least one therefore
 //! sees the other. The later one by name gives way, and the earlier one waits until it has (Lamport's one-bit algorithm).
 
-use core::net::SocketAddr;
 use core::time::Duration;
 
+use crate::agent::logging::event_text;
+use crate::agent::operator::claim::Claim;
 use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::out::Out;
-use crate::agent::overrides::{Override, Scope, Turn};
-use crate::agent::{Agent, ClientId, OwnApp, event_text};
+use crate::agent::operator::overrides::{Override, Scope, Turn};
+use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::duration;
 use crate::control::{MAINT_SECS, NotYet, reply_line};
 use crate::delivery::AppDecision;
-use crate::membership::{Member, State, Target, Tried, TryId};
+use crate::membership::{Member, State, Target};
 use crate::safety::Reason;
 use crate::tags::Name;
 use crate::time::Instant;
@@ -26,27 +27,6 @@ const CLAIM_TIME: Duration = Duration::from_secs(5);
 /// A server that has been out for this long no longer keeps the others from their turns.
 const OUT_MAX: Duration = Duration::from_secs(24 * 3_600);
 const ASKING: &str = "asking the other servers";
-
-#[derive(Clone, Debug, Default)]
-pub struct Claim {
-    pub until: Instant,
-    /// The servers that know of the claim.
-    informed: Vec<SocketAddr>,
-    /// The push/pull that is under way.
-    asking: Option<(TryId, SocketAddr)>,
-    /// Why the last one failed.
-    error: Option<String>,
-}
-
-impl Claim {
-    pub fn handle_result(&mut self, id: TryId, result: &Tried) {
-        let (Tried::Join { error }, Some((_, addr))) = (result, self.asking.take_if(|it| it.0 == id)) else {
-            return;
-        };
-        self.informed.extend(error.is_none().then_some(addr));
-        self.error = error.as_ref().map(|error| format!("cannot ask {addr}: {error}"));
-    }
-}
 
 impl Agent {
     pub(super) fn answer_turn(

@@ -1,6 +1,7 @@
 //! `test-handler`: makes a dry run, and shows the operator its input and output without secrets.
 
-use crate::agent::{Agent, ClientId, event_text};
+use crate::agent::logging::event_text;
+use crate::agent::{Agent, ClientId};
 use crate::check::attempt::Exit;
 use crate::control::{TestResult, reply_line};
 use crate::delivery::secrets::{MASK, file};

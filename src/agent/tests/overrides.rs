@@ -1,8 +1,8 @@
 //! Overrides: their precedence, expiry, tags and storage.
 
 use super::*;
-use crate::agent::overrides::{Override, Overrides, Scope};
-use crate::agent::state::Saved;
+use crate::agent::operator::overrides::{Override, Overrides, Scope};
+use crate::agent::outputs::state::Saved;
 use crate::time::Date;
 
 fn entry(node: Option<&str>, app: Option<&str>, state: AppState, for_secs: Option<u64>) -> Override {

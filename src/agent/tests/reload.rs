@@ -1,7 +1,7 @@
 //! Reloads, and key changes by Serf queries.
 
 use super::*;
-use crate::agent::reload::Reload;
+use crate::agent::operator::reload::Reload;
 use crate::membership::Changeable;
 use crate::wire::crypt::Key;
 use crate::wire::packet::{Builder, Envelope};

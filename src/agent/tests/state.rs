@@ -1,7 +1,7 @@
 //! Writing the state file, restarting, and restoring the state.
 
 use super::*;
-use crate::agent::state::Saved;
+use crate::agent::outputs::state::Saved;
 
 const UNIX: Duration = Duration::from_secs(1_800_000_000);
 

@@ -4,11 +4,11 @@ use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
 use crate::agent::Identity;
-use crate::agent::events::{Event, TEXT_MAX};
-use crate::agent::log_throttle::Kind;
-use crate::agent::overrides::Override;
-use crate::agent::tags::VERSION;
-use crate::agent::transitions::Change;
+use crate::agent::VERSION;
+use crate::agent::inputs::transitions::Change;
+use crate::agent::logging::events::{Event, TEXT_MAX};
+use crate::agent::logging::throttle::Kind;
+use crate::agent::operator::overrides::Override;
 use crate::check::AppState;
 use crate::check::attempt::Exit;
 use crate::control::Level;

@@ -1,7 +1,8 @@
 //! Computes the decision of every job from its record, and logs how the apps' decisions change.
 
-use crate::agent::own_app::Histories;
-use crate::agent::{Agent, OwnApp, event_text};
+use crate::agent::inputs::own_app::Histories;
+use crate::agent::logging::event_text;
+use crate::agent::{Agent, OwnApp};
 use crate::delivery::{AppDecision, Job, Place, Record};
 use crate::membership::State;
 use crate::safety::addresses::{self, Address, Addresses, has_instance, union};
@@ -12,7 +13,7 @@ use crate::time::{Instant, earliest};
 use crate::view::{self, Instance};
 
 impl Agent {
-    pub(super) fn decide_sets(&mut self, now: Instant) {
+    pub(crate) fn decide_sets(&mut self, now: Instant) {
         self.decisions.clear();
         for index in 0..self.apps.len() {
             let mut histories = core::mem::take(&mut self.apps[index].removals);
@@ -83,7 +84,7 @@ impl Agent {
     }
 
     /// Without a job, the decision serves `status`, `holds` and the log.
-    pub(super) fn decide_job(
+    pub(crate) fn decide_job(
         &self,
         now: Instant,
         own: &OwnApp,
@@ -220,7 +221,7 @@ impl Agent {
     }
 
     /// When the first hold ends.
-    pub(super) fn hold_deadline(&self) -> Option<Instant> {
+    pub(crate) fn hold_deadline(&self) -> Option<Instant> {
         let of_jobs =
             self.decisions.iter().flat_map(|app| &app.by_handler).map(|(_, decision)| decision.until);
         earliest(of_jobs.chain(self.decisions.iter().map(|app| app.overall.until)))

@@ -5,7 +5,8 @@ use core::time::Duration;
 
 use serde::Serialize;
 
-use crate::agent::{Action, Agent, ClientId, event_text};
+use crate::agent::logging::event_text;
+use crate::agent::{Action, Agent, ClientId};
 use crate::control::{Done, Lifecycle, reply_line};
 use crate::delivery::{AppDecision, Mode};
 use crate::time::Instant;
@@ -139,14 +140,14 @@ impl Agent {
     }
 
     /// Refuses commands that would run a handler during the shutdown.
-    pub(super) fn can_start_runs(&self) -> Result<(), String> {
+    pub(crate) fn can_start_runs(&self) -> Result<(), String> {
         match self.shutdown {
             Shutdown::Not => Ok(()),
             _ => Err(format!("this node is {} and starts no more handlers", self.shutdown.phase())),
         }
     }
 
-    pub(super) fn begin_stop(&mut self, now: Instant) {
+    pub(crate) fn begin_stop(&mut self, now: Instant) {
         // `stop` cuts a leave short.
         let clients = match &mut self.shutdown {
             // `stop` overrides a pending restart.
@@ -161,7 +162,7 @@ impl Agent {
     }
 
     /// Fails if the agent is already stopping or leaving, or if the next process would lack the keys in use.
-    pub(super) fn begin_restart(&mut self, now: Instant) -> Result<(), String> {
+    pub(crate) fn begin_restart(&mut self, now: Instant) -> Result<(), String> {
         match self.shutdown {
             Shutdown::Not => {}
             Shutdown::Stopping { restart: true, .. } => return Ok(()),
@@ -183,7 +184,7 @@ impl Agent {
     }
 
     /// Fails if the agent is already stopping or restarting.
-    pub(super) fn begin_leave(&mut self, now: Instant) -> Result<(), String> {
+    pub(crate) fn begin_leave(&mut self, now: Instant) -> Result<(), String> {
         match self.shutdown {
             Shutdown::Not => {}
             Shutdown::Stopping { .. } => {
@@ -207,7 +208,7 @@ impl Agent {
     }
 
     /// Runs after every input.
-    pub(super) fn advance_shutdown(&mut self, now: Instant) {
+    pub(crate) fn advance_shutdown(&mut self, now: Instant) {
         // Peers get no tags from a node that has left, so it must announce its run's result first. It also waits until
         // its addresses are removed.
         let is_awaited =

@@ -11,12 +11,12 @@ use crate::view;
 
 impl Agent {
     /// Returns the event with its outage. Call this also for changes that no handler hears of.
-    pub(super) fn track(&mut self, at: Instant, event: Occurrence, why: &str) -> Occurrence {
+    pub(crate) fn track(&mut self, at: Instant, event: Occurrence, why: &str) -> Occurrence {
         self.delivery.outages.track(event, cut(&printable(why), REASON_MAX), self.wall.unix_secs(at))
     }
 
     /// Passes an event about this node itself to the event handlers.
-    pub(super) fn own_occurrence(&mut self, now: Instant, kind: EventKind, why: &str) {
+    pub(crate) fn own_occurrence(&mut self, now: Instant, kind: EventKind, why: &str) {
         let Some(member) = self.membership.member(&self.identity.node) else { return };
         // Advice follows the first semicolon, and would only be cut off.
         let event = self.track(now, of_node(kind, member), why.split("; ").next().unwrap_or_default());
@@ -25,7 +25,7 @@ impl Agent {
     }
 
     /// Why `app` is down or in maintenance on `node`, if that is known. Another node announces it in a tag.
-    pub(super) fn cause(&self, node: &str, app: &str) -> Option<&str> {
+    pub(crate) fn cause(&self, node: &str, app: &str) -> Option<&str> {
         match *node == *self.identity.node {
             true => {
                 self.apps.iter().find(|own| *own.app.config().name == *app)?.cause(&self.operator.overrides)
@@ -35,7 +35,7 @@ impl Agent {
     }
 
     /// Ends the outages that have no recovery event, or whose recovery this node has missed.
-    pub(super) fn review_outages(&mut self) {
+    pub(crate) fn review_outages(&mut self) {
         let handler_fails = self.delivery.is_failing();
         self.delivery.outages.retain(|alarm| {
             let state = self.membership.member(&alarm.node).map_or(State::Left, |member| member.state);

@@ -3,8 +3,8 @@
 use core::time::Duration;
 use std::rc::Rc;
 
-use crate::agent::node_rules::WITNESS_EVERY;
-use crate::agent::probes::endpoint;
+use crate::agent::decisions::node_rules::WITNESS_EVERY;
+use crate::agent::inputs::probes::endpoint;
 use crate::agent::{Agent, OwnApp};
 use crate::delivery::{AppDecision, Config, Job};
 use crate::limits::WATCHES_MAX;
@@ -19,7 +19,7 @@ use crate::view::{self, Fault, Instance};
 
 impl Agent {
     /// Marks the silent instances, from the evidence that earlier passes have asked for.
-    pub(super) fn mark_silent(&self, now: Instant, own: &OwnApp, instances: &mut [Instance]) {
+    pub(crate) fn mark_silent(&self, now: Instant, own: &OwnApp, instances: &mut [Instance]) {
         for instance in instances {
             if instance.may_be_up() && self.is_silent(now, own, instance) {
                 instance.fault = Some(Fault::Silent);
@@ -28,7 +28,7 @@ impl Agent {
     }
 
     /// What the rule knows about the only other voter, from all its apps that can be probed.
-    pub(super) fn partner(&self, now: Instant) -> Option<Partner> {
+    pub(crate) fn partner(&self, now: Instant) -> Option<Partner> {
         let (watch, mut is_silent) = (self.partner_watch(now)?, None);
         for own in self.apps.iter().filter(|own| own.policy.verify.is_some()) {
             let instances = view::instances(&own.app.config().name, self.membership.members());
@@ -45,7 +45,7 @@ impl Agent {
     }
 
     /// Corrects the verify rule's `result` by the more frequent probes of this rule.
-    pub(super) fn with_recent_probes(
+    pub(crate) fn with_recent_probes(
         &self,
         now: Instant,
         own: &OwnApp,
@@ -57,7 +57,7 @@ impl Agent {
     }
 
     /// Pings the suspects that this node would remove. Returns the probes of their endpoints, and of the witnesses.
-    pub(super) fn watch_suspects(&mut self, now: Instant) -> Vec<Wanted> {
+    pub(crate) fn watch_suspects(&mut self, now: Instant) -> Vec<Wanted> {
         let apps = self.apps.iter().zip(&self.decisions).filter(|(own, _)| own.policy.verify.is_some());
         let suspects = apps.flat_map(|(_, app)| self.suspects(now, app));
         let mut nodes: Vec<Rc<str>> = suspects.map(|instance| instance.node.clone()).collect();

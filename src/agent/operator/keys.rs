@@ -1,6 +1,7 @@
 //! Keeps the gossip keys in use and their file in step, after a reload or a `serf keys` query.
 
-use crate::agent::{Action, Agent, event_text};
+use crate::agent::logging::event_text;
+use crate::agent::{Action, Agent};
 use crate::control::Reloaded;
 use crate::control::text::cut;
 use crate::limits::REASON_MAX;
@@ -22,7 +23,7 @@ impl KeySource {
 
 impl Agent {
     /// Applies the keys and their file name together, or neither.
-    pub(super) fn reload_keys(
+    pub(crate) fn reload_keys(
         &mut self,
         now: Instant,
         keys: KeyRing,
@@ -51,7 +52,7 @@ impl Agent {
     }
 
     /// Stores the current keys before a key query is answered, so that they survive a restart.
-    pub(super) fn store_keys(&mut self, now: Instant, id: QueryId) {
+    pub(crate) fn store_keys(&mut self, now: Instant, id: QueryId) {
         let keys = self.membership.keys();
         if *keys == self.key_source.stored {
             return self.membership.handle_keys_stored(now, id, Ok(""));
@@ -98,7 +99,7 @@ impl Agent {
     }
 
     /// Returns a message for the operator while the keys in use differ from the stored ones.
-    pub(super) fn keys_problem(&self) -> Option<String> {
+    pub(crate) fn keys_problem(&self) -> Option<String> {
         let KeySource { file, stored } = &self.key_source;
         if self.membership.keys() == stored {
             return None;

@@ -1,14 +1,19 @@
 //! Sends events to the log, the list of recent events and the clients that follow them.
 
-use crate::agent::events::Event;
-use crate::agent::log_throttle::{Counted, Kind};
+pub mod event_text;
+pub mod events;
+mod similar_names;
+pub mod throttle;
+
+use crate::agent::logging::events::Event;
+use crate::agent::logging::throttle::{Counted, Kind};
 use crate::agent::{Action, Agent, ClientId, UNKNOWN_SOURCE};
 use crate::time::Instant;
 use crate::wire;
 use core::net::SocketAddr;
 
 impl Agent {
-    pub(super) fn emit(&mut self, event: Event) {
+    pub(crate) fn emit(&mut self, event: Event) {
         self.log(&event);
         if !self.operator.followers.is_empty() {
             let line = event.json_line(self.wall);
@@ -18,11 +23,11 @@ impl Agent {
         self.events.push(event);
     }
 
-    pub(super) fn log(&mut self, event: &Event) {
+    pub(crate) fn log(&mut self, event: &Event) {
         self.actions.push_back(Action::Log { level: event.level.into(), line: event.log_line() });
     }
 
-    pub(super) fn log_throttled(&mut self, event: Option<Event>) {
+    pub(crate) fn log_throttled(&mut self, event: Option<Event>) {
         if let Some(event) = event {
             self.log(&event);
         }
@@ -30,7 +35,7 @@ impl Agent {
 
     /// Logs increases of membership's error counters. They go only to the log, so that a flood cannot displace the
     /// recent events.
-    pub(super) fn log_bad_input(&mut self, now: Instant, peer: SocketAddr) {
+    pub(crate) fn log_bad_input(&mut self, now: Instant, peer: SocketAddr) {
         let counters = self.membership.counters();
         let counted = Counted {
             bad_packets_by_kind: counters.bad,

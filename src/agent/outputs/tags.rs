@@ -2,7 +2,8 @@
 
 use core::net::IpAddr;
 
-use crate::agent::overrides::Overrides;
+use crate::agent::VERSION;
+use crate::agent::operator::overrides::Overrides;
 use crate::agent::{AppConfig, Identity, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{cut, printable};
@@ -11,9 +12,6 @@ use crate::limits::{META_MAX, REASON_MAX};
 use crate::safety::outside;
 use crate::tags::{Entry, Name, encode, node_in_maint};
 use crate::view;
-
-/// This version, as the tag `v` and `--version` show it.
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The most bytes that the encoding adds for one more tag.
 const TAG_OVERHEAD: usize = 8;

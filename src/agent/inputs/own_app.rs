@@ -1,9 +1,9 @@
 //! The apps of this node's configuration, and their checks.
 
 use crate::agent::AppConfig;
-use crate::agent::attempts::Owner;
-use crate::agent::observer::Observer;
-use crate::agent::overrides::Overrides;
+use crate::agent::inputs::attempts::Owner;
+use crate::agent::inputs::observer::Observer;
+use crate::agent::operator::overrides::Overrides;
 use crate::agent::{Action, Agent};
 use crate::check::App;
 use crate::check::attempt::Outcome;
@@ -117,7 +117,7 @@ impl Announced {
 
 impl Agent {
     /// Forwards the checks' actions to the driver, and sets `dirty` if an app changed.
-    pub(super) fn drain_checks(&mut self) {
+    pub(crate) fn drain_checks(&mut self) {
         for own in self.apps.iter_mut().chain(&mut self.removed_apps) {
             let app = own.number;
             while let Some(action) = own.app.poll_action() {
@@ -147,7 +147,7 @@ impl Agent {
 
     /// Shortens the long hold of a recovered local instance that flapped. This applies if it is unpublished and no
     /// other instance is up or may still turn out to be.
-    pub(super) fn shorten_needless_holds(&mut self, now: Instant) {
+    pub(crate) fn shorten_needless_holds(&mut self, now: Instant) {
         let me = &self.identity.node;
         for (own, decision) in self.apps.iter_mut().zip(&self.decisions) {
             // An instance that is held for its private address will never serve clients.
@@ -176,7 +176,7 @@ impl Agent {
         }
     }
 
-    pub(super) fn attempt_ended(&mut self, now: Instant, owner: Owner, outcome: Outcome) {
+    pub(crate) fn attempt_ended(&mut self, now: Instant, owner: Owner, outcome: Outcome) {
         match owner {
             Owner::Check { app, check } => {
                 let mut apps = self.apps.iter_mut().chain(&mut self.removed_apps);

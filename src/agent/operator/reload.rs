@@ -2,7 +2,8 @@
 
 use core::net::IpAddr;
 
-use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp, event_text};
+use crate::agent::logging::event_text;
+use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp};
 use crate::control::text::duration;
 use crate::control::{Reloaded, error_line, reply_line};
 use crate::delivery::secrets::file::Variables;

@@ -1,8 +1,10 @@
 //! Turns membership events into log events and events for handlers.
 
-use crate::agent::log_throttle::Kind;
-use crate::agent::transitions::Change;
-use crate::agent::{Agent, alarms, event_text};
+use crate::agent::Agent;
+use crate::agent::inputs::transitions::Change;
+use crate::agent::logging::event_text;
+use crate::agent::logging::throttle::Kind;
+use crate::agent::outputs::alarms;
 use crate::check::AppState;
 use crate::delivery::{EventKind, MemberEvent, Occurrence};
 use crate::membership::{self, Member};
@@ -14,7 +16,7 @@ use crate::view;
 const NO_ANSWER: &str = "its picored does not answer";
 
 impl Agent {
-    pub(super) fn drain_membership(&mut self, now: Instant) {
+    pub(crate) fn drain_membership(&mut self, now: Instant) {
         while let Some(event) = self.membership.poll_event() {
             self.store.note_change();
             self.dirty |= event_text::affects_decisions(&event);
@@ -117,7 +119,7 @@ impl Agent {
     }
 
     /// Compares the app tags of `node` with the last known states, and reports the changes.
-    pub(super) fn compare_app_tags(&mut self, now: Instant, node: &str) {
+    pub(crate) fn compare_app_tags(&mut self, now: Instant, node: &str) {
         let Some(member) = self.membership.member(node) else { return };
         let settled = self.rules.has_settled();
         let mut changes = Vec::new();

@@ -4,8 +4,9 @@
 use core::net::IpAddr;
 use std::rc::Rc;
 
-use crate::agent::probes::{endpoint, probe_of};
-use crate::agent::{Agent, OwnApp, event_text};
+use crate::agent::inputs::probes::{endpoint, probe_of};
+use crate::agent::logging::event_text;
+use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::delivery::{AppDecision, EventKind, Occurrence};
 use crate::membership::{Member, Membership};
@@ -41,7 +42,7 @@ impl Observer {
 
 impl Agent {
     /// Counts the probes that have ended. This comes first in a pass, so that the decision sees this node's new marks.
-    pub(super) fn count_observations(&mut self) {
+    pub(crate) fn count_observations(&mut self) {
         // A failed probe proves nothing while this node's own pings get lost.
         let is_healthy = self.membership.health_score() == 0;
         for own in &mut self.apps {
@@ -67,7 +68,7 @@ impl Agent {
     }
 
     /// Updates each app's list of removed servers from the reports.
-    pub(super) fn read_reports(&mut self) {
+    pub(crate) fn read_reports(&mut self) {
         let membership = &self.membership;
         for own in &mut self.apps {
             let before = core::mem::take(&mut own.observer.removed);
@@ -85,7 +86,7 @@ impl Agent {
     }
 
     /// Marks the removed instances. `picored app up` overrides the rule, and so does the lack of any observer.
-    pub(super) fn mark_unreachable(&self, own: &OwnApp, instances: &mut [Instance]) {
+    pub(crate) fn mark_unreachable(&self, own: &OwnApp, instances: &mut [Instance]) {
         for instance in instances.iter_mut().filter(|it| own.observer.removed.contains(&it.node)) {
             let observers = observers(&self.membership, &self.identity.node, &own.app.config().name);
             if instance.is_up() && !instance.forced && observers.iter().any(|it| **it != *instance.node) {
@@ -95,7 +96,7 @@ impl Agent {
     }
 
     /// Chooses the servers that this node observes. Returns their probes.
-    pub(super) fn observe(&mut self, now: Instant) -> Vec<Wanted> {
+    pub(crate) fn observe(&mut self, now: Instant) -> Vec<Wanted> {
         let is_connected = matches!(self.rules.may_act, Ok(()) | Err(Reason::Suspecting { .. }));
         let (me, mut wanted) = (&*self.identity.node, Vec::new());
         for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
@@ -128,7 +129,7 @@ impl Agent {
     }
 
     /// Logs what the observers say about this node's own instances, and raises the events.
-    pub(super) fn report_reachability(&mut self, now: Instant) {
+    pub(crate) fn report_reachability(&mut self, now: Instant) {
         let node = self.identity.node.clone();
         for index in 0..self.apps.len() {
             let (own, app) = (&self.apps[index], &self.decisions[index]);
@@ -166,12 +167,12 @@ impl Agent {
         }
     }
 
-    pub(super) fn reports(&self, own: &OwnApp) -> Reports<'_> {
+    pub(crate) fn reports(&self, own: &OwnApp) -> Reports<'_> {
         Reports::read(&own.app.config().name, self.membership.members())
     }
 
     /// Says who cannot reach the instance, if anybody.
-    pub(super) fn unreachable_text(
+    pub(crate) fn unreachable_text(
         &self,
         own: &OwnApp,
         reports: &Reports<'_>,

@@ -2,9 +2,10 @@
 
 use core::time::Duration;
 
+use crate::agent::Agent;
 use crate::agent::Identity;
-use crate::agent::witness::Witnesses;
-use crate::agent::{Agent, event_text};
+use crate::agent::decisions::witness::Witnesses;
+use crate::agent::logging::event_text;
 use crate::control::{self, target_text};
 use crate::delivery::{AppDecision, EventKind, World};
 use crate::membership::{self, JoinEntry, Member, Membership, State};
@@ -170,7 +171,7 @@ impl NodeRules {
 
 impl Agent {
     /// Updates `may_act` and `may_withdraw`, and logs changes.
-    pub(super) fn apply_node_rules(&mut self, now: Instant) {
+    pub(crate) fn apply_node_rules(&mut self, now: Instant) {
         self.update_self_check(now);
         self.count_votes(now);
         // A seed node has no `join` targets, so it counts as joined before it knows any peer.
@@ -215,7 +216,7 @@ impl Agent {
     }
 
     /// Feeds the self-check. Its result can change without any membership event.
-    pub(super) fn update_self_check(&mut self, now: Instant) {
+    pub(crate) fn update_self_check(&mut self, now: Instant) {
         let evidence = self.membership.evidence(now);
         let before = self.rules.self_check.check().is_ok();
         let late = core::mem::take(&mut self.rules.has_stalled);
@@ -247,7 +248,7 @@ impl Agent {
     }
 
     /// An entry votes under a member's name if it was reached or has that member's address.
-    pub(super) fn join_entry(&self, entry: &JoinEntry<'_>) -> Target {
+    pub(crate) fn join_entry(&self, entry: &JoinEntry<'_>) -> Target {
         let is_at = |member: &&Member| *entry.target == membership::Target::Addr(member.addr);
         let named =
             entry.member.or_else(|| self.membership.members().find(is_at).map(|member| &*member.name));

@@ -3,14 +3,14 @@
 use std::rc::Rc;
 
 use crate::agent::Agent;
-use crate::agent::log_throttle::Kind;
+use crate::agent::logging::throttle::Kind;
 use crate::membership::{Member, State, Target};
 use crate::time::Instant;
 
 impl Agent {
     /// Names must match exactly, as in memberlist. A server reinstalled under a slightly different name is a new
     /// member, and the cluster keeps waiting for the old one. Names are compared when the member count changes.
-    pub(super) fn warn_of_similar_names(&mut self, now: Instant) {
+    pub(crate) fn warn_of_similar_names(&mut self, now: Instant) {
         let count = self.membership.members().count();
         if core::mem::replace(&mut self.log_throttle.members_at_name_check, count) == count {
             return;

@@ -3,7 +3,7 @@
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
-use crate::agent::log_throttle::Kind;
+use crate::agent::logging::throttle::Kind;
 use crate::agent::{Agent, OwnApp};
 use crate::check::{ALWAYS_UP, AppState};
 use crate::control::text::{duration, printable};
@@ -24,7 +24,7 @@ const SHOWN_MAX: usize = 3;
 
 impl Agent {
     /// Fills in the problems, the summary and the exit code.
-    pub(super) fn add_problems(
+    pub(crate) fn add_problems(
         &self,
         now: Instant,
         status: &mut control::Status,
@@ -130,7 +130,7 @@ impl Agent {
         faults
     }
 
-    pub(super) fn untried_text(&self, app: &str, instance: &Instance) -> String {
+    pub(crate) fn untried_text(&self, app: &str, instance: &Instance) -> String {
         let cause = self.cause(&instance.node, app).unwrap_or("it lacks processes or memory");
         format!("cannot start its checks: {}", printable(cause))
     }

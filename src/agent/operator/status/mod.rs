@@ -1,9 +1,12 @@
 //! Builds the replies to `status` and `members`.
 
+mod problems;
+mod why;
+
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use crate::agent::tags::VERSION;
+use crate::agent::VERSION;
 use crate::agent::{Agent, OwnApp};
 use crate::check::CheckStatus;
 use crate::check::attempt::Outcome;

@@ -1,6 +1,6 @@
 //! Counts events that could flood the log, and logs each kind at most once a minute.
 
-use crate::agent::events::Event;
+use crate::agent::logging::events::Event;
 use crate::control::Level;
 use crate::limits::{LOG_REPEAT, MEMBERS_MAX};
 use crate::time::{Instant, earliest};

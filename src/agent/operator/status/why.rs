@@ -1,9 +1,9 @@
 //! The command `why`. It explains for each known address whether it is published, and why.
 
-use crate::agent::event_text::SILENT;
-use crate::agent::operator::problems::without_advice;
+use crate::agent::logging::event_text::SILENT;
 use crate::agent::operator::requests::LINE_MAX;
 use crate::agent::operator::rolling::turn_ends;
+use crate::agent::operator::status::problems::without_advice;
 use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};

@@ -5,8 +5,8 @@ use core::net::IpAddr;
 use core::time::Duration;
 
 use crate::agent::Action;
-use crate::agent::attempts::Owner;
-use crate::agent::node_rules::{WITNESS_EVERY, WITNESS_EVERY_IDLE};
+use crate::agent::decisions::node_rules::{WITNESS_EVERY, WITNESS_EVERY_IDLE};
+use crate::agent::inputs::attempts::Owner;
 use crate::agent::{Agent, OwnApp};
 use crate::delivery::{AppDecision, Verified};
 use crate::safety::addresses::has_instance;
@@ -21,7 +21,7 @@ use crate::view::Instance;
 
 impl Agent {
     /// Updates the list of endpoints to probe, and copies the results into the decisions.
-    pub(super) fn update_probes(&mut self, now: Instant, mut wanted: Vec<Wanted>) {
+    pub(crate) fn update_probes(&mut self, now: Instant, mut wanted: Vec<Wanted>) {
         wanted.extend(self.witnesses());
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             wanted.extend(self.endpoints(own, app));
@@ -34,7 +34,7 @@ impl Agent {
     }
 
     /// Forwards the probes' steps to the driver.
-    pub(super) fn drain_probes(&mut self) {
+    pub(crate) fn drain_probes(&mut self) {
         while let Some(step) = self.rules.probes.poll_step() {
             match step {
                 Step::Start { id, target } => {
@@ -89,7 +89,7 @@ impl Agent {
         self.witness_probes(Key::Witness, since, every)
     }
 
-    pub(super) fn witness_probes(
+    pub(crate) fn witness_probes(
         &self,
         key: fn(usize) -> Key,
         since: Instant,
@@ -106,7 +106,7 @@ impl Agent {
     }
 
     /// The verify rule's result for an instance.
-    pub(super) fn probe_result(&self, now: Instant, own: &OwnApp, instance: &Instance) -> Probe {
+    pub(crate) fn probe_result(&self, now: Instant, own: &OwnApp, instance: &Instance) -> Probe {
         let result = match last_probe(&self.rules.probes, &own.app.config().name, instance) {
             _ if own.policy.verify.is_none() => return Probe::Failed,
             None => Probe::Pending,

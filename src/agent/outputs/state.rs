@@ -8,8 +8,10 @@ use std::rc::Rc;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::agent::tags::VERSION;
-use crate::agent::{Action, Agent, ClientId, event_text, overrides};
+use crate::agent::VERSION;
+use crate::agent::logging::event_text;
+use crate::agent::operator::overrides;
+use crate::agent::{Action, Agent, ClientId};
 use crate::check::AppState;
 use crate::control::{Done, reply_line};
 use crate::json::{self, objects};
@@ -107,7 +109,7 @@ impl Saved {
     }
 
     /// Drops the node-specific parts if the file has another node's name, as after a copy or a rename.
-    pub(super) fn keep_for(&mut self, node: &str) {
+    pub(crate) fn keep_for(&mut self, node: &str) {
         if *self.node != *node {
             self.membership.incarnation = 0;
             self.delivery.drop_own();
@@ -117,7 +119,7 @@ impl Saved {
 }
 
 /// Tracks the writes of the state file and the clients that wait for them.
-pub(super) struct Store {
+pub(crate) struct Store {
     /// False if the agent runs without a state file.
     exists: bool,
     /// [`Saved::boot`]
@@ -167,7 +169,7 @@ impl Store {
 
 impl Agent {
     /// Restores the members and the check results. Must run before the first input.
-    pub(super) fn restore(&mut self, now: Instant, saved: Saved) {
+    pub(crate) fn restore(&mut self, now: Instant, saved: Saved) {
         let date = self.wall.date(now);
         self.membership.restore(now, date, saved.membership);
         (self.store.boot, self.rules.acts_since) = (saved.boot, saved.acts_since.map(|unix| date.past(unix)));
@@ -219,14 +221,14 @@ impl Agent {
     }
 
     /// Runs after every input.
-    pub(super) fn persist_when_due(&mut self, now: Instant) {
+    pub(crate) fn persist_when_due(&mut self, now: Instant) {
         if self.store.deadline().is_some_and(|at| at <= now) {
             self.persist_changes(now);
         }
     }
 
     /// Writes any change at once, as is needed before a run and before the exit.
-    pub(super) fn persist_changes(&mut self, now: Instant) {
+    pub(crate) fn persist_changes(&mut self, now: Instant) {
         if !self.store.exists {
             return;
         }
@@ -238,7 +240,7 @@ impl Agent {
     }
 
     /// Writes the state and replies afterwards. The reply mentions a failed write.
-    pub(super) fn reply_when_stored(&mut self, now: Instant, client: ClientId, message: String) {
+    pub(crate) fn reply_when_stored(&mut self, now: Instant, client: ClientId, message: String) {
         if !self.store.exists {
             return self.reply(client, reply_line(&Done { message }));
         }
@@ -253,7 +255,7 @@ impl Agent {
         self.actions.push_back(Action::Persist { text });
     }
 
-    pub(super) fn persisted(&mut self, now: Instant, result: Result<(), String>) {
+    pub(crate) fn persisted(&mut self, now: Instant, result: Result<(), String>) {
         let waiting = self.store.waiting.pop_front().flatten();
         if let Some((client, mut message)) = waiting {
             if let Err(why) = &result {
@@ -281,7 +283,7 @@ impl Agent {
         }
     }
 
-    pub(super) fn state_problem(&self) -> Option<String> {
+    pub(crate) fn state_problem(&self) -> Option<String> {
         let why = self.store.problem.as_ref()?;
         Some(format!("cannot save the state, so a restart would lose recent changes: {why}"))
     }

@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use serde::Serialize;
 
-use crate::agent::operator::Claim;
+use crate::agent::operator::claim::Claim;
 use crate::check::AppState;
 use crate::json::objects;
 use crate::limits::OVERRIDES_MAX;

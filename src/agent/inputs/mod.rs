@@ -1,0 +1,10 @@
+//! What the agent learns: membership events, the results of checks and probes, and its own stalls.
+
+pub mod attempts;
+pub mod lateness;
+mod members;
+pub mod observer;
+pub mod own_app;
+pub mod probes;
+pub mod suspects;
+pub mod transitions;
