@@ -25,8 +25,9 @@ use crate::rng::{Rng, Seed};
 use crate::time::{Date, Instant, earliest};
 use crate::wire::crypt::KeyRing;
 use crate::{check, delivery, membership, queue, safety};
-use decisions::node_rules::NodeRules;
+use decisions::rule_state::NodeRules;
 use inputs::attempts::Attempts;
+use inputs::evidence::Evidence;
 use inputs::lateness::Lateness;
 use inputs::own_app::OwnApp;
 use inputs::transitions::Transitions;
@@ -443,6 +444,10 @@ impl Agent {
     fn world<'a>(&'a self, now: Instant, members: &'a [&'a Member]) -> World<'a> {
         let unix_now = self.wall.unix_secs(now);
         self.rules.world(&self.identity, unix_now, members, &self.decisions)
+    }
+
+    fn evidence(&self, now: Instant) -> Evidence<'_> {
+        Evidence { now, me: &self.identity.node, membership: &self.membership, rules: &self.rules }
     }
 
     // For the driver and tests; operators use the control socket.

@@ -1,7 +1,8 @@
 //! The safety rules. A rule that prevents a change returns a [`Reason`]. `src/README.md` explains each rule.
 //!
 //! - Whether this node may act: [`settle`], [`self_check`], and [`quorum`] with the witness rule.
-//! - Which addresses are desired: [`decide`] (verify, hold and min_up), then [`backup`], [`stranger`] and [`max_remove`].
+//! - Which addresses are desired: [`publish`] calls [`decide`] (verify, hold and min_up), then [`backup`], [`stranger`]
+//!   and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
 
@@ -11,6 +12,7 @@ pub mod deadtime;
 pub mod decide;
 pub mod max_remove;
 pub mod outside;
+pub mod publish;
 pub mod quorum;
 mod reason;
 pub mod self_check;

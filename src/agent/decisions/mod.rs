@@ -1,5 +1,6 @@
 //! Collects the input of the safety rules, calls them, and logs what they decide.
 
-pub mod node_rules;
+mod node_rules;
+pub mod rule_state;
 pub mod sets;
 mod witness;

@@ -1,8 +1,10 @@
 //! What the agent learns: membership events, the results of checks and probes, and its own stalls.
 
 pub mod attempts;
+pub mod evidence;
 pub mod lateness;
 mod members;
+mod observations;
 pub mod observer;
 pub mod own_app;
 pub mod probes;

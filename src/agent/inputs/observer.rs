@@ -4,41 +4,17 @@
 use core::net::IpAddr;
 use std::rc::Rc;
 
+use crate::agent::inputs::observations::{Observer, observers};
 use crate::agent::inputs::probes::{endpoint, probe_of};
 use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::delivery::{AppDecision, EventKind, Occurrence};
-use crate::membership::{Member, Membership};
 use crate::safety::Reason;
 use crate::safety::outside::{self, Observation, Reports, Verdict};
 use crate::safety::verify::{Key, Purpose, Wanted};
-use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::{Fault, Instance};
-
-/// The outside rule's state for one app.
-#[derive(Default)]
-pub struct Observer {
-    /// `None` while this node is not an observer.
-    observations: Option<Vec<Observation>>,
-    /// The single addresses of those servers that have several.
-    addresses: Vec<Observation>,
-    /// The servers that the rule has removed, and that no observer has reached since.
-    removed: Vec<Rc<str>>,
-    /// The last warning about this node's own instance.
-    warning: Option<String>,
-    /// `app-unreachable` was raised, and `app-reachable` not yet.
-    pub is_unreachable: bool,
-}
-
-impl Observer {
-    pub fn tag(&self) -> Option<String> {
-        self.observations
-            .as_deref()
-            .map(|observations| outside::tag(observations, &self.addresses, &self.removed))
-    }
-}
 
 impl Agent {
     /// Counts the probes that have ended. This comes first in a pass, so that the decision sees this node's new marks.
@@ -85,16 +61,6 @@ impl Agent {
         }
     }
 
-    /// Marks the removed instances. `picored app up` overrides the rule, and so does the lack of any observer.
-    pub(crate) fn mark_unreachable(&self, own: &OwnApp, instances: &mut [Instance]) {
-        for instance in instances.iter_mut().filter(|it| own.observer.removed.contains(&it.node)) {
-            let observers = observers(&self.membership, &self.identity.node, &own.app.config().name);
-            if instance.is_up() && !instance.forced && observers.iter().any(|it| **it != *instance.node) {
-                instance.fault = Some(Fault::Unreachable);
-            }
-        }
-    }
-
     /// Chooses the servers that this node observes. Returns their probes.
     pub(crate) fn observe(&mut self, now: Instant) -> Vec<Wanted> {
         let is_connected = matches!(self.rules.may_act, Ok(()) | Err(Reason::Suspecting { .. }));
@@ -136,8 +102,9 @@ impl Agent {
             let Some(instance) = app.instance(&node).filter(|_| own.policy.outside.is_some()) else {
                 continue;
             };
-            let reports = self.reports(own);
-            let (verdict, warning) = (reports.verdict(&node), self.unreachable_text(own, &reports, instance));
+            let reports = Reports::read(&app.name, self.membership.members());
+            let (verdict, warning) =
+                (reports.verdict(&node), unreachable_text(&node, own, &reports, instance));
             let (name, addrs) = (app.name.clone(), instance.addrs.clone());
             let observer = &mut self.apps[index].observer;
             let is_new = core::mem::replace(&mut observer.warning, warning.clone()) != warning;
@@ -166,42 +133,31 @@ impl Agent {
             self.delivery.handle_occurrence(now, &event);
         }
     }
-
-    pub(crate) fn reports(&self, own: &OwnApp) -> Reports<'_> {
-        Reports::read(&own.app.config().name, self.membership.members())
-    }
-
-    /// Says who cannot reach the instance, if anybody.
-    pub(crate) fn unreachable_text(
-        &self,
-        own: &OwnApp,
-        reports: &Reports<'_>,
-        instance: &Instance,
-    ) -> Option<String> {
-        let verdict = instance.is_up().then(|| reports.verdict(&instance.node))?;
-        let is_removed = instance.fault == Some(Fault::Unreachable);
-        let (first, advice) =
-            (*instance.addrs.first()?, "check the firewall, and the address that the app listens on");
-        let (who, addr, advice) =
-            match (reports.unreached_address(instance), reports.complaint(&instance.node)) {
-                _ if is_removed || matches!(verdict, Verdict::Warn | Verdict::Remove) => {
-                    ("the others", first, advice)
-                }
-                (_, Some(observer)) => (observer, first, "check the firewalls of both servers"),
-                (addr, None) => ("the others", addr?, advice),
-            };
-        let target = own.policy.outside.and(own.policy.verify.as_ref())?.target(addr);
-        Some(match instance.node == self.identity.node {
-            true => format!("{who} cannot reach {target} here; {advice}"),
-            false => format!("{who} cannot reach {} at {target}", instance.node),
-        })
-    }
 }
 
-/// The nodes that can observe `app`, sorted. This node is always among them.
-fn observers<'a>(membership: &'a Membership, me: &str, app: &str) -> Vec<&'a str> {
-    let announces = |member: &Member| member.state.is_running() && member.tags().has(Name::Observer(app));
-    membership.members().filter(|it| *it.name == *me || announces(it)).map(|it| &*it.name).collect()
+/// Says who cannot reach the instance, if anybody.
+pub fn unreachable_text(
+    me: &str,
+    own: &OwnApp,
+    reports: &Reports<'_>,
+    instance: &Instance,
+) -> Option<String> {
+    let verdict = instance.is_up().then(|| reports.verdict(&instance.node))?;
+    let is_removed = instance.fault == Some(Fault::Unreachable);
+    let (first, advice) =
+        (*instance.addrs.first()?, "check the firewall, and the address that the app listens on");
+    let (who, addr, advice) = match (reports.unreached_address(instance), reports.complaint(&instance.node)) {
+        _ if is_removed || matches!(verdict, Verdict::Warn | Verdict::Remove) => {
+            ("the others", first, advice)
+        }
+        (_, Some(observer)) => (observer, first, "check the firewalls of both servers"),
+        (addr, None) => ("the others", addr?, advice),
+    };
+    let target = own.policy.outside.and(own.policy.verify.as_ref())?.target(addr);
+    Some(match *instance.node == *me {
+        true => format!("{who} cannot reach {target} here; {advice}"),
+        false => format!("{who} cannot reach {} at {target}", instance.node),
+    })
 }
 
 /// The probe of an observed server. While it fails, a second probe asks servers that are known to be reachable.

@@ -2,7 +2,7 @@
 
 use crate::agent::AppConfig;
 use crate::agent::inputs::attempts::Owner;
-use crate::agent::inputs::observer::Observer;
+use crate::agent::inputs::observations::Observer;
 use crate::agent::operator::overrides::Overrides;
 use crate::agent::{Action, Agent};
 use crate::check::App;
@@ -11,15 +11,10 @@ use crate::check::attempt::Target;
 use crate::check::{self, AppState};
 use crate::delivery::{Delivery, Record};
 use crate::rng::Rng;
-use crate::safety::{self, max_remove::History};
-use crate::safety::{Address, Reason};
+use crate::safety::{self, publish::Histories};
 use crate::time::Instant;
-use crate::view::Instance;
 use core::net::IpAddr;
 use std::rc::Rc;
-
-/// The max_remove history of each of an app's jobs, by handler.
-pub type Histories = Vec<(Box<str>, History)>;
 
 pub struct OwnApp {
     pub app: App,
@@ -143,37 +138,6 @@ impl Agent {
             own.announced = announced;
         }
         self.removed_apps.retain(|own| !own.app.is_idle());
-    }
-
-    /// Shortens the long hold of a recovered local instance that flapped. This applies if it is unpublished and no
-    /// other instance is up or may still turn out to be.
-    pub(crate) fn shorten_needless_holds(&mut self, now: Instant) {
-        let me = &self.identity.node;
-        for (own, decision) in self.apps.iter_mut().zip(&self.decisions) {
-            // An instance that is held for its private address will never serve clients.
-            let is_private = |reason: &Reason| matches!(reason, Reason::PrivateAddress { .. });
-            let held = &decision.overall.held;
-            let may_return = held
-                .iter()
-                .any(|(_, reason)| !is_private(reason) && !matches!(reason, Reason::LastIpv4 { .. }));
-            if !own.app.is_held() || self.rules.may_act.is_err() || may_return {
-                continue;
-            }
-            let (mine, others): (Vec<&Instance>, Vec<_>) =
-                decision.instances.iter().partition(|i| i.node == *me);
-            let is_mine = |entry: &Address| mine.iter().any(|i| i.addrs.contains(&entry.addr));
-            let is_published = own.published(&self.delivery).is_none_or(|set| set.iter().any(is_mine));
-            let is_out = |i: &Instance| {
-                held.iter().any(|(address, reason)| address.node == i.node && is_private(reason))
-            };
-            if !is_published
-                && !others
-                    .iter()
-                    .any(|i| i.is_good() && !is_out(i) && mine.iter().all(|own| i.can_replace(own)))
-            {
-                own.app.shorten_hold(now);
-            }
-        }
     }
 
     pub(crate) fn attempt_ended(&mut self, now: Instant, owner: Owner, outcome: Outcome) {

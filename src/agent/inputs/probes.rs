@@ -5,16 +5,14 @@ use core::net::IpAddr;
 use core::time::Duration;
 
 use crate::agent::Action;
-use crate::agent::decisions::node_rules::{WITNESS_EVERY, WITNESS_EVERY_IDLE};
+use crate::agent::decisions::rule_state::{WITNESS_EVERY, WITNESS_EVERY_IDLE};
 use crate::agent::inputs::attempts::Owner;
+use crate::agent::inputs::evidence::Evidence;
 use crate::agent::{Agent, OwnApp};
 use crate::delivery::{AppDecision, Verified};
 use crate::safety::addresses::has_instance;
-use crate::safety::decide::Probe;
 use crate::safety::verify::Step;
-use crate::safety::verify::{
-    EndpointProbes, HEALTHY_PEERS_MAX, Key, LastProbe, Purpose, UNTRIED_EVERY, VERIFY_EVERY, Wanted,
-};
+use crate::safety::verify::{HEALTHY_PEERS_MAX, Key, Purpose, UNTRIED_EVERY, VERIFY_EVERY, Wanted};
 use crate::safety::voters::Target;
 use crate::time::Instant;
 use crate::view::Instance;
@@ -27,9 +25,10 @@ impl Agent {
             wanted.extend(self.endpoints(own, app));
         }
         self.rules.probes.want(now, wanted);
+        let evidence =
+            Evidence { now, me: &self.identity.node, membership: &self.membership, rules: &self.rules };
         for app in &mut self.decisions {
-            app.verified =
-                app.instances.iter().filter_map(|it| verified(&self.rules.probes, &app.name, it)).collect();
+            app.verified = app.instances.iter().filter_map(|it| verified(evidence, &app.name, it)).collect();
         }
     }
 
@@ -104,17 +103,6 @@ impl Agent {
         };
         self.rules.config.witness.iter().enumerate().map(wanted).collect()
     }
-
-    /// The verify rule's result for an instance.
-    pub(crate) fn probe_result(&self, now: Instant, own: &OwnApp, instance: &Instance) -> Probe {
-        let result = match last_probe(&self.rules.probes, &own.app.config().name, instance) {
-            _ if own.policy.verify.is_none() => return Probe::Failed,
-            None => Probe::Pending,
-            Some(last) if last.answered => Probe::Answered,
-            Some(_) => Probe::Failed,
-        };
-        self.with_recent_probes(now, own, instance, result)
-    }
 }
 
 /// The probe of an instance's public endpoint, if it has one. `me` is this node.
@@ -147,12 +135,6 @@ pub fn probe_of(
     Some(Wanted { key, since, targets, healthy_peers, every: VERIFY_EVERY })
 }
 
-/// Returns the last probe that began after the node failed.
-fn last_probe(probes: &EndpointProbes, app: &str, i: &Instance) -> Option<LastProbe> {
-    let last = probes.last(&Key::node(app, &i.node, Purpose::Failed));
-    last.filter(|last| last.began >= i.since)
-}
-
 /// Returns the instance's addresses except those of running members, which would answer in its place.
 fn own_addrs<'a>(decision: &'a AppDecision, i: &'a Instance) -> impl Iterator<Item = IpAddr> {
     let running = |addr| {
@@ -169,9 +151,9 @@ fn healthy_addrs(decision: &AppDecision, me: &str) -> impl Iterator<Item = IpAdd
     up(false).chain(up(true)).filter_map(|i| i.addrs.first()).copied()
 }
 
-fn verified(probes: &EndpointProbes, app: &str, instance: &Instance) -> Option<Verified> {
+fn verified(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<Verified> {
     let key = instance.may_still_serve().then(|| Key::node(app, &instance.node, Purpose::Failed))?;
-    let last = last_probe(probes, app, instance);
+    let (probes, last) = (&evidence.rules.probes, evidence.last_probe(app, instance));
     probes.is_wanted(&key).then(|| Verified {
         node: instance.node.clone(),
         last: last.map(|last| (last.began, last.ended)),

@@ -3,6 +3,7 @@
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
+use crate::agent::inputs::observer::unreachable_text;
 use crate::agent::logging::throttle::Kind;
 use crate::agent::{Agent, OwnApp};
 use crate::check::{ALWAYS_UP, AppState};
@@ -12,6 +13,7 @@ use crate::delivery::{AppDecision, HandlerStatus, Waiting};
 use crate::membership::{JoinEntry, Member, State};
 use crate::safety::Reason;
 use crate::safety::addresses::has_instance;
+use crate::safety::outside::Reports;
 use crate::time::Instant;
 use crate::view::Instance;
 use crate::wire;
@@ -106,7 +108,7 @@ impl Agent {
 
     /// Describes the instances that are neither down nor well.
     fn faults(&self, own: &OwnApp, app: &AppDecision) -> Vec<String> {
-        let reports = self.reports(own);
+        let reports = Reports::read(&own.app.config().name, self.membership.members());
         let text = |instance: &Instance| {
             let is_out = || app.overall.desired.as_ref().is_some_and(|set| !has_instance(set, instance));
             match instance.member {
@@ -116,7 +118,7 @@ impl Agent {
                 member if member.is_running() && instance.untried => {
                     Some(format!("{} {}", instance.node, self.untried_text(&app.name, instance)))
                 }
-                _ => self.unreachable_text(own, &reports, instance),
+                _ => unreachable_text(&self.identity.node, own, &reports, instance),
             }
         };
         let flaps = app.overall.held.iter().filter(|(_, reason)| matches!(reason, Reason::Flaps { .. }));

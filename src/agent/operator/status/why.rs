@@ -1,5 +1,7 @@
 //! The command `why`. It explains for each known address whether it is published, and why.
 
+use crate::agent::decisions::sets::app_input;
+use crate::agent::inputs::observer::unreachable_text;
 use crate::agent::logging::event_text::SILENT;
 use crate::agent::operator::requests::LINE_MAX;
 use crate::agent::operator::rolling::turn_ends;
@@ -11,6 +13,7 @@ use crate::control::{Why, WhyAddress, WhyApp, WhyJob, error_line, reply_line};
 use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Phase, Place, Verified, tag};
 use crate::membership::{Member, State};
 use crate::safety::addresses::{self, Address, contains, difference, union};
+use crate::safety::outside::Reports;
 use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::Instance;
@@ -79,7 +82,8 @@ impl Agent {
             }
             // Other records differ between the nodes, so they do not count.
             None => {
-                let desired = self.decide_job(now, own, &app.instances, None).desired;
+                let desired =
+                    app_input(self.evidence(now), &self.delivery, own, &app.instances).overall(&[]).desired;
                 app.instance(me).is_some_and(Instance::is_good) && has_me(&desired.unwrap_or_default())
             }
         };
@@ -106,7 +110,7 @@ impl Agent {
         let mut known = difference(&in_sets, &decision.addresses(|_| true));
         known.extend(decision.instances.iter().flat_map(addresses::of));
         known.sort_unstable();
-        let reports = self.reports(own);
+        let reports = Reports::read(&own.app.config().name, self.membership.members());
         let why = |entry: &Address| {
             let (publish, by_handler) = (
                 publish.map(|set| contains(set, entry.addr)),
@@ -115,7 +119,9 @@ impl Agent {
             let shown = same(by_handler.iter().map(|(_, shown)| *shown));
             let mut why = self.why_address(now, own, decision, entry, publish);
             let instance = decision.instance(&entry.node);
-            if let Some(text) = instance.and_then(|it| self.unreachable_text(own, &reports, it)) {
+            if let Some(text) =
+                instance.and_then(|it| unreachable_text(&self.identity.node, own, &reports, it))
+            {
                 why.push_str(&format!("; {text}"));
             }
             let late = by_handler.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);

@@ -1,0 +1,166 @@
+//! What the node-wide safety rules remember between passes. `node_rules.rs` applies them.
+
+use core::time::Duration;
+
+use crate::agent::Identity;
+use crate::agent::decisions::witness::Witnesses;
+use crate::control;
+use crate::delivery::{AppDecision, World};
+use crate::membership::{self, Member};
+use crate::safety::quorum::Quorum;
+use crate::safety::self_check::SelfCheck;
+use crate::safety::settle::Settle;
+use crate::safety::verify::EndpointProbes;
+use crate::safety::voters::{Voters, Votes};
+use crate::safety::{self, OnNoQuorum, Reason};
+use crate::time::{Instant, earliest};
+
+/// The interval between probes of a witness while there is no majority.
+pub const WITNESS_EVERY: Duration = Duration::from_secs(10);
+/// The same interval while there is a majority.
+pub const WITNESS_EVERY_IDLE: Duration = Duration::from_secs(60);
+/// How long after `settle` the node still waits for the first check results of its own apps.
+const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
+
+/// The state of the node-wide safety rules.
+pub struct NodeRules {
+    /// Their result in the last pass.
+    pub may_act: Result<(), safety::Reason>,
+    /// See [`World::acts_since`]. `None` from the loss of that right to its return. A pending probe or delay is no
+    /// loss.
+    pub acts_since: Option<Instant>,
+    pub config: safety::Config,
+    /// `members` of the configuration.
+    pub(super) expected: Vec<Box<str>>,
+    pub started: Instant,
+    pub(super) settle: Settle,
+    pub(super) self_check: SelfCheck,
+    pub voters: Voters,
+    pub votes: Votes,
+    pub quorum: Quorum,
+    pub probes: EndpointProbes,
+    pub(super) witnesses: Witnesses,
+    /// The event loop has stalled since the last self-check.
+    pub(super) has_stalled: bool,
+    /// The settle rule has passed at least once.
+    pub(super) has_settled: bool,
+    /// The settle rule still requires a check result for each own app. See [`FIRST_CHECKS_MAX`].
+    pub(super) awaits_checks: bool,
+    pub may_withdraw: bool,
+    /// Whether there was a quorum at the last report.
+    pub(super) reported_quorum: Option<bool>,
+}
+
+impl NodeRules {
+    pub fn new(
+        config: safety::Config,
+        membership: &membership::Config,
+        saved: safety::Saved,
+        now: Instant,
+    ) -> Self {
+        Self {
+            settle: Settle::new(now + config.settle),
+            self_check: SelfCheck::new(membership.timing.probe_interval),
+            voters: Voters::restore(saved),
+            expected: membership.members.clone(),
+            config,
+            started: now,
+            votes: Votes::default(),
+            quorum: Quorum::default(),
+            probes: EndpointProbes::default(),
+            witnesses: Witnesses::new(now),
+            has_stalled: false,
+            may_act: Err(Reason::Settling),
+            acts_since: None,
+            has_settled: false,
+            awaits_checks: true,
+            may_withdraw: false,
+            reported_quorum: None,
+        }
+    }
+
+    pub fn saved(&self) -> safety::Saved {
+        self.voters.saved()
+    }
+
+    pub fn reconfigure(&mut self, config: safety::Config, expected: &[Box<str>]) {
+        self.config = config;
+        self.expected = expected.to_vec();
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        earliest([
+            self.settle.next_deadline(),
+            Some(self.checks_deadline()).filter(|_| self.awaits_checks),
+            self.self_check.next_deadline(),
+            self.voters.next_deadline(),
+            self.quorum.next_deadline(),
+            self.probes.next_deadline(),
+        ])
+    }
+
+    /// The wait for first results needs a limit, because a check that passes and fails in turn never has one.
+    pub(super) fn checks_deadline(&self) -> Instant {
+        self.started + self.config.settle + FIRST_CHECKS_MAX
+    }
+
+    /// Records a stall of the event loop for the self-check.
+    pub fn was_late(&mut self, now: Instant) {
+        self.has_stalled = true;
+        self.voters.reset_stability(now);
+    }
+    /// Records a successful push/pull.
+    pub fn synced(&mut self) {
+        self.settle.synced();
+    }
+    pub fn forget(&mut self, node: &str) {
+        self.voters.drop(node);
+    }
+    pub fn has_settled(&self) -> bool {
+        self.has_settled
+    }
+    /// Peers were reached since the start, or `settle` is over.
+    pub fn is_past_settle(&self) -> bool {
+        !self.settle.is_first()
+    }
+    /// Returns the quorum for `status`, or `None` if the rule is off.
+    pub fn quorum(&self) -> Option<control::Quorum> {
+        let votes = &self.votes;
+        let quorum = || control::Quorum {
+            has: self.reported_quorum.unwrap_or(votes.has_majority()),
+            alive: votes.alive,
+            electorate: votes.voters,
+        };
+        self.config.quorum.then(quorum)
+    }
+    pub fn witnesses(&self) -> &Witnesses {
+        &self.witnesses
+    }
+    /// Requests fresh probes of the app's failed nodes before a run.
+    pub fn refresh(&mut self, now: Instant, app: &str, since: Instant) {
+        self.probes.refresh(now, app, since);
+    }
+
+    /// The input of `delivery`.
+    pub fn world<'a>(
+        &'a self,
+        identity: &'a Identity,
+        unix_now: u64,
+        members: &'a [&'a Member],
+        apps: &'a [AppDecision],
+    ) -> World<'a> {
+        World {
+            node: &identity.node,
+            cluster: &identity.cluster,
+            unix_now,
+            members,
+            apps,
+            may_act: self.may_act.clone(),
+            acts_since: self.acts_since,
+            is_later_half: self.votes.is_half() && self.votes.lowest_name_missing,
+            peers_withdraw: self.config.on_no_quorum == OnNoQuorum::WithdrawSelf,
+            never_seen: self.votes.never_seen.as_deref(),
+            witness: self.witnesses.answering().unwrap_or_default(),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Reads the results of pings and probes for the rules verify and deadtime. `probes` and `suspects` ask for them.
+
+use std::rc::Rc;
+
+use crate::agent::OwnApp;
+use crate::agent::decisions::rule_state::NodeRules;
+use crate::membership::{Membership, Watch};
+use crate::safety::deadtime::{Deadtime, Endpoint, PROBES};
+use crate::safety::decide::Probe;
+use crate::safety::quorum::Partner;
+use crate::safety::verify::{Key, LastProbe, Purpose};
+use crate::time::Instant;
+use crate::view::{self, Fault, Instance};
+
+#[derive(Clone, Copy)]
+pub struct Evidence<'a> {
+    pub now: Instant,
+    /// This node.
+    pub me: &'a Rc<str>,
+    pub membership: &'a Membership,
+    pub rules: &'a NodeRules,
+}
+
+impl<'a> Evidence<'a> {
+    /// Marks the silent instances, from the evidence that earlier passes have asked for.
+    pub fn mark_silent(&self, own: &OwnApp, instances: &mut [Instance]) {
+        for instance in instances {
+            if instance.may_be_up() && self.is_silent(own, instance) {
+                instance.fault = Some(Fault::Silent);
+            }
+        }
+    }
+
+    /// What the rule knows about the only other voter, from all its apps that can be probed.
+    pub fn partner(&self, apps: &[OwnApp]) -> Option<Partner> {
+        let (watch, mut is_silent) = (self.partner_watch()?, None);
+        for own in apps.iter().filter(|own| own.policy.verify.is_some()) {
+            let instances = view::instances(&own.app.config().name, self.membership.members());
+            if let Some(instance) =
+                instances.iter().find(|it| it.node == watch.node && it.withdrawn_by.is_none())
+            {
+                if self.deadtime().has_just_served(self.endpoint(own, watch)) {
+                    return Some(Partner::Serves);
+                }
+                is_silent = Some(is_silent != Some(false) && self.is_silent(own, instance));
+            }
+        }
+        (is_silent == Some(true)).then_some(Partner::Silent)
+    }
+
+    /// The verify rule's result for an instance.
+    pub fn probe_result(&self, own: &OwnApp, instance: &Instance) -> Probe {
+        let result = match self.last_probe(&own.app.config().name, instance) {
+            _ if own.policy.verify.is_none() => return Probe::Failed,
+            None => Probe::Pending,
+            Some(last) if last.answered => Probe::Answered,
+            Some(_) => Probe::Failed,
+        };
+        // The deadtime rule's probes are more frequent.
+        let watch = self.watch_of(instance);
+        watch.map_or(result, |watch| self.deadtime().correct(result, self.endpoint(own, watch)))
+    }
+
+    fn is_silent(&self, own: &OwnApp, instance: &Instance) -> bool {
+        self.watch_of(instance)
+            .is_some_and(|watch| self.deadtime().is_silent(watch, self.endpoint(own, watch)))
+    }
+
+    pub fn deadtime_applies(&self, instance: &Instance) -> bool {
+        self.deadtime().applies(instance, self.membership.watch_of(&instance.node).is_some())
+    }
+
+    pub fn deadtime(&self) -> Deadtime<'a> {
+        let rules = self.rules;
+        let witnessed_at = rules.probes.pair_witnessed_at(rules.config.witness_min);
+        let (me, config) = (self.me, &rules.config);
+        Deadtime { now: self.now, me, config, voters: &rules.voters, votes: &rules.votes, witnessed_at }
+    }
+
+    pub fn watch_of(&self, instance: &Instance) -> Option<&'a Watch> {
+        self.membership.watch_of(&instance.node).filter(|_| self.deadtime_applies(instance))
+    }
+
+    pub fn partner_watch(&self) -> Option<&'a Watch> {
+        self.membership.watches().find(|watch| !watch.answered && self.deadtime().is_partner(&watch.node))
+    }
+
+    /// Combines the overlapping probes of one app of a suspect, and those of the rules verify and outside.
+    fn endpoint(&self, own: &OwnApp, watch: &Watch) -> Endpoint {
+        let (probes, mut answered_at, mut failed) = (&self.rules.probes, None, None);
+        for purpose in (0..PROBES).map(Purpose::Suspect).chain([Purpose::Failed, Purpose::Observed]) {
+            let key = Key::node(&own.app.config().name, &watch.node, purpose);
+            answered_at = answered_at.max(probes.answered_at(&key));
+            failed = failed.max(probes.last(&key).filter(|last| !last.answered).map(|last| last.began));
+        }
+        Endpoint { answered_at, has_failed: failed >= answered_at.max(Some(watch.since)) }
+    }
+
+    /// Returns the last probe that began after the node failed.
+    pub fn last_probe(&self, app: &str, instance: &Instance) -> Option<LastProbe> {
+        let last = self.rules.probes.last(&Key::node(app, &instance.node, Purpose::Failed));
+        last.filter(|last| last.began >= instance.since)
+    }
+}

@@ -1,0 +1,46 @@
+//! What the outside rule remembers about one app. `observer.rs` keeps it up to date.
+
+use std::rc::Rc;
+
+use crate::membership::{Member, Membership};
+use crate::safety::outside::{self, Observation};
+use crate::tags::Name;
+use crate::view::{Fault, Instance};
+
+#[derive(Default)]
+pub struct Observer {
+    /// `None` while this node is not an observer.
+    pub(super) observations: Option<Vec<Observation>>,
+    /// The single addresses of those servers that have several.
+    pub(super) addresses: Vec<Observation>,
+    /// The servers that the rule has removed, and that no observer has reached since.
+    pub(super) removed: Vec<Rc<str>>,
+    /// The last warning about this node's own instance.
+    pub(super) warning: Option<String>,
+    /// `app-unreachable` was raised, and `app-reachable` not yet.
+    pub is_unreachable: bool,
+}
+
+impl Observer {
+    pub fn tag(&self) -> Option<String> {
+        self.observations
+            .as_deref()
+            .map(|observations| outside::tag(observations, &self.addresses, &self.removed))
+    }
+
+    /// Marks the removed instances. `picored app up` overrides the rule, and so does the lack of any observer.
+    pub fn mark_unreachable(&self, membership: &Membership, me: &str, app: &str, instances: &mut [Instance]) {
+        for instance in instances.iter_mut().filter(|it| self.removed.contains(&it.node)) {
+            let observers = observers(membership, me, app);
+            if instance.is_up() && !instance.forced && observers.iter().any(|it| **it != *instance.node) {
+                instance.fault = Some(Fault::Unreachable);
+            }
+        }
+    }
+}
+
+/// The nodes that can observe `app`, sorted. This node is always among them.
+pub fn observers<'a>(membership: &'a Membership, me: &str, app: &str) -> Vec<&'a str> {
+    let announces = |member: &Member| member.state.is_running() && member.tags().has(Name::Observer(app));
+    membership.members().filter(|it| *it.name == *me || announces(it)).map(|it| &*it.name).collect()
+}

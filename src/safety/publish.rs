@@ -1,0 +1,246 @@
+//! The publishing policy: which rules apply to a job, in which order, and from which set they start.
+
+use std::rc::Rc;
+
+use super::addresses::{self, Address, Addresses, has_instance, union};
+use super::decide::{Facts, Probe, decide, withdrawal};
+use super::max_remove::History;
+use super::stranger::{self, AddressOwner};
+use super::voters::Voters;
+use super::{AppPolicy, Config, Decision, Reason};
+use crate::membership::{Membership, State};
+use crate::time::{Instant, earliest};
+use crate::view::{self, Instance};
+
+/// Everything that the rules know about one app.
+pub struct App<'a> {
+    pub now: Instant,
+    /// This node.
+    pub me: &'a str,
+    pub name: &'a str,
+    pub policy: &'a AppPolicy,
+    pub config: &'a Config,
+    pub instances: &'a [Instance],
+    pub membership: &'a Membership,
+    pub voters: &'a Voters,
+    /// `withdraw_self` applies now.
+    pub may_withdraw: bool,
+    /// What the app's first shared job may have published.
+    pub incumbents: Option<Addresses>,
+    /// The last desired set.
+    pub last: Option<Addresses>,
+    pub probe: Box<dyn Fn(&Instance) -> Probe + 'a>,
+}
+
+/// One handler's job for the app.
+pub struct Job<'a> {
+    pub handler: &'a str,
+    pub scope: Scope,
+    /// What its last successful run published.
+    pub published: Option<Addresses>,
+    /// That, and the doubtful addresses.
+    pub possibly_published: Option<Addresses>,
+    /// `picored sync` is in effect.
+    pub is_manual: bool,
+    /// It was given with `--force`.
+    pub is_forced: bool,
+}
+
+/// What a job publishes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// All addresses, in a place that the nodes share.
+    Shared,
+    /// All addresses, for this node alone.
+    Local,
+    /// Only this node's addresses.
+    OwnAddresses,
+}
+
+/// The max_remove history of each of an app's jobs, by handler.
+pub type Histories = Vec<(Box<str>, History)>;
+
+impl App<'_> {
+    /// Returns each job's decision with the name of its handler.
+    pub fn decide_jobs(&self, jobs: &[Job<'_>], histories: &mut Histories) -> Vec<(Box<str>, Decision)> {
+        let (mut before, mut decisions) = (core::mem::take(histories), Vec::new());
+        for job in jobs {
+            let mut decision = self.decide(Some(job));
+            if job.scope == Scope::Shared
+                && !job.is_manual
+                && let Some(published) = self.without_forgotten(job.possibly_published.clone())
+            {
+                stranger::check(&published, |address| self.owner(address), &mut decision);
+            }
+            // `sync --force` skips the rule, which also clears the history. A switch to a backup must not be held up.
+            if let Some(percent) = self.config.max_remove.filter(|_| !job.is_forced)
+                && self.policy.backup.is_none()
+                && let Some(published) = self.without_forgotten(job.published.clone())
+            {
+                let published = self.of_all_nodes(job.scope, published, &decision);
+                let kept = before.iter().position(|(handler, _)| **handler == *job.handler);
+                let mut history = kept.map(|index| before.swap_remove(index).1).unwrap_or_default();
+                history.limit(self.now, percent, &published, &mut decision);
+                histories.push((job.handler.into(), history));
+            }
+            decisions.push((job.handler.into(), decision));
+        }
+        decisions
+    }
+
+    /// The decisions of all jobs together, for `status`, `holds` and the log. There need not be any.
+    pub fn overall(&self, decisions: &[(Box<str>, Decision)]) -> Decision {
+        let combined = decisions.iter().map(|(_, decision)| decision.clone()).reduce(combine);
+        combined.unwrap_or_else(|| self.decide(None))
+    }
+
+    fn decide(&self, job: Option<&Job<'_>>) -> Decision {
+        let published = self.without_forgotten(self.assumed_published(job));
+        let private = self.private_instances(published.as_deref());
+        let public: Vec<Instance>;
+        let instances = if private.is_empty() {
+            self.instances
+        } else {
+            public = self.instances.iter().filter(|instance| !private.contains(instance)).cloned().collect();
+            &public
+        };
+        let awaits_checks = published.is_none() && !job.is_some_and(|job| job.is_manual);
+        if let Some(instance) = instances.iter().find(|instance| awaits_checks && instance.awaits_check()) {
+            return Decision {
+                guard: Some(Reason::NoFirstResult { node: instance.node.clone() }),
+                ..Decision::default()
+            };
+        }
+        let facts = Facts {
+            now: self.now,
+            instances,
+            published: published.as_deref(),
+            incumbents: self.incumbents.as_deref().unwrap_or_default(),
+            policy: self.policy,
+            node_down_after: self.config.node_down_after,
+            probe: &self.probe,
+        };
+        let mut decision = decide(&facts);
+        if decision.desired == published {
+            decision.desired.clone_from(&published); // shares the allocation
+        }
+        if let Some(job) = job.filter(|_| self.may_withdraw) {
+            // Not the doubtful addresses: two nodes that withdraw at once would keep adding each other again.
+            decision.withdrawal =
+                withdrawal(&Facts { published: job.published.as_deref(), ..facts }, self.me);
+        }
+        hold_private(&mut decision, &private);
+        decision
+    }
+
+    /// The set that a decision starts from: the job's record, or else the last decision.
+    ///
+    /// With `publish_max`, nodes that each decide about themselves must agree. They count every good instance as
+    /// published, because one that has returned does not know it, and would not wait for `hold_up` as the others do.
+    fn assumed_published(&self, job: Option<&Job<'_>>) -> Option<Addresses> {
+        let good = self.instances.iter().filter(|it| it.is_good());
+        let good = || addresses::sorted(good.flat_map(addresses::of).collect());
+        match job {
+            None if self.policy.backup.is_some() => Some(good().into()),
+            None => self.last.clone(),
+            // The record shows only this server. The last decision tells which other one keeps its place while it
+            // restarts.
+            Some(job) if job.scope == Scope::OwnAddresses && self.policy.backup.is_some() => {
+                let before =
+                    self.last.clone().or(job.possibly_published.clone().filter(|set| !set.is_empty()))?;
+                Some(union(&good(), &before).into())
+            }
+            Some(job) => job.possibly_published.clone(),
+        }
+    }
+
+    /// If a job publishes only its own addresses, assume that the other nodes publish theirs as desired.
+    fn of_all_nodes(&self, scope: Scope, published: Addresses, decision: &Decision) -> Addresses {
+        let (Scope::OwnAddresses, Some(desired)) = (scope, &decision.desired) else { return published };
+        let others: Vec<Address> = desired.iter().filter(|it| *it.node != *self.me).cloned().collect();
+        union(&published, &others).into()
+    }
+
+    fn owner(&self, address: &Address) -> AddressOwner {
+        let is_taken_over =
+            self.instances.iter().any(|it| it.member.is_running() && it.addrs.contains(&address.addr));
+        match self.membership.member(&address.node) {
+            _ if is_taken_over || address.node.is_empty() || self.voters.was_seen_alive(&address.node) => {
+                AddressOwner::Known
+            }
+            Some(member) if member.state != State::Dead => AddressOwner::Known,
+            Some(_) => AddressOwner::ReportedFailed,
+            None => AddressOwner::Unknown,
+        }
+    }
+
+    /// No rule keeps the address of a forgotten node, unless another member has it now.
+    fn without_forgotten(&self, set: Option<Addresses>) -> Option<Addresses> {
+        let stays = |it: &Address| {
+            !self.membership.is_forgotten(self.now, &it.node)
+                || self.instances.iter().any(|other| other.addrs.contains(&it.addr))
+        };
+        set.map(|set| {
+            if set.iter().all(stays) { set } else { set.iter().filter(|it| stays(it)).cloned().collect() }
+        })
+    }
+
+    /// The instances whose private address must not be published; see [`view::unset`].
+    fn private_instances(&self, published: Option<&[Address]>) -> Vec<&Instance> {
+        let unset = view::unset(self.name, self.instances, self.membership.members());
+        let is_private = |instance: &&Instance| {
+            let found = unset.iter().find(|unset| unset.node == instance.node);
+            found.is_some_and(|unset| unset.is_sure || !has_instance(published.unwrap_or_default(), instance))
+        };
+        self.instances.iter().filter(is_private).collect()
+    }
+}
+
+/// A primary that is the runner after its own reboot must wait for `hold_up` as well. It has returned at `started`.
+pub fn mark_own_return(policy: &AppPolicy, me: &Rc<str>, started: Instant, instances: &mut [Instance]) {
+    let mine = instances.iter_mut().filter(|it| policy.backup.is_some() && it.node == *me);
+    mine.for_each(|instance| instance.absences.returned = Some(started));
+}
+
+/// Whether the long hold of this node's flapping instance does only harm. It does if the instance is unpublished, and
+/// no other is up or may still turn out to be.
+pub fn is_hold_needless(
+    me: &str,
+    instances: &[Instance],
+    decision: &Decision,
+    published: Option<&[Address]>,
+) -> bool {
+    // An instance that is held for its private address will never serve clients.
+    let is_private = |reason: &Reason| matches!(reason, Reason::PrivateAddress { .. });
+    let held = &decision.held;
+    let may_return =
+        held.iter().any(|(_, reason)| !is_private(reason) && !matches!(reason, Reason::LastIpv4 { .. }));
+    let (mine, others): (Vec<&Instance>, Vec<_>) = instances.iter().partition(|it| *it.node == *me);
+    let is_mine = |entry: &Address| mine.iter().any(|it| it.addrs.contains(&entry.addr));
+    let is_out =
+        |it: &Instance| held.iter().any(|(address, reason)| address.node == it.node && is_private(reason));
+    let replaces = |it: &&Instance| it.is_good() && !is_out(it) && mine.iter().all(|own| it.can_replace(own));
+    !may_return && published.is_some_and(|set| !set.iter().any(is_mine)) && !others.iter().any(replaces)
+}
+
+/// Explains why healthy instances with a private address are left out.
+fn hold_private(decision: &mut Decision, private: &[&Instance]) {
+    for instance in private.iter().filter(|instance| instance.is_good()) {
+        let reason = Reason::PrivateAddress { node: instance.node.clone() };
+        decision.held.extend(addresses::of(instance).map(|address| (address, reason.clone())));
+        decision.guard.get_or_insert(reason);
+    }
+}
+
+/// An address is desired if any handler should publish it.
+fn combine(first: Decision, second: Decision) -> Decision {
+    let desired = match (&first.desired, &second.desired) {
+        (Some(a), Some(b)) if a != b => Some(union(a, b).into()),
+        (Some(_), Some(_)) => first.desired,
+        (None, Some(_)) => return second,
+        (_, None) => return first,
+    };
+    let (guard, until) = (first.guard.or(second.guard), earliest([first.until, second.until]));
+    let held = [first.held, second.held].concat();
+    Decision { desired, guard, held, backups: first.backups, until, withdrawal: None }
+}
