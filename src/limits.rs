@@ -137,6 +137,8 @@ pub const CLIENTS_MAX: usize = 32;
 pub const REQUEST_MAX: usize = 4 * 1024;
 /// Bytes waiting for a client that does not read; beyond it the client is dropped.
 pub const CLIENT_BACKLOG_MAX: usize = 1 << 20;
+/// The longest reply. The driver disconnects a client whose backlog exceeds its limit.
+pub const REPLY_MAX: usize = CLIENT_BACKLOG_MAX / 2;
 /// The configuration file, and the key and environment files beside it.
 pub const CONFIG_FILE_MAX: usize = 1 << 20;
 

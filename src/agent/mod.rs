@@ -19,7 +19,7 @@ use std::rc::Rc;
 
 use crate::check::attempt::{Exit, Outcome, Target};
 use crate::control::text::escape_controls;
-use crate::delivery::{AppDecision, Delivery, MemberEvent, Run, RunId, Signal, World};
+use crate::delivery::{AppDecision, Delivery, HandlerStatus, MemberEvent, Run, RunId, Signal, World};
 use crate::membership::{Member, Membership, QueryId, ResolveId, SendError, StreamEvent, StreamId, stamp};
 use crate::rng::{Rng, Seed};
 use crate::time::{Date, Instant, earliest};
@@ -444,6 +444,11 @@ impl Agent {
     fn world<'a>(&'a self, now: Instant, members: &'a [&'a Member]) -> World<'a> {
         let unix_now = self.wall.unix_secs(now);
         self.rules.world(&self.identity, unix_now, members, &self.decisions)
+    }
+
+    fn handlers(&self, now: Instant) -> Vec<HandlerStatus<'_>> {
+        let members: Vec<&Member> = self.membership.members().collect();
+        self.delivery.status(&self.world(now, &members))
     }
 
     fn evidence(&self, now: Instant) -> Evidence<'_> {

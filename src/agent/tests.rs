@@ -399,3 +399,17 @@ fn calls_that_wait_behind_one_that_hangs_do_not_hold_up_the_end() {
     world.drain();
     assert!(world.done.contains(&Action::Exit { code: 0 }) && serf_runs(&world).is_empty());
 }
+
+#[test]
+fn an_app_that_cannot_fail_does_not_hide_that_all_others_have() {
+    let mut config = config(Vec::new());
+    let mut nightly = config.apps[0].clone();
+    (nightly.check.name, nightly.check.checks, nightly.check.always_up) =
+        ("nightly".into(), Vec::new(), true);
+    config.apps.push(nightly);
+    let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
+    world.run_for(secs(30));
+    assert_eq!(world.status().code, 0);
+    world.ask(r#"{"cmd":"app","app":"web","to":"down"}"#);
+    assert_eq!(world.status().problems[0], "all apps of this node are down");
+}

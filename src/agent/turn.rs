@@ -110,7 +110,11 @@ impl Agent {
                 delivery::Action::Report(report) => {
                     let event = event_text::of_report(now, &report);
                     if report.what == ReportKind::Failing {
-                        self.own_occurrence(now, EventKind::HandlerFailing, &event.text);
+                        self.own_occurrence(
+                            now,
+                            EventKind::HandlerFailing,
+                            &event_text::keeps_failing(&report),
+                        );
                     }
                     let output = event_text::output_of(&report, &event);
                     self.emit(event);

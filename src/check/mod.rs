@@ -20,9 +20,6 @@ use hold::Hold;
 use listener::Listener;
 use schedule::{Schedule, Step};
 
-/// The summary of an app that has nothing to check.
-pub const ALWAYS_UP: &str = "always up";
-
 names! {
     /// The state of an app on one node, as its gossip tag reports it.
     #[derive(PartialOrd, Ord)]
@@ -302,7 +299,7 @@ impl App {
             return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }
         match self.checks.iter().map(|check| &check.schedule).min_by_key(|schedule| weight(schedule)) {
-            None if self.config.always_up => ALWAYS_UP.into(),
+            None if self.config.always_up => "always up".into(),
             None => "no checks here".into(),
             Some(schedule) => describe(schedule),
         }

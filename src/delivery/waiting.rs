@@ -3,7 +3,7 @@
 use core::fmt;
 use std::rc::Rc;
 
-use crate::safety::Reason;
+use crate::safety::{Reason, advise};
 use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,13 +93,17 @@ impl Waiting {
     }
 }
 
+/// `{:#}` leaves out the advice.
 impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Safety(reason) => write!(f, "{reason}"),
-            Self::Undecided(Some(reason)) => write!(f, "addresses not decided yet: {reason}"),
+            Self::Safety(reason) => reason.fmt(f),
+            Self::Undecided(Some(reason)) => {
+                f.write_str("addresses not decided yet: ")?;
+                reason.fmt(f)
+            }
             Self::Undecided(None) => write!(f, "addresses not decided yet"),
-            Self::FirstRun(unseen) => write!(f, "{unseen}"),
+            Self::FirstRun(unseen) => unseen.fmt(f),
             Self::Runner(Some(node)) => write!(f, "{node} runs it"),
             Self::Runner(None) => write!(f, "no node can run it"),
             Self::Fetch { node } => write!(f, "finding out what {node} has published"),
@@ -119,23 +123,24 @@ impl fmt::Display for Waiting {
 
 impl fmt::Display for FirstRunWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const GO_AHEAD: &str = "run `picored sync` to go ahead without it";
         match self {
-            Self::Member { node } => write!(
-                f,
-                "the first run is waiting for {node}, which was never seen alive; run `picored sync` to go \
-                 ahead without it"
-            ),
-            Self::CheckResult { node } => write!(
-                f,
-                "the first run is waiting for a check result from {node}; run `picored sync` to go ahead \
-                 without it"
-            ),
-            Self::MissingApp { node } => write!(
-                f,
-                "the first run is waiting for {node}, which has this handler but not for this app: load \
-                 the same configuration there, or run `picored sync`; if the handler is not meant for this \
-                 app, correct its \"apps\""
-            ),
+            Self::Member { node } => {
+                write!(f, "the first run is waiting for {node}, which was never seen alive")?;
+                advise(f, GO_AHEAD)
+            }
+            Self::CheckResult { node } => {
+                write!(f, "the first run is waiting for a check result from {node}")?;
+                advise(f, GO_AHEAD)
+            }
+            Self::MissingApp { node } => {
+                write!(
+                    f,
+                    "the first run is waiting for {node}, which has this handler but not for this app: load \
+                     the same configuration there, or run `picored sync`"
+                )?;
+                advise(f, "if the handler is not meant for this app, correct its \"apps\"")
+            }
         }
     }
 }

@@ -27,7 +27,7 @@ use core::time::Duration;
 use crate::check::attempt::{Body, HttpTarget, Target, host_of};
 use crate::time::Instant;
 pub use addresses::{Address, Addresses};
-pub use reason::Reason;
+pub use reason::{Reason, advise};
 pub use voters::Saved;
 
 /// The `safety` part of the configuration.

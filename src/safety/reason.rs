@@ -128,6 +128,12 @@ impl Reason {
 const GONE: &str = "check the missing servers (`picored ping NAME`, `picored join ADDR`). Only if one is gone for good, \
      run `picored forget NAME`, or remove its address from \"join\" or \"nodes\"";
 
+/// Appends what the operator can do, unless the format is `{:#}`.
+pub fn advise(f: &mut fmt::Formatter<'_>, advice: impl fmt::Display) -> fmt::Result {
+    if f.alternate() { Ok(()) } else { write!(f, "; {advice}") }
+}
+
+/// `{:#}` leaves out the advice.
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -139,30 +145,33 @@ impl fmt::Display for Reason {
             Self::NameConflict { addr } => {
                 write!(
                     f,
-                    "another server, {addr}, has this node's name, and they would undo each other's changes; "
+                    "another server, {addr}, has this node's name, and they would undo each other's changes"
                 )?;
-                write!(f, "rename one of them (\"node\")")
+                advise(f, "rename one of them (\"node\")")
             }
             Self::Stalled => {
-                write!(f, "self-check failed: picored stalled (suspended or overloaded); ")?;
-                write!(f, "waiting for two clean probe rounds")
+                write!(f, "self-check failed: picored stalled (suspended or overloaded)")?;
+                advise(f, "waiting for two clean probe rounds")
             }
             Self::CannotSend { unsendable, others } => {
                 write!(
                     f,
-                    "self-check failed: the system refuses to send to {unsendable} of {others} members; "
+                    "self-check failed: the system refuses to send to {unsendable} of {others} members"
                 )?;
-                write!(f, "check this server's routes and firewall. If it has only IPv6, the others must ")?;
-                write!(f, "\"advertise\" IPv6 addresses")
+                advise(
+                    f,
+                    "check this server's routes and firewall. If it has only IPv6, the others must \
+                     \"advertise\" IPv6 addresses",
+                )
             }
             Self::Unhealthy { score } => {
-                write!(f, "self-check failed: the health score is {score}, and the limit is 4; ")?;
-                write!(f, "check this server's load and network")
+                write!(f, "self-check failed: the health score is {score}, and the limit is 4")?;
+                advise(f, "check this server's load and network")
             }
             Self::NoWitness { alive, voters, missing } => {
                 write!(f, "no quorum: {alive} of {voters} alive ({missing} missing), ")?;
-                write!(f, "and no \"witness\" is configured to tell whether this node is cut off; ")?;
-                write!(f, "{GONE}")
+                write!(f, "and no \"witness\" is configured to tell whether this node is cut off")?;
+                advise(f, GONE)
             }
             Self::WitnessSilent { answered, needed, missing } => {
                 write!(
@@ -198,13 +207,13 @@ impl fmt::Display for Reason {
                 write!(
                     f,
                     "no quorum: only half of the voting nodes are alive, and {node} still serves, so it may make \
-                     changes itself; "
+                     changes itself"
                 )?;
-                write!(f, "check picored and the gossip port there")
+                advise(f, "check picored and the gossip port there")
             }
             Self::Minority { alive, voters, missing } => {
-                write!(f, "no quorum: {alive} of {voters} alive ({missing} missing); ")?;
-                write!(f, "{GONE}")
+                write!(f, "no quorum: {alive} of {voters} alive ({missing} missing)")?;
+                advise(f, GONE)
             }
             Self::NoFirstResult { node } => {
                 write!(f, "{node} has no check result yet, and nothing has been published so far")
@@ -214,11 +223,13 @@ impl fmt::Display for Reason {
                 write!(f, "{node} failed, and stays published while picored tests whether it still serves")
             }
             Self::StillServes { node } => {
-                write!(
+                write!(f, "{node} failed but still serves: stays published")?;
+                advise(
                     f,
-                    "{node} failed but still serves: stays published; check picored and the gossip port \
-                     there. If the server is gone and its address now belongs to someone else, run \
-                     `picored forget {node}`"
+                    format_args!(
+                        "check picored and the gossip port there. If the server is gone and its address now \
+                         belongs to someone else, run `picored forget {node}`"
+                    ),
                 )
             }
             Self::Untried { node } => {
@@ -235,21 +246,17 @@ impl fmt::Display for Reason {
             }
             Self::Suspected { node } => write!(f, "{node} does not answer: not published until it does"),
             Self::PrivateAddress { node } => {
-                write!(
-                    f,
-                    "{node} has only a private address while others have public ones: not published; set \
-                     \"publish\" on {node}"
-                )
+                write!(f, "{node} has only a private address while others have public ones: not published")?;
+                advise(f, format_args!("set \"publish\" on {node}"))
             }
             Self::Backup { first } => {
                 let verb = if first.len() == 1 { "comes" } else { "come" };
                 write!(f, "backup: {} {verb} first", first.join(", "))
             }
-            Self::Stranger { node } => write!(
-                f,
-                "{node} is published, but this node has never seen it alive and makes no changes; if it is \
-                 gone, run `picored sync`"
-            ),
+            Self::Stranger { node } => {
+                write!(f, "{node} is published, but this node has never seen it alive and makes no changes")?;
+                advise(f, "if it is gone, run `picored sync`")
+            }
             Self::KeepLast { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: nothing is removed")
             }
@@ -272,9 +279,9 @@ impl fmt::Display for Reason {
                 write!(
                     f,
                     "{leaving} of {of} addresses would be removed within 5 min, but \"max_remove\" is \
-                     {percent} %: "
+                     {percent} %: no more are removed"
                 )?;
-                write!(f, "no more are removed; `picored sync --force` overrides the limit")
+                advise(f, "`picored sync --force` overrides the limit")
             }
         }
     }

@@ -153,7 +153,7 @@ impl Agent {
         self.emit(event_text::of_quorum(now, quorum));
         match quorum {
             Ok(()) => self.own_occurrence(now, EventKind::Quorum, ""),
-            Err(reason) => self.own_occurrence(now, EventKind::NoQuorum, &reason.to_string()),
+            Err(reason) => self.own_occurrence(now, EventKind::NoQuorum, &format!("{reason:#}")),
         }
     }
 
@@ -163,9 +163,9 @@ impl Agent {
             return self.rules.witnesses.reset_timer(now);
         }
         let Some(fail) = self.rules.witnesses.poll_change(now) else { return };
-        self.emit(event_text::of_witnesses(now, self.rules.witnesses.problem()));
+        self.emit(event_text::of_witnesses(now, self.rules.witnesses.problem().map(|it| it.to_string())));
         if let Some(problem) = self.rules.witnesses.problem().filter(|_| fail) {
-            self.own_occurrence(now, EventKind::WitnessFailing, &problem);
+            self.own_occurrence(now, EventKind::WitnessFailing, &format!("{problem:#}"));
         }
     }
 }

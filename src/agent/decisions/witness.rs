@@ -1,5 +1,6 @@
 //! Warns about failing witnesses before the node depends on them.
 
+use core::fmt;
 use core::time::Duration;
 
 use crate::safety;
@@ -45,15 +46,8 @@ impl Witnesses {
         Some(&*self.answering).filter(|answering| !answering.is_empty())
     }
 
-    pub fn problem(&self) -> Option<String> {
-        let text = || {
-            let (answered, needed) = (&self.answering, self.needed);
-            format!(
-                "{answered} witnesses answer, but {needed} must, or this node can change nothing when half \
-                 of the cluster is lost; check \"safety.witness\" and this server's outgoing connections"
-            )
-        };
-        self.too_few.then(text)
+    pub fn problem(&self) -> Option<TooFew> {
+        self.too_few.then(|| TooFew { answering: self.answering.clone(), needed: self.needed })
     }
 
     /// Returns a change that is due to be reported: true for a failure, false for a recovery.
@@ -61,5 +55,23 @@ impl Witnesses {
         let should_report = self.too_few != self.was_reported && now.since(self.since) >= REPORT_AFTER;
         self.was_reported ^= should_report;
         should_report.then_some(self.too_few)
+    }
+}
+
+/// `{:#}` prints it without the advice.
+pub struct TooFew {
+    answering: String,
+    needed: usize,
+}
+
+impl fmt::Display for TooFew {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { answering, needed } = self;
+        write!(
+            f,
+            "{answering} witnesses answer, but {needed} must, or this node can change nothing when half of the \
+             cluster is lost"
+        )?;
+        safety::advise(f, "check \"safety.witness\" and this server's outgoing connections")
     }
 }

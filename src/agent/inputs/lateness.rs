@@ -42,19 +42,22 @@ impl Lateness {
     }
 
     fn turn(&mut self, now: Instant) {
-        let minute = now.as_micros() / 60_000_000;
-        match minute.saturating_sub(self.minute) {
-            0 => return,
-            1 => self.max_by_minute = [Duration::ZERO, self.max_by_minute[0]],
-            _ => self.max_by_minute = [Duration::ZERO; 2],
+        (self.max_by_minute, self.minute) = (self.maxima(now), minute(now));
+    }
+
+    /// Of the current and the previous minute.
+    fn maxima(&self, now: Instant) -> [Duration; 2] {
+        match minute(now).saturating_sub(self.minute) {
+            0 => self.max_by_minute,
+            1 => [Duration::ZERO, self.max_by_minute[0]],
+            _ => [Duration::ZERO; 2],
         }
-        self.minute = minute;
     }
 
     /// The maximum over the current and the previous minute.
-    pub fn recent_max(&mut self, now: Instant) -> Duration {
-        self.turn(now);
-        self.max_by_minute[0].max(self.max_by_minute[1])
+    pub fn recent_max(&self, now: Instant) -> Duration {
+        let [current, previous] = self.maxima(now);
+        current.max(previous)
     }
     pub fn last_input(&self) -> Instant {
         self.last
@@ -68,6 +71,10 @@ impl Lateness {
     pub fn count(&self) -> u64 {
         self.count
     }
+}
+
+fn minute(now: Instant) -> u64 {
+    now.as_micros() / 60_000_000
 }
 
 #[cfg(test)]

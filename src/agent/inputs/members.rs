@@ -38,7 +38,7 @@ impl Agent {
             _ if is_sync && self.operator.overrides.claim.is_some() => {}
             event_text::LogAs::Event(event) => self.emit(event),
             event_text::LogAs::Throttled(kind, text) => {
-                let event = self.log_throttle.hit(now, kind, 1, || text);
+                let event = self.log_throttle.hit(now, kind, 1, || text.clone());
                 self.log_throttled(event);
             }
             event_text::LogAs::Target(kind, name, error, text) => {
@@ -136,7 +136,11 @@ impl Agent {
             let why =
                 self.own_summary(now, &occurrence).filter(|_| !forced && occurrence.state != AppState::Maint);
             self.emit(event_text::of_app(now, &occurrence, forced, change, why.as_deref()));
-            let cause = match self.cause(node, occurrence.app.as_deref().unwrap_or_default()) {
+            let (me, app) = (&self.identity.node, occurrence.app.as_deref().unwrap_or_default());
+            let member = self.membership.member(node);
+            let cause = match member
+                .and_then(|it| alarms::cause(me, &self.apps, &self.operator.overrides, it, app))
+            {
                 _ if forced => "forced down".into(),
                 Some(reason) if occurrence.state == AppState::Maint => format!("maintenance: {reason}"),
                 None if occurrence.state == AppState::Maint => "maintenance".into(),

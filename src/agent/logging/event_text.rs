@@ -224,12 +224,20 @@ pub fn published(now: Instant, app: &str, publish: &[Address]) -> Event {
     Event::new(now, Level::Info, "publish", text).with("app", app).with("addrs", &addrs)
 }
 
-pub fn of_report(now: Instant, report: &Report) -> Event {
-    let name = match &report.app {
+/// The cause of the event `handler-failing`.
+pub fn keeps_failing(report: &Report) -> String {
+    format!("{} keeps failing", job_name(report))
+}
+
+fn job_name(report: &Report) -> String {
+    match &report.app {
         Some(app) => format!("{} for {app}", report.handler),
         None => report.handler.to_string(),
-    };
-    let event = of_report_kind(now, &name, &report.what).with("handler", &report.handler);
+    }
+}
+
+pub fn of_report(now: Instant, report: &Report) -> Event {
+    let event = of_report_kind(now, &job_name(report), &report.what).with("handler", &report.handler);
     if let Some(app) = &report.app { event.with("app", app) } else { event }
 }
 

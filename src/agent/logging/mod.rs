@@ -62,7 +62,9 @@ impl Agent {
         for (kind, after, before, text) in bad.chain(others) {
             let grown = after.unwrap_or(0).saturating_sub(before.unwrap_or(0));
             if grown > 0 {
-                let event = self.log_throttle.hit(now, kind, grown, || bad_input_text(kind, peer, text));
+                let event = self
+                    .log_throttle
+                    .hit_by(now, kind, grown, Some(peer), &|| bad_input_text(kind, peer, text));
                 self.log_throttled(event);
             }
         }

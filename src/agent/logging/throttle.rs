@@ -1,5 +1,7 @@
 //! Counts events that could flood the log, and logs each kind at most once a minute.
 
+use core::net::SocketAddr;
+
 use crate::agent::logging::events::Event;
 use crate::control::Level;
 use crate::limits::{LOG_REPEAT, MEMBERS_MAX};
@@ -61,6 +63,8 @@ struct Slot {
     /// Occurrences since the last log line.
     pending: u64,
     text: Box<str>,
+    /// The peer that `text` is about.
+    peer: Option<SocketAddr>,
 }
 
 /// The number of `join` targets that are tracked separately. Further ones share a slot.
@@ -97,15 +101,28 @@ pub struct LogThrottle {
 
 impl LogThrottle {
     /// Counts `count` occurrences. Returns an event if one is due.
-    pub fn hit(
+    pub fn hit(&mut self, now: Instant, kind: Kind, count: u64, text: impl Fn() -> String) -> Option<Event> {
+        self.hit_by(now, kind, count, None, &text)
+    }
+
+    /// Like [`Self::hit`], for something that `peer` has caused.
+    pub fn hit_by(
         &mut self,
         now: Instant,
         kind: Kind,
         count: u64,
-        text: impl FnOnce() -> String,
+        peer: Option<SocketAddr>,
+        text: &dyn Fn() -> String,
     ) -> Option<Event> {
         let index = self.slots.iter().position(|slot| slot.kind == kind).unwrap_or_else(|| {
-            self.slots.push(Slot { kind, logged: None, seen: None, pending: 0, text: Box::default() });
+            self.slots.push(Slot {
+                kind,
+                logged: None,
+                seen: None,
+                pending: 0,
+                text: Box::default(),
+                peer: None,
+            });
             self.slots.len() - 1
         });
         let slot = self.slots.get_mut(index)?;
@@ -113,7 +130,7 @@ impl LogThrottle {
         // Format the message about once a second, so that a flood stays cheap.
         if slot.seen.is_none_or(|seen| now.since(seen).as_secs() >= 1) || slot.is_due(now) {
             slot.text = kind.with_limit(text()).into();
-            slot.seen = Some(now);
+            (slot.seen, slot.peer) = (Some(now), peer);
         }
         slot.is_due(now).then(|| slot.flush(now))
     }
@@ -165,8 +182,17 @@ impl LogThrottle {
 
     /// Returns the last message of `kind` from the past five minutes, for `status`.
     pub fn recent(&self, now: Instant, kind: Kind) -> Option<&str> {
-        let slot = self.slots.iter().find(|slot| slot.kind == kind)?;
-        slot.seen.filter(|&seen| now.since(seen) < 5 * LOG_REPEAT).map(|_| &*slot.text)
+        self.recent_slot(now, kind).map(|slot| &*slot.text)
+    }
+
+    /// The peer that this message is about.
+    pub fn recent_peer(&self, now: Instant, kind: Kind) -> Option<SocketAddr> {
+        self.recent_slot(now, kind)?.peer
+    }
+
+    fn recent_slot(&self, now: Instant, kind: Kind) -> Option<&Slot> {
+        let is_recent = |slot: &Slot| slot.seen.is_some_and(|seen| now.since(seen) < 5 * LOG_REPEAT);
+        self.slots.iter().find(|slot| slot.kind == kind && is_recent(slot))
     }
 }
 

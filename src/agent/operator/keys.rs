@@ -19,6 +19,25 @@ impl KeySource {
     pub fn new(file: Option<Box<str>>, keys: &KeyRing) -> Self {
         Self { file, stored: keys.clone() }
     }
+
+    /// Returns a message for the operator while the keys in use differ from the stored ones.
+    pub fn problem(&self, in_use: &KeyRing) -> Option<String> {
+        let Self { file, stored } = self;
+        if in_use == stored {
+            return None;
+        }
+        let todo = match file {
+            Some(path) => format!(
+                "fix the error with {path} (see event=keys-not-stored in the log) and repeat the last `serf \
+                 keys`, or write them there and run `picored reload`"
+            ),
+            None => "write them into \"keys\" of the configuration and run `picored reload`".into(),
+        };
+        Some(format!(
+            "the gossip keys in use are not stored, and a restart would cut this node off: `serf keys -list` shows \
+             them; {todo}"
+        ))
+    }
 }
 
 impl Agent {
@@ -96,25 +115,6 @@ impl Agent {
         let cut = |text| cut(text, REASON_MAX);
         self.membership.handle_keys_stored(now, id, answer.as_deref().map(cut).map_err(|why| cut(why)));
         self.finish(now);
-    }
-
-    /// Returns a message for the operator while the keys in use differ from the stored ones.
-    pub(crate) fn keys_problem(&self) -> Option<String> {
-        let KeySource { file, stored } = &self.key_source;
-        if self.membership.keys() == stored {
-            return None;
-        }
-        let todo = match file {
-            Some(path) => format!(
-                "fix the error with {path} (see event=keys-not-stored in the log) and repeat the last `serf \
-                 keys`, or write them there and run `picored reload`"
-            ),
-            None => "write them into \"keys\" of the configuration and run `picored reload`".into(),
-        };
-        Some(format!(
-            "the gossip keys in use are not stored, and a restart would cut this node off: `serf keys -list` shows \
-             them; {todo}"
-        ))
     }
 }
 

@@ -11,6 +11,7 @@ use crate::check::AppState;
 use crate::control::text::{duration, typed, visible};
 use crate::control::{self, ForceTo, MAINT_SECS, error_line};
 use crate::limits::{META_MAX, NAME_MAX, OVERRIDES_MAX};
+use crate::membership::{Member, Membership};
 use crate::tags::{Entry, Name, node_in_maint, size, size_of};
 use crate::time::Instant;
 use crate::view;
@@ -205,7 +206,7 @@ impl Agent {
                 "{what} in maintenance with the whole node: `picored maint off{options}` ends that"
             ));
         }
-        let announces_maint = |member: &&crate::membership::Member| {
+        let announces_maint = |member: &&Member| {
             let is_maint = |value| matches!(view::parse_state(value), Some((AppState::Maint, _)));
             let mut apps = member.tags().each(Name::App);
             apps.any(|(app, value)| scope.app.is_none_or(|own| own == app) && is_maint(value))
@@ -219,23 +220,13 @@ impl Agent {
             let is_its = |app: &str| view::lists_app(&held.apps, app);
             *held.held_by != *self.identity.node && scope.app.is_none_or(is_its)
         };
-        let elsewhere = self.maint_elsewhere(node);
+        let elsewhere = maint_elsewhere(&self.membership, node);
         let held = elsewhere.iter().find(is_match)?;
         let what = match &*held.apps {
             apps if scope.app.is_none() && apps != "*" => format!("{} at {node} is", visible(apps)),
             _ => what,
         };
         Some(format!("{what} in maintenance, set on {}: end it there", visible(&held.held_by)))
-    }
-
-    /// Lists the running members whose `m.NODE` tags put `node` into maintenance.
-    pub(crate) fn maint_elsewhere(&self, node: &str) -> Vec<control::MaintElsewhere> {
-        let holders = self.membership.members().filter(|member| member.state.is_running());
-        let found = holders.filter_map(|member| {
-            let apps = member.tags().get(Name::Maint(node))?;
-            Some(control::MaintElsewhere { held_by: member.name.to_string(), apps: apps.into() })
-        });
-        found.collect()
     }
 
     /// Checks that there is something to put into maintenance.
@@ -316,22 +307,16 @@ impl Agent {
     pub fn maintenance_tags(&self) -> Vec<Entry> {
         self.operator.overrides.tags()
     }
+}
 
-    pub(crate) fn overrides_shown(&self, now: Instant) -> Vec<control::Override> {
-        let unix_now = self.wall.unix_secs(now);
-        let shown = |entry: &Override| control::Override {
-            app: entry.app.as_deref().map(str::to_owned),
-            node: entry.node.as_deref().unwrap_or(&self.identity.node).into(),
-            state: entry.state.into(),
-            for_secs: entry.until.map(|(at, _)| at.since(now).as_secs()),
-            since: entry.at,
-            since_secs: if entry.at == 0 { 0 } else { unix_now.saturating_sub(entry.at) },
-            by: entry.by.to_string(),
-            reason: entry.reason.to_string(),
-            was_down: entry.was_down,
-        };
-        self.operator.overrides.list().map(shown).collect()
-    }
+/// Lists the running members whose `m.NODE` tags put `node` into maintenance.
+pub fn maint_elsewhere(membership: &Membership, node: &str) -> Vec<control::MaintElsewhere> {
+    let holders = membership.members().filter(|member| member.state.is_running());
+    let found = holders.filter_map(|member| {
+        let apps = member.tags().get(Name::Maint(node))?;
+        Some(control::MaintElsewhere { held_by: member.name.to_string(), apps: apps.into() })
+    });
+    found.collect()
 }
 
 /// The beginning of a sentence: `web is`, `all apps of par1 are`.

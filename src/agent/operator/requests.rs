@@ -4,16 +4,14 @@ use core::time::Duration;
 
 use crate::agent::logging::event_text;
 use crate::agent::operator::maintenance::MaintRequest;
+use crate::agent::operator::status::View;
 use crate::agent::{Action, Agent, ClientId, Shutdown};
 use crate::control::text::{nearest, typed, visible};
 use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
 use crate::delivery::test_run::TestRequest;
-use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX};
+use crate::limits::{CLIENTS_MAX, REPLY_MAX};
 use crate::membership::NotForgotten;
 use crate::time::Instant;
-
-/// The longest reply. The driver disconnects a client whose backlog exceeds its limit.
-pub(crate) const LINE_MAX: usize = CLIENT_BACKLOG_MAX / 2;
 
 impl Agent {
     pub(crate) fn answer(&mut self, now: Instant, client: ClientId, uid: Option<u32>, line: &[u8]) {
@@ -34,7 +32,7 @@ impl Agent {
             Request::Status { verbose } => self.reply_status(now, client, verbose),
             Request::Members => self.reply_members(now, client),
             Request::Events { n, follow } => self.reply_events(client, n.unwrap_or(usize::MAX), follow),
-            Request::Why { app } => self.answer_why(now, client, app.as_deref()),
+            Request::Why { app } => self.reply(client, View::of(self, now).why(app.as_deref())?),
             Request::App { app, to, for_secs, by } => {
                 let (time, by) = (for_secs.map(Duration::from_secs), operator(by.as_deref(), uid));
                 self.answer_app(now, client, &app, to, (time, &by));
@@ -96,9 +94,9 @@ impl Agent {
 
     /// Leaves out the instances if the reply would be too long.
     fn reply_status(&mut self, now: Instant, client: ClientId, verbose: bool) {
-        let mut status = self.status(now, verbose);
+        let mut status = View::of(self, now).status(verbose);
         let mut line = reply_line(&status);
-        if line.len() > LINE_MAX {
+        if line.len() > REPLY_MAX {
             status.apps.iter_mut().for_each(|app| app.instances.clear());
             line = reply_line(&status);
         }
@@ -107,9 +105,9 @@ impl Agent {
 
     /// Leaves out the raw tags if the reply would be too long.
     fn reply_members(&mut self, now: Instant, client: ClientId) {
-        let mut members = self.members(now);
+        let mut members = View::of(self, now).members();
         let mut line = reply_line(&members);
-        if line.len() > LINE_MAX {
+        if line.len() > REPLY_MAX {
             members.members.iter_mut().for_each(|member| member.tags.clear());
             line = reply_line(&members);
         }

@@ -173,7 +173,7 @@ impl Agent {
                 ));
             }
         }
-        if let Some(problem) = self.keys_problem() {
+        if let Some(problem) = self.key_source.problem(self.membership.keys()) {
             return Err(problem);
         }
         self.delivery.stop();

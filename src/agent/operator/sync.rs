@@ -3,7 +3,6 @@
 use crate::agent::{Agent, ClientId};
 use crate::control::{SyncJob, Synced, error_line, reply_line};
 use crate::delivery::{Config, HandlerStatus, Phase, Place, Waiting, test_run};
-use crate::membership::Member;
 use crate::safety::Address;
 use crate::time::Instant;
 
@@ -57,15 +56,13 @@ impl Agent {
     }
 
     fn jobs_before(&self, now: Instant) -> Vec<JobBeforeSync> {
-        let members: Vec<&Member> = self.membership.members().collect();
-        let world = self.world(now, &members);
         let before = |job: HandlerStatus<'_>| JobBeforeSync {
             handler: job.config.name.clone(),
             app: job.app.map(Into::into),
             is_running: job.phase == Phase::Running,
             runner: job.runner,
         };
-        self.delivery.status(&world).into_iter().map(before).collect()
+        self.handlers(now).into_iter().map(before).collect()
     }
 
     fn plan(
@@ -75,9 +72,7 @@ impl Agent {
         dry_run: bool,
         before: &[JobBeforeSync],
     ) -> Vec<SyncJob> {
-        let members: Vec<&Member> = self.membership.members().collect();
-        let world = self.world(now, &members);
-        let jobs = self.delivery.status(&world).into_iter().filter(|job| is_selected(job.config, handler));
+        let jobs = self.handlers(now).into_iter().filter(|job| is_selected(job.config, handler));
         let was = |job: &HandlerStatus<'_>| {
             before.iter().find(|was| was.handler == job.config.name && was.app.as_deref() == job.app)
         };

@@ -1,6 +1,7 @@
 //! Gives events their cause, and tells `delivery::outages` which outages still go on.
 
-use crate::agent::Agent;
+use crate::agent::operator::overrides::Overrides;
+use crate::agent::{Agent, OwnApp};
 use crate::control::text::{cut, printable};
 use crate::delivery::{EventKind, Occurrence};
 use crate::limits::REASON_MAX;
@@ -15,23 +16,13 @@ impl Agent {
         self.delivery.outages.track(event, cut(&printable(why), REASON_MAX), self.wall.unix_secs(at))
     }
 
-    /// Passes an event about this node itself to the event handlers.
+    /// Passes an event about this node itself to the event handlers. `why` has no advice, which would only be
+    /// cut off.
     pub(crate) fn own_occurrence(&mut self, now: Instant, kind: EventKind, why: &str) {
         let Some(member) = self.membership.member(&self.identity.node) else { return };
-        // Advice follows the first semicolon, and would only be cut off.
-        let event = self.track(now, of_node(kind, member), why.split("; ").next().unwrap_or_default());
+        let event = self.track(now, of_node(kind, member), why);
         self.delivery.handle_occurrence(now, &event);
         self.dirty = true;
-    }
-
-    /// Why `app` is down or in maintenance on `node`, if that is known. Another node announces it in a tag.
-    pub(crate) fn cause(&self, node: &str, app: &str) -> Option<&str> {
-        match *node == *self.identity.node {
-            true => {
-                self.apps.iter().find(|own| *own.app.config().name == *app)?.cause(&self.operator.overrides)
-            }
-            false => self.membership.member(node)?.tags().get(Name::Why(app)),
-        }
     }
 
     /// Ends the outages that have no recovery event, or whose recovery this node has missed.
@@ -60,6 +51,20 @@ impl Agent {
                 | EventKind::Quorum => false,
             }
         });
+    }
+}
+
+/// Why `app` is down or in maintenance on `member`, if that is known. Another node than `me` announces it in a tag.
+pub fn cause<'a>(
+    me: &str,
+    apps: &'a [OwnApp],
+    overrides: &'a Overrides,
+    member: &'a Member,
+    app: &str,
+) -> Option<&'a str> {
+    match *member.name == *me {
+        true => apps.iter().find(|own| *own.app.config().name == *app)?.cause(overrides),
+        false => member.tags().get(Name::Why(app)),
     }
 }
 

@@ -157,6 +157,15 @@ impl Store {
         Self { exists: true, changed: true, next: now, ..Self::none() }
     }
 
+    pub fn problem(&self) -> Option<String> {
+        let why = self.problem.as_ref()?;
+        Some(format!("cannot save the state, so a restart would lose recent changes: {why}"))
+    }
+
+    pub fn log_problem(&self) -> Option<String> {
+        self.log_problem.as_ref().map(|why| format!("cannot write the log: {why}"))
+    }
+
     /// Something changed that may be in the file.
     pub fn note_change(&mut self) {
         self.changed = self.exists;
@@ -276,16 +285,11 @@ impl Agent {
                 self.store.next = now + RETRY_INTERVAL;
                 let is_new = self.store.problem.as_ref() != Some(&why);
                 self.store.problem = Some(why);
-                if let Some(problem) = self.state_problem().filter(|_| is_new) {
+                if let Some(problem) = self.store.problem().filter(|_| is_new) {
                     self.emit(event_text::state_not_stored(now, &problem));
                 }
             }
         }
-    }
-
-    pub(crate) fn state_problem(&self) -> Option<String> {
-        let why = self.store.problem.as_ref()?;
-        Some(format!("cannot save the state, so a restart would lose recent changes: {why}"))
     }
 
     /// Takes the current error of writing the log, if any.
@@ -294,10 +298,6 @@ impl Agent {
             self.emit(event_text::log_not_written(now, why));
         }
         self.store.log_problem = problem;
-    }
-
-    pub fn log_problem(&self) -> Option<String> {
-        self.store.log_problem.as_ref().map(|why| format!("cannot write the log: {why}"))
     }
 }
 

@@ -1,16 +1,17 @@
 //! The command `why`. It explains for each known address whether it is published, and why.
 
+use super::problem::untried_text;
+use super::view::View;
+use crate::agent::OwnApp;
 use crate::agent::decisions::sets::app_input;
 use crate::agent::inputs::observer::unreachable_text;
 use crate::agent::logging::event_text::SILENT;
-use crate::agent::operator::requests::LINE_MAX;
 use crate::agent::operator::rolling::turn_ends;
-use crate::agent::operator::status::problems::without_advice;
-use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
 use crate::control::text::{duration, nearest, printable};
-use crate::control::{Why, WhyAddress, WhyApp, WhyJob, error_line, reply_line};
-use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Phase, Place, Verified, tag};
+use crate::control::{Why, WhyAddress, WhyApp, WhyJob, reply_line};
+use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Place, Verified, tag};
+use crate::limits::REPLY_MAX;
 use crate::membership::{Member, State};
 use crate::safety::addresses::{self, Address, contains, difference, union};
 use crate::safety::outside::Reports;
@@ -18,61 +19,44 @@ use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::Instance;
 
-/// The most addresses in a shortened reply. With the longest names and reasons they fill half of [`LINE_MAX`].
+/// The most addresses in a shortened reply. With the longest names and reasons they fill half of [`REPLY_MAX`].
 const ADDRESSES_MAX: usize = 500;
 
-impl Agent {
-    pub(crate) fn answer_why(&mut self, now: Instant, client: ClientId, app: Option<&str>) {
+impl View<'_> {
+    /// Returns the reply line.
+    pub fn why(&self, app: Option<&str>) -> Result<String, String> {
         let known = || self.apps.iter().map(|own| &*own.app.config().name);
         if let Some(name) = app.filter(|name| !known().any(|known| known == *name)) {
             let near = nearest(name, known()).map_or(String::new(), |near| format!("; did you mean {near}?"));
-            let error = format!("no app {} here{near}", printable(name));
-            return self.reply(client, error_line(&error));
+            return Err(format!("no app {} here{near}", printable(name)));
         }
-        let members: Vec<&Member> = self.membership.members().collect();
-        let world = self.world(now, &members);
-        let jobs = self.delivery.status(&world);
-        let pairs = self.apps.iter().zip(&self.decisions);
+        let pairs = self.apps.iter().zip(self.decisions);
         let asked = pairs.filter(|(_, decision)| app.is_none_or(|app| *decision.name == *app));
-        let mut why = Why {
+        Ok(reply_within_limit(Why {
             node: self.identity.node.to_string(),
-            waiting: self.waiting_text(now),
+            waiting: self.waiting(),
             short: None,
-            apps: asked.map(|(own, decision)| self.why_app(now, own, decision, &jobs)).collect(),
-        };
-        if self.mismatch(now, &members).is_some() {
-            for app in &mut why.apps {
-                let texts = app.addresses.iter_mut().map(|address| &mut address.why).chain(&mut app.guard);
-                let advice = texts.filter(|text| text.contains("`picored forget"));
-                advice.for_each(|text| *text = without_advice(text));
-            }
-        }
-        self.reply(client, reply_within_limit(why));
+            apps: asked.map(|(own, decision)| self.why_app(own, decision)).collect(),
+        }))
     }
 
-    fn why_app(
-        &self,
-        now: Instant,
-        own: &OwnApp,
-        decision: &AppDecision,
-        jobs: &[HandlerStatus<'_>],
-    ) -> WhyApp {
-        let jobs = jobs.iter().filter(|job| job.app == Some(&decision.name));
+    fn why_app(&self, own: &OwnApp, decision: &AppDecision) -> WhyApp {
+        let jobs = self.handlers.iter().filter(|job| job.app == Some(&decision.name));
         WhyApp {
             name: decision.name.to_string(),
-            guard: decision.overall.guard.as_ref().map(ToString::to_string),
-            addresses: self.why_addresses(now, own, decision),
+            guard: decision.overall.guard.as_ref().map(|guard| self.explain(guard)),
+            addresses: self.why_addresses(own, decision),
             not_served: !own.app.has_instance(),
-            holds: Some(self.holds(now, own, decision)),
+            holds: Some(self.holds(own, decision)),
             jobs: jobs.map(|job| self.why_job(job)).collect(),
         }
     }
 
     /// `picored holds`: whether this node may act and is published for the app.
-    fn holds(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> bool {
+    fn holds(&self, own: &OwnApp, app: &AppDecision) -> bool {
         let me = &self.identity.node;
         let has_me = |set: &[Address]| set.iter().any(|address| address.node == *me);
-        let is_published = match own.shared_record(&self.delivery) {
+        let is_published = match own.shared_record(self.delivery) {
             Some(record) => {
                 // A run may have added the successor, and failed to remove this server.
                 let desired = app.overall.desired.as_deref().unwrap_or_default();
@@ -83,7 +67,7 @@ impl Agent {
             // Other records differ between the nodes, so they do not count.
             None => {
                 let desired =
-                    app_input(self.evidence(now), &self.delivery, own, &app.instances).overall(&[]).desired;
+                    app_input(self.evidence(), self.delivery, own, &app.instances).overall(&[]).desired;
                 app.instance(me).is_some_and(Instance::is_good) && has_me(&desired.unwrap_or_default())
             }
         };
@@ -103,8 +87,8 @@ impl Agent {
     }
 
     /// Explains the addresses of all instances, of the published set and of the desired set.
-    fn why_addresses(&self, now: Instant, own: &OwnApp, decision: &AppDecision) -> Vec<WhyAddress> {
-        let published = own.published(&self.delivery);
+    fn why_addresses(&self, own: &OwnApp, decision: &AppDecision) -> Vec<WhyAddress> {
+        let published = own.published(self.delivery);
         let (shown, publish) = (published.as_deref(), decision.overall.desired.as_deref());
         let in_sets = union(shown.unwrap_or_default(), publish.unwrap_or_default());
         let mut known = difference(&in_sets, &decision.addresses(|_| true));
@@ -117,7 +101,7 @@ impl Agent {
                 self.published_by_handlers(&decision.name, entry),
             );
             let shown = same(by_handler.iter().map(|(_, shown)| *shown));
-            let mut why = self.why_address(now, own, decision, entry, publish);
+            let mut why = self.why_address(own, decision, entry, publish);
             let instance = decision.instance(&entry.node);
             if let Some(text) =
                 instance.and_then(|it| unreachable_text(&self.identity.node, own, &reports, it))
@@ -137,7 +121,6 @@ impl Agent {
 
     fn why_address(
         &self,
-        now: Instant,
         own: &OwnApp,
         decision: &AppDecision,
         entry: &Address,
@@ -149,23 +132,23 @@ impl Agent {
                 false => format!("{} no longer has this app", entry.node),
             };
         };
-        let state = self.why_state(now, own, decision, instance);
+        let state = self.why_state(own, decision, instance);
         let is_others = || {
             let running = |there: &&Instance| there.node != entry.node && there.member.is_running();
             decision.instances.iter().filter(running).any(|there| there.addrs.contains(&entry.addr))
         };
         if let Some((_, reason)) = decision.overall.held.iter().find(|(held, _)| held.addr == entry.addr) {
-            return format!("{state}: {reason}");
+            return format!("{state}: {}", self.explain(reason));
         }
         if let Some((_, reason)) = decision.overall.backups.iter().find(|(backup, _)| backup == entry) {
             return format!("{state}; {reason}");
         }
         match (implied_by_state(instance), publish) {
             _ if !instance.member.is_running() && is_others() => {
-                format!("{state}; a running node now has this address, so its checks decide")
+                format!("{state}; a running node self.now has this address, so its checks decide")
             }
             (Some(wanted), Some(publish)) if wanted != publish => match &decision.overall.guard {
-                Some(guard) => format!("{state}, but {guard}"),
+                Some(guard) => format!("{state}, but {}", self.explain(guard)),
                 None => state,
             },
             (None, Some(publish)) => {
@@ -176,9 +159,9 @@ impl Agent {
     }
 
     /// Describes the instance's state and who set it.
-    fn why_state(&self, now: Instant, own: &OwnApp, decision: &AppDecision, instance: &Instance) -> String {
+    fn why_state(&self, own: &OwnApp, decision: &AppDecision, instance: &Instance) -> String {
         let is_own = instance.node == self.identity.node;
-        let age = duration(now.since(instance.since));
+        let age = duration(self.now.since(instance.since));
         if instance.member == State::Left {
             return format!("left the cluster {age} ago");
         }
@@ -194,10 +177,10 @@ impl Agent {
             }
             AppState::Maint => format!("in maintenance{by}"),
             state if instance.forced => format!("forced {}{by}", state.as_str()),
-            AppState::Unknown if instance.untried => self.untried_text(&decision.name, instance),
+            AppState::Unknown if instance.untried => untried_text(self.cause(&instance.node, &decision.name)),
             AppState::Unknown => "no check result yet".into(),
             AppState::Up => "up".into(),
-            AppState::Down if is_own => format!("down: {}", own.app.summary(now)),
+            AppState::Down if is_own => format!("down: {}", own.app.summary(self.now)),
             AppState::Down => {
                 let cause = self.cause(&instance.node, &decision.name).unwrap_or("its checks fail");
                 format!("down: {}", printable(cause))
@@ -209,7 +192,7 @@ impl Agent {
                 let tried = decision.verified.iter().find(|tried| tried.node == instance.node);
                 format!(
                     "failed {age} ago, last known state: {app}{}",
-                    tried.map_or_else(String::new, |tried| verify_text(now, tried))
+                    tried.map_or_else(String::new, |tried| verify_text(self.now, tried))
                 )
             }
             State::Suspect => format!("{app}, suspected"),
@@ -228,14 +211,6 @@ impl Agent {
             phase: job.phase.into(),
             waits: self.waits_for(job),
             records: self.membership.members().filter_map(record).collect(),
-        }
-    }
-
-    /// Describes what the job is waiting for, if anything.
-    pub(crate) fn waits_for(&self, job: &HandlerStatus<'_>) -> Option<String> {
-        match job.phase {
-            Phase::Stuck => Some("a run is stuck and cannot be killed".into()),
-            _ => job.waiting.map(ToString::to_string),
         }
     }
 }
@@ -260,7 +235,7 @@ fn same(mut all: impl Iterator<Item = Option<bool>>) -> Option<bool> {
 /// The reply, shortened if it is too long.
 fn reply_within_limit(mut why: Why) -> String {
     let line = reply_line(&why);
-    if line.len() <= LINE_MAX {
+    if line.len() <= REPLY_MAX {
         return line;
     }
     shorten(&mut why);
@@ -316,7 +291,7 @@ mod tests {
         let small = Why { apps: vec![app(10)], ..Why::default() };
         assert_eq!(read(&reply_within_limit(small.clone())), small);
         let line = reply_within_limit(Why { apps: vec![app(4_000), app(4_000)], ..Why::default() });
-        assert!(line.len() <= LINE_MAX, "{}", line.len());
+        assert!(line.len() <= REPLY_MAX, "{}", line.len());
         let short = read(&line);
         assert!(short.short.is_some_and(|text| text.contains("at most 250 addresses")));
         for app in &short.apps {

@@ -1,0 +1,224 @@
+//! The problems that `status` lists: their kinds, their severity and their wording.
+
+use core::fmt;
+use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
+
+use crate::check::AppState;
+use crate::control::text::{duration, printable};
+use crate::control::{self, target_text};
+use crate::delivery::FirstRunWait;
+use crate::membership::JoinEntry;
+use crate::safety::Reason;
+
+/// The most addresses that one problem lists.
+const SHOWN_MAX: usize = 3;
+
+/// The value is the exit code of `picored status`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    Degraded = 1,
+    Critical = 2,
+}
+
+/// `{:#}` prints it without the advice of a safety rule.
+pub enum Problem<'a> {
+    /// It is as severe as its consequences.
+    Mismatch(&'a Mismatch<'a>, Severity),
+    MayNotAct(&'a Reason),
+    NoQuorum {
+        alive: usize,
+        electorate: usize,
+    },
+    Failed {
+        node: &'a str,
+        age: Duration,
+    },
+    UdpBlocked {
+        node: &'a str,
+        port: u16,
+    },
+    /// Some entries of `join` were never reached. These have not answered at all.
+    NotJoined(Vec<JoinEntry<'a>>),
+    Safety {
+        app: &'a str,
+        reason: Reason,
+    },
+    Untried {
+        app: &'a str,
+        node: &'a str,
+        cause: Option<&'a str>,
+    },
+    PublishesForOther {
+        node: &'a str,
+        addr: IpAddr,
+        owner: &'a str,
+    },
+    Override(&'a control::Override),
+    AllAppsDown,
+    /// `checks` is their summary, which is only known for this node.
+    Down {
+        app: &'a str,
+        instance: &'a control::Instance,
+        checks: Option<&'a str>,
+    },
+    Maint {
+        app: &'a str,
+        instance: &'a control::Instance,
+    },
+    FirstRun {
+        handler: &'a str,
+        app: &'a str,
+        wait: &'a FirstRunWait,
+    },
+    Handler(&'a control::Handler, HandlerFault),
+    /// A message that the log has as well, such as that about the state file.
+    Logged(String),
+}
+
+#[derive(Clone, Copy)]
+pub enum HandlerFault {
+    GaveUp,
+    Failing,
+    Stuck,
+    Failed,
+    Differs { age: Duration },
+}
+
+/// Running servers with a different key, label or cluster name.
+pub enum Mismatch<'a> {
+    /// With the log's message.
+    Cluster(&'a str),
+    Key(Vec<SocketAddr>),
+    Label(Vec<SocketAddr>),
+    /// The server refuses this node for an unknown reason.
+    Refused(JoinEntry<'a>),
+}
+
+impl Problem<'_> {
+    pub fn severity(&self) -> Severity {
+        match self {
+            Self::Mismatch(_, severity) => *severity,
+            Self::NoQuorum { .. }
+            | Self::AllAppsDown
+            | Self::Handler(_, HandlerFault::GaveUp | HandlerFault::Failing) => Severity::Critical,
+            _ => Severity::Degraded,
+        }
+    }
+}
+
+impl fmt::Display for Problem<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Mismatch(mismatch, _) => mismatch.fmt(f),
+            Self::MayNotAct(reason) => {
+                f.write_str("this node makes no changes: ")?;
+                reason.fmt(f)
+            }
+            Self::NoQuorum { alive, electorate } => write!(f, "no quorum: {alive} of {electorate} alive"),
+            Self::Failed { node, age } => write!(f, "{node} failed {} ago", duration(*age)),
+            Self::UdpBlocked { node, port } => {
+                write!(f, "UDP port {port} to or from {node} is blocked (see `picored ping`)")
+            }
+            Self::NotJoined(entries) => not_joined(f, entries),
+            Self::Safety { app, reason } => {
+                write!(f, "{app}: ")?;
+                reason.fmt(f)
+            }
+            Self::Untried { app, node, cause } => write!(f, "{app}: {node} {}", untried_text(*cause)),
+            Self::PublishesForOther { node, addr, owner } => write!(
+                f,
+                "{node} publishes {addr}, which belongs to {owner}: \"publish\" must list only a server's own \
+                 addresses"
+            ),
+            Self::Override(entry) => of_override(f, entry),
+            Self::AllAppsDown => f.write_str("all apps of this node are down"),
+            Self::Down { app, instance, checks } => {
+                write!(f, "{app} is down at {}", instance.node)?;
+                // A check's output does not explain a forced state.
+                if instance.forced { f.write_str(", forced") } else { optional(f, ": ", *checks) }
+            }
+            Self::Maint { app, instance } => {
+                write!(f, "{app} is in maintenance at {}", instance.node)?;
+                optional(f, ", set on ", instance.withdrawn_by.as_deref())
+            }
+            Self::FirstRun { handler, app, wait } => {
+                write!(f, "handler {handler} for {app} does not run: ")?;
+                wait.fmt(f)
+            }
+            Self::Handler(handler, fault) => of_handler(f, handler, *fault),
+            Self::Logged(text) => f.write_str(text),
+        }
+    }
+}
+
+impl fmt::Display for Mismatch<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (missing, what, key) = match self {
+            Self::Cluster(text) => return write!(f, "{text}: \"cluster\" must be the same on all servers"),
+            Self::Refused(entry) => {
+                write!(f, "{} cannot be joined", target_text(entry.target))?;
+                optional(f, ": ", entry.error.map(|error| &*error.text))?;
+                return f.write_str(": compare \"label\", \"keys\", \"cluster\" and \"allow\" on both");
+            }
+            Self::Key(missing) => (missing, "gossip key", "\"keys\" or \"keys_file\""),
+            Self::Label(missing) => (missing, "label", "\"label\""),
+        };
+        let names = first_few(missing.iter().map(SocketAddr::to_string).collect(), " or ");
+        write!(f, "this server and {names} do not have the same {what}: compare {key} on both")
+    }
+}
+
+pub fn untried_text(cause: Option<&str>) -> String {
+    format!("cannot start its checks: {}", printable(cause.unwrap_or("it lacks processes or memory")))
+}
+
+fn not_joined(f: &mut fmt::Formatter<'_>, entries: &[JoinEntry<'_>]) -> fmt::Result {
+    let why = |entry: &JoinEntry<'_>| Some(format!("{}: {}", target_text(entry.target), entry.error?.text));
+    let why = first_few(entries.iter().filter_map(why).collect(), "; ");
+    f.write_str("some servers in \"join\" have not been reached since the start")?;
+    if why.is_empty() { Ok(()) } else { write!(f, " ({why})") }
+}
+
+fn of_override(f: &mut fmt::Formatter<'_>, entry: &control::Override) -> fmt::Result {
+    let state = if entry.state == AppState::Maint { "in maintenance" } else { "forced up (checks ignored)" };
+    write!(f, "{} at {}: {state}", entry.app.as_deref().unwrap_or("all apps"), entry.node)?;
+    optional(f, " for another ", entry.for_secs.map(|secs| duration(Duration::from_secs(secs))).as_deref())?;
+    optional(f, ", set by ", Some(&*entry.by).filter(|by| !by.is_empty()))?;
+    optional(f, ": ", Some(&*entry.reason).filter(|reason| !reason.is_empty()))
+}
+
+fn of_handler(f: &mut fmt::Formatter<'_>, handler: &control::Handler, fault: HandlerFault) -> fmt::Result {
+    let exit = handler.last_run.as_ref().and_then(|run| run.exit.as_deref()).unwrap_or("no exit");
+    let times = handler.failures_in_a_row;
+    write!(f, "handler {}", handler.name)?;
+    optional(f, " for ", handler.app.as_deref())?;
+    match fault {
+        HandlerFault::GaveUp => {
+            write!(f, " gave up here: {exit}; fix the cause (`picored status -v`), then run `picored reload`")
+        }
+        HandlerFault::Failing => write!(f, " failed {times} times in a row: {exit}; it is still retried"),
+        HandlerFault::Stuck => f.write_str(" is stuck and cannot be killed"),
+        HandlerFault::Failed if times == 1 => write!(f, " failed once: {exit}"),
+        HandlerFault::Failed => write!(f, " failed {times} times in a row: {exit}"),
+        HandlerFault::Differs { age } => write!(
+            f,
+            ": for {}, {} has published different addresses than this node would; compare the configuration and \
+             `picored why` on both",
+            duration(age),
+            handler.runner.as_deref().unwrap_or("the runner")
+        ),
+    }
+}
+
+fn optional(f: &mut fmt::Formatter<'_>, lead: &str, text: Option<&str>) -> fmt::Result {
+    text.map_or(Ok(()), |text| write!(f, "{lead}{text}"))
+}
+
+fn first_few(mut names: Vec<String>, between: &str) -> String {
+    if names.len() > SHOWN_MAX {
+        names.truncate(SHOWN_MAX);
+        names.push("…".into());
+    }
+    names.join(between)
+}

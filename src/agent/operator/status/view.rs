@@ -1,0 +1,135 @@
+//! The read-only view of the agent that `status`, `members` and `why` are built from.
+
+use core::fmt::Display;
+use core::net::SocketAddr;
+
+use super::problem::Mismatch;
+use crate::agent::decisions::rule_state::NodeRules;
+use crate::agent::inputs::evidence::Evidence;
+use crate::agent::inputs::lateness::Lateness;
+use crate::agent::logging::events::WallClock;
+use crate::agent::logging::throttle::{Kind, LogThrottle};
+use crate::agent::operator::Operator;
+use crate::agent::operator::keys::KeySource;
+use crate::agent::outputs::alarms;
+use crate::agent::outputs::state::Store;
+use crate::agent::{Agent, Identity, OwnApp};
+use crate::control::Lifecycle;
+use crate::delivery::{AppDecision, Delivery, HandlerStatus, Phase};
+use crate::membership::{JoinEntry, Membership, State};
+use crate::time::Instant;
+use crate::wire;
+
+pub struct View<'a> {
+    pub now: Instant,
+    pub started: Instant,
+    pub wall: WallClock,
+    pub phase: Lifecycle,
+    pub identity: &'a Identity,
+    pub membership: &'a Membership,
+    pub delivery: &'a Delivery,
+    pub handlers: Vec<HandlerStatus<'a>>,
+    pub apps: &'a [OwnApp],
+    /// In the order of `apps`.
+    pub decisions: &'a [AppDecision],
+    pub rules: &'a NodeRules,
+    pub operator: &'a Operator,
+    pub store: &'a Store,
+    pub key_source: &'a KeySource,
+    pub log_throttle: &'a LogThrottle,
+    pub lateness: &'a Lateness,
+    pub mismatch: Option<Mismatch<'a>>,
+}
+
+impl<'a> View<'a> {
+    pub fn of(agent: &'a Agent, now: Instant) -> Self {
+        Self {
+            now,
+            started: agent.started,
+            wall: agent.wall,
+            phase: agent.shutdown.phase(),
+            identity: &agent.identity,
+            membership: &agent.membership,
+            delivery: &agent.delivery,
+            handlers: agent.handlers(now),
+            apps: &agent.apps,
+            decisions: &agent.decisions,
+            rules: &agent.rules,
+            operator: &agent.operator,
+            store: &agent.store,
+            key_source: &agent.key_source,
+            log_throttle: &agent.log_throttle,
+            lateness: &agent.lateness,
+            mismatch: mismatch(now, &agent.membership, &agent.log_throttle),
+        }
+    }
+
+    /// Words a reason. During a mismatch it leaves out the advice, because forgetting a missing server would then split
+    /// a healthy cluster.
+    pub fn explain(&self, reason: &dyn Display) -> String {
+        if self.mismatch.is_some() { format!("{reason:#}") } else { reason.to_string() }
+    }
+
+    /// Why this node makes no changes.
+    pub fn waiting(&self) -> Option<String> {
+        self.rules.may_act.as_ref().err().map(|reason| self.explain(reason))
+    }
+
+    /// What the job is waiting for, if anything.
+    pub fn waits_for(&self, job: &HandlerStatus<'_>) -> Option<String> {
+        match job.phase {
+            Phase::Stuck => Some("a run is stuck and cannot be killed".into()),
+            _ => job.waiting.map(|waiting| self.explain(waiting)),
+        }
+    }
+
+    pub fn cause(&self, node: &str, app: &str) -> Option<&'a str> {
+        alarms::cause(
+            &self.identity.node,
+            self.apps,
+            &self.operator.overrides,
+            self.membership.member(node)?,
+            app,
+        )
+    }
+
+    pub fn evidence(&self) -> Evidence<'a> {
+        Evidence { now: self.now, me: &self.identity.node, membership: self.membership, rules: self.rules }
+    }
+}
+
+/// The `join` entries that lead to no running member.
+pub fn unreached(membership: &Membership) -> impl Iterator<Item = JoinEntry<'_>> {
+    let runs = |name: &str| membership.member(name).is_some_and(|member| member.state.is_running());
+    membership.join_entries().filter(move |entry| !entry.member.is_some_and(runs))
+}
+
+pub fn refuses(entry: &JoinEntry<'_>) -> bool {
+    entry.error.is_some_and(|error| error.is_refusal)
+}
+
+fn mismatch<'a>(now: Instant, membership: &'a Membership, throttle: &'a LogThrottle) -> Option<Mismatch<'a>> {
+    if let Some(text) = throttle.recent(now, Kind::ForeignCluster) {
+        return Some(Mismatch::Cluster(text));
+    }
+    let mut missing: Vec<SocketAddr> = unreached(membership).flat_map(|entry| entry.addrs).copied().collect();
+    let silent = membership.members().filter(|member| matches!(member.state, State::Dead | State::Suspect));
+    missing.extend(silent.map(|member| member.addr));
+    missing.sort_unstable();
+    missing.dedup();
+    let came_from_missing = |error: wire::Error| {
+        let source = throttle.recent_peer(now, Kind::Bad(error.kind()));
+        source.is_some_and(|from| {
+            missing.iter().any(|addr| addr.ip().to_canonical() == from.ip().to_canonical())
+        })
+    };
+    if missing.is_empty() {
+        None
+    } else if came_from_missing(wire::Error::NotAuthentic) {
+        Some(Mismatch::Key(missing))
+    } else if came_from_missing(wire::Error::WrongLabel) {
+        Some(Mismatch::Label(missing))
+    } else {
+        unreached(membership).find(refuses).map(Mismatch::Refused)
+    }
+}
