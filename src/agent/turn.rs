@@ -1,6 +1,6 @@
 //! The work around every input, and the pass that decides the sets and starts handlers.
 
-use crate::agent::logging::event_text;
+use crate::agent::logging::run_text;
 use crate::agent::logging::throttle::Kind;
 use crate::agent::outputs::tags;
 use crate::agent::{Action, Agent};
@@ -108,18 +108,18 @@ impl Agent {
                     self.actions.push_back(Action::Signal { id, signal });
                 }
                 delivery::Action::Report(report) => {
-                    let event = event_text::of_report(now, &report);
+                    let event = run_text::of_report(now, &report);
                     if report.what == ReportKind::Failing {
                         self.own_occurrence(
                             now,
                             EventKind::HandlerFailing,
-                            &event_text::keeps_failing(&report),
+                            &run_text::keeps_failing(&report),
                         );
                     }
-                    let output = event_text::output_of(&report, &event);
+                    let output = run_text::output_of(&report, &event);
                     self.emit(event);
                     if let Some((level, output)) = output {
-                        let line = event_text::output_line(&report, output);
+                        let line = run_text::output_line(&report, output);
                         self.actions.push_back(Action::Log { level: level.into(), line });
                     }
                 }

@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal};
 use signal_hook_mio::v1_0::Signals;
 
 use crate::agent::Agent;
+use crate::agent::LogEvent;
 use crate::agent::state::Saved;
 use crate::cli::client::{self, DaemonPaths};
 use crate::cli::stuck_daemon::{answers, ask, end_hanging, hanging, silent, still_holds};
@@ -22,6 +23,7 @@ use crate::config::{self, Config};
 use crate::driver::control::connect;
 use crate::driver::files;
 use crate::driver::lock::{self, Lock, StateLock};
+use crate::driver::log::Level;
 use crate::driver::statefile::{Found, StateFile};
 use crate::driver::{
     Driver, End, Failure, Opened, Poller, Reader, Reloader, Sources, children, clock, keyfile, log,
@@ -77,7 +79,7 @@ fn serve(config_path: &Path) -> Result<u8, u8> {
         let mut config = load(config_path)?;
         let logs_to_file = config.log.file.is_some();
         let not_started = |Failure { code, text }| {
-            ::log::error!("event=not-started {text}");
+            log::error(LogEvent::NotStarted, &text);
             // The operator who started the daemon is watching stderr.
             if logs_to_file { fail(code, &text) } else { code }
         };
@@ -116,13 +118,13 @@ fn open_files(config: &mut Config) -> Result<(StateLock, StateFile), u8> {
         false => (lock_state(&path)?, StateFile::new(path)),
     };
     if let Some(warning) = &lock.warning {
-        ::log::warn!("event=lock {warning}");
+        log::warn(LogEvent::Lock, &warning);
         if logs_to_file {
             complain(warning); // the log is usually on the same disk
         }
     }
     for note in &config.notes {
-        ::log::warn!("event=config path={} {}", note.path, note.text);
+        log::event(Level::Warn, LogEvent::Config, &[("path", &note.path)], &note.text);
     }
     if let Some(path) = &config.agent.keys_file {
         keyfile::remove_temp_file(Path::new(&**path));
@@ -142,13 +144,19 @@ fn open_log(config: &mut Config, log_hangs: bool) {
         // No valid configuration has these values, so the next reload sees a change and tries the file again.
         let file = config.log.file.take().unwrap_or_default();
         config.log.max_size = 0;
-        ::log::warn!("event=log-failed file={file} {error}; logging to standard error");
+        log::event(
+            Level::Warn,
+            LogEvent::LogFailed,
+            &[("file", &file)],
+            &format_args!("{error}; logging to standard error"),
+        );
         complain(&format!("log.file {file}: {error}; nothing is logged there until you fix this"));
     }
     if std::process::id() == 1 {
-        ::log::warn!(
-            "event=no-init picored is process 1 and does not reap orphaned processes; run it under an \
-             init, for example with docker run --init"
+        log::warn(
+            LogEvent::NoInit,
+            &"picored is process 1 and does not reap orphaned processes; run it under an \
+             init, for example with docker run --init",
         );
     }
 }
@@ -169,9 +177,9 @@ fn read_state(state: &mut StateFile) -> Result<Option<Saved>, Failure> {
         return Err(Failure { code: exit::CONFIGURATION, text });
     }
     let Found { saved, warnings } = state.read();
-    let event = if state.is_unread() { "state-unread" } else { "state-damaged" };
+    let event = if state.is_unread() { LogEvent::StateUnread } else { LogEvent::StateDamaged };
     for warning in warnings {
-        ::log::warn!("event={event} {warning}");
+        log::warn(event, &warning);
     }
     Ok(saved)
 }
@@ -188,7 +196,7 @@ fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
     if config.advertise.is_none()
         && let Some(text) = config::private_default(&config.agent, config.agent.membership.advertise.ip())
     {
-        ::log::warn!("event=config path=publish {text}");
+        log::event(Level::Warn, LogEvent::Config, &[("path", "publish")], &text);
     }
     let seed = seed()
         .map_err(|error| Failure { code: exit::SYSTEM, text: format!("no random numbers: {error}") })?;
@@ -222,11 +230,11 @@ fn finish(ended: io::Result<End>, program: &Path) -> u8 {
         Ok(End::Restart(which)) => {
             log::finish();
             let error = program::replace(which, program);
-            ::log::error!("event=ended the program cannot be started again: {error}");
+            log::error(LogEvent::Ended, &format_args!("the program cannot be started again: {error}"));
             exit::SYSTEM
         }
         Err(error) => {
-            ::log::error!("event=ended {error}");
+            log::error(LogEvent::Ended, &error);
             exit::SYSTEM
         }
     };

@@ -4,9 +4,11 @@ use core::time::Duration;
 use std::io;
 
 use super::children::{Child, Job, Purpose, resolved, stored};
+use super::log;
 use super::slots::token;
 use super::{Driver, Slot, read_buffer};
 use crate::agent::AttemptId;
+use crate::agent::LogEvent;
 use crate::check::attempt::{ExecTarget, Exit, Outcome, exec_outcome};
 use crate::delivery::{Run, RunId, Signal};
 use crate::limits::CHILDREN_MAX;
@@ -53,8 +55,9 @@ impl Driver {
         let mut child = Child::spawn(&self.trampoline, job, purpose)?;
         if let Err(error) = child.register(self.poll.registry(), token(index)) {
             // The child still gets a slot, so that it is reaped and its failure is reported.
-            ::log::warn!(
-                "event=child-failed cannot read the output of a child process, so it is killed: {error}"
+            log::warn(
+                LogEvent::ChildFailed,
+                &format_args!("cannot read the output of a child process, so it is killed: {error}"),
             );
             child.signal(Signal::Kill);
         }

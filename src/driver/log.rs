@@ -1,11 +1,12 @@
 //! The log: one line per event, to a file of limited size or to stderr.
 //!
-//! Lines look like `2026-11-23T02:41:13.123Z INFO event=… key=value …`. env_logger filters and formats them, and
-//! [`Lines`] writes them. The agent throttles frequent events before they get here.
+//! Lines look like `2026-11-23T02:41:13.123Z INFO event=… key=value …`. The agent throttles frequent events before they
+//! get here.
 //!
-//! Logging never blocks the loop. Lines that cannot be written are dropped and counted. Because a disk may hang, a child
-//! process ([`super::logwriter`]) writes to files once the loop runs.
+//! Because a disk may hang, a child process ([`super::logwriter`]) writes to files once the loop runs. When its queue
+//! fills up, the loop waits once, for at most 100 ms. After that, lines are dropped and counted until there is room.
 
+use core::fmt::Display;
 use core::time::Duration;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
@@ -14,7 +15,8 @@ use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::Mutex;
 
-use log::{Level, LevelFilter};
+pub use log::Level;
+use log::{Metadata, Record};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 
@@ -23,10 +25,32 @@ use super::disk::{Answer, Disk};
 use super::files::reason;
 use super::logfile::{LogFile, nonblocking_options, write_all_or_fail};
 use super::logqueue::Queue;
+use crate::agent::{LogEvent, log_head};
 use crate::config;
 use crate::control::text::rfc3339;
 
 static LINES: Mutex<Lines> = Mutex::new(Lines::new(Output::Stderr(None)));
+
+/// Logs an event of the driver or of the start. The agent's own come as [`crate::agent::Action::Log`].
+pub fn event(level: Level, name: LogEvent, fields: &[(&str, &str)], text: &dyn Display) {
+    log::log!(level, "{}", line(name, fields, text));
+}
+
+pub fn info(name: LogEvent, text: &dyn Display) {
+    event(Level::Info, name, &[], text);
+}
+
+pub fn warn(name: LogEvent, text: &dyn Display) {
+    event(Level::Warn, name, &[], text);
+}
+
+pub fn error(name: LogEvent, text: &dyn Display) {
+    event(Level::Error, name, &[], text);
+}
+
+fn line(name: LogEvent, fields: &[(&str, &str)], text: &dyn Display) -> String {
+    format!("{} {text}", log_head(name.into(), &mut fields.iter().copied()))
+}
 
 /// Opens the configured log and starts using it. Fails if the file cannot be opened.
 pub fn init(config: &config::Log) -> io::Result<()> {
@@ -70,13 +94,7 @@ fn install(config: &config::Log, new: Lines) {
     if let Some(mut lines) = lock() {
         lines.switch_to(new);
     }
-    // Only the first call installs a logger, and its filter is fixed. So it filters by crate, and the level, which
-    // `picored log-level` can change, is left to `log`.
-    let _ = env_logger::Builder::new()
-        .filter_module("picored", LevelFilter::Trace)
-        .format(|out, record| format(out, clock::unix_now(), record.level(), &record.args().to_string()))
-        .target(env_logger::Target::Pipe(Box::new(Sink)))
-        .try_init();
+    let _ = log::set_logger(&Logger); // fails after the first call
     log::set_max_level(config.level);
 }
 
@@ -134,20 +152,25 @@ pub fn report_lost_lines() {
     }
 }
 
-/// Passes env_logger's output to [`LINES`]. Each write is one whole line.
-struct Sink;
+/// Passes picored's own records to [`LINES`]. The crate `log` has already compared their level.
+struct Logger;
 
-impl Write for Sink {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if let Some(mut lines) = lock() {
-            lines.put(line);
+impl log::Log for Logger {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        metadata.target().starts_with(env!("CARGO_CRATE_NAME"))
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        let mut line = Vec::new();
+        if self.enabled(record.metadata())
+            && format(&mut line, clock::unix_now(), record.level(), &record.args().to_string()).is_ok()
+            && let Some(mut lines) = lock()
+        {
+            lines.put(&line);
         }
-        Ok(line.len())
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    fn flush(&self) {}
 }
 
 /// Writes lines to the current output, and counts those that are lost.
@@ -257,7 +280,8 @@ impl Output {
     fn write(&mut self, lost: u32, line: &[u8]) -> io::Result<()> {
         let mut text = Vec::new();
         if lost > 0 {
-            let notice = format!("event=log-lost lines={lost} lines could not be written");
+            let notice =
+                self::line(LogEvent::LogLost, &[("lines", &lost.to_string())], &"lines could not be written");
             format(&mut text, clock::unix_now(), Level::Warn, &notice)?;
         }
         text.extend_from_slice(line);

@@ -45,6 +45,7 @@ use mio::{Events, Poll};
 use rustix::process::Signal as Unix;
 use signal_hook_mio::v1_0::Signals;
 
+use crate::agent::LogEvent;
 use crate::agent::reload::Reload;
 use crate::agent::{Action, Agent, ClientId};
 use crate::delivery::Signal;
@@ -66,6 +67,8 @@ pub use sources::{ALREADY_RUNNING, Failure, Opened, Poller, SYSTEM_ERROR, Source
 use statefile::StateFile;
 use storing::Storing;
 use streams::Stream;
+
+use log::Level;
 
 /// How often the agent gets the wall clock. A machine without a clock battery learns the date only after booting, and
 /// the state file should not keep a wrong one for long.
@@ -197,7 +200,7 @@ impl Driver {
             self.end_children();
             // A signal that was already caught would be lost in the restart.
             if self.has_stop_signal() {
-                ::log::info!("event=stop a stop signal cancelled the restart");
+                log::info(LogEvent::Stop, &"a stop signal cancelled the restart");
                 how = Ok(End::Exit(0));
             } else {
                 self.notify.reloading(); // the next program says when it is ready
@@ -224,7 +227,7 @@ impl Driver {
         let join: Vec<IpAddr> = join.map(|addr| addr.ip()).collect();
         let about = |found| advertise::private_address_warning(found, self.sockets.local, &join);
         if let Some(text) = self.found.and_then(about) {
-            ::log::warn!("event=config path=advertise {text}");
+            log::event(Level::Warn, LogEvent::Config, &[("path", "advertise")], &text);
         }
         loop {
             if let Some(end) = self.exit {
@@ -350,7 +353,7 @@ impl Driver {
     fn reload(&mut self, now: Instant, client: Option<ClientId>) {
         self.notify.reloading();
         if let Err(error) = self.restore_control() {
-            ::log::warn!("event=control-failed cannot recreate the control socket: {error}");
+            log::warn(LogEvent::ControlFailed, &format_args!("cannot recreate the control socket: {error}"));
         }
         self.read_config(now, ReadRequest::Reload(client));
     }
@@ -358,7 +361,7 @@ impl Driver {
     /// The first signal stops the daemon gracefully, and the second at once.
     fn stop(&mut self, now: Instant, signal: i32) {
         if core::mem::replace(&mut self.stopping, true) {
-            ::log::warn!("event=stop reason=second-signal exiting at once");
+            log::event(Level::Warn, LogEvent::Stop, &[("reason", "second-signal")], &"exiting at once");
             self.exit = Some(End::Exit(u8::try_from(128 + signal).unwrap_or(u8::MAX)));
             return;
         }
@@ -389,7 +392,12 @@ impl Driver {
         if is_rescan_due {
             self.last_rescan = now;
             if let Err(error) = self.restore_control() {
-                ::log::debug!("event=control-failed cannot recreate the control socket: {error}");
+                log::event(
+                    Level::Debug,
+                    LogEvent::ControlFailed,
+                    &[],
+                    &format_args!("cannot recreate the control socket: {error}"),
+                );
             }
             self.watch_secrets(now);
         }
@@ -413,17 +421,25 @@ impl Driver {
         match check.and_then(|()| self.agent.restart(now)) {
             Ok(()) => {
                 self.found = None;
-                ::log::warn!(
-                    "event=address-changed old={old} new={new} restarting to advertise the new address"
+                log::event(
+                    Level::Warn,
+                    LogEvent::AddressChanged,
+                    &[("old", &old.to_string()), ("new", &new.to_string())],
+                    &"restarting to advertise the new address",
                 );
                 self.drain(now);
             }
             // `watch_address` tries again later.
             Err(error) => {
                 self.moves_to = None;
-                ::log::error!(
-                    "event=address-changed old={old} new={new} still advertising the old address, because \
+                log::event(
+                    Level::Error,
+                    LogEvent::AddressChanged,
+                    &[("old", &old.to_string()), ("new", &new.to_string())],
+                    &format_args!(
+                        "still advertising the old address, because \
                      picored cannot restart: {error}"
+                    ),
                 );
             }
         }

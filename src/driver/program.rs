@@ -11,6 +11,9 @@ use std::process::Command;
 use rustix::process::Signal;
 use signal_hook_mio::v1_0::Signals;
 
+use super::log;
+use crate::agent::LogEvent;
+
 /// This link leads to the running program, even if its file was replaced or removed.
 const RUNNING: &str = "/proc/self/exe";
 
@@ -66,7 +69,10 @@ pub fn replace(program: Program, path: &Path) -> io::Error {
     let error = exec(path, path);
     // The failed exec has reset SIGPIPE, which would kill the process if the log's reader is gone.
     core::mem::forget(Signals::new([Signal::PIPE.as_raw()]));
-    ::log::error!("event=restart-failed {}: {error}; restarting the current version instead", path.display());
+    log::error(
+        LogEvent::RestartFailed,
+        &format_args!("{}: {error}; restarting the current version instead", path.display()),
+    );
     super::log::finish();
     exec(Path::new(RUNNING), path)
 }

@@ -6,7 +6,9 @@ use core::time::Duration;
 use super::children::{Job, OutputFilter, Purpose};
 use super::disk::Disk;
 use super::loading::hangs;
+use super::log::{self, Level};
 use super::{Driver, Slot};
+use crate::agent::LogEvent;
 use crate::check::attempt::Exit;
 use crate::delivery::secrets;
 use crate::delivery::secrets::file::{self, Variables};
@@ -106,7 +108,7 @@ impl Driver {
             Err(why) => {
                 let problem = format!("{why}; using the values read earlier");
                 if self.preparing.problem(handler) != Some(&problem) {
-                    ::log::warn!("event=env-file handler={handler} {problem}");
+                    log::event(Level::Warn, LogEvent::EnvFile, &[("handler", handler)], &problem);
                     self.preparing.set_problem(handler, Some(problem));
                 }
             }

@@ -11,11 +11,13 @@ use rustix::process::Signal;
 use signal_hook_mio::v1_0::Signals;
 
 use super::control::{Client, Control};
+use super::log::{self, Level};
 use super::net::{BindError, Sockets};
 use super::notify::Notify;
 use super::program::Program;
 use super::slots::{CONTROL, LISTENER, SIGNALS, UDP};
 use super::{End, Ended, advertise, clock, files};
+use crate::agent::LogEvent;
 use crate::config::Config;
 use crate::control::{Done, Reloaded, Request, error_line, reply_line};
 use crate::limits::CLIENTS_MAX;
@@ -100,7 +102,7 @@ impl Sources {
         };
         // DHCP often sets the host name together with the address, and the node's name defaults to it.
         if files::host_name() != host_name {
-            ::log::info!("event=restart the host name changed while picored waited for its address");
+            log::info(LogEvent::Restart, &"the host name changed while picored waited for its address");
             return Ok(Opened::StartOver(waiting.poller));
         }
         let found = (config.advertise.is_none() && local.ip().is_unspecified()).then(|| advertise.ip());
@@ -168,10 +170,15 @@ fn find_advertise(
 
 fn explain_choice(advertise: SocketAddr, local: SocketAddr) {
     if let Some(default) = advertise::default_advertise(local).filter(|default| *default != advertise) {
-        ::log::info!(
-            "event=advertise addr={advertise} advertising this address from \"join\", because the \
+        log::event(
+            Level::Info,
+            LogEvent::Advertise,
+            &[("addr", &advertise.to_string())],
+            &format_args!(
+                "advertising this address from \"join\", because the \
              default route's address, {}, is private",
-            default.ip()
+                default.ip()
+            ),
         );
     }
 }
@@ -205,11 +212,11 @@ impl<'a> Waiting<'a> {
     fn end(mut self, interrupt: Interrupt) -> Opened {
         let how = match interrupt {
             Interrupt::Reload => {
-                ::log::info!("event=restart the configuration was reloaded during startup");
+                log::info(LogEvent::Restart, &"the configuration was reloaded during startup");
                 return Opened::StartOver(self.poller);
             }
             Interrupt::Restart => {
-                ::log::info!("event=restart a restart was requested during startup");
+                log::info(LogEvent::Restart, &"a restart was requested during startup");
                 End::Restart(Program::OnDisk)
             }
             Interrupt::Stop => {
@@ -232,7 +239,10 @@ impl<'a> Waiting<'a> {
                 Err(why) => why,
             };
             if !core::mem::replace(&mut is_logged, true) {
-                ::log::warn!("event=waiting {why}; trying again every {} s", RETRY.as_secs());
+                log::warn(
+                    LogEvent::Waiting,
+                    &format_args!("{why}; trying again every {} s", RETRY.as_secs()),
+                );
                 self.notify.status(&format!("waiting: {why}"));
             }
             if let Some(interrupt) = self.sleep(&why)? {
@@ -330,7 +340,7 @@ fn answer(request: &[u8], config_path: &Path, why: &str) -> Result<(Interrupt, S
 
 fn check_config(path: &Path) -> Result<(), String> {
     let checked = files::load(path).map(drop).map_err(|failure| failure.text(""));
-    checked.inspect_err(|error| ::log::warn!("event=reload-failed {error}"))
+    checked.inspect_err(|error| log::warn(LogEvent::ReloadFailed, &error))
 }
 
 fn control_failure(path: &Path, error: &io::Error) -> Failure {

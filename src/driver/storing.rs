@@ -5,7 +5,9 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use super::children::{Child, Job, Purpose, stored};
+use super::log;
 use super::{Driver, Slot, read_buffer};
+use crate::agent::LogEvent;
 use crate::check::attempt::Exit;
 use crate::delivery::{Run, RunId, Signal};
 use crate::time::Instant;
@@ -67,7 +69,7 @@ impl Driver {
     pub(super) fn store_ended(&mut self, now: Instant, exit: &Exit, output: &[u8]) {
         let result = stored(exit, output).map(|warning| {
             if let Some(warning) = self.state.written(warning) {
-                ::log::warn!("event=state-doubtful {warning}");
+                log::warn(LogEvent::StateDoubtful, &warning);
             }
         });
         // This does nothing for a late writer, whose timeout was already reported.
@@ -132,10 +134,13 @@ impl Driver {
         }
         while let Some(index) = self.slots.find(is_writer) {
             if start.elapsed() > STORE_MAX {
-                ::log::warn!(
-                    "event=state-not-stored the latest state was not saved, so the next start loads an \
+                log::warn(
+                    LogEvent::StateNotStored,
+                    &format_args!(
+                        "the latest state was not saved, so the next start loads an \
                      older one: {}",
-                    slow()
+                        slow()
+                    ),
                 );
                 return;
             }

@@ -6,16 +6,16 @@ use core::time::Duration;
 use crate::agent::Identity;
 use crate::agent::VERSION;
 use crate::agent::inputs::transitions::Change;
-use crate::agent::logging::events::{Event, TEXT_MAX};
+use crate::agent::logging::events::Event;
+use crate::agent::logging::names::{EventName, LogEvent};
 use crate::agent::logging::throttle::Kind;
 use crate::agent::operator::overrides::Override;
 use crate::check::AppState;
-use crate::check::attempt::Exit;
 use crate::control::Level;
 use crate::control::Reloaded;
-use crate::control::text::{cut, duration, printable, push_field};
-use crate::delivery::{Occurrence, Report, ReportKind};
-use crate::limits::{OUTPUT_MAX, REASON_MAX};
+use crate::control::text::duration;
+use crate::delivery::{EventKind, Occurrence};
+use crate::limits::REASON_MAX;
 use crate::membership::{self, KeyChange};
 use crate::safety::{Address, Reason};
 use crate::time::Instant;
@@ -55,40 +55,46 @@ pub fn affects_decisions(event: &membership::Event) -> bool {
 
 pub fn of_membership(now: Instant, event: &membership::Event) -> LogAs {
     use membership::Event as Gossip;
-    let about = |node: &str, kind, what: &str| {
+    let about = |node: &str, kind: EventName, what: &str| {
         Event::new(now, Level::Info, kind, format!("{node} {what}")).with("node", node)
     };
     LogAs::Event(match event {
-        Gossip::Joined { node, returned: true } => about(node, "node-joined", "is back"),
-        Gossip::Joined { node, returned: false } => about(node, "node-joined", "joined the cluster"),
+        Gossip::Joined { node, returned: true } => about(node, EventKind::NodeJoined.into(), "is back"),
+        Gossip::Joined { node, returned: false } => {
+            about(node, EventKind::NodeJoined.into(), "joined the cluster")
+        }
         Gossip::Suspected { node, from } => {
-            about(node, "node-suspect", &format!("does not answer {from} and may have failed"))
+            about(node, LogEvent::NodeSuspect.into(), &format!("does not answer {from} and may have failed"))
                 .with("from", from)
         }
-        Gossip::Recovered { node } => about(node, "node-recovered", "answers again"),
-        Gossip::Failed { node, from } => {
-            Event { level: Level::Warn, ..about(node, "node-failed", "failed").with("from", from) }
-        }
+        Gossip::Recovered { node } => about(node, LogEvent::NodeRecovered.into(), "answers again"),
+        Gossip::Failed { node, from } => Event {
+            level: Level::Warn,
+            ..about(node, EventKind::NodeFailed.into(), "failed").with("from", from)
+        },
         Gossip::FoundFailed { node } => {
-            about(node, "node-failed-before", "had failed before this node heard of it")
+            about(node, LogEvent::NodeFailedBefore.into(), "had failed before this node heard of it")
         }
-        Gossip::Left { node } => about(node, "node-left", "left the cluster"),
+        Gossip::Left { node } => about(node, EventKind::NodeLeft.into(), "left the cluster"),
         Gossip::Moved { node, from, to } => {
-            about(node, "node-address", &format!("moved from {from} to {to}"))
+            about(node, EventKind::NodeAddress.into(), &format!("moved from {from} to {to}"))
                 .with("from", &from.to_string())
                 .with("to", &to.to_string())
         }
-        Gossip::Forgotten { node } => about(node, "node-forgotten", "was removed from the member list"),
+        Gossip::Forgotten { node } => {
+            about(node, LogEvent::NodeForgotten.into(), "was removed from the member list")
+        }
         Gossip::Refuted { incarnation } => {
             let text = "other nodes had this node listed as failed or out of date; corrected that";
-            Event::new(now, Level::Info, "refuted", text).with("incarnation", &incarnation.to_string())
+            Event::new(now, Level::Info, LogEvent::Refuted, text)
+                .with("incarnation", &incarnation.to_string())
         }
         Gossip::Synced { addr, join: true, error: None } => {
-            Event::new(now, Level::Info, "join", format!("joined the cluster through {addr}"))
+            Event::new(now, Level::Info, LogEvent::Join, format!("joined the cluster through {addr}"))
                 .with("addr", &addr.to_string())
         }
         Gossip::UdpBlocked { node, addr } => udp_blocked(now, node, *addr),
-        Gossip::UdpRestored { node } => about(node, "udp-restored", "answers by UDP again"),
+        Gossip::UdpRestored { node } => about(node, LogEvent::UdpRestored.into(), "answers by UDP again"),
         Gossip::KeysAsked { change, fingerprint, from, changed: true, .. } => {
             key_changed(now, change, fingerprint, from)
         }
@@ -102,14 +108,16 @@ fn udp_blocked(now: Instant, node: &str, addr: SocketAddr) -> Event {
         "UDP to or from {node} is blocked; open UDP port {port} in both directions, and test with \
                  `picored ping {node}`"
     );
-    Event::new(now, Level::Warn, "udp-blocked", text).with("node", node).with("addr", &addr.to_string())
+    Event::new(now, Level::Warn, LogEvent::UdpBlocked, text)
+        .with("node", node)
+        .with("addr", &addr.to_string())
 }
 
 fn key_changed(now: Instant, change: &KeyChange, fingerprint: &str, from: &str) -> Event {
     let (kind, what) = match change {
-        KeyChange::Install => ("keys-install", "is installed"),
-        KeyChange::Use => ("keys-use", "encrypts from now on"),
-        KeyChange::Remove => ("keys-remove", "is removed"),
+        KeyChange::Install => (LogEvent::KeysInstall, "is installed"),
+        KeyChange::Use => (LogEvent::KeysUse, "encrypts from now on"),
+        KeyChange::Remove => (LogEvent::KeysRemove, "is removed"),
     };
     Event::new(now, Level::Info, kind, format!("key {fingerprint} {what}; {from} asked for it"))
         .with("key", fingerprint)
@@ -170,7 +178,7 @@ pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, wh
         text.push_str(" (first result)");
     }
     let level = if event.state == AppState::Down { Level::Warn } else { Level::Info };
-    Event::new(now, level, event.kind.as_str(), text)
+    Event::new(now, level, event.kind, text)
         .with("app", app)
         .with("node", &event.node)
         .with("addrs", &list(event.addrs.iter()))
@@ -180,15 +188,18 @@ pub fn of_app(now: Instant, event: &Occurrence, forced: bool, change: Change, wh
 pub fn of_fault(now: Instant, app: &str, instance: &Instance) -> Event {
     let node = &instance.node;
     let (kind, text) = match instance.is_silent() {
-        true => ("app-silent", format!("{app} is silent at {node}: {SILENT}")),
-        false => ("app-unreachable", format!("{app} is up at {node}, but its observers cannot reach it")),
+        true => (EventName::from(LogEvent::AppSilent), format!("{app} is silent at {node}: {SILENT}")),
+        false => (
+            EventKind::AppUnreachable.into(),
+            format!("{app} is up at {node}, but its observers cannot reach it"),
+        ),
     };
     Event::new(now, Level::Warn, kind, text).with("app", app).with("node", node)
 }
 
 /// One observer cannot reach this node's instance.
 pub fn not_reached(now: Instant, app: &str, text: &str) -> Event {
-    Event::new(now, Level::Warn, "outside-failed", format!("{app}: {text}")).with("app", app)
+    Event::new(now, Level::Warn, LogEvent::OutsideFailed, format!("{app}: {text}")).with("app", app)
 }
 
 /// The observers cannot reach this node's instance, which `why` describes, or they can again.
@@ -198,17 +209,19 @@ pub fn of_reachability(now: Instant, event: &Occurrence, why: Option<&str>) -> E
         Some(why) => (Level::Warn, format!("{app}: {why}")),
         None => (Level::Info, format!("{app} is reachable from outside again")),
     };
-    Event::new(now, level, event.kind.as_str(), text).with("app", app).with("node", &event.node)
+    Event::new(now, level, event.kind, text).with("app", app).with("node", &event.node)
 }
 
 /// A different safety rule, or none, now restricts the app's desired set.
 pub fn of_guard(now: Instant, app: &str, guard: Option<&Reason>) -> Event {
     match guard {
-        Some(reason) => Event::new(now, Level::Warn, "guard", format!("{app}: {reason}")).with("app", app),
+        Some(reason) => {
+            Event::new(now, Level::Warn, LogEvent::Guard, format!("{app}: {reason}")).with("app", app)
+        }
         None => Event::new(
             now,
             Level::Info,
-            "guard-over",
+            LogEvent::GuardOver,
             format!("{app}: the published addresses follow the checks again"),
         )
         .with("app", app),
@@ -221,129 +234,7 @@ pub fn published(now: Instant, app: &str, publish: &[Address]) -> Event {
         0 => format!("{app} should have no address"),
         _ => format!("{app} should point to {}", addrs.replace(',', ", ")),
     };
-    Event::new(now, Level::Info, "publish", text).with("app", app).with("addrs", &addrs)
-}
-
-/// The cause of the event `handler-failing`.
-pub fn keeps_failing(report: &Report) -> String {
-    format!("{} keeps failing", job_name(report))
-}
-
-fn job_name(report: &Report) -> String {
-    match &report.app {
-        Some(app) => format!("{} for {app}", report.handler),
-        None => report.handler.to_string(),
-    }
-}
-
-pub fn of_report(now: Instant, report: &Report) -> Event {
-    let event = of_report_kind(now, &job_name(report), &report.what).with("handler", &report.handler);
-    if let Some(app) = &report.app { event.with("app", app) } else { event }
-}
-
-fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
-    let new = |level, kind, text: String| Event::new(now, level, kind, text);
-    match kind {
-        ReportKind::Started { reason, attempt, publish } => {
-            new(Level::Info, "handler-started", format!("{name} started ({reason}, attempt {attempt})"))
-                .with("reason", reason)
-                .with("attempt", &attempt.to_string())
-                .with("addrs", &list(publish.iter()))
-        }
-        ReportKind::Succeeded { took, last_line: printed } => {
-            let text = with_output(format!("{name} succeeded after {}", duration(*took)), printed);
-            new(Level::Info, "handler-done", text).with("took_ms", &took.as_millis().to_string())
-        }
-        ReportKind::Failed { exit, output, retry_in } => run_failed(now, name, exit, output, *retry_in),
-        ReportKind::TimedOut { after } => {
-            let text = format!("{name} timed out after {}; terminating its process group", duration(*after));
-            new(Level::Warn, "handler-timeout", text)
-        }
-        ReportKind::Paused { until } => paused(now, name, *until),
-        ReportKind::Failing => {
-            let text = format!("{name} keeps failing; whatever it updates may be out of date");
-            new(Level::Error, "handler-failing", text)
-        }
-        ReportKind::Dropped { count } => {
-            new(Level::Warn, "handler-dropped", format!("{name} missed events: {count} dropped"))
-                .with("count", &count.to_string())
-        }
-        ReportKind::Waits(waiting) => new(Level::Info, "handler-waits", format!("{name}: {waiting}")),
-        ReportKind::Overlapped { with } => {
-            let text = format!("{name}: a run on {with} overlapped with another run; it will run once more");
-            new(Level::Warn, "handler-overlap", text).with("node", with)
-        }
-        ReportKind::Differs { with } => {
-            let text = format!(
-                "{name}: {with} published different addresses than this node would; compare the \
-                 configuration and `picored why` on both"
-            );
-            new(Level::Warn, "handler-differs", text).with("node", with)
-        }
-    }
-}
-
-fn run_failed(now: Instant, name: &str, exit: &Exit, output: &str, retry_in: Option<Duration>) -> Event {
-    let next = match retry_in {
-        Some(wait) => format!("retrying in {}", duration(wait)),
-        None => "no retry on this node".into(),
-    };
-    let exit = exit.to_string();
-    let text = with_output(format!("{name} failed with {exit}, {next}"), last_line(output));
-    Event::new(now, Level::Warn, "handler-failed", text).with("exit", &exit)
-}
-
-fn paused(now: Instant, name: &str, until: Option<Instant>) -> Event {
-    let text = match until {
-        Some(until) => format!("{name} is paused on this node for {}", duration(until.since(now))),
-        None => format!("{name} is disabled on this node until `picored reload`"),
-    };
-    Event::new(now, Level::Warn, "handler-stands-back", text)
-}
-
-/// Appends a run's output to `text`. Long output is cut in the middle, because its start names the error and its end
-/// names the changed records.
-fn with_output(text: String, printed: &str) -> String {
-    const CUT: &str = "… (cut) …";
-    let room = TEXT_MAX.saturating_sub(text.len() + ": ".len());
-    match printed.len() <= room {
-        _ if printed.is_empty() => text,
-        true => format!("{text}: {printed}"),
-        false => {
-            let half = room.saturating_sub(CUT.len()) / 2;
-            let (start, end) = (
-                cut(printed, half),
-                (printed.len() - half..).find_map(|at| printed.get(at..)).unwrap_or_default(),
-            );
-            // Cut between words, because a truncated address looks like a different one.
-            let start = start.rsplit_once(' ').map_or(start, |(words, _)| words);
-            let end = end.split_once(' ').map_or(end, |(_, words)| words);
-            format!("{text}: {start}{CUT}{end}")
-        }
-    }
-}
-
-/// Returns the run's output if `event` holds only a part of it, so that the log can have the rest.
-pub fn output_of<'r>(report: &'r Report, event: &Event) -> Option<(Level, &'r str)> {
-    match &report.what {
-        ReportKind::Failed { output, .. } if !event.text.ends_with(output.trim()) => {
-            Some((Level::Warn, cut(output, OUTPUT_MAX)))
-        }
-        ReportKind::Succeeded { last_line: printed, .. } if !event.text.ends_with(&**printed) => {
-            Some((Level::Info, printed))
-        }
-        _ => None,
-    }
-}
-
-/// Formats the result of [`output_of`] as a single log line.
-pub fn output_line(report: &Report, output: &str) -> String {
-    let mut line = String::new();
-    push_field(&mut line, "event", "handler-output");
-    push_field(&mut line, "handler", &report.handler);
-    line.push_str(": ");
-    line.push_str(&printable(output.trim_end()));
-    line
+    Event::new(now, Level::Info, LogEvent::Publish, text).with("app", app).with("addrs", &addrs)
 }
 
 /// The first log line. It summarizes the configuration.
@@ -352,7 +243,7 @@ pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, 
     Event::new(
         now,
         Level::Info,
-        "started",
+        LogEvent::Started,
         format!(
             "picored {VERSION} started as {node} in the cluster {cluster}, {}",
             if keys == 0 { "not encrypted" } else { "encrypted" }
@@ -373,14 +264,14 @@ pub fn may_act(now: Instant, joined: bool, first: bool) -> Event {
         (false, _) => "this node may run handlers again",
     };
     let level = if joined || !first { Level::Info } else { Level::Warn };
-    Event::new(now, level, if first { "settled" } else { "may-act" }, text)
+    Event::new(now, level, if first { LogEvent::Settled } else { LogEvent::MayAct }, text)
 }
 
 pub fn of_quorum(now: Instant, quorum: &Result<(), Reason>) -> Event {
     match quorum {
-        Ok(()) => Event::new(now, Level::Info, "quorum", "this node has a quorum again"),
+        Ok(()) => Event::new(now, Level::Info, EventKind::Quorum, "this node has a quorum again"),
         Err(reason) => {
-            Event::new(now, Level::Warn, "no-quorum", format!("this node makes no changes: {reason}"))
+            Event::new(now, Level::Warn, EventKind::NoQuorum, format!("this node makes no changes: {reason}"))
         }
     }
 }
@@ -388,8 +279,8 @@ pub fn of_quorum(now: Instant, quorum: &Result<(), Reason>) -> Event {
 /// The witnesses began to fail, or recovered, while this node has a majority.
 pub fn of_witnesses(now: Instant, problem: Option<String>) -> Event {
     match problem {
-        None => Event::new(now, Level::Info, "witness", "the witnesses answer again"),
-        Some(problem) => Event::new(now, Level::Warn, "witness-failing", problem),
+        None => Event::new(now, Level::Info, LogEvent::Witness, "the witnesses answer again"),
+        Some(problem) => Event::new(now, Level::Warn, EventKind::WitnessFailing, problem),
     }
 }
 
@@ -399,47 +290,47 @@ pub fn still_serves(now: Instant, app: &str, node: &str) -> Event {
         "{node} failed, but {app} still answers there and stays published; check picored and the gossip \
          port on {node}"
     );
-    Event::new(now, Level::Warn, "unreachable-but-serving", text).with("app", app).with("node", node)
+    Event::new(now, Level::Warn, LogEvent::UnreachableButServing, text).with("app", app).with("node", node)
 }
 
 pub fn may_not_act(now: Instant, reason: &Reason) -> Event {
-    Event::new(now, Level::Warn, "waiting", format!("this node makes no changes: {reason}"))
+    Event::new(now, Level::Warn, LogEvent::Waiting, format!("this node makes no changes: {reason}"))
 }
 
 pub fn stopping(now: Instant, is_running: bool) -> Event {
     let text = if is_running { "stopping after the running handler has finished" } else { "stopping" };
-    Event::new(now, Level::Info, "stopping", text)
+    Event::new(now, Level::Info, LogEvent::Stopping, text)
 }
 
 pub fn restarting(now: Instant, is_running: bool) -> Event {
     let text = if is_running { "restarting after the running handler has finished" } else { "restarting" };
-    Event::new(now, Level::Info, "restarting", text)
+    Event::new(now, Level::Info, LogEvent::Restarting, text)
 }
 
 pub fn restored(now: Instant, from: &str, members: usize) -> Event {
     let text = format!("loaded the state saved by {from}, with {members} other members");
-    Event::new(now, Level::Info, "state-restored", text).with("from", from)
+    Event::new(now, Level::Info, LogEvent::StateRestored, text).with("from", from)
 }
 
 pub fn state_not_stored(now: Instant, problem: &str) -> Event {
-    Event::new(now, Level::Error, "state-not-stored", problem)
+    Event::new(now, Level::Error, LogEvent::StateNotStored, problem)
 }
 
 pub fn log_not_written(now: Instant, why: &str) -> Event {
-    Event::new(now, Level::Error, "log-failed", format!("cannot write the log: {why}"))
+    Event::new(now, Level::Error, LogEvent::LogFailed, format!("cannot write the log: {why}"))
 }
 
 pub fn state_stored(now: Instant) -> Event {
-    Event::new(now, Level::Info, "state-stored", "the state file can be written again")
+    Event::new(now, Level::Info, LogEvent::StateStored, "the state file can be written again")
 }
 
 pub fn leaving(now: Instant) -> Event {
-    Event::new(now, Level::Info, "leaving", "withdrawing this node's apps and leaving the cluster")
+    Event::new(now, Level::Info, LogEvent::Leaving, "withdrawing this node's apps and leaving the cluster")
 }
 
 /// `is_clean` is false if the operator must remove addresses by hand.
 pub fn ended(now: Instant, how: &str, is_clean: bool) -> Event {
-    Event::new(now, if is_clean { Level::Info } else { Level::Warn }, "ended", how)
+    Event::new(now, if is_clean { Level::Info } else { Level::Warn }, LogEvent::Ended, how)
 }
 
 pub fn forced(now: Instant, app: &str, to: &str, until: Option<Duration>, by: &str) -> Event {
@@ -449,7 +340,7 @@ pub fn forced(now: Instant, app: &str, to: &str, until: Option<Duration>, by: &s
         (_, Some(time)) => format!("{app} is forced {to} for {}, set by {operator}", duration(time)),
         (_, None) => format!("{app} is forced {to} until further notice, set by {operator}"),
     };
-    Event::new(now, Level::Info, "app-forced", text).with("app", app).with("to", to).with("by", by)
+    Event::new(now, Level::Info, LogEvent::AppForced, text).with("app", app).with("to", to).with("by", by)
 }
 
 /// `own` is this node's name.
@@ -462,25 +353,30 @@ pub fn maint_on(now: Instant, entry: &Override, own: &str) -> Event {
         apps_of(node, entry.app.as_deref()),
         operator(&entry.by)
     );
-    about_apps(Event::new(now, Level::Info, "maint", text), node, entry.app.as_deref()).with("by", &entry.by)
+    about_apps(Event::new(now, Level::Info, LogEvent::Maint, text), node, entry.app.as_deref())
+        .with("by", &entry.by)
 }
 
 pub fn maint_off(now: Instant, node: &str, app: Option<&str>, by: &str) -> Event {
     let text = format!("{} no longer in maintenance, ended by {}", apps_of(node, app), operator(by));
-    about_apps(Event::new(now, Level::Info, "maint-over", text), node, app).with("by", by)
+    about_apps(Event::new(now, Level::Info, LogEvent::MaintOver, text), node, app).with("by", by)
 }
 
 pub fn turn_over(now: Instant, entry: &Override, own: &str, why: &str) -> Event {
     let text = format!("{} no longer in maintenance: {why}", apps_of(own, entry.app.as_deref()));
-    about_apps(Event::new(now, Level::Info, "maint-over", text), own, entry.app.as_deref())
+    about_apps(Event::new(now, Level::Info, LogEvent::MaintOver, text), own, entry.app.as_deref())
 }
 
 pub fn override_expired(now: Instant, entry: &Override, own: &str) -> Event {
     let node = entry.node.as_deref().unwrap_or(own);
     let what = apps_of(node, entry.app.as_deref());
     let (kind, text) = match entry.state {
-        AppState::Maint => ("maint-over", format!("{what} no longer in maintenance: the time has expired")),
-        state => ("app-forced", format!("{what} no longer forced {}: the time has expired", state.as_str())),
+        AppState::Maint => {
+            (LogEvent::MaintOver, format!("{what} no longer in maintenance: the time has expired"))
+        }
+        state => {
+            (LogEvent::AppForced, format!("{what} no longer forced {}: the time has expired", state.as_str()))
+        }
     };
     about_apps(Event::new(now, Level::Info, kind, text), node, entry.app.as_deref())
 }
@@ -488,9 +384,9 @@ pub fn override_expired(now: Instant, entry: &Override, own: &str) -> Event {
 /// An override was dropped because this node no longer serves its app.
 pub fn override_dropped(now: Instant, entry: &Override, own: &str) -> Event {
     let (kind, state) = match entry.state {
-        AppState::Maint => ("maint-over", "in maintenance"),
-        AppState::Up => ("app-forced", "forced up"),
-        _ => ("app-forced", "forced down"),
+        AppState::Maint => (LogEvent::MaintOver, "in maintenance"),
+        AppState::Up => (LogEvent::AppForced, "forced up"),
+        _ => (LogEvent::AppForced, "forced down"),
     };
     let what = apps_of(own, entry.app.as_deref());
     let text = format!("{what} no longer {state}: this node does not serve the app any more");
@@ -512,24 +408,12 @@ fn operator(by: &str) -> &str {
     if by.is_empty() { "an operator" } else { by }
 }
 
-pub fn test_started(now: Instant, handler: &str) -> Event {
-    Event::new(now, Level::Info, "handler-test", format!("testing {handler} with PICORED_DRY_RUN=1"))
-        .with("handler", handler)
-}
-
-pub fn test_ended(now: Instant, handler: &str, exit: &Exit) -> Event {
-    let exit = exit.to_string();
-    Event::new(now, Level::Info, "handler-test", format!("the test of {handler} ended with {exit}"))
-        .with("handler", handler)
-        .with("exit", &exit)
-}
-
 pub fn log_level(now: Instant, level: log::LevelFilter) -> Event {
     let name = level.as_str().to_ascii_lowercase();
     Event::new(
         now,
         Level::Info,
-        "log-level",
+        LogEvent::LogLevel,
         format!("the log level is {name} until the next restart or reload"),
     )
     .with("to", &name)
@@ -541,20 +425,20 @@ pub fn reloaded(now: Instant, reloaded: &Reloaded) -> Event {
     let text = format!("configuration reloaded: {}", reloaded.sentences().join("; "));
     let parts =
         [("changed", changed), ("at_restart", at_restart)].into_iter().filter(|part| !part.1.is_empty());
-    let event = Event::new(now, level, "reload", text).with("result", "done");
+    let event = Event::new(now, level, LogEvent::Reload, text).with("result", "done");
     parts.fold(event, |event, (name, keys)| event.with(name, &keys.join(",")))
 }
 
 pub fn not_reloaded(now: Instant, error: &str) -> Event {
     let text =
         format!("reload refused (`picored check-config` lists all problems): {}", error.replace('\n', ";"));
-    Event::new(now, Level::Error, "reload", text).with("result", "refused")
+    Event::new(now, Level::Error, LogEvent::Reload, text).with("result", "refused")
 }
 
 /// Names keys by their fingerprints only.
 pub fn keys_reloaded(now: Instant, before: &KeyRing, after: &KeyRing) -> Event {
     let text = format!("gossip keys reloaded: {}", key_changes(before, after));
-    Event::new(now, Level::Info, "keys-reload", text).with("keys", &after.keys.len().to_string())
+    Event::new(now, Level::Info, LogEvent::KeysReload, text).with("keys", &after.keys.len().to_string())
 }
 
 /// Describes the difference between two key rings, for example `1a2b3c4d encrypts`.
@@ -573,20 +457,16 @@ pub fn keys_not_stored(now: Instant, why: &str) -> Event {
         "the keys are in memory only, and a restart would cut this node off: {why}; fix that and repeat \
          the last `serf keys`, or store the keys by hand, the one in use first"
     );
-    Event::new(now, Level::Error, "keys-not-stored", text)
+    Event::new(now, Level::Error, LogEvent::KeysNotStored, text)
 }
 
 /// The keys were written, but might not survive a power cut.
 pub fn keys_stored_with_warning(now: Instant, why: &str) -> Event {
-    Event::new(now, Level::Warn, "keys-stored", format!("the keys are stored: {why}"))
-}
-
-fn last_line(output: &str) -> &str {
-    output.trim().lines().next_back().unwrap_or_default().trim()
+    Event::new(now, Level::Warn, LogEvent::KeysStored, format!("the keys are stored: {why}"))
 }
 
 /// Joins as many whole addresses as fit into a field, and counts the rest.
-fn list<'a>(addrs: impl Iterator<Item = &'a IpAddr>) -> String {
+pub fn list<'a>(addrs: impl Iterator<Item = &'a IpAddr>) -> String {
     const MORE: usize = ",+65536".len();
     let mut list = String::new();
     let mut more = 0;
@@ -611,62 +491,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_run_shows_its_last_line_and_the_log_gets_all() {
-        let what =
-            ReportKind::Failed { exit: Exit::Code(2), output: "a\nb: refused\n".into(), retry_in: None };
-        let report = Report { handler: "dns".into(), app: Some("web".into()), what };
-        let event = of_report(Instant::ZERO, &report);
-        assert_eq!(
-            event.log_line(),
-            "event=handler-failed exit=\"exit 2\" handler=dns app=web: \
-             dns for web failed with exit 2, no retry on this node: b: refused"
-        );
-        assert_eq!(output_of(&report, &event), Some((Level::Warn, "a\nb: refused\n")));
-    }
-
-    #[test]
-    fn a_partly_failed_run_shows_its_changes_despite_long_output() {
-        let changed = "Changes already made: www.example.com: added A 203.0.113.10";
-        let output =
-            format!("b.example.com: {}. {changed}", "its policy does not let this key write. ".repeat(20));
-        let what = ReportKind::Failed { exit: Exit::Code(1), output: output.clone().into(), retry_in: None };
-        let report = Report { handler: "dns".into(), app: Some("web".into()), what };
-        let event = of_report(Instant::ZERO, &report);
-        assert!(
-            event.text.contains(": b.example.com: its policy") && event.text.ends_with(changed),
-            "{}",
-            event.text
-        );
-        assert_eq!(output_of(&report, &event), Some((Level::Warn, &*output)));
-    }
-
-    #[test]
-    fn a_run_that_succeeded_shows_what_it_changed_and_the_log_gets_all_of_a_long_line() {
-        let report = |printed: String| {
-            let what = ReportKind::Succeeded { took: Duration::from_millis(645), last_line: printed.into() };
-            Report { handler: "dns".into(), app: Some("web".into()), what }
-        };
-        let describe = |printed: &str| {
-            let report = report(printed.into());
-            let event = of_report(Instant::ZERO, &report);
-            let logged = output_of(&report, &event).map(|(level, line)| (level, line.to_owned()));
-            (event.text.to_string(), logged)
-        };
-        let printed = "www.example.com: removed AAAA 2001:db8::1";
-        assert_eq!(describe(printed), (format!("dns for web succeeded after 645ms: {printed}"), None));
-        assert_eq!(describe(""), ("dns for web succeeded after 645ms".into(), None));
-        let long = "ä".repeat(2_000);
-        let (shown, logged) = describe(&long);
-        assert!(shown.contains("ä… (cut) …ä"), "{shown}");
-        assert!((390..=TEXT_MAX).contains(&shown.len()), "{shown}");
-        assert_eq!(logged, Some((Level::Info, long)));
-    }
-
-    #[test]
     fn a_long_list_of_addresses_ends_with_a_whole_one_and_how_many_more_there_are() {
         let addrs: Vec<IpAddr> = (10..74).map(|n| IpAddr::from([203, 0, 113, n])).collect();
         assert_eq!(list(addrs[..2].iter()), "203.0.113.10,203.0.113.11");
-        let event = Event::new(Instant::ZERO, Level::Info, "publish", "").with("addrs", &list(addrs.iter()));
+        let event =
+            Event::new(Instant::ZERO, Level::Info, LogEvent::Publish, "").with("addrs", &list(addrs.iter()));
         let (_, shown) = &event.fields[0];
         assert!(shown.ends_with(",203.0.113.23,+50"), "{shown}");
     }

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
+use crate::agent::logging::names::EventName;
 use crate::control::Level;
 use crate::control::text::{cut, printable, push_field, rfc3339};
 use crate::limits::{EVENTS_MAX, REASON_MAX};
@@ -47,17 +48,15 @@ impl WallClock {
 pub struct Event {
     pub at: Instant,
     pub level: Level,
-    /// `node-failed`, `app-up`, …
-    pub kind: &'static str,
+    pub kind: EventName,
     pub fields: Vec<(&'static str, Box<str>)>,
     /// A sentence without a full stop.
     pub text: Box<str>,
 }
 
 impl Event {
-    pub fn new(at: Instant, level: Level, kind: &'static str, text: impl Into<String>) -> Self {
-        let text = text.into();
-        Self { at, level, kind, fields: Vec::new(), text: cut(&text, TEXT_MAX).into() }
+    pub fn new(at: Instant, level: Level, kind: impl Into<EventName>, text: impl AsRef<str>) -> Self {
+        Self { at, level, kind: kind.into(), fields: Vec::new(), text: cut(text.as_ref(), TEXT_MAX).into() }
     }
 
     /// Adds a field. The key must not be `time`, `level`, `event` or `message`.
@@ -68,20 +67,22 @@ impl Event {
 
     /// Formats the event as `event=node-failed node=nyc1 from=par1: nyc1 failed`. The logger adds level and date.
     pub fn log_line(&self) -> String {
-        let mut line = String::with_capacity(96);
-        push_field(&mut line, "event", self.kind);
-        for (key, value) in &self.fields {
-            push_field(&mut line, key, value);
-        }
-        line.push_str(": ");
-        line.push_str(&printable(&self.text));
-        line
+        let head = log_head(self.kind, &mut self.fields.iter().map(|(key, value)| (*key, &**value)));
+        format!("{head}: {}", printable(&self.text))
     }
 
     /// The JSON line of the control socket ([`crate::control::EventLine`]).
     pub fn json_line(&self, wall: WallClock) -> String {
         serde_json::to_string(&Dated { event: self, wall }).unwrap_or_default()
     }
+}
+
+/// The start of every line in the log, such as `event=node-failed node=nyc1`.
+pub fn log_head(name: EventName, fields: &mut dyn Iterator<Item = (&str, &str)>) -> String {
+    let mut head = String::new();
+    push_field(&mut head, "event", name.as_str());
+    fields.for_each(|(key, value)| push_field(&mut head, key, value));
+    head
 }
 
 struct Dated<'a> {
@@ -95,7 +96,7 @@ impl Serialize for Dated<'_> {
         let time = self.wall.unix(self.event.at).map(rfc3339).unwrap_or_default();
         map.serialize_entry("time", &time)?;
         map.serialize_entry("level", &self.event.level)?;
-        map.serialize_entry("event", self.event.kind)?;
+        map.serialize_entry("event", self.event.kind.as_str())?;
         for (key, value) in &self.event.fields {
             map.serialize_entry(key, value)?;
         }
@@ -127,7 +128,12 @@ mod tests {
     use super::*;
 
     fn event(text: &str) -> Event {
-        Event::new(Instant::ZERO + Duration::from_millis(1_500), Level::Warn, "node-failed", text)
+        Event::new(
+            Instant::ZERO + Duration::from_millis(1_500),
+            Level::Warn,
+            crate::delivery::EventKind::NodeFailed,
+            text,
+        )
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 pub mod event_text;
 pub mod events;
+pub mod names;
+pub mod run_text;
 mod similar_names;
 pub mod throttle;
 

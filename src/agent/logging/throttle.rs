@@ -3,6 +3,7 @@
 use core::net::SocketAddr;
 
 use crate::agent::logging::events::Event;
+use crate::agent::logging::names::LogEvent;
 use crate::control::Level;
 use crate::limits::{LOG_REPEAT, MEMBERS_MAX};
 use crate::time::{Instant, earliest};
@@ -27,26 +28,24 @@ pub enum Kind {
 }
 
 impl Kind {
-    fn name(self) -> &'static str {
+    fn name(self) -> LogEvent {
         match self {
-            Self::Bad(_) => "bad-packet",
-            Self::NotAllowed => "not-allowed",
-            Self::Refused => "refused",
-            Self::SendError => "send-error",
-            Self::JoinFailed => "join-failed",
-            Self::SyncFailed => "sync-failed",
-            Self::NotResolved => "not-resolved",
-            Self::Conflict => "name-conflict",
-            Self::ForeignCluster => "foreign-cluster",
-            Self::TableFull => "table-full",
-            Self::Late => "loop-late",
-            Self::TagsTooLong => "tags-too-long",
-            Self::KeysRefused => "keys-refused",
+            Self::Bad(_) => LogEvent::BadPacket,
+            Self::NotAllowed => LogEvent::NotAllowed,
+            Self::Refused => LogEvent::Refused,
+            Self::SendError => LogEvent::SendError,
+            Self::JoinFailed => LogEvent::JoinFailed,
+            Self::SyncFailed => LogEvent::SyncFailed,
+            Self::NotResolved => LogEvent::NotResolved,
+            Self::Conflict => LogEvent::NameConflict,
+            Self::ForeignCluster => LogEvent::ForeignCluster,
+            Self::TableFull => LogEvent::TableFull,
+            Self::Late => LogEvent::LoopLate,
+            Self::TagsTooLong => LogEvent::TagsTooLong,
+            Self::KeysRefused => LogEvent::KeysRefused,
         }
     }
-}
 
-impl Kind {
     /// Adds the member limit to the message about a full table.
     fn with_limit(self, text: String) -> String {
         match self {

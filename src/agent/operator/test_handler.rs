@@ -1,6 +1,6 @@
 //! `test-handler`: makes a dry run, and shows the operator its input and output without secrets.
 
-use crate::agent::logging::event_text;
+use crate::agent::logging::run_text;
 use crate::agent::{Agent, ClientId};
 use crate::check::attempt::Exit;
 use crate::control::{TestResult, reply_line};
@@ -48,7 +48,7 @@ impl Agent {
             .start_test(now, run)
             .ok_or(format!("{name} is running; try again when it has finished"))?;
         self.operator.test = Some(Test { id, client, result });
-        self.emit(event_text::test_started(now, name));
+        self.emit(run_text::test_started(now, name));
         self.dirty = true;
         Ok(())
     }
@@ -69,7 +69,7 @@ impl Agent {
 
     pub(crate) fn end_test(&mut self, now: Instant, test: Test, exit: &Exit, output: &[u8]) {
         let Some(end) = self.delivery.end_test(test.id, exit, output) else { return };
-        self.emit(event_text::test_ended(now, &test.result.handler, exit));
+        self.emit(run_text::test_ended(now, &test.result.handler, exit));
         let result = TestResult {
             output: end.output,
             exit: exit.to_string(),

@@ -1,0 +1,131 @@
+//! The names of the events in the log. Operators search for them, so none may change.
+
+use crate::delivery::EventKind;
+use crate::names::names;
+
+/// What follows `event=`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EventName {
+    /// Handlers can get it too.
+    Handler(EventKind),
+    Log(LogEvent),
+}
+
+names! {
+    /// The events that only the log and `picored events` show.
+    pub enum LogEvent {
+        // Members.
+        NodeSuspect = "node-suspect",
+        NodeRecovered = "node-recovered",
+        NodeFailedBefore = "node-failed-before",
+        NodeForgotten = "node-forgotten",
+        Refuted = "refuted",
+        Join = "join",
+        UdpBlocked = "udp-blocked",
+        UdpRestored = "udp-restored",
+
+        // Apps and the safety rules.
+        AppSilent = "app-silent",
+        OutsideFailed = "outside-failed",
+        Guard = "guard",
+        GuardOver = "guard-over",
+        Publish = "publish",
+        UnreachableButServing = "unreachable-but-serving",
+        Settled = "settled",
+        MayAct = "may-act",
+        Waiting = "waiting",
+        Witness = "witness",
+
+        // Handlers.
+        HandlerStarted = "handler-started",
+        HandlerDone = "handler-done",
+        HandlerFailed = "handler-failed",
+        HandlerOutput = "handler-output",
+        HandlerTimeout = "handler-timeout",
+        HandlerStandsBack = "handler-stands-back",
+        HandlerDropped = "handler-dropped",
+        HandlerWaits = "handler-waits",
+        HandlerOverlap = "handler-overlap",
+        HandlerDiffers = "handler-differs",
+        HandlerTest = "handler-test",
+        EnvFile = "env-file",
+        ChildFailed = "child-failed",
+
+        // Commands.
+        AppForced = "app-forced",
+        Maint = "maint",
+        MaintOver = "maint-over",
+        LogLevel = "log-level",
+        Reload = "reload",
+        ReloadFailed = "reload-failed",
+        KeysInstall = "keys-install",
+        KeysUse = "keys-use",
+        KeysRemove = "keys-remove",
+        KeysReload = "keys-reload",
+
+        // The process.
+        Started = "started",
+        NotStarted = "not-started",
+        Config = "config",
+        Advertise = "advertise",
+        AddressChanged = "address-changed",
+        NoInit = "no-init",
+        Stop = "stop",
+        Stopping = "stopping",
+        Restart = "restart",
+        Restarting = "restarting",
+        RestartFailed = "restart-failed",
+        Leaving = "leaving",
+        Ended = "ended",
+
+        // Files.
+        Lock = "lock",
+        ControlFailed = "control-failed",
+        StateRestored = "state-restored",
+        StateUnread = "state-unread",
+        StateDamaged = "state-damaged",
+        StateDoubtful = "state-doubtful",
+        StateStored = "state-stored",
+        StateNotStored = "state-not-stored",
+        KeysStored = "keys-stored",
+        KeysNotStored = "keys-not-stored",
+        LogFailed = "log-failed",
+        LogLost = "log-lost",
+
+        // Throttled.
+        BadPacket = "bad-packet",
+        NotAllowed = "not-allowed",
+        Refused = "refused",
+        SendError = "send-error",
+        JoinFailed = "join-failed",
+        SyncFailed = "sync-failed",
+        NotResolved = "not-resolved",
+        NameConflict = "name-conflict",
+        ForeignCluster = "foreign-cluster",
+        TableFull = "table-full",
+        LoopLate = "loop-late",
+        TagsTooLong = "tags-too-long",
+        KeysRefused = "keys-refused",
+    }
+}
+
+impl EventName {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Handler(kind) => kind.as_str(),
+            Self::Log(event) => event.as_str(),
+        }
+    }
+}
+
+impl From<EventKind> for EventName {
+    fn from(kind: EventKind) -> Self {
+        Self::Handler(kind)
+    }
+}
+
+impl From<LogEvent> for EventName {
+    fn from(event: LogEvent) -> Self {
+        Self::Log(event)
+    }
+}
