@@ -371,7 +371,7 @@ fn signals_that_our_parent_ignored_work_again() {
 fn names_are_looked_up_by_a_child() {
     let _alone = alone();
     let look_up = |host| {
-        let mut child = Running::start(Job::resolve(host), Purpose::Resolve { id: 1, until: None });
+        let mut child = Running::start(Job::resolve(host), Purpose::Resolve { id: 1 });
         let exit = child.end();
         resolved(&exit, child.child.output())
     };

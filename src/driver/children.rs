@@ -29,7 +29,7 @@ use crate::config::keys;
 use crate::delivery::secrets::Secrets;
 use crate::delivery::{Run, RunId, Signal};
 use crate::limits::{CONFIG_FILE_MAX, HANDLERS_MAX, MEMBERS_MAX, OUTPUT_MAX};
-use crate::membership::{QueryId, ResolveId};
+use crate::membership::ResolveId;
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 
@@ -56,50 +56,22 @@ const READ_PER_TURN: usize = 256 * 1024;
 /// The most output that can remain in the pipe after an exit. This is the kernel's limit.
 const REST_MAX: usize = 1024 * 1024;
 
-/// Why a child was started. `until` is its deadline, and becomes `None` when it is killed for missing it.
+/// Why a child was started.
 pub enum Purpose {
-    Check {
-        id: AttemptId,
-        target: Box<ExecTarget>,
-    },
-    Run {
-        id: RunId,
-        filter: OutputFilter,
-    },
-    Resolve {
-        id: ResolveId,
-        until: Option<Instant>,
-    },
-    /// Writes the state. At the first deadline it becomes late, and at the second it is killed.
-    Store {
-        until: Option<Instant>,
-        is_late: bool,
-    },
-    /// Reads the configuration.
-    Read {
-        until: Option<Instant>,
-    },
-    /// Reads a handler's `env_file`.
-    Secrets {
-        handler: Box<str>,
-        until: Option<Instant>,
-    },
-    /// Writes the key file.
-    Keys {
-        id: QueryId,
-        keys: KeyRing,
-        until: Option<Instant>,
-    },
+    Check { id: AttemptId, target: Box<ExecTarget> },
+    Run { id: RunId, filter: OutputFilter },
+    Resolve { id: ResolveId },
+    Disk(DiskJob),
 }
 
-impl Purpose {
-    /// If this child reads the handler's secrets, returns whether it has missed its deadline.
-    pub fn reads_secrets_of(&self, whose: &str) -> Option<bool> {
-        match self {
-            Self::Secrets { handler, until } if **handler == *whose => Some(until.is_none()),
-            _ => None,
-        }
-    }
+/// File I/O that a child does for the loop. See `disk_jobs.rs`.
+#[derive(Clone, PartialEq)]
+pub enum DiskJob {
+    WriteState,
+    /// The `env_file` of this handler.
+    ReadSecrets(Box<str>),
+    ReadConfig,
+    WriteKeys,
 }
 
 /// Prepares a handler's output for display.
@@ -217,6 +189,10 @@ pub fn find_hung_disks<const N: usize>(files: [(&str, &Path); N]) -> [bool; N] {
 /// A running child.
 pub struct Child {
     pub purpose: Purpose,
+    /// The agent keeps the deadlines of checks and runs.
+    pub deadline: Option<Instant>,
+    /// It has missed a deadline.
+    pub is_late: bool,
     process: std::process::Child,
     input: Option<Input>,
     output: Option<Receiver>,
@@ -257,12 +233,12 @@ impl Child {
         });
         let kept = match purpose {
             Purpose::Run { .. } => Kept::End(Vec::new()),
-            Purpose::Read { .. } | Purpose::Secrets { .. } | Purpose::Resolve { .. } => {
+            Purpose::Disk(DiskJob::ReadConfig | DiskJob::ReadSecrets(_)) | Purpose::Resolve { .. } => {
                 Kept::Start(Vec::new(), ANSWERS_MAX)
             }
             _ => Kept::Start(Vec::new(), HEAD_MAX),
         };
-        Ok(Self { purpose, process, input, output: Some(output), kept })
+        Ok(Self { purpose, deadline: None, is_late: false, process, input, output: Some(output), kept })
     }
 
     /// Registers both pipes with the same token.
@@ -324,11 +300,9 @@ impl Child {
         }
     }
 
-    /// Kills a look-up that has missed its deadline.
+    /// Kills a child that has missed its deadline.
     pub fn give_up(&mut self) {
-        if let Purpose::Resolve { until, .. } = &mut self.purpose {
-            *until = None;
-        }
+        self.deadline = None;
         self.signal(Signal::Kill);
     }
 

@@ -3,9 +3,12 @@
 //! A child loads the configuration and records the result of each read. The loop then runs the same code on the
 //! recording.
 
+use crate::check::attempt::Exit;
+
 /// The text that was read, or an error message.
 pub type Answer = Result<String, String>;
 
+#[derive(Clone)]
 pub enum Disk {
     Direct,
     /// Reads from the disk and records each result.
@@ -19,6 +22,14 @@ const GOOD: u8 = b'+';
 const BAD: u8 = b'-';
 
 impl Disk {
+    /// Replays what a child has recorded.
+    pub(super) fn of(result: Result<(&Exit, &[u8]), String>) -> Result<Self, String> {
+        match result? {
+            (Exit::Code(0), output) => Ok(Self::Replay(output.to_vec(), 0)),
+            (exit, _) => Err(format!("the process that reads it ended too early ({exit:?})")),
+        }
+    }
+
     pub fn ask(&mut self, question: impl FnOnce() -> Answer) -> Answer {
         match self {
             Self::Direct => question(),

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::io;
 
-use super::children::{Child, Job, Purpose, resolved, stored};
+use super::children::{Child, DiskJob, Job, Purpose, resolved};
 use super::log;
 use super::slots::token;
 use super::{Driver, Slot, read_buffer};
@@ -24,35 +24,42 @@ const KILL_POLL: Duration = Duration::from_millis(2);
 impl Driver {
     pub(super) fn start_run(&mut self, now: Instant, id: RunId, run: &mut Run) {
         let filter = self.output_filter(&run.handler);
-        if let Err(error) = self.start_child(Job::run(run), Purpose::Run { id, filter }) {
+        if let Err(error) = self.start_child(Job::run(run), Purpose::Run { id, filter }, None) {
             self.agent.handle_exit(now, id, not_started(&error), &[]);
         }
     }
 
     pub(super) fn start_check(&mut self, now: Instant, id: AttemptId, target: Box<ExecTarget>) {
         let purpose = Purpose::Check { id, target: target.clone() };
-        if let Err(error) = self.start_child(Job::check(&target), purpose) {
+        if let Err(error) = self.start_child(Job::check(&target), purpose, None) {
             let outcome = exec_outcome(&target, &not_started(&error), &[]);
             self.agent.handle_attempt(now, id, outcome);
         }
     }
 
     pub(super) fn start_resolve(&mut self, now: Instant, id: ResolveId, host: &str) {
-        let purpose = Purpose::Resolve { id, until: Some(now + RESOLVE_MAX) };
-        if let Err(error) = self.start_child(Job::resolve(host), purpose) {
+        if let Err(error) =
+            self.start_child(Job::resolve(host), Purpose::Resolve { id }, Some(now + RESOLVE_MAX))
+        {
             self.agent.handle_resolved(now, id, &[], &error.to_string());
         }
     }
 
-    pub(super) fn start_child(&mut self, job: Job<'_>, purpose: Purpose) -> io::Result<()> {
+    pub(super) fn start_child(
+        &mut self,
+        job: Job<'_>,
+        purpose: Purpose,
+        deadline: Option<Instant>,
+    ) -> io::Result<()> {
         let full = || io::Error::other("too many child processes");
         // The state writer has a reserved place, so that hung children cannot keep it out.
-        let room = CHILDREN_MAX + usize::from(matches!(purpose, Purpose::Store { .. }));
+        let room = CHILDREN_MAX + usize::from(matches!(purpose, Purpose::Disk(DiskJob::WriteState)));
         if self.slots.count(|slot| matches!(slot, Slot::Child(_))) >= room {
             return Err(full());
         }
         let index = self.slots.vacant().ok_or_else(full)?;
         let mut child = Child::spawn(&self.trampoline, job, purpose)?;
+        child.deadline = deadline;
         if let Err(error) = child.register(self.poll.registry(), token(index)) {
             // The child still gets a slot, so that it is reaped and its failure is reported.
             log::warn(
@@ -95,17 +102,14 @@ impl Driver {
                 let outcome: Outcome = exec_outcome(target, &exit, &output);
                 self.agent.handle_attempt(now, *id, outcome);
             }
-            Purpose::Resolve { id, .. } => match resolved(&exit, &output) {
+            Purpose::Resolve { id } => match resolved(&exit, &output) {
                 Ok(addresses) => self.agent.handle_resolved(now, *id, &addresses, "no address"),
                 Err(error) => self.agent.handle_resolved(now, *id, &[], &error),
             },
-            Purpose::Store { .. } => self.store_ended(now, &exit, &output),
-            Purpose::Read { .. } => self.config_read(now, &exit, &output),
-            Purpose::Keys { id, keys, until: Some(_) } => {
-                self.keys_written(now, *id, keys.clone(), stored(&exit, &output));
-            }
-            Purpose::Secrets { handler, until: Some(_) } => self.secrets_read(now, handler, &exit, &output),
-            Purpose::Keys { .. } | Purpose::Secrets { .. } => {} // already reported as timed out
+            Purpose::Disk(kind) if !child.is_late => self.disk_job_ended(now, kind, Ok((&exit, &output))),
+            // Its failure was reported, but it may have written the file, and a newer state may be waiting.
+            Purpose::Disk(DiskJob::WriteState) => self.state_written(now, Ok((&exit, &output))),
+            Purpose::Disk(_) => {}
         }
     }
 
@@ -151,13 +155,16 @@ impl Driver {
     }
 
     fn signal_child(&self, signal: Signal, is: impl Fn(&Purpose) -> bool) {
-        let wanted = self.slots.iter().find_map(|(_, slot)| match slot {
-            Slot::Child(child) if is(&child.purpose) => Some(child),
-            _ => None,
-        });
-        if let Some(child) = wanted {
+        if let Some(child) = self.find_child(&is) {
             child.signal(signal);
         }
+    }
+
+    pub(super) fn find_child(&self, is: &dyn Fn(&Purpose) -> bool) -> Option<&Child> {
+        self.slots.iter().find_map(|(_, slot)| match slot {
+            Slot::Child(child) if is(&child.purpose) => Some(&**child),
+            _ => None,
+        })
     }
 }
 

@@ -12,6 +12,7 @@ pub mod children;
 pub mod clock;
 pub mod control;
 pub mod disk;
+mod disk_jobs;
 pub mod files;
 mod jobs;
 pub mod keyfile;
@@ -53,7 +54,7 @@ use crate::limits::{PACKET_IN_MAX, PACKET_OUT_MAX, PACKETS_PER_TURN};
 use crate::membership;
 use crate::time::{Instant, earliest};
 use attempts::Attempt;
-use children::{Child, Purpose};
+use children::Child;
 use control::{Client, Control};
 use disk::Disk;
 use listeners::Listeners;
@@ -473,13 +474,7 @@ impl Driver {
     fn slot_timeout(&mut self, now: Instant, index: usize) {
         match self.slots.get_mut(index) {
             Some(Slot::Stream(_)) => drop(self.slots.close(index)),
-            Some(Slot::Child(child)) => match child.purpose {
-                Purpose::Store { .. } => self.writer_timeout(now, index),
-                Purpose::Read { .. } | Purpose::Keys { .. } | Purpose::Secrets { .. } => {
-                    self.disk_timeout(now, index)
-                }
-                _ => child.give_up(),
-            },
+            Some(Slot::Child(_)) => self.child_timeout(now, index),
             _ => {}
         }
     }
@@ -545,14 +540,7 @@ fn read_buffer(scratch: &mut [u8]) -> &mut [u8] {
 fn deadline(slot: &Slot) -> Option<Instant> {
     match slot {
         Slot::Stream(stream) => stream.deadline(),
-        Slot::Child(child) => match child.purpose {
-            Purpose::Resolve { until, .. }
-            | Purpose::Store { until, .. }
-            | Purpose::Read { until }
-            | Purpose::Secrets { until, .. }
-            | Purpose::Keys { until, .. } => until,
-            _ => None,
-        },
+        Slot::Child(child) => child.deadline,
         _ => None,
     }
 }

@@ -1,22 +1,17 @@
 //! Reads a handler's `env_file` before each run, so that a new token works without a reload. If the file is unreadable
 //! or invalid, the handler runs with the previous values, and its output says so.
 
-use core::time::Duration;
-
-use super::children::{Job, OutputFilter, Purpose};
+use super::Driver;
+use super::children::{DiskJob, Job, OutputFilter};
 use super::disk::Disk;
-use super::loading::hangs;
+use super::disk_jobs::DiskResult;
 use super::log::{self, Level};
-use super::{Driver, Slot};
 use crate::agent::LogEvent;
 use crate::check::attempt::Exit;
 use crate::delivery::secrets;
 use crate::delivery::secrets::file::{self, Variables};
 use crate::delivery::{Run, RunId};
 use crate::time::Instant;
-
-/// The longest that reading the file may delay a run.
-const SECRETS_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub struct Preparing {
@@ -58,41 +53,23 @@ impl Driver {
             self.preparing.set_failed(handler, false);
             return self.start_prepared(now, handler);
         };
-        let reader = self.slots.iter().find_map(|(_, slot)| match slot {
-            Slot::Child(child) => child.purpose.reads_secrets_of(handler),
-            _ => None,
-        });
-        let result = match reader {
-            Some(is_late) if !is_late => return,
-            Some(_) => Err(hangs(SECRETS_MAX)),
-            None => {
-                let purpose = Purpose::Secrets { handler: handler.into(), until: Some(now + SECRETS_MAX) };
-                self.start_child(Job::secrets(&path), purpose).map_err(|error| error.to_string())
-            }
-        };
-        if let Err(why) = result {
-            self.take_secrets(now, handler, Err(format!("{path}: {why}")));
+        let kind = DiskJob::ReadSecrets(handler.into());
+        if !self.is_busy(&kind)
+            && let Err(why) = self.start_disk_job(now, kind, Job::secrets(&path))
+        {
+            self.secrets_read(now, handler, Err(why));
         }
     }
 
-    /// The child has ended.
-    pub(super) fn secrets_read(&mut self, now: Instant, handler: &str, exit: &Exit, output: &[u8]) {
+    pub(super) fn secrets_read(&mut self, now: Instant, handler: &str, result: DiskResult<'_>) {
         let path = self.agent.secrets_of(handler).map_or(String::new(), |(path, _)| path.to_owned());
-        let text = match exit {
-            Exit::Code(0) => Disk::Replay(output.to_vec(), 0).ask(|| Err(String::new())),
-            exit => Err(format!("{path}: the process that reads it ended too early ({exit:?})")),
-        };
+        let disk = Disk::of(result).map_err(|why| format!("{path}: {why}"));
+        let text = disk.and_then(|mut disk| disk.ask(|| Err(String::new())));
         let variables = text.map(|text| file::read(&text)).and_then(|found| match found.wrong.first() {
             None => Ok(found.variables),
             Some(why) => Err(format!("{path}: {why}")),
         });
         self.take_secrets(now, handler, variables);
-    }
-
-    /// The child takes too long.
-    pub(super) fn secrets_timeout(&mut self, now: Instant, handler: &str) {
-        let path = self.agent.secrets_of(handler).map_or(String::new(), |(path, _)| path.to_owned());
-        self.take_secrets(now, handler, Err(format!("{path}: {}", hangs(SECRETS_MAX))));
     }
 
     fn take_secrets(&mut self, now: Instant, handler: &str, found: Result<Variables, String>) {

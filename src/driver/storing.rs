@@ -1,10 +1,11 @@
 //! Writes the state through a child, because a disk may take many seconds to sync. A handler run waits until the states
-//! before it are stored, but for at most [`STORE_MAX`].
+//! before it are stored, or the writer is late.
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use super::children::{Child, Job, Purpose, stored};
+use super::children::{DiskJob, Job, Purpose, stored};
+use super::disk_jobs::DiskResult;
 use super::log;
 use super::{Driver, Slot, read_buffer};
 use crate::agent::LogEvent;
@@ -12,10 +13,7 @@ use crate::check::attempt::Exit;
 use crate::delivery::{Run, RunId, Signal};
 use crate::time::Instant;
 
-/// The longest that writing the state may delay a run.
-const STORE_MAX: Duration = Duration::from_secs(5);
-/// How long a late writer may continue. Killing it sooner would only start the same slow write again.
-const WRITER_MAX: Duration = Duration::from_secs(120);
+const WRITER: DiskJob = DiskJob::WriteState;
 /// How often an exiting daemon polls the writer.
 const STORE_POLL: Duration = Duration::from_millis(1);
 
@@ -38,21 +36,21 @@ impl Driver {
     /// The agent gets exactly one result for each state, in order.
     pub(super) fn store(&mut self, now: Instant, text: String) {
         self.storing.given += 1;
-        let Some(is_late) = self.writer().map(is_late) else { return self.write(now, now, text) };
+        let Some(is_late) = self.disk_child(&WRITER).map(|writer| writer.is_late) else {
+            return self.write(now, now, text);
+        };
         if self.storing.next.replace(text).is_none() {
             self.storing.since = now;
         }
         if is_late {
-            self.answer(now, self.storing.given, &Err(slow()));
+            self.answer(now, self.storing.given, &Err(WRITER.late_text()));
         }
     }
 
     /// The writer's deadline counts from `since`.
     fn write(&mut self, now: Instant, since: Instant, text: String) {
         self.storing.writing = self.storing.given;
-        let purpose = Purpose::Store { until: Some(since + STORE_MAX), is_late: false };
-        if let Err(error) = self.start_child(Job::store(&self.state, text), purpose) {
-            let why = format!("no process can be started to write it: {error}");
+        if let Err(why) = self.start_disk_job(since, WRITER, Job::store(&self.state, text)) {
             self.answer(now, self.storing.given, &Err(why));
         }
     }
@@ -65,8 +63,16 @@ impl Driver {
         }
     }
 
-    /// The child has ended.
-    pub(super) fn store_ended(&mut self, now: Instant, exit: &Exit, output: &[u8]) {
+    /// The writer has become late, or has ended.
+    pub(super) fn state_written(&mut self, now: Instant, result: DiskResult<'_>) {
+        match result {
+            Ok((exit, output)) => self.writer_ended(now, exit, output),
+            Err(why) => self.answer(now, self.storing.given, &Err(why)),
+        }
+        self.release(now);
+    }
+
+    fn writer_ended(&mut self, now: Instant, exit: &Exit, output: &[u8]) {
         let result = stored(exit, output).map(|warning| {
             if let Some(warning) = self.state.written(warning) {
                 log::warn(LogEvent::StateDoubtful, &warning);
@@ -78,21 +84,6 @@ impl Driver {
             let is_waited_for = self.storing.answered < self.storing.given;
             self.write(now, if is_waited_for { self.storing.since } else { now }, text);
         }
-        self.release(now);
-    }
-
-    /// The child takes too long.
-    pub(super) fn writer_timeout(&mut self, now: Instant, index: usize) {
-        let Some(Slot::Child(child)) = self.slots.get_mut(index) else { return };
-        let Purpose::Store { until, is_late } = &mut child.purpose else { return };
-        if *is_late {
-            *until = None;
-            return child.signal(Signal::Kill);
-        }
-        (*until, *is_late) = (Some(now + WRITER_MAX), true);
-        self.answer(now, self.storing.given, &Err(slow()));
-        self.release(now);
-        self.drain(now);
     }
 
     /// Starts the run once all earlier states are stored.
@@ -129,17 +120,17 @@ impl Driver {
         self.preparing.runs.clear();
         self.storing.runs.clear();
         // Make way for the newest state.
-        if let Some(late) = self.writer().filter(|writer| is_late(writer)) {
+        if let Some(late) = self.disk_child(&WRITER).filter(|writer| writer.is_late) {
             late.signal(Signal::Kill);
         }
         while let Some(index) = self.slots.find(is_writer) {
-            if start.elapsed() > STORE_MAX {
+            if start.elapsed() > WRITER.time_max() {
                 log::warn(
                     LogEvent::StateNotStored,
                     &format_args!(
                         "the latest state was not saved, so the next start loads an \
                      older one: {}",
-                        slow()
+                        WRITER.late_text()
                     ),
                 );
                 return;
@@ -162,26 +153,10 @@ impl Driver {
             }
         }
     }
-
-    /// Returns the state writer. There is at most one.
-    fn writer(&self) -> Option<&Child> {
-        self.slots.iter().find_map(|(_, slot)| match slot {
-            Slot::Child(child) if is_writer(slot) => Some(&**child),
-            _ => None,
-        })
-    }
 }
 
 fn is_writer(slot: &Slot) -> bool {
-    matches!(slot, Slot::Child(child) if matches!(child.purpose, Purpose::Store { .. }))
-}
-
-fn is_late(writer: &Child) -> bool {
-    matches!(writer.purpose, Purpose::Store { is_late: true, .. })
-}
-
-fn slow() -> String {
-    format!("the disk takes longer than {} s", STORE_MAX.as_secs())
+    matches!(slot, Slot::Child(child) if matches!(child.purpose, Purpose::Disk(WRITER)))
 }
 
 #[cfg(test)]
