@@ -10,8 +10,6 @@ mod request;
 pub mod text;
 mod word;
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 
 use crate::check::AppState;
@@ -19,6 +17,7 @@ use crate::delivery::{Mode, Phase, Where};
 use crate::json::objects;
 use crate::membership::State;
 use crate::names::names;
+use crate::sorted_map::SortedMap;
 
 pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, Switch, event, level, target_text, targets};
 pub use word::Word;
@@ -260,7 +259,7 @@ objects! {
         /// The node that answers.
         pub is_self as "self": bool,
         /// The raw gossip tags.
-        pub tags: BTreeMap<String, String>,
+        pub tags: SortedMap<String, String>,
     }
 
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -455,7 +454,7 @@ objects! {
         pub streams_out: u64,
         pub send_errors: u64,
         /// Invalid packets and streams, by kind.
-        pub bad: BTreeMap<String, u64>,
+        pub bad: SortedMap<String, u64>,
         pub not_allowed: u64,
         pub refused: u64,
     }

@@ -11,6 +11,7 @@ pub mod limits;
 pub mod names;
 pub mod queue;
 pub mod rng;
+pub mod sorted_map;
 pub mod time;
 // layer 2
 pub mod wire;

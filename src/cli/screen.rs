@@ -433,8 +433,12 @@ mod tests {
         };
         let serf = Member { name: "serf1".into(), state: Word::other("failed"), ..Member::default() };
         let tags = [("dc", "fra"), ("role", "a\u{1b}[1m")].map(|(name, value)| (name.into(), value.into()));
-        let tagged =
-            Member { name: "serf2".into(), state: Word::other("alive"), tags: tags.into(), ..serf.clone() };
+        let tagged = Member {
+            name: "serf2".into(),
+            state: Word::other("alive"),
+            tags: tags.into_iter().collect(),
+            ..serf.clone()
+        };
         let text = members(&Members { members: vec![own.clone(), serf.clone(), tagged] });
         assert_eq!(
             text,
@@ -443,7 +447,7 @@ mod tests {
              serf1                      failed  0s     -                       -\n\
              serf2                      alive   0s     dc=fra role=a\\u{1b}[1m  -\n"
         );
-        let long = Member { tags: [("x".into(), "y".repeat(500))].into(), ..serf };
+        let long = Member { tags: vec![("x".into(), "y".repeat(500))].into(), ..serf };
         fits(&members(&Members { members: vec![own, long] }));
     }
 

@@ -401,7 +401,9 @@ fn address_list(report: &mut Report, spots: &[Spot<'_>]) -> Vec<IpAddr> {
         let Some(text) = spot.text(report, 64) else { continue };
         match address::public_ip(text) {
             Err(why) => report.at(spot, why),
-            Ok(ip) if !known.insert(ip) => report.at(spot, "is the same address again; remove it"),
+            Ok(ip) if !known.insert(ip.to_string()) => {
+                report.at(spot, "is the same address again; remove it")
+            }
             Ok(ip) => {
                 if address::is_private(ip) {
                     report.note(spot.value.at, &spot.path, format!("{ip} is a private address"));

@@ -1,8 +1,6 @@
 //! Reads the cluster settings: addresses, names, `join` and `allow`.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 
 use super::file::{Kind, Spot};
 use super::lists::{limited, node_names};
@@ -10,6 +8,7 @@ use super::report::{Report, quoted};
 use super::section::Section;
 use super::{ReadSecret, Reader, address, apps, keys, profile};
 use crate::membership::{Cidr, Config, Target};
+use crate::sorted_map::SortedMap;
 
 pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, Option<SocketAddr>) {
     let any = |ip: IpAddr| SocketAddr::new(ip, address::GOSSIP_PORT);
@@ -147,7 +146,7 @@ fn label(report: &mut Report, root: &Section<'_>) -> Box<[u8]> {
 
 fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> {
     let mut targets = Vec::new();
-    let mut hosts = BTreeMap::new();
+    let mut hosts: SortedMap<(String, u16), Box<str>> = SortedMap::default();
     for spot in limited(report, root, "join") {
         let Some(text) = spot.text(report, 300) else { continue };
         note_unclear(report, &spot, text);
@@ -167,11 +166,11 @@ fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> 
             Target::Name { host, port } => {
                 // Ignore case and a trailing dot.
                 let bare = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
-                match hosts.entry((bare, *port)) {
-                    Entry::Vacant(place) => _ = place.insert(host.clone()),
-                    Entry::Occupied(same) => {
+                match hosts.get(&(bare.clone(), *port)) {
+                    None => hosts.insert((bare, *port), host.clone()),
+                    Some(same) => {
                         let text =
-                            format!("is the same host as {}: is another server missing?", quoted(same.get()));
+                            format!("is the same host as {}: is another server missing?", quoted(same));
                         report.note(spot.value.at, &spot.path, text);
                     }
                 }

@@ -13,11 +13,11 @@
 //! - Calls, and the members in a call, are in event order. Serf's order is random.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::event_kind::MemberEvent;
 use crate::limits::SERF_KNOWN_MAX;
+use crate::sorted_map::SortedMap;
 use crate::time::{Instant, earliest};
 
 /// The longest time from a window's first change to its end (Serf's `CoalescePeriod`).
@@ -50,7 +50,7 @@ pub struct Flushed {
 #[derive(Default)]
 pub struct Coalescer {
     /// All members that are not forgotten, by name.
-    known: BTreeMap<Rc<str>, Known>,
+    known: SortedMap<Rc<str>, Known>,
     /// The number of the next change.
     next: u64,
     /// When the window's first and last changes came; `None`: no window is open.
@@ -113,7 +113,7 @@ impl Coalescer {
         }
         self.window = None;
         let (mut changes, mut moved): (Vec<(u64, MemberEvent, Line)>, Vec<Line>) = Default::default();
-        for (node, known) in &mut self.known {
+        for (node, known) in self.known.iter_mut() {
             let Some((number, mut event)) = known.pending.take() else { continue };
             if let Some(text) = known.line_before_move.take() {
                 moved.push(Line { node: node.clone(), text });

@@ -120,7 +120,7 @@ impl Delivery {
         shared(&mut self.handlers).for_each(|handler| handler.read_tags(&mut turn));
         let mut jobs: Vec<&mut Job> = shared(&mut self.handlers).flat_map(|it| it.work.jobs_mut()).collect();
         let keys: Vec<Box<str>> = jobs.iter().map(|job| job.state.key.clone()).collect();
-        self.fetcher.update(&mut turn, &keys, jobs.iter_mut().flat_map(|job| &mut job.replica.missing));
+        self.fetcher.update(&mut turn, &keys, jobs.iter_mut().flat_map(|job| job.replica.missing.iter_mut()));
     }
 
     /// Enforces timeouts and starts the runs that are due.

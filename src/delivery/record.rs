@@ -2,7 +2,6 @@
 //!
 //! This file is pure data: how a run changes the record, and the Merge rule. `replica.rs` keeps a node's copy up to date.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use serde::Serialize;
@@ -11,12 +10,13 @@ use super::tag::{NUMBER_MAX, set_hash};
 use crate::json::objects;
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, MEMBERS_MAX, NAME_MAX, RECORD_RUNS_MAX};
 use crate::safety::addresses::{Address, Addresses, difference, union};
+use crate::sorted_map::SortedMap;
 
 objects! {
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Record {
         /// The last run of each node. Like a version vector, it shows which of two records is newer.
-        pub(super) runs: BTreeMap<Rc<str>, RunEntry>,
+        pub(super) runs: SortedMap<Rc<str>, RunEntry>,
         /// Runs with smaller numbers count as known, so they need no entry.
         pub(super) known_below: u32,
         /// The set that the last successful run published. `None`: unknown.
@@ -90,7 +90,7 @@ impl Record {
             _ => self.combine(other),
         };
         merged.known_below = self.known_below.max(other.known_below);
-        self.runs.iter().chain(&other.runs).for_each(|(node, run)| merged.add_run(node, *run));
+        self.runs.iter().chain(other.runs.iter()).for_each(|(node, run)| merged.add_run(node, *run));
         merged
     }
 

@@ -3,13 +3,13 @@
 //! Tags announce runs, and `fetch.rs` then asks a peer for its record. The Lost run and Forgotten run rules are here.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::record::{Change, Record, RunEntry, hash};
 use super::tag::Tag;
 use crate::limits::{MEMBERS_MAX, RUN_NUMBER_JUMP_MAX};
 use crate::safety::addresses::{Address, Addresses};
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 
 /// A run is lost if no peer supplies a record of it within this time.
@@ -21,7 +21,7 @@ pub struct Replica {
     /// `resync` counts from here.
     pub changed_at: Instant,
     /// Runs that a tag has shown and the record does not know, by node.
-    pub missing: BTreeMap<Rc<str>, MissingRun>,
+    pub missing: SortedMap<Rc<str>, MissingRun>,
 }
 
 pub struct MissingRun {
@@ -33,7 +33,7 @@ pub struct MissingRun {
 
 impl Replica {
     pub fn new(me: Rc<str>, record: Record, now: Instant) -> Self {
-        Self { me, record, changed_at: now, missing: BTreeMap::new() }
+        Self { me, record, changed_at: now, missing: SortedMap::default() }
     }
 
     pub fn own_run(&self) -> RunEntry {

@@ -3,7 +3,7 @@
 //!
 //! As in Serf, a failed run is not repeated, because such scripts do not expect the same event twice.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::coalesce::{Batch, Flushed};
@@ -17,6 +17,7 @@ use super::tag::{Hash, Tag};
 use super::world::World;
 use crate::limits::{HANDLER_QUEUE_MAX, SERF_LINES_MAX};
 use crate::membership::Member;
+use crate::sorted_map::SortedMap;
 use crate::time::Instant;
 use crate::wire::serf;
 
@@ -105,7 +106,7 @@ impl SerfQueue {
 /// The line of a member on stdin: name, address without the port, the tag `role`, all tags (Serf's
 /// `memberEventStdin`). Tags are passed on byte for byte. They are sorted by name; Serf's order is random.
 pub fn line(member: &Member) -> Rc<[u8]> {
-    let tags: BTreeMap<&[u8], &[u8]> = serf::raw_tags(&member.meta).collect();
+    let tags: SortedMap<&[u8], &[u8]> = serf::raw_tags(&member.meta).collect();
     let pairs: Vec<Vec<u8>> = tags.iter().map(|(name, value)| [*name, b"=", value].concat()).collect();
     let role = tags.get(&b"role"[..]).copied().unwrap_or_default();
     let addr = member.addr.ip().to_canonical().to_string();
@@ -153,7 +154,7 @@ fn environment(
     let own = world.members.iter().find(|member| &*member.name == world.node);
     let meta = own.map_or(&[][..], |own| &own.meta);
     // Two tags may have one variable.
-    let mut variables: BTreeMap<String, String> =
+    let mut variables: SortedMap<String, String> =
         serf::tags(meta).map(|(name, value)| (tag_variable(name), value.into())).collect();
     let generation = generation.to_string();
     let event = call.event.as_str();
@@ -173,7 +174,7 @@ fn environment(
     ] {
         variables.insert(name.into(), value.into());
     }
-    variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+    variables.iter().map(|(name, value)| (name.as_str().into(), value.as_str().into())).collect()
 }
 
 /// Serf's name for a tag's variable: upper case, with `_` for everything but ASCII letters and digits.

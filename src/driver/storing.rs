@@ -163,6 +163,7 @@ fn is_writer(slot: &Slot) -> bool {
 mod tests {
     use super::*;
     use crate::agent::Action;
+    use crate::driver::disk_jobs::WRITER_MAX;
     use crate::driver::streams::tests::driver;
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -200,15 +201,15 @@ mod tests {
             run(&mut driver, now + SECOND * n, RunId::from(n) + 1);
         }
         assert_eq!(counts(&driver), (1, 5));
-        driver.handle_timeouts(now + STORE_MAX - SECOND);
+        driver.handle_timeouts(now + WRITER.time_max() - SECOND);
         assert_eq!(counts(&driver), (1, 5));
-        driver.handle_timeouts(now + STORE_MAX);
+        driver.handle_timeouts(now + WRITER.time_max());
         assert_eq!(counts(&driver), (6, 0), "the handlers run");
         // No second writer starts, and runs do not wait for the late one.
-        persist(&mut driver, now + STORE_MAX);
-        run(&mut driver, now + STORE_MAX, 9);
+        persist(&mut driver, now + WRITER.time_max());
+        run(&mut driver, now + WRITER.time_max(), 9);
         assert_eq!(counts(&driver), (7, 0));
-        assert_eq!(driver.next_deadline(), Some(now + STORE_MAX + WRITER_MAX));
+        assert_eq!(driver.next_deadline(), Some(now + WRITER.time_max() + WRITER_MAX));
     }
 
     #[test]
@@ -221,7 +222,7 @@ mod tests {
             driver.perform(now, Action::Signal { id: 3, signal });
             assert_eq!(counts(&driver), (1, 1));
         }
-        driver.handle_timeouts(now + STORE_MAX);
+        driver.handle_timeouts(now + WRITER.time_max());
         assert_eq!(counts(&driver), (2, 0));
     }
 
@@ -230,11 +231,11 @@ mod tests {
     fn a_writer_that_never_ends_is_killed_and_the_newest_state_written() {
         let (mut driver, now) = (driver_with("/usr/bin/yes"), Instant::ZERO);
         persist(&mut driver, now);
-        driver.handle_timeouts(now + STORE_MAX);
-        persist(&mut driver, now + STORE_MAX);
+        driver.handle_timeouts(now + WRITER.time_max());
+        persist(&mut driver, now + WRITER.time_max());
         assert!(driver.storing.next.is_some());
         driver.trampoline = "/usr/bin/true".into();
-        let end = now + STORE_MAX + WRITER_MAX;
+        let end = now + WRITER.time_max() + WRITER_MAX;
         driver.handle_timeouts(end);
         assert_eq!(driver.next_deadline(), None);
         let start = std::time::Instant::now();
@@ -250,10 +251,10 @@ mod tests {
     fn at_the_end_a_late_writer_makes_room_for_the_last_state() {
         let (mut driver, now) = (driver_with("/usr/bin/yes"), Instant::ZERO);
         persist(&mut driver, now);
-        driver.handle_timeouts(now + STORE_MAX);
+        driver.handle_timeouts(now + WRITER.time_max());
         driver.trampoline = "/usr/bin/true".into();
-        persist(&mut driver, now + STORE_MAX);
-        driver.finish_storing(now + STORE_MAX);
+        persist(&mut driver, now + WRITER.time_max());
+        driver.finish_storing(now + WRITER.time_max());
         assert!(driver.slots.find(is_writer).is_none() && driver.storing.next.is_none());
     }
 }

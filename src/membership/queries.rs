@@ -4,7 +4,7 @@
 use core::hash::{Hash, Hasher};
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::hash::DefaultHasher;
 use std::rc::Rc;
 
@@ -100,8 +100,8 @@ impl Queries {
 #[derive(Debug)]
 struct Seen {
     clock: u64,
-    /// The times and ids of the newest messages.
-    newest: BTreeSet<(u64, u64)>,
+    /// The times and ids of the newest messages, sorted.
+    newest: Vec<(u64, u64)>,
     /// Messages at or before this time are ignored.
     floor: u64,
     /// This process has received a peer's clock.
@@ -110,7 +110,7 @@ struct Seen {
 
 impl Default for Seen {
     fn default() -> Self {
-        Self { clock: 1, newest: BTreeSet::new(), floor: 0, synced: false }
+        Self { clock: 1, newest: Vec::new(), floor: 0, synced: false }
     }
 }
 
@@ -124,14 +124,11 @@ impl Seen {
         if ltime <= self.floor || ltime.saturating_add(window) < self.clock {
             return false;
         }
-        if !self.newest.insert((ltime, id)) {
-            return false;
-        }
+        let Err(at) = self.newest.binary_search(&(ltime, id)) else { return false };
+        self.newest.insert(at, (ltime, id));
         // Raise the floor when evicting, or a flood of messages would circulate forever.
-        if self.newest.len() > limits::SERF_SEEN_MAX
-            && let Some((oldest, _)) = self.newest.pop_first()
-        {
-            self.floor = oldest;
+        if self.newest.len() > limits::SERF_SEEN_MAX {
+            (self.floor, _) = self.newest.remove(0);
         }
         true
     }

@@ -2,7 +2,7 @@
 //! are in `queries.rs`.
 
 use core::time::Duration;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::dissemination::Broadcasts;
@@ -243,9 +243,10 @@ impl Membership {
         if self.counters.check_lamport_time(state.query_ltime) {
             self.queries.handle_query_clock(state.query_ltime);
         }
-        let left_members: BTreeSet<&str> = state.left_members.into_iter().collect();
+        let mut left_members = state.left_members;
+        left_members.sort_unstable();
         for (node, ltime) in state.status_ltimes {
-            let left = left_members.contains(node);
+            let left = left_members.binary_search(&node).is_ok();
             let ltime = if left { ltime.saturating_add(1) } else { ltime };
             if !self.counters.check_lamport_time(ltime) {
                 continue;

@@ -108,7 +108,7 @@ impl Agent {
         let mut members = View::of(self, now).members();
         let mut line = reply_line(&members);
         if line.len() > REPLY_MAX {
-            members.members.iter_mut().for_each(|member| member.tags.clear());
+            members.members.iter_mut().for_each(|member| member.tags = Default::default());
             line = reply_line(&members);
         }
         self.reply(client, line);

@@ -116,7 +116,7 @@ fn a_reload_swaps_keys_and_tags_and_says_so_without_showing_a_key() {
     assert_eq!(world.logged(&old), 0, "it stays as it was");
     let members: crate::control::Members =
         serde_json::from_str(&world.ask(r#"{"cmd":"members"}"#)[0]).unwrap();
-    assert_eq!(members.members[0].tags["dc"], "par");
+    assert_eq!(members.members[0].tags.get("dc").unwrap(), "par");
     world.run_for(secs(60));
     assert_eq!(world.runs(), 0, "a reload runs no handler");
 }
@@ -295,7 +295,7 @@ impl World {
     fn own_tags(&mut self) -> std::collections::BTreeMap<String, String> {
         let line = self.ask(r#"{"cmd":"members"}"#).remove(0);
         let members: crate::control::Members = serde_json::from_str(&line).unwrap();
-        members.members.into_iter().next().unwrap().tags
+        members.members[0].tags.iter().map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 }
 
