@@ -117,7 +117,7 @@ pub enum Action {
         keys: KeyRing,
         known: KeyRing,
     },
-    /// Reopen the log, read the configuration and call `handle_reload` with this client.
+    /// Read the configuration and call `handle_reload` with this client.
     Reload {
         client: ClientId,
     },

@@ -56,6 +56,7 @@ fn mail() -> delivery::Config {
         resync: secs(600),
         later_half_resync: secs(600),
         env: Vec::new(),
+        own_env: Vec::new(),
         secrets: Vec::new(),
         env_file: None,
         user: None,

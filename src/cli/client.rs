@@ -39,12 +39,13 @@ pub fn named(config: &Path) -> DaemonPaths {
         let _ = file.take(CONFIG_FILE_MAX as u64).read_to_end(&mut bytes);
     }
     let text = String::from_utf8_lossy(&bytes);
-    let found = json::read::<Value>(&*text).ok().filter(Value::is_object);
+    let text = text.trim_start_matches('\u{feff}');
+    let found = json::read::<Value>(text).ok().filter(Value::is_object);
     let path = |key: &str, default: &str| {
         let value = match &found {
             Some(value) => value.get(key).and_then(Value::as_str).map(str::to_owned),
             // The file may have been broken by an edit after the daemon started.
-            None => find_string_value(&text, key),
+            None => find_string_value(text, key),
         };
         PathBuf::from(value.as_deref().unwrap_or(default))
     };
@@ -82,14 +83,34 @@ pub fn without_number(error: &io::Error) -> String {
     text.split(" (os error").next().unwrap_or_default().to_owned()
 }
 
-/// Finds the first string value of `key` in text that is not valid JSON.
+/// Finds the string value of a top-level `key` in text that is not valid JSON. A tag or a variable may have the same name.
 fn find_string_value(text: &str, key: &str) -> Option<String> {
+    let (mut depth, mut found, mut in_string_until) = (0i32, None::<(i32, String)>, 0);
     let quoted = format!("\"{key}\"");
-    let mut places =
-        text.split(quoted.as_str()).skip(1).filter_map(|rest| rest.trim_start().strip_prefix(':'));
-    let rest = places.next()?.as_bytes();
-    let value = serde_json::Deserializer::from_slice(rest).into_iter::<Value>().next()?.ok()?;
-    value.as_str().map(str::to_owned)
+    for (at, mark) in text.match_indices(['{', '}', '"']) {
+        let rest = &text[at..];
+        // Look at every quote, because a missing one turns the strings inside out.
+        let value = rest.strip_prefix(&quoted).and_then(|it| it.trim_start().strip_prefix(':'));
+        if let Some((value, _)) = value.and_then(|it| leading_string(it.trim_start()))
+            && found.as_ref().is_none_or(|(before, _)| depth < *before)
+        {
+            found = Some((depth, value));
+        }
+        match mark {
+            _ if at < in_string_until => {}
+            "{" => depth += 1,
+            "}" => depth -= 1,
+            _ => in_string_until = at + leading_string(rest).map_or(0, |(_, length)| length),
+        }
+    }
+    // Each brace that is never closed may have put the key one level deeper.
+    found.filter(|(its, _)| *its <= 1 + depth.max(0)).map(|(_, value)| value)
+}
+
+/// The JSON string that `text` begins with, and its length there.
+fn leading_string(text: &str) -> Option<(String, usize)> {
+    let mut strings = serde_json::Deserializer::from_slice(text.as_bytes()).into_iter();
+    Some((strings.next()?.ok()?, strings.byte_offset()))
 }
 
 /// The exit code and message of a failed command.
@@ -333,6 +354,17 @@ pub mod tests {
         assert_eq!(named(&path).state, PathBuf::from("/tmp/y.json"));
         std::fs::write(&path, b"\xef\xbb\xbf{\"// z\xfcrich\": 1, \"control\": \"/tmp/z.sock\"}").unwrap();
         assert_eq!(named(&path).control, PathBuf::from("/tmp/z.sock"), "a byte order mark, and Latin-1");
+        for (text, control) in [
+            ("\u{feff}{\"tags\": {\"control\": \"yes\"}}", CONTROL_DEFAULT),
+            ("\u{feff}{\"tags\": {\"control\": \"yes\"}, \"control\": \"/tmp/t.sock\"}", "/tmp/t.sock"),
+            (r#"{"tags": {"control": "yes"},}"#, CONTROL_DEFAULT),
+            (r#"{"tags": {"a": "}", "control": "yes"} "control": "/tmp/t.sock"}"#, "/tmp/t.sock"),
+            (r#"{"log": {"level": "info", "control": "/tmp/t.sock"}"#, "/tmp/t.sock"),
+            (r#"{"node": "fra1, "control": "/tmp/t.sock"}"#, "/tmp/t.sock"),
+        ] {
+            std::fs::write(&path, text).unwrap();
+            assert_eq!(named(&path).control, PathBuf::from(control), "{text}");
+        }
         std::fs::write(&path, "{").unwrap();
         assert_eq!(named(&path).control, PathBuf::from(CONTROL_DEFAULT));
         assert_eq!(named(&path).state, PathBuf::from(STATE_DEFAULT));

@@ -2,7 +2,7 @@
 
 use core::net::IpAddr;
 
-use crate::config::address;
+use crate::config::{Config, address};
 use crate::control::text::typed;
 use crate::driver::files::INSTALL_HANDLERS;
 use crate::wire::base64;
@@ -31,12 +31,18 @@ pub fn nodes(entries: &[String]) -> Result<Nodes, String> {
     Ok(nodes)
 }
 
-/// Returns a valid, commented configuration with a fresh key. `node` defaults to the host name.
-///
-/// # Panics
-///
-/// Panics if the kernel provides no random bytes.
-pub fn init(node: Option<&str>, join: &[String], nodes: &Nodes) -> String {
+/// Returns a valid, commented configuration with a fresh key, or says which options would make it invalid. `node`
+/// defaults to the host name.
+pub fn init(node: Option<&str>, join: &[String], nodes: &Nodes) -> Result<String, String> {
+    let text = file(node, join, nodes, &keygen(None)?);
+    let Err(problems) = Config::parse(&text, "fra1", Ok(()), &mut |_| Ok(String::new())) else {
+        return Ok(text);
+    };
+    let lines: Vec<String> = problems.iter().map(|it| format!("\n  {}: {}", it.path, it.text)).collect();
+    Err(format!("these options would make an invalid file:{}", lines.concat()))
+}
+
+fn file(node: Option<&str>, join: &[String], nodes: &Nodes, key: &str) -> String {
     let quote = |text: &str| serde_json::to_string(&serde_json::Value::from(text)).unwrap_or_default();
     let node = match node {
         Some(node) => format!("\"node\": {},", quote(node)),
@@ -51,12 +57,11 @@ pub fn init(node: Option<&str>, join: &[String], nodes: &Nodes) -> String {
         true => JOIN.replace("@JOIN@", &join.join(", ")),
         false => NODES.replace("@NODES@", &nodes.iter().map(entry).collect::<Vec<_>>().join(",\n    ")),
     };
-    let key = keygen(None).expect("the kernel gives random bytes");
     TEMPLATE
         .replace("@INSTALL@", INSTALL_HANDLERS)
         .replace("@NODE@", &node)
         .replace("@SERVERS@", &servers)
-        .replace("@KEY@", &quote(&key))
+        .replace("@KEY@", &quote(key))
 }
 
 const JOIN: &str = r#""// join": "The addresses or host names of all servers, including this one. A server missing from this list can lose its DNS record.",
@@ -146,7 +151,6 @@ pub fn keygen(from_raw: Option<&str>) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Config;
 
     fn parse(text: &str) -> Config {
         let parsed = Config::parse(text, "host1", Ok(()), &mut |_| Err("no file".into()));
@@ -155,12 +159,12 @@ mod tests {
 
     /// Returns the starter file with the example domain replaced.
     fn init(node: Option<&str>, join: &[String]) -> String {
-        super::init(node, join, &Nodes::new()).replace("example.com", "tiny.test")
+        super::init(node, join, &Nodes::new()).unwrap().replace("example.com", "tiny.test")
     }
 
     #[test]
     fn init_prints_a_valid_configuration_with_placeholders() {
-        let config = parse(&super::init(None, &[], &Nodes::new()));
+        let config = parse(&super::init(None, &[], &Nodes::new()).unwrap());
         let [note] = config.notes.as_slice() else { panic!("{:?}", config.notes) };
         assert_eq!(note.path, "apps.web.checks[0].exec[1]");
         assert!(note.text.contains("example.com, and so do 2 more places: write your own"), "{}", note.text);
@@ -187,13 +191,26 @@ mod tests {
     fn init_writes_one_file_for_all_nodes() {
         let list = |text: &str| nodes(&text.split(',').map(str::to_owned).collect::<Vec<_>>());
         let all = list("host1=203.0.113.10,par1=198.51.100.7,host1=2001:db8::10").unwrap();
-        let config = parse(&super::init(None, &[], &all));
+        let config = parse(&super::init(None, &[], &all).unwrap());
         assert_eq!((config.agent.publish, config.agent.membership.join.len()), (all[0].1.clone(), 2));
         assert_eq!((all[0].1.len(), config.advertise), (2, "203.0.113.10:7946".parse().ok()));
         for wrong in
             ["203.0.113.10", "a b=203.0.113.10", "fra1=fra1", "a=192.0.2.1,b=192.0.2.1", "=192.0.2.1"]
         {
             assert!(list(wrong).unwrap_err().starts_with("--nodes "), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn options_that_would_make_an_invalid_file_are_refused() {
+        let twice = ["192.0.2.1".to_owned(), "192.0.2.1".to_owned()];
+        for (node, join, key) in [
+            (Some("a b"), &[][..], "node:"),
+            (None, &["a b".to_owned()], "join[0]:"),
+            (None, &twice, "join[1]:"),
+        ] {
+            let error = super::init(node, join, &Nodes::new()).unwrap_err();
+            assert!(error.contains(key), "{error}");
         }
     }
 

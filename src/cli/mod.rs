@@ -142,8 +142,14 @@ fn perform(invocation: Invocation) -> u8 {
     match command {
         Command::Help(name) => print(&usage::help(name.and_then(usage::command))),
         Command::Version => print(&format!("picored {}\n", env!("CARGO_PKG_VERSION"))),
-        Command::Run { cron } => run::run(&config, cron),
-        Command::Init { node, join, nodes } => print(&init::init(node.as_deref(), &join, &nodes)),
+        Command::Run { cron } => run::run(&config, cron, socket.as_deref()),
+        Command::Init { node, join, nodes } => match init::init(node.as_deref(), &join, &nodes) {
+            Ok(text) => print(&text),
+            Err(error) => {
+                complain(&error);
+                exit::USAGE
+            }
+        },
         Command::CheckConfig { show } => {
             let (text, code) = check_config::check_config(&config, show);
             print(&text).max(code)

@@ -42,14 +42,26 @@ const START_POLL: Duration = Duration::from_millis(20);
 const STDERR_MAX: u64 = 64 * 1024;
 
 /// Runs the daemon and returns the exit code. With `cron`, starts one in the background unless one is running.
-pub fn run(config_path: &Path, cron: bool) -> u8 {
-    let (Ok(code) | Err(code)) = if cron { run_for_cron(config_path) } else { serve(config_path) };
+/// `socket` is the value of `--socket`.
+pub fn run(config_path: &Path, cron: bool, socket: Option<&Path>) -> u8 {
+    let (Ok(code) | Err(code)) =
+        if cron { run_for_cron(config_path, socket) } else { serve(config_path, socket) };
     code
 }
 
 /// On failure, prints the problems and returns the exit code.
-fn load(config_path: &Path) -> Result<Config, u8> {
-    files::load(config_path).map_err(|failure| fail(exit::CONFIGURATION, &failure.text(", not started")))
+fn load(config_path: &Path, socket: Option<&Path>) -> Result<Config, u8> {
+    let config = files::load(config_path)
+        .map_err(|failure| fail(exit::CONFIGURATION, &failure.text(", not started")))?;
+    // Only a start warns, or cron would send a mail every minute.
+    if socket.is_some_and(|socket| socket != Path::new(&*config.control)) {
+        complain(&format!(
+            "run ignores --socket, and listens at {}; to change that, set \"control\" in {}",
+            config.control,
+            config_path.display()
+        ));
+    }
+    Ok(config)
 }
 
 /// Detaches from cron's session and runs the daemon.
@@ -57,7 +69,7 @@ pub fn daemon(config_path: &Path) -> u8 {
     // Fails only if we lead a session already.
     let _ = rustix::process::setsid();
     let _ = rustix::process::chdir("/");
-    run(config_path, false)
+    run(config_path, false, None)
 }
 
 /// Prints `text` and returns `code`.
@@ -67,7 +79,7 @@ fn fail(code: u8, text: &str) -> u8 {
 }
 
 /// Starts the daemon and runs it. Both variants hold the exit code; `Err` means that it did not start.
-fn serve(config_path: &Path) -> Result<u8, u8> {
+fn serve(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
     // Exceeding a file size limit should fail the write, not kill the process. The handler outlives `Signals`.
     drop(Signals::new([Signal::XFSZ.as_raw()]));
     let program = program::path();
@@ -76,7 +88,7 @@ fn serve(config_path: &Path) -> Result<u8, u8> {
     let mut poller = None;
     let (ended, lock) = loop {
         let host_name = files::host_name();
-        let mut config = load(config_path)?;
+        let mut config = load(config_path, socket)?;
         let logs_to_file = config.log.file.is_some();
         let not_started = |Failure { code, text }| {
             log::error(LogEvent::NotStarted, &text);
@@ -251,7 +263,7 @@ fn seed() -> Result<Seed, getrandom::Error> {
 /// Starts a daemon if none is running, and replaces one that hangs. Prints nothing if all is well.
 ///
 /// An invalid configuration matters only when a daemon must start. A hung daemon is then left running.
-fn run_for_cron(config_path: &Path) -> Result<u8, u8> {
+fn run_for_cron(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
     let named = client::named(config_path);
     // Ask before touching the lock, because its disk may hang while the daemon is healthy.
     if answers(&named) {
@@ -268,7 +280,7 @@ fn run_for_cron(config_path: &Path) -> Result<u8, u8> {
     } else if connect(&named.control).and_then(ask).is_ok_and(|answered| answered) {
         return Ok(exit::DONE); // a daemon runs without this lock: its state was removed or moved
     }
-    let config = load(config_path).inspect_err(|_| {
+    let config = load(config_path, socket).inspect_err(|_| {
         if let Some(pid) = hung {
             complain(&format!("{}; it was left running, because a new one could not start", silent(pid)));
         }

@@ -3,14 +3,10 @@
 use super::ReadSecret;
 use super::report::Report;
 use super::section::Section;
-use crate::delivery::secrets::file::{self, Variables, check_name};
+use crate::delivery::env_file::{self, Variables, check_name};
 
-/// Returns the variables, and the names of those from `env_file`. The file takes precedence over `env`.
-pub fn environment(
-    report: &mut Report,
-    section: &Section<'_>,
-    read_secret: ReadSecret<'_>,
-) -> (Variables, Vec<Box<str>>) {
+/// Reads `env`.
+pub fn variables(report: &mut Report, section: &Section<'_>) -> Variables {
     let mut variables = Variables::new();
     let members = section.spot("env").and_then(|spot| spot.members(report)).unwrap_or_default();
     for (name, at, spot) in members {
@@ -23,21 +19,22 @@ pub fn environment(
             None => report.wrong_type(&spot, "a string in double quotes"),
         }
     }
+    variables
+}
+
+/// Reads the file that `env_file` names.
+pub fn secrets(report: &mut Report, section: &Section<'_>, read_secret: ReadSecret<'_>) -> Variables {
     let (Some(path), Some(spot)) = (section.text(report, "env_file"), section.spot("env_file")) else {
-        return (variables, Vec::new());
+        return Variables::new();
     };
     let found = match read_secret(path) {
-        Ok(text) => file::read(&text),
+        Ok(text) => env_file::read(&text),
         Err(why) => {
             report.at(&spot, why);
-            return (variables, Vec::new());
+            return Variables::new();
         }
     };
     found.wrong.into_iter().for_each(|why| report.at(&spot, why));
     found.notes.into_iter().for_each(|why| report.note(spot.value.at, &spot.path, why));
-    let names = file::set(&mut found.variables.iter().map(|(name, _)| &**name));
-    variables.retain(|(name, _)| !names.contains(&**name));
-    let secrets = names.iter().copied().map(Into::into).collect();
-    variables.extend(found.variables);
-    (variables, secrets)
+    found.variables
 }

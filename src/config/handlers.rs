@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use super::address;
 use super::apps::argv;
-use super::environment::environment;
+use super::environment;
 use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
 use super::schema::HANDLER;
@@ -62,10 +62,11 @@ fn handler(
              handler only notifies people, or \"auto\" if it changes something, such as a floating IP";
         report.note(section.at, &section.path_of("quorum"), text);
     }
-    let (env, secrets) = environment(report, section, read_secret);
+    let env = environment::variables(report, section);
+    let secrets = environment::secrets(report, section, read_secret);
     let debounce = section.duration(report, "debounce");
     let resync = section.duration(report, "resync");
-    let config = Config {
+    let mut config = Config {
         name: name.into(),
         run: section.spot("run").and_then(|spot| argv(report, &spot, programs)).unwrap_or_default(),
         mode,
@@ -86,11 +87,13 @@ fn handler(
         resync,
         later_half_resync: if section.is_set("resync") { resync } else { resync * 3 / 2 },
         remind: section.is_set("remind").then(|| section.duration(report, "remind")),
-        env,
+        env: Vec::new(),
         env_file: section.text(&mut Report::default(), "env_file").map(Into::into), // any error is already reported
-        secrets,
+        own_env: env,
+        secrets: Vec::new(),
         user: user(report, section),
     };
+    config.set_secrets(&secrets);
     show(report, &config);
     ignore_unused_keys(report, section, mode);
     config

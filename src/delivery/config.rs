@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use super::env_file::{self, Variables};
 use super::event_kind::{EventKind, MemberEvent};
 use crate::hash::Fnv;
 use crate::names::names;
@@ -30,8 +31,10 @@ pub struct Config {
     pub later_half_resync: Duration,
     /// How often an `event` handler hears again of an outage that goes on.
     pub remind: Option<Duration>,
-    /// `env` and the content of `env_file`, in that order.
-    pub env: Vec<(Box<str>, Box<str>)>,
+    /// The variables of a run: `env`, and then the content of `env_file`, which takes precedence.
+    pub env: Variables,
+    /// `env` as it is written. A value that the file overrides applies again when the file drops it.
+    pub own_env: Variables,
     /// Names of the variables whose values are from `env_file`: never shown.
     pub secrets: Vec<Box<str>>,
     pub env_file: Option<Box<str>>,
@@ -62,6 +65,14 @@ impl Config {
             hash.field(name.as_bytes()).field(value.as_bytes());
         }
         hash.hash()
+    }
+
+    /// Replaces the variables from `env_file`.
+    pub fn set_secrets(&mut self, variables: &Variables) {
+        let names = env_file::set(&mut variables.iter().map(|(name, _)| &**name));
+        self.env = self.own_env.iter().filter(|(name, _)| !names.contains(&**name)).cloned().collect();
+        self.env.extend_from_slice(variables);
+        self.secrets = names.iter().copied().map(Into::into).collect();
     }
 
     /// How long to wait for a run that this process cannot watch: its timeout, plus the time for TERM and KILL.

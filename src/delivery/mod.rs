@@ -9,6 +9,7 @@ mod coalesce;
 mod config;
 mod config_mismatch;
 mod context;
+pub mod env_file;
 mod event;
 mod event_kind;
 mod fetch;

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use serde::Serialize;
 
 use super::config::{Config, Mode};
+use super::env_file;
 use super::event_kind::EventKind;
 use super::occurrence::Occurrence;
 use super::record::{Change, Record};
@@ -27,6 +28,20 @@ pub struct Run {
     pub env: Vec<(Box<str>, Box<str>)>,
     pub stdin: Vec<u8>,
     pub user: Option<Box<str>>,
+}
+
+impl Run {
+    /// Takes the changes of `env_file` from `config`. `before` are the names that the file had when the run was built.
+    pub fn update_secrets(&mut self, before: &[Box<str>], config: &Config) {
+        let secrets = env_file::set(&mut config.secrets.iter().map(|name| &**name));
+        let overridden =
+            config.own_env.iter().map(|(name, _)| name).filter(|name| secrets.contains(&***name));
+        let outdated = env_file::set(&mut before.iter().chain(overridden).map(|name| &**name));
+        self.env.retain(|(name, _)| !outdated.contains(&**name));
+        let kept = env_file::set(&mut self.env.iter().map(|(name, _)| &**name));
+        let new: Vec<_> = config.env.iter().filter(|(name, _)| !kept.contains(&**name)).cloned().collect();
+        self.env.extend(new);
+    }
 }
 
 /// What a run is built from.

@@ -1,10 +1,8 @@
 //! Masks the values of `env_file` in a run's output before it is stored or shown.
 
-pub mod file;
-
 use super::config::Config;
+use super::env_file;
 use crate::limits::OUTPUT_MAX;
-use file::Variables;
 
 /// Shown instead of a value.
 pub const MASK: &str = "********";
@@ -15,19 +13,9 @@ const SECRET_MIN: usize = 6;
 #[derive(Clone, Default)]
 pub struct Secrets(Vec<Box<str>>);
 
-/// Replaces the variables that were read from the file earlier with its current ones. No other variable has these
-/// names.
-pub fn replace(env: &mut Variables, before: &[Box<str>], now: &Variables) {
-    let before = file::set(&mut before.iter().map(|name| &**name));
-    env.retain(|(name, _)| !before.contains(&**name));
-    let own = file::set(&mut env.iter().map(|(name, _)| &**name));
-    let new: Variables = now.iter().filter(|(name, _)| !own.contains(&**name)).cloned().collect();
-    env.extend(new);
-}
-
 impl Secrets {
     pub fn of(config: &Config) -> Self {
-        let names = file::set(&mut config.secrets.iter().map(|name| &**name));
+        let names = env_file::set(&mut config.secrets.iter().map(|name| &**name));
         Self::new(config.env.iter().filter(|(name, _)| names.contains(&**name)).map(|(_, value)| &**value))
     }
 

@@ -46,6 +46,7 @@ fn config(mode: Mode, place: Place) -> Config {
         resync: secs(600),
         later_half_resync: secs(600),
         env: vec![("ZONE".into(), "example.com".into()), ("PICORED_SELF".into(), "x".into())],
+        own_env: Vec::new(),
         secrets: Vec::new(),
         env_file: None,
         user: None,

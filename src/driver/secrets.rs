@@ -8,8 +8,8 @@ use super::disk_jobs::DiskResult;
 use super::log::{self, Level};
 use crate::agent::LogEvent;
 use crate::check::attempt::Exit;
-use crate::delivery::secrets;
-use crate::delivery::secrets::file::{self, Variables};
+use crate::delivery::env_file::{self, Variables};
+use crate::delivery::secrets::Secrets;
 use crate::delivery::{Run, RunId};
 use crate::time::Instant;
 
@@ -47,8 +47,12 @@ impl Driver {
         self.read_secrets(now, &handler);
     }
 
+    fn secrets_path(&self, handler: &str) -> Option<Box<str>> {
+        self.agent.handler(handler)?.env_file.clone()
+    }
+
     fn read_secrets(&mut self, now: Instant, handler: &str) {
-        let Some(path) = self.agent.secrets_of(handler).map(|(path, _)| path.to_owned()) else {
+        let Some(path) = self.secrets_path(handler) else {
             self.preparing.set_problem(handler, None);
             self.preparing.set_failed(handler, false);
             return self.start_prepared(now, handler);
@@ -62,10 +66,10 @@ impl Driver {
     }
 
     pub(super) fn secrets_read(&mut self, now: Instant, handler: &str, result: DiskResult<'_>) {
-        let path = self.agent.secrets_of(handler).map_or(String::new(), |(path, _)| path.to_owned());
+        let path = self.secrets_path(handler).unwrap_or_default();
         let disk = Disk::of(result).map_err(|why| format!("{path}: {why}"));
         let text = disk.and_then(|mut disk| disk.ask(|| Err(String::new())));
-        let variables = text.map(|text| file::read(&text)).and_then(|found| match found.wrong.first() {
+        let variables = text.map(|text| env_file::read(&text)).and_then(|found| match found.wrong.first() {
             None => Ok(found.variables),
             Some(why) => Err(format!("{path}: {why}")),
         });
@@ -75,12 +79,14 @@ impl Driver {
     fn take_secrets(&mut self, now: Instant, handler: &str, found: Result<Variables, String>) {
         match found {
             Ok(variables) => {
-                let before = self.agent.secrets_of(handler).map_or(&[][..], |(_, names)| names);
-                for (_, run) in self.preparing.runs.iter_mut().filter(|(_, run)| *run.handler == *handler) {
-                    secrets::replace(&mut run.env, before, &variables);
-                }
+                let before =
+                    self.agent.handler(handler).map(|config| config.secrets.clone()).unwrap_or_default();
                 self.preparing.set_problem(handler, None);
                 self.agent.handle_secrets(now, handler, &variables);
+                let runs = self.preparing.runs.iter_mut().filter(|(_, run)| *run.handler == *handler);
+                if let Some(config) = self.agent.handler(handler) {
+                    runs.for_each(|(_, run)| run.update_secrets(&before, config));
+                }
             }
             Err(why) => {
                 let problem = format!("{why}; using the values read earlier");
@@ -104,7 +110,7 @@ impl Driver {
     pub(super) fn output_filter(&self, handler: &str) -> OutputFilter {
         OutputFilter {
             handler: handler.into(),
-            secrets: self.agent.secrets_in_use(handler),
+            secrets: self.agent.handler(handler).map(Secrets::of).unwrap_or_default(),
             problem: self.preparing.problem(handler).cloned(),
         }
     }

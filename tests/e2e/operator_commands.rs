@@ -306,3 +306,40 @@ fn a_changed_log_level_lasts_until_a_reload() {
     wait_for("logging to resume", SOON, || node.log().contains("event=log-level to=info"));
     assert_eq!(node.run(&["log-level", "loud"]).status.code(), Some(64));
 }
+
+#[test]
+fn env_applies_whenever_env_file_does_not_override_it() {
+    let files = Folder::new();
+    let handler = files.script("handler", "#!/bin/sh\nprintf '<%s>' \"${ZONE-unset}\" | tr a-z A-Z\n");
+    let secrets = files.file("dns.env");
+    let write = |text: &str| {
+        fs::write(&secrets, text).expect("own folder");
+        fs::set_permissions(&secrets, fs::Permissions::from_mode(0o600)).expect("own file");
+    };
+    write("ZONE=first\n");
+    let dns = json!({ "run": [handler], "env": { "ZONE": "plain" }, "env_file": secrets });
+    let apps = json!({ "web": { "checks": "always_up" } });
+    let mut daemon = Daemon::new("fra1", json!({ "apps": apps, "handlers": { "dns": dns } }));
+    daemon.start();
+    for (text, expected) in
+        [("ZONE=first\n", "<FIRST>"), ("OTHER=1\n", "<PLAIN>"), ("ZONE=again\n", "<AGAIN>")]
+    {
+        write(text);
+        let mut result = None;
+        // A test is refused while the handler's first real run is under way.
+        wait_for("a test run", Duration::from_secs(30), || {
+            result = daemon.ask("test-handler dns");
+            result.is_some()
+        });
+        assert_eq!(result.expect("a result")["output"], expected, "{text}");
+    }
+}
+
+#[test]
+fn run_warns_that_it_ignores_another_socket() {
+    let mut daemon = Daemon::new("fra1", json!({}));
+    let mut command = std::process::Command::new(crate::daemon::picored());
+    command.args(["--socket", "/nowhere.sock"]);
+    daemon.start_as(command);
+    assert!(daemon.log().contains("picored: run ignores --socket, and listens at /"), "{}", daemon.log());
+}

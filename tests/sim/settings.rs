@@ -274,6 +274,7 @@ impl Settings {
             resync: self.resync,
             later_half_resync: self.resync * 3 / 2,
             env: Vec::new(),
+            own_env: Vec::new(),
             secrets: Vec::new(),
             env_file: None,
             user: None,

@@ -6,8 +6,7 @@ use crate::agent::logging::event_text;
 use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp};
 use crate::control::text::duration;
 use crate::control::{Reloaded, error_line, reply_line};
-use crate::delivery::secrets::file::Variables;
-use crate::delivery::secrets::{self, Secrets};
+use crate::delivery::env_file::Variables;
 use crate::membership::Changeable;
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
@@ -90,16 +89,9 @@ impl Agent {
         reloaded
     }
 
-    /// Returns the path of a handler's secrets file and the names that were read from it.
-    pub fn secrets_of(&self, handler: &str) -> Option<(&str, &[Box<str>])> {
-        let config = self.delivery.configs().find(|config| *config.name == *handler)?;
-        Some((config.env_file.as_deref()?, &config.secrets))
-    }
-
-    /// The values that a run of the handler gets now.
-    pub fn secrets_in_use(&self, handler: &str) -> Secrets {
-        let config = self.delivery.configs().find(|config| *config.name == *handler);
-        config.map(Secrets::of).unwrap_or_default()
+    /// The current settings of a handler, including the values from its secrets file.
+    pub fn handler(&self, name: &str) -> Option<&delivery::Config> {
+        self.delivery.configs().find(|config| *config.name == *name)
     }
 
     /// Takes the current content of a handler's secrets file. A change acts like a reload, so a handler that gave up
@@ -151,7 +143,6 @@ impl Agent {
 /// Returns true if the environment changed.
 fn replace_secrets(config: &mut delivery::Config, variables: &Variables) -> bool {
     let before = config.env.clone();
-    secrets::replace(&mut config.env, &config.secrets, variables);
-    config.secrets = variables.iter().map(|(name, _)| name.clone()).collect();
+    config.set_secrets(variables);
     config.env != before
 }

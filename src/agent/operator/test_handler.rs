@@ -4,7 +4,8 @@ use crate::agent::logging::run_text;
 use crate::agent::{Agent, ClientId};
 use crate::check::attempt::Exit;
 use crate::control::{TestResult, reply_line};
-use crate::delivery::secrets::{MASK, file};
+use crate::delivery::env_file;
+use crate::delivery::secrets::MASK;
 use crate::delivery::test_run::TestRequest;
 use crate::delivery::{Run, RunId};
 use crate::time::Instant;
@@ -55,7 +56,7 @@ impl Agent {
 
     fn describe(&self, run: &Run) -> TestResult {
         let configs = self.delivery.configs().filter(|config| config.name == run.handler);
-        let secrets = file::set(&mut configs.flat_map(|config| &config.secrets).map(|name| &**name));
+        let secrets = env_file::set(&mut configs.flat_map(|config| &config.secrets).map(|name| &**name));
         let shown = |name: &str, value: &str| if secrets.contains(name) { MASK } else { value }.to_owned();
         TestResult {
             handler: run.handler.to_string(),
