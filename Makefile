@@ -7,83 +7,83 @@ SECONDS ?= 60
 MINUTES ?= 60
 
 all: ## build target/release/picored
-	@scripts/setup build
+	@scripts/dev/setup build
 	cargo build --release --locked
 
 demo: ## show a DNS failover on three test servers (EMBEDDED=1: without BIND and nginx)
-	@scripts/setup $(if $(filter-out 0,$(EMBEDDED)),embedded,demo)
+	@scripts/dev/setup $(if $(filter-out 0,$(EMBEDDED)),embedded,demo)
 	cargo build --release --locked
-	@scripts/demo
+	@scripts/dev/demo
 
 test: ## run all tests (see tests/README.md)
-	@scripts/setup test
-	@scripts/test
+	@scripts/dev/setup test
+	@scripts/dev/test
 
 interop: ## test picored with real Serf agents and memberlist programs
-	@scripts/setup test
-	@scripts/interop
+	@scripts/dev/setup test
+	@scripts/dev/interop
 
 acceptance: ## test what happens to DNS records when links are cut and servers die
-	@scripts/setup test
-	@scripts/acceptance
+	@scripts/dev/setup test
+	@scripts/dev/acceptance
 
 soak: ## run twenty servers under random faults (MINUTES=60)
-	@scripts/setup test
-	@scripts/static
+	@scripts/dev/setup test
+	@scripts/dev/static
 	@ACCEPT_SOAK_SECS=$$((60 * $(MINUTES))) PICORED_PROGRAM=$(CURDIR)/target/static/picored-$$(uname -m) \
-		scripts/acceptance --ignored soak::
+		scripts/dev/acceptance --ignored soak::
 
 supervision: ## test picored under cron, systemd, runit, s6 and OpenRC
-	@scripts/setup test
+	@scripts/dev/setup test
 	@cargo test --locked --test supervision -- --test-threads=24
 
 check: ## check formatting and lint Rust, shell and Python; run it before every commit
-	@scripts/setup check
-	scripts/lint
+	@scripts/dev/setup check
+	scripts/dev/lint
 	cargo fmt --check
 	cargo clippy --all-targets --locked -- -D warnings
 	cargo clippy --test interop --test acceptance --test supervision --locked -- -D warnings
 	cargo test --locked --test tidy
 
 sim: ## simulate many clusters under random faults (SEEDS=1000)
-	@SEEDS=$(SEEDS) scripts/sim
+	@SEEDS=$(SEEDS) scripts/dev/sim
 
 fuzz: ## run libFuzzer on nine targets (SECONDS=60 for each)
-	@scripts/setup fuzz
-	@SECONDS_EACH=$(SECONDS) scripts/fuzz
+	@scripts/dev/setup fuzz
+	@SECONDS_EACH=$(SECONDS) scripts/dev/fuzz
 
 static: ## build target/static/picored-ARCH, which runs on any Linux (ARCH=aarch64 needs rustup)
-	@ARCH="$(ARCH)" scripts/setup static
-	@ARCH="$(ARCH)" scripts/static
+	@ARCH="$(ARCH)" scripts/dev/setup static
+	@ARCH="$(ARCH)" scripts/dev/static
 
 dist: ## build a tar.gz and a .deb with checksums in target/dist
-	@ARCH="$(ARCH)" scripts/setup dist
-	@ARCH="$(ARCH)" scripts/static
-	@ARCH="$(ARCH)" scripts/dist
+	@ARCH="$(ARCH)" scripts/dev/setup dist
+	@ARCH="$(ARCH)" scripts/dev/static
+	@ARCH="$(ARCH)" scripts/dev/dist
 
 rss: ## measure memory, CPU time, wake-ups and traffic (SOAK=864: add a day's worth of events)
-	@scripts/setup test
-	@scripts/static
-	@scripts/rss
+	@scripts/dev/setup test
+	@scripts/dev/static
+	@scripts/dev/rss
 
 hot: ## measure how many pings one core answers per second
-	@scripts/setup build
-	@scripts/hot
+	@scripts/dev/setup build
+	@scripts/dev/hot
 
 scale: ## measure cost and failure detection time in larger clusters
-	@scripts/setup test
-	@scripts/static
-	@scripts/scale
+	@scripts/dev/setup test
+	@scripts/dev/static
+	@scripts/dev/scale
 
 bench: ## compare picored with Serf, memberlist, keepalived and monit (QUICK=1: a short run)
-	@scripts/setup bench
-	@scripts/static
-	@scripts/bench
+	@scripts/dev/setup bench
+	@scripts/dev/static
+	@scripts/dev/bench
 
 failover: ## measure how soon addresses leave DNS, and count false removals (QUICK=1: a short run)
-	@scripts/setup failover
-	@$(if $(PICORED),,scripts/static)
-	@scripts/failover
+	@scripts/dev/setup failover
+	@$(if $(PICORED),,scripts/dev/static)
+	@scripts/dev/failover
 
 install: ## install on this machine (DESTDIR=, PREFIX=/usr/local); scripts/install HOST... uses ssh
 	@scripts/install-local "$(DESTDIR)" "$(PREFIX)"

@@ -394,7 +394,7 @@ fn wrong_settings_exit_with_78_and_name_the_setting() {
             ("DNS_TSIG", "md4:picored:c2VjcmV0"),
         ];
         if which("dig").is_none() || which("nsupdate").is_none() {
-            return skip("dig or nsupdate is not installed; scripts/setup does it");
+            return skip("dig or nsupdate is not installed; scripts/dev/setup does it");
         }
         for (name, value) in settings {
             let mut handler = shell.handler("nsupdate");
@@ -556,7 +556,7 @@ struct Bind {
 fn with_bind(test: impl Fn(&Bind, &Shell)) {
     for shell in shells() {
         let Some(bind) = Bind::start() else {
-            return skip("named, dig or nsupdate is not installed; scripts/setup does it");
+            return skip("named, dig or nsupdate is not installed; scripts/dev/setup does it");
         };
         test(&bind, &shell);
     }

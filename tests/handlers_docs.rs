@@ -112,7 +112,7 @@ fn the_powerdns_example_works() {
         return;
     }
     let Ok(schema) = fs::File::open("/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql") else {
-        return skip::skip("PowerDNS's sqlite3 backend is not installed; scripts/setup installs it");
+        return skip::skip("PowerDNS's sqlite3 backend is not installed; scripts/dev/setup installs it");
     };
     let example = Example::new("PowerDNS", SECRET);
     let (dir, port) = (example.dir.0.display(), free_port());
@@ -389,7 +389,7 @@ fn records(port: u16) -> Vec<String> {
 fn installed(programs: &[&str]) -> bool {
     let missing = programs.iter().find(|name| which(name).is_none());
     missing
-        .inspect(|name| skip::skip(&format!("{name} is not installed; scripts/setup installs it")))
+        .inspect(|name| skip::skip(&format!("{name} is not installed; scripts/dev/setup installs it")))
         .is_none()
 }
 

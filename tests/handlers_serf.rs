@@ -165,7 +165,7 @@ impl Drop for Agent {
 #[test]
 fn a_serf_event_handler_gets_the_same_input_from_picored() {
     if Command::new("serf").arg("version").output().is_err() {
-        return skip("serf is not installed; scripts/setup does it");
+        return skip("serf is not installed; scripts/dev/setup does it");
     }
     // Both watchers have the same tags: picored's own and the operator's.
     let (by_serf, by_picored) = (Capture::new("watch1", true), Capture::new("watch2", false));

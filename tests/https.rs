@@ -42,7 +42,7 @@ impl Site {
     fn start() -> Option<Site> {
         let nginx = which("nginx");
         if nginx.is_none() || which("openssl").is_none() || which("curl").is_none() {
-            skip("nginx, openssl or curl is not installed; scripts/setup does it");
+            skip("nginx, openssl or curl is not installed; scripts/dev/setup does it");
             return None;
         }
         let folder = Folder::new();

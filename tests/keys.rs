@@ -25,7 +25,7 @@ const A_WHILE: Duration = Duration::from_secs(5);
 fn serf_is_missing() -> bool {
     let missing = Command::new("serf").arg("version").output().is_err();
     if missing {
-        skip("serf is not installed; scripts/setup does it");
+        skip("serf is not installed; scripts/dev/setup does it");
     }
     missing
 }

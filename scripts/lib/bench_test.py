@@ -1,4 +1,4 @@
-"""scripts/bench --self-test: tests the log parsers, the statistics, the table, and the recording of figures."""
+"""scripts/dev/bench --self-test: tests the log parsers, the statistics, the table, and the recording of figures."""
 
 import contextlib
 import fcntl

@@ -1,4 +1,4 @@
-"""Statistics for scripts/bench: medians, ratios, the comparison table, and a check of that table."""
+"""Statistics for scripts/dev/bench: medians, ratios, the comparison table, and a check of that table."""
 
 import json
 import math

@@ -1,4 +1,4 @@
-"""Runs picored nodes on 127.0.0.0/8, and the fake members of tests/crowd. Used by scripts/rss and scripts/scale."""
+"""Runs picored nodes on 127.0.0.0/8, and the fake members of tests/crowd. Used by scripts/dev/rss and scripts/dev/scale."""
 
 import http.server
 import json

@@ -1,4 +1,4 @@
-"""The programs that scripts/bench compares: how to start each one, and how to read its log."""
+"""The programs that scripts/dev/bench compares: how to start each one, and how to read its log."""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ def update(path: pathlib.Path, block: str, change: Callable[[str], str]) -> None
     begin, end = f"<!-- {block} -->", f"<!-- /{block} -->"
     try:
         with path.open("r+", encoding="utf-8") as file:
-            # scripts/test runs interop and acceptance at the same time.
+            # scripts/dev/test runs interop and acceptance at the same time.
             fcntl.flock(file, fcntl.LOCK_EX)
             before, _, rest = file.read().partition(begin)
             old, found, after = rest.partition(end)

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# scenarios.sh: shared by scripts/acceptance and scripts/interop, which source it from the top of the tree.
+# scenarios.sh: shared by scripts/dev/acceptance and scripts/dev/interop, which source it from the top of the tree.
 # After run_tests, the file $results holds the rows that the tests wrote, and $listed names the tests that should
 # have written one.
 

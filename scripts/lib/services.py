@@ -1,4 +1,4 @@
-"""Writes the files for the nginx and the BIND of scripts/demo and scripts/failover. It starts nothing."""
+"""Writes the files for the nginx and the BIND of scripts/dev/demo and scripts/dev/failover. It starts nothing."""
 
 import base64
 import os

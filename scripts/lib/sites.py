@@ -1,4 +1,4 @@
-"""The clusters of scripts/failover: servers with nginx and picored, and perhaps one with HAProxy and keepalived.
+"""The clusters of scripts/dev/failover: servers with nginx and picored, and perhaps one with HAProxy and keepalived.
 
 All clusters update one BIND, each under its own name. Everything here needs the namespaces of `wire.alone`.
 """

@@ -1,4 +1,4 @@
-"""The networks of scripts/bench and scripts/failover: one network namespace per node, joined by a bridge.
+"""The networks of scripts/dev/bench and scripts/dev/failover: one network namespace per node, joined by a bridge.
 
 The benchmark runs in its own network, mount and process namespaces (see `alone`). The kernel therefore removes all
 of its networks and processes when it ends.

@@ -2,7 +2,7 @@
 //! nginx and the shipped handler run as real processes in network namespaces.
 //!
 //! `make acceptance` prints the results as a table. The scenarios need root, `named`, `nginx`, `serf`, `ip` and
-//! `nft`. Without these they are skipped, or fail in CI. The top of `scripts/acceptance` lists the settings.
+//! `nft`. Without these they are skipped, or fail in CI. The top of `scripts/dev/acceptance` lists the settings.
 
 #[allow(dead_code)]
 #[path = "../interop/bare.rs"]

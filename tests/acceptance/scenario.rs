@@ -76,7 +76,7 @@ fn available() -> bool {
         ("serf", &["version"]),
     ];
     let Some(missing) = MISSING.get_or_init(|| net::missing(&programs)) else { return true };
-    skip(&format!("no acceptance scenarios: {missing}; scripts/setup installs what is missing"));
+    skip(&format!("no acceptance scenarios: {missing}; scripts/dev/setup installs what is missing"));
     false
 }
 

@@ -1,4 +1,4 @@
-//! A cluster of a released version (see `scripts/released`) is upgraded node by node.
+//! A cluster of a released version (see `scripts/dev/released`) is upgraded node by node.
 //!
 //! Every run must publish exactly the servers that are up, and each change must cause one run. Upgrades, crashes and
 //! takeovers must cause none. Only the downgrade of the runner to 0.1 repeats a run, and so does the Resync rule
@@ -118,7 +118,7 @@ fn upgrade_scenario(version: &'static str, what: &'static str, steps: fn(&mut Cl
 /// Returns the released program, or `None` if this tree lacks its commit. That is no failure even in CI, which may
 /// use a shallow clone.
 fn released(version: &str) -> Option<PathBuf> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/released");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/dev/released");
     let output = Command::new(script).arg(version).output().expect("the script exists");
     let error = String::from_utf8_lossy(&output.stderr);
     if output.status.code() == Some(3) {
@@ -127,7 +127,7 @@ fn released(version: &str) -> Option<PathBuf> {
         drop(io::stderr().write_all(notice.as_bytes()));
         return None;
     }
-    assert!(output.status.success(), "scripts/released failed:\n{error}");
+    assert!(output.status.success(), "scripts/dev/released failed:\n{error}");
     Some(String::from_utf8_lossy(&output.stdout).trim().into())
 }
 

@@ -1,4 +1,4 @@
-//! Simulates many members for one real picored, over real sockets and with encryption. `scripts/rss` runs it.
+//! Simulates many members for one real picored, over real sockets and with encryption. `scripts/dev/rss` runs it.
 //!
 //! `crowd TARGET PORT COUNT RATE` joins the picored at TARGET with COUNT members. They advertise addresses from
 //! 127.1.0.1 on, all with PORT, and answer pings and push/pulls. TARGET gets one ping a second and one push/pull
@@ -19,7 +19,7 @@ use picored::wire::serf::encode_tags;
 use picored::wire::stream::{NodeState, Reader, StreamMessage, WireState, encode_push_pull, seal};
 use picored::wire::{Ack, Alive, Claim, Message, Ping, Source};
 
-/// The key of `scripts/rss`.
+/// The key of `scripts/dev/rss`.
 const KEY: &[u8; 32] = b"picored measures its own memory!";
 const VSN: [u8; 6] = [1, 5, 2, 2, 5, 5];
 const PUSH_PULL: Duration = Duration::from_secs(30);

@@ -65,7 +65,7 @@ fn remove_shared(pid: u32) {
 fn library() -> Option<&'static str> {
     let library = LIBRARIES.into_iter().find(|path| Path::new(path).exists());
     if library.is_none() {
-        skip("no jumps of the date: libfaketime is not installed; scripts/setup installs it");
+        skip("no jumps of the date: libfaketime is not installed; scripts/dev/setup installs it");
     }
     library
 }

@@ -177,7 +177,7 @@ impl Space {
             entered.filter(|_| run("ip", &["link", "set", "lo", "up"]) && run("nft", &["list", "ruleset"]));
         if works.is_none() {
             skip(
-                "no network namespace with nftables: root, unshare, ip and nft; scripts/setup installs them",
+                "no network namespace with nftables: root, unshare, ip and nft; scripts/dev/setup installs them",
             );
         }
         works

@@ -1,5 +1,5 @@
 //! Deterministic fuzzing. Each target runs on its seeds, on past failures (`found/TARGET/`) and on mutations of both.
-//! `scripts/fuzz` uses the same seeds for a coverage-guided search.
+//! `scripts/dev/fuzz` uses the same seeds for a coverage-guided search.
 
 mod play;
 mod targets;
@@ -201,7 +201,7 @@ macro_rules! tests {
 
 tests!(packet stream msgpack http config state request output agent);
 
-/// For `scripts/fuzz`: with FUZZ_SEEDS=FOLDER each target's seeds are written into FOLDER/TARGET.
+/// For `scripts/dev/fuzz`: with FUZZ_SEEDS=FOLDER each target's seeds are written into FOLDER/TARGET.
 #[test]
 fn every_target_has_seeds() {
     let into = std::env::var_os("FUZZ_SEEDS");

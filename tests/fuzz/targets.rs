@@ -1,4 +1,4 @@
-//! The fuzz targets, used by `main.rs` and `scripts/fuzz`. Each takes arbitrary bytes and panics if an invariant is
+//! The fuzz targets, used by `main.rs` and `scripts/dev/fuzz`. Each takes arbitrary bytes and panics if an invariant is
 //! broken.
 
 use std::time::Duration;

@@ -89,7 +89,7 @@ pub fn with_all(seed: &Value, test: impl Fn(&Mock, &Shell) + Sync) {
 
 fn with_shells(shells: &[Shell], clouds: &[Cloud], seed: &Value, test: impl Fn(&Mock, &Shell) + Sync) {
     if which("curl").and(which("python3")).is_none() {
-        return skip("python3 or curl is not installed; scripts/setup does it");
+        return skip("python3 or curl is not installed; scripts/dev/setup does it");
     }
     std::thread::scope(|scope| {
         for (shell, &cloud) in shells.iter().flat_map(|shell| clouds.iter().map(move |cloud| (shell, cloud)))

@@ -42,7 +42,7 @@ fn with_settings(settings: &str, test: impl Fn(&Pdns, &Shell)) {
     for shell in shells() {
         let Some(pdns) = Pdns::start(settings) else {
             return skip(
-                "pdns_server, its sqlite3 backend, sqlite3, dig or curl is not installed; scripts/setup does it",
+                "pdns_server, its sqlite3 backend, sqlite3, dig or curl is not installed; scripts/dev/setup does it",
             );
         };
         test(&pdns, &shell);
@@ -398,7 +398,7 @@ fn a_server_that_hangs_or_is_gone_exits_with_75_in_time() {
 fn dynamic_updates_work_and_a_dry_run_of_them_changes_nothing() {
     const SECRET: &str = "cGljb3JlZCB0ZXN0IGtleSBvZiAzMiBieXRlcyE9PT0=";
     if which("nsupdate").is_none() {
-        return skip("nsupdate is not installed; scripts/setup does it");
+        return skip("nsupdate is not installed; scripts/dev/setup does it");
     }
     with_settings("dnsupdate=yes\nallow-dnsupdate-from=127.0.0.0/8\n", |pdns, shell| {
         for name in ["picored", "reader"] {

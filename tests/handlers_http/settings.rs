@@ -17,7 +17,7 @@ const HANDLERS: [(&str, &str, &str); 6] = [
 #[test]
 fn wrong_settings_exit_with_78_and_name_the_setting() {
     if which("curl").is_none() {
-        return skip("curl is not installed; scripts/setup does it");
+        return skip("curl is not installed; scripts/dev/setup does it");
     }
     for shell in shells() {
         for (handler, secret, url) in HANDLERS {
@@ -87,7 +87,7 @@ fn wrong_settings_exit_with_78_and_name_the_setting() {
 #[test]
 fn no_setting_is_interpreted_by_the_shell() {
     if which("curl").is_none() {
-        return skip("curl is not installed; scripts/setup does it");
+        return skip("curl is not installed; scripts/dev/setup does it");
     }
     let long = "x".repeat(5000);
     let texts =

@@ -348,7 +348,7 @@ fn it_uses_socat_or_curl_and_reports_what_is_missing() {
         let mut set = ["192.0.2.1", "192.0.2.2"].iter().cycle();
         for program in ["socat", "curl"] {
             if which(program).is_none() {
-                skip(&format!("{program} is not installed; scripts/setup does it"));
+                skip(&format!("{program} is not installed; scripts/dev/setup does it"));
                 continue;
             }
             let tools = shell.only(&[program]);
@@ -454,7 +454,7 @@ struct Haproxy {
 fn with_haproxy(test: impl Fn(&Haproxy, &Shell)) {
     for shell in shells() {
         if which("haproxy").is_none() || which("socat").is_none() {
-            return skip("haproxy or socat is not installed; scripts/setup does it");
+            return skip("haproxy or socat is not installed; scripts/dev/setup does it");
         }
         test(&Haproxy::new(), &shell);
     }

@@ -164,7 +164,7 @@ struct Knot {
 fn with_knot(test: impl Fn(&Knot, &Shell)) {
     for shell in shells() {
         let Some(knot) = Knot::start() else {
-            return skip("knotd, kdig, dig or nsupdate is not installed; scripts/setup does it");
+            return skip("knotd, kdig, dig or nsupdate is not installed; scripts/dev/setup does it");
         };
         test(&knot, &shell);
     }

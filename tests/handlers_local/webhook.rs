@@ -593,7 +593,7 @@ struct Hook {
 fn with_hook(test: impl Fn(&Hook, &Shell)) {
     for shell in shells() {
         if which("curl").is_none() {
-            return skip("curl is not installed; scripts/setup does it");
+            return skip("curl is not installed; scripts/dev/setup does it");
         }
         test(&Hook::start(), &shell);
     }

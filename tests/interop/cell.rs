@@ -79,7 +79,7 @@ impl Drop for Line {
     fn drop(&mut self) {
         let setting = if self.setting.encrypted { "encrypted" } else { "plain" };
         let figures = self.setting.noted.borrow();
-        // scripts/interop builds the table from this file.
+        // scripts/dev/interop builds the table from this file.
         results::append("INTEROP_RESULTS", &[self.what, setting, self.result, &figures]);
     }
 }
@@ -88,7 +88,7 @@ impl Drop for Line {
 pub fn available() -> bool {
     static MISSING: OnceLock<Option<String>> = OnceLock::new();
     let Some(missing) = MISSING.get_or_init(missing) else { return true };
-    skip(&format!("no real peers: {missing}; scripts/setup installs what is missing"));
+    skip(&format!("no real peers: {missing}; scripts/dev/setup installs what is missing"));
     false
 }
 

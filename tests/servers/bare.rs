@@ -50,7 +50,7 @@ fn number(bytes: &[u8], at: usize, len: usize) -> usize {
 fn the_aarch64_build_runs_or_reports_what_is_missing() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let built =
-        Command::new(root.join("scripts/static")).env("ARCH", "aarch64").output().expect("sh is there");
+        Command::new(root.join("scripts/dev/static")).env("ARCH", "aarch64").output().expect("sh is there");
     if !built.status.success() {
         let said = String::from_utf8_lossy(&built.stderr);
         assert!(said.contains("rustup target add aarch64-unknown-linux-musl"), "{said}");

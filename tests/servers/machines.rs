@@ -41,7 +41,7 @@ impl Net {
             return None;
         }
         if !missing.is_empty() {
-            skip(&format!("not installed: {} (scripts/setup test)", missing.join(" ")));
+            skip(&format!("not installed: {} (scripts/dev/setup test)", missing.join(" ")));
             return None;
         }
         static COUNT: AtomicU32 = AtomicU32::new(0);
@@ -227,7 +227,7 @@ fn numbers(status: &str) -> Vec<&str> {
     line.unwrap_or_default().split_whitespace().collect()
 }
 
-/// Prefers the BusyBox that `scripts/setup` downloads, because it includes crontab, as on small systems.
+/// Prefers the BusyBox that `scripts/dev/setup` downloads, because it includes crontab, as on small systems.
 pub fn which(program: &str) -> Option<PathBuf> {
     let complete = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/tools/busybox-static");
     if program == "busybox" && complete.is_file() {

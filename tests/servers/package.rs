@@ -41,7 +41,8 @@ fn program() -> PathBuf {
 
 /// Packages `program` as version 1.0.`n`. `habits` is shell code that varies the builder's environment.
 fn dist(out: &Path, program: &Path, n: u8, habits: &str) {
-    let script = format!("umask {habits}; OUT='{0}' VERSION=1.0.{n} ARCH=x86_64 scripts/dist", out.display());
+    let script =
+        format!("umask {habits}; OUT='{0}' VERSION=1.0.{n} ARCH=x86_64 scripts/dev/dist", out.display());
     let mut command = Command::new("sh");
     command.args(["-ec", &script]).env("PROGRAM", program).current_dir(env!("CARGO_MANIFEST_DIR"));
     let output = command.env("SOURCE_DATE_EPOCH", "1700000000").output().expect("sh starts");

@@ -1,4 +1,4 @@
-//! Scenarios that each depend on one delivery or safety rule. `scripts/mutants` disables the rules to check this.
+//! Scenarios that each depend on one delivery or safety rule. `scripts/dev/mutants` disables the rules to check this.
 
 use std::time::Duration;
 

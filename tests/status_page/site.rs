@@ -125,7 +125,7 @@ impl Site {
     /// Returns `None` if a program is missing. The test is then skipped, or fails in CI.
     pub fn start(cluster: &Cluster) -> Option<Self> {
         let (Some(nginx), Some(_)) = (which("nginx"), which("chromium")) else {
-            skip("nginx or chromium is not installed; scripts/setup does it");
+            skip("nginx or chromium is not installed; scripts/dev/setup does it");
             return None;
         };
         let (folder, addr) = (&cluster.folder, free_addr());

@@ -19,7 +19,7 @@ pub const SOON: Duration = Duration::from_secs(30);
 /// A BusyBox build that includes crond.
 pub const BUSYBOX_STATIC: &str = "busybox-static";
 
-/// Where `scripts/setup` puts it.
+/// Where `scripts/dev/setup` puts it.
 fn busybox_static() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("target/tools").join(BUSYBOX_STATIC)
 }
