@@ -278,17 +278,33 @@ pub fn words_of(script: &Path) -> BTreeSet<String> {
     words
 }
 
-/// Returns the `.sh` files beside a script that its text mentions.
+/// Returns the `.sh` files that a script mentions, and those that these mention. They lie beside it, or beside the file
+/// that it links to.
 fn sourced(script: &Path) -> Vec<PathBuf> {
+    let real = fs::canonicalize(script).ok().filter(|_| script.is_symlink());
+    let (mut found, mut read) = (Vec::new(), 0);
+    for path in [script].into_iter().chain(real.as_deref()) {
+        add_mentioned(path, &mut found);
+    }
+    while let Some(next) = found.get(read).cloned() {
+        add_mentioned(&next, &mut found);
+        read += 1;
+    }
+    found
+}
+
+fn add_mentioned(script: &Path, found: &mut Vec<PathBuf>) {
     let text = read_bounded(script, SCRIPT_MAX).map(|(text, _)| text).unwrap_or_default();
     if !text.starts_with("#!") {
-        return Vec::new();
+        return;
     }
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-    let mut names: Vec<&str> = text.split(|c| !is_of_name(c)).filter(|word| word.ends_with(".sh")).collect();
-    names.sort_unstable();
-    names.dedup();
-    names.into_iter().map(|name| script.with_file_name(name)).filter(|path| path.is_file()).collect()
+    for name in text.split(|c| !is_of_name(c)).filter(|word| word.ends_with(".sh")) {
+        let path = script.with_file_name(name);
+        if !found.contains(&path) && path.is_file() {
+            found.push(path);
+        }
+    }
 }
 
 fn unusable(path: &Path, why: &str) -> Flaw {
@@ -441,7 +457,18 @@ mod tests {
         let said = why(&path).expect("refused");
         assert!(said.contains("dns-api-2.sh can be written by others (mode 0646)"), "{said}");
         let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers/hetzner");
-        assert_eq!(sourced(&shipped), [shipped.with_file_name("dns-api-2.sh")]);
+        assert_eq!(
+            sourced(&shipped),
+            ["dns-api-2.sh", "addresses-1.sh"].map(|name| shipped.with_file_name(name))
+        );
+        // An edited handler of version 0.2 names only the first, and a link has none beside it.
+        let edited = folder.file("edited", "#!/bin/sh\n. outer.sh\n", 0o755);
+        let parts =
+            [folder.file("outer.sh", "#!/bin/sh\n. inner.sh\n", 0o644), folder.file("inner.sh", "", 0o644)];
+        assert_eq!(sourced(&edited), parts);
+        std::os::unix::fs::symlink(shipped.with_file_name("nsupdate"), edited.with_file_name("link"))
+            .unwrap();
+        assert_eq!(sourced(&edited.with_file_name("link")), [shipped.with_file_name("addresses-1.sh")]);
     }
 
     #[test]

@@ -334,7 +334,10 @@ fn the_owner_stays_or_nothing_is_written() {
 /// sources.
 fn as_nobody(folder: &Folder, name: &str, handler: &Command) -> Command {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers").join(name);
-    let copy = folder.write("script", &fs::read_to_string(script).expect("the handler"));
+    let copy = folder.write("script", &fs::read_to_string(&script).expect("the handler"));
+    for library in ["addresses-1.sh", "file-1.sh"] {
+        fs::copy(script.with_file_name(library), copy.with_file_name(library)).expect("a copy");
+    }
     let mut command = Command::new(handler.get_program());
     command.args(handler.get_args().take(handler.get_args().count() - 1)).arg(copy).env_clear();
     command.envs(handler.get_envs().filter_map(|(name, value)| Some((name, value?))));

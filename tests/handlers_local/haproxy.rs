@@ -176,7 +176,7 @@ fn the_last_line_says_what_was_changed() {
         };
         let both = "192.0.2.1 2001:db8::3";
         let (exit, said, _) = last(both, "web pages", "");
-        assert!(exit == 0 && said.contains("2001:db8:0:0:0:0:0:3 skipped"), "{said}");
+        assert!(exit == 0 && said.contains("2001:db8::3 skipped"), "{said}");
         let text = "web/b: in; web/a: out; web/c: out; pages/b: in; pages/a: out";
         let would = last("192.0.2.2", "web pages", "1");
         assert_eq!((would.0, would.1), (0, format!("would change {text}")));
