@@ -19,6 +19,10 @@ test: ## run all tests (see tests/README.md)
 	@scripts/dev/setup test
 	@scripts/dev/test
 
+quick: ## run the tests that need no other programs and no waiting
+	@scripts/dev/setup build
+	@SEEDS=1 scripts/dev/test --lib --test tidy --test formats --test fuzz --test bounds --test sim
+
 interop: ## test picored with real Serf agents and memberlist programs
 	@scripts/dev/setup test
 	@scripts/dev/interop
@@ -42,7 +46,7 @@ check: ## check formatting and lint Rust, shell and Python; run it before every 
 	scripts/dev/lint
 	cargo fmt --check
 	cargo clippy --all-targets --locked -- -D warnings
-	cargo clippy --test interop --test acceptance --test supervision --locked -- -D warnings
+	cargo clippy --test '*' --locked -- -D warnings
 	cargo test --locked --test tidy
 
 sim: ## simulate many clusters under random faults (SEEDS=1000)
@@ -92,4 +96,4 @@ help: ## print this list
 	@sed -n 's/^\([a-z]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
-.PHONY: all demo test interop acceptance soak supervision check sim fuzz static dist rss hot scale bench failover install help
+.PHONY: all demo test quick interop acceptance soak supervision check sim fuzz static dist rss hot scale bench failover install help

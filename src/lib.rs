@@ -1,6 +1,6 @@
 //! picored keeps DNS records in step with the servers that are up. Start with `src/README.md`.
 //!
-//! The modules are in layers. Each may use only those of earlier layers, which `tests/tidy.rs` checks.
+//! The modules are in layers. Each may use only those of earlier layers, which `tests/tidy/` checks.
 
 // layer 1
 pub mod duration;

@@ -1,4 +1,4 @@
-"""Runs picored nodes on 127.0.0.0/8, and the fake members of tests/crowd. Used by scripts/dev/rss and scripts/dev/scale."""
+"""Runs picored nodes on 127.0.0.0/8, and the fake members of tests/bounds/crowd, for rss and scale."""
 
 import http.server
 import json
@@ -15,7 +15,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 PROFILE = os.environ.get("PROFILE") or "lan"
 PORT = 7946
 CROWD_PORT = 7956
-KEY = "cGljb3JlZCBtZWFzdXJlcyBpdHMgb3duIG1lbW9yeSE="  # tests/crowd has it, too
+KEY = "cGljb3JlZCBtZWFzdXJlcyBpdHMgb3duIG1lbW9yeSE="  # tests/bounds/crowd has it, too
 # Seconds to wait before measuring, so that the gossip about the start has died down.
 REST = 10
 

@@ -175,7 +175,9 @@ class Memberlist(Kind):
             GOFLAGS="",
             GOCACHE=str(self.root / "target/tmp/go-cache"),
         )
-        done = subprocess.run(["go", "build", "-o", program, self.root / "tests/interop/peer/main.go"], env=env)
+        done = subprocess.run(
+            ["go", "build", "-o", program, self.root / "tests/support/namespaces/memberlist/main.go"], env=env
+        )
         return str(program) if done.returncode == 0 else None
 
     def missing(self) -> str | None:

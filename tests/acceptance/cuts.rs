@@ -3,9 +3,9 @@
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use crate::net::addr;
-use crate::peer::Kind;
 use crate::scenario::{BACK, DEAD_HALF, DEAD_NODE, Row, cut_secs, scenario};
+use crate::support::namespaces::net::addr;
+use crate::support::namespaces::peer::Kind;
 use crate::verdict::Limits;
 use crate::world::{Setup, World};
 

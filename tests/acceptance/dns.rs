@@ -5,17 +5,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::rc::Rc;
 
-use crate::daemon::Folder;
-use crate::net::{Net, ROUTER};
-use crate::peer::{Options, Process};
+use crate::support::namespaces::net::{Net, ROUTER};
+use crate::support::namespaces::peer::{Options, Process};
+use crate::support::{Folder, bind};
 
 pub const ZONE: &str = "example.test";
 pub const NAME: &str = "www.example.test";
 
 pub const NAMED: &str = "/usr/sbin/named";
-
-const KEY: &str =
-    "key \"picored\" { algorithm hmac-sha256; secret \"cGljb3JlZCB0ZXN0IGtleSBvZiAzMiBieXRlcyE9PT0=\"; };\n";
 
 /// Handlers are slow while a file of this name exists in the scenario's folder.
 pub const SLOW: &str = "slow";
@@ -26,25 +23,17 @@ const TROUBLE: &str = "trouble-";
 /// Starts BIND with an empty name that the key may update. Each update increases the zone's serial by one.
 pub fn start(net: &Rc<Net>) -> Process {
     let mut named = Process::new(net, 0, "named", Options::default());
-    let folder = named.folder.path.display().to_string();
-    let zone = format!("$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A {ROUTER}\n");
-    let conf = format!(
-        "options {{ directory \"{folder}\"; listen-on port 53 {{ {ROUTER}; }}; listen-on-v6 {{ none; }};\n\
-           pid-file none; lock-file none; session-keyfile \"{folder}/session.key\"; recursion no; notify no;\n\
-           dnssec-validation no; }};\n\
-         controls {{ }};\n{KEY}\
-         zone \"{ZONE}\" {{ type primary; file \"{folder}/zone\"; update-policy {{ grant picored name {NAME} A AAAA; }}; }};\n"
+    let key = bind::key("picored", bind::SECRET);
+    named.folder.write("key", &key);
+    named.folder.write(
+        "zone",
+        &format!("$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A {ROUTER}\n"),
     );
-    // Debian confines /usr/sbin/named to its own folders by its path (AppArmor); a copy may read these.
-    let program = named.folder.file("named");
-    // Copy with `cp`. If this process wrote the file, another test's child could inherit the descriptor (ETXTBSY).
-    let copied = Command::new("cp").arg(NAMED).arg(&program).status();
-    assert!(copied.is_ok_and(|status| status.success()), "named is installed");
-    for (name, text) in [("zone", &*zone), ("key", KEY), ("named.conf", &conf)] {
-        fs::write(named.folder.file(name), text).expect("own folder");
-    }
-    let args = ["-g", "-4", "-n", "1", "-U", "1", "-c", &format!("{folder}/named.conf")];
-    named.spawn(&program, &args.map(str::to_owned));
+    let policy = format!("update-policy {{ grant picored name {NAME} A AAAA; }};");
+    let zones = format!("{key}zone \"{ZONE}\" {{ type primary; file \"zone\"; {policy} }};\n");
+    let command = bind::command(&named.folder, format!("{ROUTER}:53").parse().expect("an address"), &zones);
+    let args: Vec<String> = command.get_args().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    named.spawn(Path::new(command.get_program()), &args);
     named.wait_until_ready(|_| ask().is_some());
     named
 }

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::net::rule;
 use crate::scenario::{BACK, DEAD_APP, DEAD_NODE, scenario};
+use crate::support::namespaces::net::rule;
 use crate::verdict::Limits;
 use crate::world::{Setup, World};
 

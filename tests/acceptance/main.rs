@@ -4,26 +4,8 @@
 //! `make acceptance` prints the results as a table. The scenarios need root, `named`, `nginx`, `serf`, `ip` and
 //! `nft`. Without these they are skipped, or fail in CI. The top of `scripts/dev/acceptance` lists the settings.
 
-#[allow(dead_code)]
-#[path = "../interop/bare.rs"]
-mod bare;
-#[allow(dead_code)]
-#[path = "../e2e/daemon.rs"]
-mod daemon;
-#[allow(dead_code)]
-#[path = "../interop/net.rs"]
-mod net;
-#[allow(dead_code)]
-#[path = "../interop/peer.rs"]
-mod peer;
-#[allow(dead_code)]
-#[path = "../interop/picored.rs"]
-mod picored;
-#[path = "../interop/results.rs"]
-mod results;
-#[allow(dead_code)]
-#[path = "../interop/serf.rs"]
-mod serf;
+#[path = "../support/mod.rs"]
+mod support;
 
 mod dns;
 mod poller;

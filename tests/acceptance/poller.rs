@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::dns;
-use crate::net::addr;
+use crate::support::namespaces::net::addr;
 
 /// One observation. Nodes are identified by their numbers.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,10 +5,10 @@ use std::env;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use crate::daemon::skip;
 use crate::dns;
-use crate::net;
-use crate::results;
+use crate::support::namespaces::net;
+use crate::support::namespaces::results;
+use crate::support::skip;
 use crate::verdict::{Limits, Verdict};
 
 /// A row of the table; written when dropped.

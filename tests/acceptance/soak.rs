@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 use picored::rng::Rng;
 use serde_json::json;
 
-use crate::net::pipe;
 use crate::poller::now;
 use crate::scenario::{Row, scenario, setting};
+use crate::support::namespaces::net::pipe;
 use crate::world::{Setup, World};
 
 const NODES: u8 = 20;

@@ -11,11 +11,11 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::daemon::picored;
-use crate::picored::Picored;
 use crate::poller::now;
 use crate::runs::Run;
 use crate::scenario::{BACK, DEAD_APP, Row, scenario};
+use crate::support::namespaces::picored::Picored;
+use crate::support::picored;
 use crate::verdict::Limits;
 use crate::world::{Setup, World, install, start_installed};
 

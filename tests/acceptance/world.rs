@@ -16,11 +16,11 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::dns::{self, Scripts};
-use crate::net::{self, Net, ROUTER, addr, pipe, rule};
-use crate::peer::{self, Kind, Options, PORT, Peer, Process};
-use crate::picored::Picored;
 use crate::poller::{Poller, Sample, now};
 use crate::runs::{self, Run};
+use crate::support::namespaces::net::{self, Net, ROUTER, addr, pipe, rule};
+use crate::support::namespaces::peer::{self, Kind, Options, PORT, Peer, Process};
+use crate::support::namespaces::picored::Picored;
 use crate::verdict::{Verdict, names, timeline};
 
 /// For tests only.

@@ -12,7 +12,7 @@ use picored::config::section::{Key, Type};
 use picored::config::units::{show_duration, show_size};
 use std::time::Duration;
 
-use crate::skip::skip;
+use crate::support::skip;
 
 /// One kind of object of the configuration: its heading in the manual, its name in the schema, its keys.
 pub struct Table {

@@ -2,14 +2,14 @@
 //!
 //! `UPDATE=1 cargo test --test docs` regenerates the schema and the completions.
 
+#[path = "../support/mod.rs"]
+mod support;
+
 mod completions;
 mod facts;
 mod man;
 mod patterns;
-#[path = "../e2e/ports.rs"]
-mod ports;
+mod readme;
 mod schema;
 mod shells;
-#[path = "../e2e/skip.rs"]
-mod skip;
 mod values;

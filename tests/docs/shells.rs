@@ -6,8 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::facts::{program, root};
-use crate::ports::free_port;
-use crate::values::Folder;
+use crate::support::{Folder, free_port};
 
 /// A daemon with applications and handlers, and a folder of its own.
 struct Daemon {
@@ -17,28 +16,28 @@ struct Daemon {
 
 impl Daemon {
     /// Not started yet.
-    fn new(name: &str) -> Self {
-        let folder = Folder::new(name);
-        let at = folder.0.display();
+    fn new() -> Self {
+        let folder = Folder::new();
+        let at = folder.path.display();
         let port = free_port();
         let config = format!(
             r#"{{ "node": "fra1", "bind": "127.0.0.1:{port}", "control": "{at}/s", "state": "{at}/state/state.json",
             "apps": {{ "web": {{ "checks": [{{ "exec": ["/bin/true"] }}] }}, "db": {{ "checks": [] }} }},
             "handlers": {{ "dns": {{ "run": ["/bin/true"] }}, "mail": {{ "run": ["/bin/true"], "mode": "event" }} }} }}"#
         );
-        fs::write(folder.0.join("c.json"), config).expect("own folder");
-        fs::create_dir(folder.0.join("bin")).expect("own folder");
-        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_picored"), folder.0.join("bin/picored"))
+        fs::write(folder.path.join("c.json"), config).expect("own folder");
+        fs::create_dir(folder.path.join("bin")).expect("own folder");
+        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_picored"), folder.path.join("bin/picored"))
             .expect("own folder");
         Self { folder, child: None }
     }
 
     fn start(&mut self) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_picored"));
-        command.arg("-c").arg(self.folder.0.join("c.json")).arg("run").stdin(Stdio::null());
+        command.arg("-c").arg(self.folder.path.join("c.json")).arg("run").stdin(Stdio::null());
         self.child = Some(command.stderr(Stdio::null()).spawn().expect("the binary was built"));
         let began = Instant::now();
-        while std::os::unix::net::UnixStream::connect(self.folder.0.join("s")).is_err() {
+        while std::os::unix::net::UnixStream::connect(self.folder.path.join("s")).is_err() {
             assert!(began.elapsed() < Duration::from_secs(20), "it does not listen");
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -46,7 +45,7 @@ impl Daemon {
 
     /// The words that `shell` completes the last word of `line` to, sorted; `@` in it is this daemon's folder.
     fn completed(&self, shell: &Shell, line: &str) -> Vec<String> {
-        let at = self.folder.0.to_str().expect("UTF-8");
+        let at = self.folder.path.to_str().expect("UTF-8");
         let line = line.replace('@', at);
         let path = format!("{at}/bin:{}", std::env::var("PATH").unwrap_or_default());
         let mut command = Command::new(&shell.program);
@@ -164,12 +163,12 @@ fn check(shell: &Shell, daemon: &mut Daemon) {
 #[test]
 fn bash_completes_commands_options_names_and_files() {
     let Some(program) = program("bash", &["--version"], "bash") else { return };
-    check(&Shell { program, arguments: &["--norc", "-c", BASH] }, &mut Daemon::new("bash"));
+    check(&Shell { program, arguments: &["--norc", "-c", BASH] }, &mut Daemon::new());
 }
 
 #[test]
 fn zsh_completes_commands_options_names_and_files() {
     let Some(program) = program("zsh", &["--version"], "zsh") else { return };
     assert!(Path::new(&root().join("tests/docs/capture.zsh")).exists());
-    check(&Shell { program, arguments: &["-f", "-c", ZSH] }, &mut Daemon::new("zsh"));
+    check(&Shell { program, arguments: &["-f", "-c", ZSH] }, &mut Daemon::new());
 }

@@ -1,7 +1,6 @@
 //! Checks that the schema and the program accept the same configurations, as far as a schema can.
 
 use std::io::Write;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
@@ -11,7 +10,7 @@ use picored::rng::{Rng, Seed};
 use serde_json::{Value, json};
 
 use crate::facts::{TABLES, Table, quoted, read, root};
-use crate::skip::skip;
+use crate::support::{Folder, skip};
 
 /// Reads one configuration per line and prints 1 if it is valid, otherwise 0.
 const VALIDATE: &str = r#"
@@ -153,7 +152,7 @@ fn shipped_and_generated_configurations_fit_the_schema() {
     let manual = read("etc/man/picored.json.5");
     let example =
         manual.split("\n.nf\n{\n").nth(1).and_then(|rest| rest.split("\n.fi").next()).expect("an example");
-    let folder = Folder::new("printed");
+    let folder = Folder::new();
     let print = |args: &[&str]| {
         let output =
             Command::new(env!("CARGO_BIN_EXE_picored")).args(args).output().expect("the binary was built");
@@ -162,7 +161,7 @@ fn shipped_and_generated_configurations_fit_the_schema() {
     };
     let init = print(&["init", "--node", "n1", "--join", "198.51.100.7"]);
     let of = |name: &str, text: &str| {
-        let path = folder.0.join(name);
+        let path = folder.path.join(name);
         std::fs::write(&path, text).expect("own folder");
         std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600))
             .expect("own file");
@@ -442,8 +441,8 @@ fn schema_and_program_agree_on_each_single_key() {
 /// The tests above call the library. This one checks the command.
 #[test]
 fn check_config_agrees_with_the_library() {
-    let folder = Folder::new("command");
-    let path = folder.0.join("c.json");
+    let folder = Folder::new();
+    let path = folder.path.join("c.json");
     for (text, code) in [
         (
             r#"{"insecure": true, "$schema": "picored.schema.json", "handlers": {"h": {"run": ["/bin/true"], "mode": "event"}}}"#,
@@ -460,23 +459,5 @@ fn check_config_agrees_with_the_library() {
         let output = output.expect("the binary was built");
         assert_eq!(output.status.code(), Some(code), "{text}: {}", String::from_utf8_lossy(&output.stdout));
         assert_eq!(problems(text).is_empty(), code == 0, "{text}");
-    }
-}
-
-/// Removed on drop.
-pub struct Folder(pub PathBuf);
-
-impl Folder {
-    pub fn new(name: &str) -> Self {
-        let path =
-            PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("docs-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&path).expect("the target folder can be written to");
-        Self(path)
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        drop(std::fs::remove_dir_all(&self.0));
     }
 }

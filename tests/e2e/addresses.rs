@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::daemon::{Daemon, Folder, free_addr, picored, skip, wait_for};
 use crate::host::{assert_restart_runs_the_new_program, install, replace_program};
+use crate::support::{Daemon, Folder, free_addr, picored, skip, wait_for};
 
 const SOON: Duration = Duration::from_secs(60);
 

@@ -13,7 +13,7 @@ use picored::wire::packet::{Builder, Envelope};
 use picored::wire::{Alive, Message, Ping};
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, wait_for};
+use crate::support::{Daemon, wait_for};
 use crate::web::Web;
 
 const PACKETS: u32 = 100_000;

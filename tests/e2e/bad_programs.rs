@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, signal, wait_for};
+use crate::support::{Daemon, signal, wait_for};
 use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(30);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::daemon::{Daemon, picored, skip, wait_for};
+use crate::support::{Daemon, picored, skip, wait_for};
 
 const SOON: Duration = Duration::from_secs(20);
 const LOG_MAX: u64 = 4096;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, Folder, picored, signal, wait_for};
+use crate::support::{Daemon, Folder, picored, signal, wait_for};
 use crate::web::Web;
 
 fn text(bytes: &[u8]) -> String {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, Folder, free_addr, picored, wait_for, wait_for_quiet};
+use crate::support::{Daemon, Folder, free_addr, picored, wait_for, wait_for_quiet};
 use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(30);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, wait_for};
+use crate::support::{Daemon, wait_for};
 use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(30);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::daemon::{Daemon, Folder, picored, skip, wait_for, wait_for_quiet};
+use crate::support::{Daemon, Folder, picored, skip, wait_for, wait_for_quiet};
 
 /// Generous, for busy machines.
 const SOON: Duration = Duration::from_secs(90);

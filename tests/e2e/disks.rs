@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, skip, wait_for};
+use crate::support::{Daemon, skip, wait_for};
 
 const SOON: Duration = Duration::from_secs(30);
 /// A loop that is later than this has waited for the disk.

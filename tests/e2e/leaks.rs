@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::daemon::{Daemon, wait_for};
+use crate::support::{Daemon, wait_for};
 use crate::web::Web;
 
 /// Goal: 1,000 checks of all kinds and 100 handler runs leave nothing behind.

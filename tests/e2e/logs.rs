@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, Folder, picored, signal, skip, wait_for};
+use crate::support::{Daemon, Folder, picored, signal, skip, wait_for};
 
 const SOON: Duration = Duration::from_secs(20);
 /// An answer that takes longer was held up by the log. It waits up to 5 s for the disk, and a request ends after 20 s.

@@ -1,5 +1,8 @@
 //! End-to-end tests of the real binary, with real processes and loopback sockets.
 
+#[path = "../support/mod.rs"]
+mod support;
+
 mod addresses;
 mod bad_input;
 mod bad_programs;
@@ -7,15 +10,16 @@ mod bounded;
 mod cli;
 mod cluster;
 mod contract;
-mod daemon;
 mod dates;
 mod disks;
 mod host;
+mod keys;
 mod leaks;
 mod logs;
 mod operator_commands;
 mod peers;
 mod reporting;
+mod serf_scripts;
 mod state;
 mod typed;
 mod web;

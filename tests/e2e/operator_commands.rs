@@ -1,12 +1,14 @@
 //! Tests the operator's commands against real daemons.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::daemon::{Daemon, Folder, free_addr, picored, wait_for};
+use crate::support::{Daemon, Folder, free_addr, picored, wait_for};
 use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(30);
@@ -338,7 +340,7 @@ fn env_applies_whenever_env_file_does_not_override_it() {
 #[test]
 fn run_warns_that_it_ignores_another_socket() {
     let mut daemon = Daemon::new("fra1", json!({}));
-    let mut command = std::process::Command::new(crate::daemon::picored());
+    let mut command = Command::new(picored());
     command.args(["--socket", "/nowhere.sock"]);
     daemon.start_as(command);
     assert!(daemon.log().contains("picored: run ignores --socket, and listens at /"), "{}", daemon.log());

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, free_addr, skip, wait_for};
+use crate::support::{Daemon, free_addr, skip, wait_for};
 
 const SOON: Duration = Duration::from_secs(30);
 

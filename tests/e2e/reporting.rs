@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, Folder, free_addr, wait_for, wait_for_quiet};
+use crate::support::{Daemon, Folder, free_addr, wait_for, wait_for_quiet};
 
 const SOON: Duration = Duration::from_secs(30);
 

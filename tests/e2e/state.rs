@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, Folder, free_addr, picored, signal, skip, wait_for, wait_for_quiet};
+use crate::support::{Daemon, Folder, free_addr, picored, signal, skip, wait_for, wait_for_quiet};
 use crate::web::Web;
 
 const SOON: Duration = Duration::from_secs(20);

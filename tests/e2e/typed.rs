@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::daemon::{Daemon, Folder, picored, wait_for};
+use crate::support::{Daemon, Folder, picored, wait_for};
 
 const SOON: Duration = Duration::from_secs(30);
 

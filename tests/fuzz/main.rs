@@ -51,8 +51,10 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
             let alone = std::mem::take(&mut node.stored);
             // Add members that join and fail.
             node.live(&(0..2_000_u32).map(|n| (n * n / 7) as u8).collect::<Vec<_>>());
-            let format1 =
-                [include_str!("../state/format1.json"), include_str!("../state/format1-running.json")];
+            let format1 = [
+                include_str!("../formats/state/format1.json"),
+                include_str!("../formats/state/format1-running.json"),
+            ];
             let format2 = format1.map(converted);
             texts(&[&alone, &node.stored, format1[0], format1[1], &format2[0], &format2[1]])
         }

@@ -68,7 +68,7 @@ pub fn settings(text: &str) -> Result<agent::Config, Vec<config::Problem>> {
 
 /// The configuration of the node that wrote the files in `tests/state`.
 pub fn recorded_config() -> agent::Config {
-    settings(include_str!("../state/picored.json")).unwrap_or_else(|problems| panic!("{problems:?}"))
+    settings(include_str!("../formats/state/picored.json")).unwrap_or_else(|problems| panic!("{problems:?}"))
 }
 
 pub fn config() -> agent::Config {

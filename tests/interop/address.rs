@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, Setting};
-use crate::daemon::wait_for;
-use crate::peer::Kind::{Memberlist, Picored, Serf};
-use crate::peer::{Options, Peer};
+use crate::support::namespaces::peer::Kind::{Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::{Options, Peer};
+use crate::support::wait_for;
 use crate::watch::seconds;
 
 /// Three of five die at once, so the two survivors have no relay.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::cell;
 use crate::cell::{EVENTUALLY, Setting};
-use crate::net::Net;
-use crate::peer::Kind::{Picored, Serf};
+use crate::support::namespaces::net::Net;
+use crate::support::namespaces::peer::Kind::{Picored, Serf};
 use crate::watch::{Watch, cluster_from};
 
 cell!(loss, "5 % packet loss", super::loss_);

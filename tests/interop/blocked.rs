@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, Setting, seconds};
-use crate::daemon::wait_for;
-use crate::net::Net;
-use crate::peer::Kind::{self, Memberlist, Picored, Serf};
-use crate::picored::Picored as Program;
+use crate::support::namespaces::net::Net;
+use crate::support::namespaces::peer::Kind::{self, Memberlist, Picored, Serf};
+use crate::support::namespaces::picored::Picored as Program;
+use crate::support::wait_for;
 use crate::watch::{Watch, cluster_from, nobody_fails, range};
 
 /// Enough time for several probes, which take seconds.

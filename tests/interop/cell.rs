@@ -6,11 +6,11 @@ use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::bare;
-use crate::daemon::skip;
-use crate::net::{self, Net};
-use crate::peer::{self, Kind, Options, Peer};
-use crate::results;
+use crate::support::namespaces::bare;
+use crate::support::namespaces::net::{self, Net};
+use crate::support::namespaces::peer::{self, Kind, Options, Peer};
+use crate::support::namespaces::results;
+use crate::support::skip;
 
 /// A key for tests only.
 pub const KEY: &str = "cGljb3JlZCBhbmQgc2VyZiwgb25seSBmb3IgdGVzdHM=";

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, Setting, seconds};
-use crate::peer::Kind::{Memberlist, Picored, Serf};
-use crate::serf;
+use crate::support::namespaces::peer::Kind::{Memberlist, Picored, Serf};
+use crate::support::namespaces::serf;
 
 /// The limit for detecting a dead member among four.
 const FAILED: Duration = Duration::from_secs(45);

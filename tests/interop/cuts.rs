@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, Setting, mostly};
-use crate::net::Net;
-use crate::peer::Kind::{Memberlist, Picored, Serf};
-use crate::peer::Options;
+use crate::support::namespaces::net::Net;
+use crate::support::namespaces::peer::Kind::{Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::Options;
 use crate::watch::{cluster_from, seconds, times};
 
 const CUT: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use crate::cell::{Setting, run};
-use crate::net::{Net, addr};
+use crate::support::namespaces::net::{Net, addr};
 
 #[test]
 fn cut_or_lost_packets_do_not_arrive() {

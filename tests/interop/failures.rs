@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, SOON, Setting, seconds};
-use crate::daemon::wait_for;
-use crate::peer::Kind::{self, Memberlist, Picored, Serf};
-use crate::peer::Options;
+use crate::support::namespaces::peer::Kind::{self, Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::Options;
+use crate::support::wait_for;
 
 /// The longest suspicion of memberlist's profile lan among five, and some rounds of probes.
 const LIMIT: Duration = Duration::from_secs(40);

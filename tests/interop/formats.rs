@@ -12,11 +12,11 @@ use serde_json::{Value, json};
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, Setting, agreeing, seconds};
-use crate::daemon;
-use crate::net::Net;
-use crate::peer::Kind::{self, Memberlist, Picored, Serf};
-use crate::peer::{self, Options, Peer};
-use crate::serf;
+use crate::support;
+use crate::support::namespaces::net::Net;
+use crate::support::namespaces::peer::Kind::{self, Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::{self, Options, Peer};
+use crate::support::namespaces::serf;
 
 /// The limit for detecting a dead member among five or six.
 const FAILED: Duration = Duration::from_secs(45);
@@ -95,7 +95,7 @@ fn metadata_(setting: &Setting) -> String {
     let path = process.folder.file("long.json");
     fs::write(&path, config.to_string()).expect("own folder");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).expect("own file");
-    let output = Command::new(daemon::picored()).arg("-c").arg(path).arg("check-config").output();
+    let output = Command::new(support::picored()).arg("-c").arg(path).arg("check-config").output();
     let output = output.expect("the binary was built");
     let said = String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
     assert!(!output.status.success() && said.contains("513 bytes"), "{said}");
@@ -152,7 +152,7 @@ cell!(v6, "IPv6", super::v6_);
 fn v6_(setting: &Setting) -> String {
     let options = Options { v6: true, ..setting.options() };
     if !Net::new(1).has_v6() {
-        daemon::skip("IPv6 is switched off here");
+        support::skip("IPv6 is switched off here");
         return "SKIPPED: IPv6 is switched off".into();
     }
     let (mut cluster, took) =

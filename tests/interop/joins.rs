@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, SOON, Setting, TRIES, seconds};
-use crate::daemon::wait_for;
 use crate::messages::nothing_is_bad;
-use crate::net::Net;
-use crate::peer::Kind::{self, Memberlist, Picored, Serf};
-use crate::peer::{self, Options, Peer};
-use crate::{picored, serf};
+use crate::support::namespaces::net::Net;
+use crate::support::namespaces::peer::Kind::{self, Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::{self, Options, Peer};
+use crate::support::namespaces::{picored, serf};
+use crate::support::wait_for;
 
 /// A second key for tests only.
 const OTHER_KEY: &str = "YW5vdGhlciBvbmUsIGZvciB0ZXN0cyBhcyB3ZWxsLi4=";

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::bare;
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, Setting};
-use crate::peer::Kind::{Memberlist, Picored, Serf};
-use crate::peer::{self, Options, Peer};
+use crate::support::namespaces::bare;
+use crate::support::namespaces::peer::Kind::{Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::{self, Options, Peer};
 use crate::watch::{seconds, times};
 
 /// Gossip may miss a member, and among forty the first push/pull comes within 90 s. The limit adds a third for a

@@ -4,8 +4,8 @@ use std::time::Instant;
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, Setting, seconds};
-use crate::peer::Kind::{self, Memberlist, Picored, Serf};
-use crate::peer::{Options, Peer};
+use crate::support::namespaces::peer::Kind::{self, Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::{Options, Peer};
 
 cell!(picored_leaves, "picored leaves, and comes back", super::n4_picored);
 fn n4_picored(setting: &Setting) -> String {

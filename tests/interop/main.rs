@@ -4,17 +4,10 @@
 //! `make interop` runs it and prints the results as a table. Without `serf`, `go` with memberlist's library, `ip`,
 //! `nft` or the right to make network namespaces it fails in CI and says loudly elsewhere that it was skipped.
 
-#[allow(dead_code)]
-#[path = "../e2e/daemon.rs"]
-mod daemon;
+#[path = "../support/mod.rs"]
+mod support;
 
-mod bare;
 mod cell;
-mod net;
-mod peer;
-mod picored;
-mod results;
-mod serf;
 mod watch;
 
 mod address;

@@ -1,13 +1,13 @@
 //! Other applications' messages pass through picored unharmed.
 
-use crate::bare;
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, SOON, Setting, TRIES};
-use crate::daemon::wait_for;
-use crate::peer::Kind::{Memberlist, Picored, Serf};
-use crate::peer::{Options, Peer};
+use crate::support::namespaces::bare;
+use crate::support::namespaces::peer::Kind::{Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::{Options, Peer};
+use crate::support::namespaces::{picored, serf};
+use crate::support::wait_for;
 use crate::watch::times;
-use crate::{picored, serf};
 
 cell!(serf_messages, "Serf's events, queries and intents do no harm", super::events_queries_intents);
 fn events_queries_intents(setting: &Setting) -> String {

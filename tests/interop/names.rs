@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, Setting, seconds};
-use crate::daemon::wait_for;
-use crate::peer::Kind::{Picored, Serf};
-use crate::peer::{self, Peer};
+use crate::support::namespaces::peer::Kind::{Picored, Serf};
+use crate::support::namespaces::peer::{self, Peer};
+use crate::support::namespaces::{picored, serf};
+use crate::support::wait_for;
 use crate::watch::{Watch, nobody_fails};
-use crate::{picored, serf};
 
 /// An agent asks for 3.2 s in a cluster of this size.
 const SOON: Duration = Duration::from_secs(15);

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use crate::cell::{self, Cluster, EVENTUALLY, KEY, SOON, Setting, mostly, seconds};
-use crate::daemon::wait_for;
-use crate::peer::Kind::{Memberlist, Picored, Serf};
-use crate::peer::Peer;
+use crate::support::namespaces::peer::Kind::{Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::Peer;
+use crate::support::namespaces::{picored, serf};
+use crate::support::wait_for;
 use crate::watch::Watch;
-use crate::{picored, serf};
 
 /// Another key for tests only.
 const NEW: &str = "YW5vdGhlciBvbmUsIGZvciB0ZXN0cyBhcyB3ZWxsLi4=";

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, SOON, Setting, seconds};
-use crate::daemon::wait_for;
-use crate::peer::Kind::{self, Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::Kind::{self, Memberlist, Picored, Serf};
+use crate::support::wait_for;
 
 /// Suspicion in memberlist's profile lan is 4 s among five at the least, 24 s at the most.
 const SUSPICION_MIN: Duration = Duration::from_secs(4);

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use crate::cell;
 use crate::cell::{Cluster, EVENTUALLY, SOON, Setting};
-use crate::daemon::wait_for;
-use crate::net::Net;
-use crate::peer::Kind::{Memberlist, Picored, Serf};
-use crate::peer::{self, Options, Peer};
-use crate::serf;
+use crate::support::namespaces::net::Net;
+use crate::support::namespaces::peer::Kind::{Memberlist, Picored, Serf};
+use crate::support::namespaces::peer::{self, Options, Peer};
+use crate::support::namespaces::serf;
+use crate::support::wait_for;
 use crate::watch::{Watch, nobody_fails};
 
 /// Several probes of everybody, and the suspicion of three (4 s).

@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::bare;
 use crate::cell::Cluster;
-use crate::net::Net;
-use crate::peer::{self, Kind, Options, Peer};
+use crate::support::namespaces::bare;
+use crate::support::namespaces::net::Net;
+use crate::support::namespaces::peer::{self, Kind, Options, Peer};
 
 /// A cluster of its own within a network: its members are at the places from `first` on, and join the first one.
 pub fn cluster_from(net: &Rc<Net>, first: u8, kinds: &[Kind], options: &Options) -> Cluster {

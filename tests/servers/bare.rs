@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::machines::{Machine, Net, wait_for};
-use crate::skip::skip;
+use crate::support::skip;
 
 /// What PICORED_STATIC names, or what `make static` built.
 pub fn program() -> Option<PathBuf> {

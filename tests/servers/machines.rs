@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::skip::skip;
+use crate::support::skip;
 
 /// A link and its machines.
 pub struct Net {

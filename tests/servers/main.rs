@@ -2,8 +2,8 @@
 //!
 //! Each server has its own namespaces, with a real sshd and a real cron. The tests need root.
 
-#[path = "../e2e/skip.rs"]
-mod skip;
+#[path = "../support/mod.rs"]
+mod support;
 
 mod bare;
 mod five_minutes;

@@ -8,29 +8,18 @@ use std::process::Command;
 
 use crate::install::assert_documentation;
 use crate::machines::{Machine, Net, wait_for};
+use crate::support::Folder;
 
 const DPKG: [&str; 10] =
     ["dpkg", "dpkg-deb", "dpkg-split", "dpkg-query", "tar", "gzip", "busybox", "ip", "nsenter", "git"];
 const CONFIG: &str = r#"{ "bind": "192.0.2.11:7946", "keys": ["AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="],
     "profile": "local", "log": { "file": "/var/log/picored.log" } }"#;
 
-/// A folder that is removed when dropped.
-struct Folder(PathBuf);
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        drop(fs::remove_dir_all(&self.0));
-    }
-}
-
 /// Returns a machine with an empty dpkg database, and a folder for the packages.
 fn machine(name: &str) -> Option<(Net, Folder)> {
     let mut net = Net::new(&DPKG)?;
     net.add_small(name, "192.0.2.11", &DPKG[..6]);
-    let folder =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("picored-dist-{}-{name}", std::process::id()));
-    fs::create_dir_all(&folder).expect("a temporary folder");
-    Some((net, Folder(folder)))
+    Some((net, Folder::new()))
 }
 
 /// Prefers the static program, which `make dist` ships. The tests also work with another build.
@@ -53,15 +42,15 @@ fn dist(out: &Path, program: &Path, n: u8, habits: &str) {
 fn the_package_installs_upgrades_and_uninstalls() {
     let Some((net, folder)) = machine("deb") else { return };
     let at = net.at("deb");
-    let (first, second) = (folder.0.join("first"), folder.0.join("second"));
-    let next = folder.0.join("picored");
+    let (first, second) = (folder.path.join("first"), folder.path.join("second"));
+    let next = folder.path.join("picored");
     fs::copy(program(), &next).expect("it is built");
     let mut upgraded = fs::OpenOptions::new().append(true).open(&next).expect("own folder");
     upgraded.write_all(b"\n").expect("own folder");
     drop(upgraded);
     dist(&first, &program(), 1, "022");
     dist(&second, &next, 2, "077");
-    at.show(&folder.0, "/packages");
+    at.show(&folder.path, "/packages");
     at.run("mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates && : >/var/lib/dpkg/status");
     // Use the full path, or BusyBox may run its own dpkg.
     let dpkg = "/bin/dpkg --force-bad-path --force-confold";
@@ -101,7 +90,7 @@ fn the_package_installs_upgrades_and_uninstalls() {
 fn the_archive_installs_itself_and_is_the_same_each_time() {
     let Some((net, folder)) = machine("tar") else { return };
     let at = net.at("tar");
-    let (first, again) = (folder.0.join("first"), folder.0.join("again"));
+    let (first, again) = (folder.path.join("first"), folder.path.join("again"));
     dist(&first, &program(), 1, "022");
     dist(&again, &program(), 1, "077; export TZ=Asia/Tokyo LC_ALL=C.UTF-8");
     let names: Vec<_> =
@@ -159,8 +148,8 @@ fn assert_licences(text: &str) {
 fn the_package_documents_its_own_paths_licences_and_supervisor() {
     let Some((net, folder)) = machine("docs") else { return };
     let at = net.at("docs");
-    dist(&folder.0, &program(), 1, "022");
-    at.show(&folder.0, "/packages");
+    dist(&folder.path, &program(), 1, "022");
+    at.show(&folder.path, "/packages");
     at.run("mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates && : >/var/lib/dpkg/status");
     // The system under this machine may tell dpkg to leave out documentation.
     at.run("rm -rf /etc/dpkg/dpkg.cfg.d && /bin/dpkg --force-bad-path -i /packages/*.deb");

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::daemon::wait_for;
 use crate::room::{BUSYBOX_STATIC, Room, SOON, can_test, config, shipped};
+use crate::support::wait_for;
 
 /// The time until cron's next run, with a margin for a busy machine.
 const MINUTE: Duration = Duration::from_secs(60 + 20);

@@ -2,10 +2,10 @@
 //!
 //! The cron tests mostly wait for the next minute, so `make supervision` runs many at once.
 
+#[path = "../support/mod.rs"]
+mod support;
+
 mod cron;
-#[path = "../e2e/daemon.rs"]
-#[allow(dead_code)] // shared with the end-to-end tests
-mod daemon;
 mod managers;
 mod notify;
 mod room;

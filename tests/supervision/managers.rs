@@ -5,8 +5,8 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::daemon::{Folder, picored, wait_for};
 use crate::room::{Room, SOON, can_test, config, shipped};
+use crate::support::{Folder, picored, wait_for};
 
 /// Asserts that the supervisor restarts a killed daemon, and that its `stop` and `start` commands work.
 fn supervises(room: &Room, stop: &str, start: &str) {

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::daemon::{Daemon, picored, wait_for};
 use crate::room::SOON;
+use crate::support::{Daemon, picored, wait_for};
 
 const WATCHDOG: Duration = Duration::from_secs(2);
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::daemon::{Folder, picored, skip, wait_for};
+use crate::support::{Folder, picored, skip, wait_for};
 
 pub const STATE: &str = "var/lib/picored/state.json";
 /// A generous timeout for things that are immediate on an idle machine.

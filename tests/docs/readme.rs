@@ -1,0 +1,83 @@
+//! The README and the other pages agree with the program and with each other.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::support::skip;
+use picored::config::Config;
+
+/// The text between a line "```LANGUAGE" and the next "```".
+fn blocks(language: &str) -> Vec<String> {
+    let readme = include_str!("../../README.md");
+    let opening = format!("\n```{language}\n");
+    readme.split(&opening).skip(1).filter_map(|rest| Some(rest.split_once("\n```")?.0.to_owned())).collect()
+}
+
+#[test]
+fn the_readme_configuration_is_valid() {
+    let shown = blocks("json");
+    assert_eq!(shown.len(), 1, "one configuration is shown");
+    let key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+    let text = shown[0].replace("the key that init made", key);
+    assert_ne!(text, shown[0], "the key is left for init to make");
+    let mut secrets = |path: &str| match path {
+        "/etc/picored/dns.env" => Ok("DNS_TSIG=hmac-sha256:picored:SECRET\n".to_owned()),
+        other => Err(format!("the README does not say how {other} is made")),
+    };
+    let config = Config::parse(&text, "fra1", Ok(()), &mut secrets);
+    let config = config.unwrap_or_else(|problems| panic!("{problems:#?}"));
+    assert_eq!(config.agent.handlers.len(), 2);
+    assert!(config.log.file.is_some(), "cron starts it, so without a file the log would be nowhere");
+    let notes: Vec<_> = config.notes.iter().map(ToString::to_string).collect();
+    assert!(matches!(notes.as_slice(), [only] if only.contains("write your own")), "{notes:#?}");
+}
+
+fn files_in(directory: &str) -> Vec<PathBuf> {
+    fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
+#[test]
+fn every_shipped_handler_has_an_example() {
+    let pages = [include_str!("../../etc/docs/dns.md"), include_str!("../../etc/docs/handlers.md")].concat();
+    for handler in files_in("etc/handlers").iter().filter(|file| file.extension().is_none()) {
+        let name = handler.file_name().unwrap().display();
+        assert!(pages.contains(&format!("\"/etc/picored/handlers/{name}\"")), "{name}");
+    }
+}
+
+/// The anchor that Markdown viewers give a heading.
+fn anchor(heading: &str) -> String {
+    let words = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+    words.chars().filter(|&c| c.is_alphanumeric() || "-_".contains(c)).collect()
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_a_heading() {
+    let mut pages = files_in("etc/docs");
+    pages.extend(["README.md", "tests/README.md", "tests/FIGURES.md"].map(PathBuf::from));
+    for page in pages {
+        let text = fs::read_to_string(&page).unwrap();
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, wanted) = link.split_once('#').unwrap_or((link, ""));
+            let file = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let target = fs::read_to_string(file).unwrap_or_else(|error| panic!("{page:?}: {link}: {error}"));
+            let mut anchors = target.lines().filter(|line| line.starts_with('#')).map(anchor);
+            assert!(wanted.is_empty() || anchors.any(|found| found == wanted), "{page:?}: {link}");
+        }
+    }
+}
+
+/// Runs the self-test of `scripts/dev/bench`. It checks that the comparison in FIGURES.md has the script's format, and
+/// that its ratios match its figures.
+#[test]
+fn the_comparison_table_is_what_the_bench_writes() {
+    let home = env!("CARGO_MANIFEST_DIR");
+    let done = Command::new("python3")
+        .args(["scripts/dev/bench", "--self-test", "tests/FIGURES.md"])
+        .current_dir(home)
+        .output();
+    let Ok(done) = done else { return skip("python3 is not installed; scripts/dev/setup does it") };
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+}

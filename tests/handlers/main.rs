@@ -1,0 +1,19 @@
+//! Tests the scripts that ship in `etc/`: the handlers, the HTTPS check and the status page.
+//!
+//! Most tests run with the system's `sh` and with BusyBox's shell and tools, as on Alpine. If a program is missing, the
+//! test is skipped, or fails in CI.
+
+mod api;
+mod examples;
+mod files;
+mod files_change;
+mod haproxy;
+mod https;
+mod knot;
+mod mail;
+mod nsupdate;
+mod shipped;
+mod status_page;
+#[path = "../support/mod.rs"]
+mod support;
+mod webhook;

@@ -1,0 +1,120 @@
+//! What holds for all shipped handlers, and for their libraries.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+
+use crate::support::{Folder, code, executable, inode, run, shells, text};
+
+#[test]
+fn every_handler_is_executable_and_parses_in_every_shell() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
+    for file in fs::read_dir(&folder).expect("etc/handlers") {
+        let path = file.expect("an entry").path();
+        let mode = fs::metadata(&path).expect("metadata").permissions().mode();
+        assert_eq!(mode & 0o111, 0o111, "{} is not executable", path.display());
+        for shell in shells() {
+            let output = shell.command().arg("-n").arg(&path).output().expect("the shell starts");
+            assert!(output.status.success(), "{}: {}", shell.name, text(&output));
+        }
+    }
+}
+
+#[test]
+fn a_handler_finds_its_libraries_through_a_link_and_names_a_missing_one() {
+    let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
+    for shell in shells() {
+        let folder = Folder::public();
+        for (name, setting) in [
+            ("nsupdate", "DNS_SERVER"),
+            ("haproxy", "HAPROXY_BACKEND"),
+            ("hosts", "HOSTS_NAMES"),
+            ("records-file", "RECORDS_FILE"),
+        ] {
+            let (link, copy) = (folder.file(&format!("{name}-link")), folder.file(name));
+            symlink(shipped.join(name), &link).expect("a link");
+            fs::copy(shipped.join(name), &copy).expect("a copy");
+            for (path, complaint) in [(link, setting), (copy, "addresses-1.sh is missing")] {
+                let (exit, said) = run(shell.command().arg(&path));
+                assert!(exit == 78 && said.contains(complaint), "{}: {said}", path.display());
+            }
+        }
+    }
+}
+
+#[test]
+fn the_records_file_is_replaced_only_by_a_different_set_and_never_emptied() {
+    for shell in shells() {
+        let folder = Folder::public();
+        let file = folder.path.join("records");
+        let run = |set: &str, dry: &str| {
+            let mut handler = shell.handler("records-file");
+            handler.env("RECORDS_FILE", &file).env("PICORED_UP_ADDRS", set).env("PICORED_DRY_RUN", dry);
+            let output = handler.output().expect("starts");
+            (code(&output), text(&output))
+        };
+        assert_eq!(run("192.0.2.1", "1").0, 0);
+        assert!(!file.exists(), "a dry run writes nothing");
+        assert_eq!(run("203.0.113.10 192.0.2.1 2001:db8::1", "").0, 0);
+        assert_eq!(fs::read_to_string(&file).expect("written"), "192.0.2.1\n2001:db8::1\n203.0.113.10\n");
+        assert_eq!(fs::metadata(&file).expect("written").permissions().mode() & 0o777, 0o644);
+
+        let before = inode(&file);
+        assert!(run("192.0.2.1 2001:db8::1 203.0.113.10", "").1.contains("unchanged"));
+        assert_eq!(inode(&file), before, "an equal set must not be written");
+        assert_eq!(run("", "").0, 65);
+        assert_eq!(inode(&file), before, "an empty set is refused");
+        assert_eq!(run("192.0.2.1", "").0, 0);
+        assert_ne!(inode(&file), before, "a new file takes the old one's place at once");
+        assert_eq!(fs::read_dir(&folder.path).expect("the folder").count(), 1, "nothing is left behind");
+
+        let mut handler = shell.handler("records-file");
+        handler.env("RECORDS_FILE", "relative").env("PICORED_UP_ADDRS", "192.0.2.1");
+        assert_eq!(code(&handler.output().expect("starts")), 78);
+        let mut handler = shell.handler("records-file");
+        handler.env("RECORDS_FILE", "/does/not/exist").env("PICORED_UP_ADDRS", "192.0.2.1");
+        assert_eq!(code(&handler.output().expect("starts")), 73);
+    }
+}
+
+#[test]
+fn a_mail_has_one_subject_even_if_a_value_holds_a_line_break() {
+    for shell in shells() {
+        let folder = Folder::public();
+        executable(&folder.path.join("sendmail"), "#!/bin/sh\necho \"$@\"; cat\nexit 75\n");
+        let mut handler = shell.handler("mail");
+        handler.args(["root", "ops@example.com"]);
+        handler.env("PATH", format!("{}:{}", folder.path.display(), shell.path()));
+        handler
+            .env("PICORED_EVENT", "app-down")
+            .env("PICORED_APP", "web")
+            .env("PICORED_NODE", "nyc1\nBcc: x@y.z")
+            .env("PICORED_SELF", "fr\u{e0}1\n~!id");
+        let output = handler.output().expect("starts");
+        assert_eq!(code(&output), 75, "sendmail's own exit code is passed on");
+        let mail = text(&output);
+        assert!(mail.starts_with("-i -- root ops@example.com\nTo: root, ops@example.com\n"), "{mail}");
+        assert!(mail.contains("\nSubject: picored: app-down web nyc1 Bcc: x@y.z\n"), "{mail}");
+        let head = mail.split("\n\n").next().expect("a head");
+        assert_eq!(head.lines().filter(|line| line.starts_with("Bcc")).count(), 0, "{mail}");
+        assert!(mail.contains("\ntold by:    fr\u{e0}1 ~!id in cluster"), "the text keeps its lines: {mail}");
+
+        handler.env("PICORED_NODE", format!("fr\u{e0}{}", "a".repeat(2000)));
+        let mail = text(&handler.output().expect("starts"));
+        let subject = mail.lines().find(|line| line.starts_with("Subject:")).expect("a subject");
+        assert!(subject.is_ascii() && subject.len() < 250, "{subject}");
+
+        // The mail for a node event names no app, and says where to look.
+        handler
+            .env("PICORED_EVENT", "witness-failing")
+            .env("PICORED_NODE", "nyc1")
+            .env("PICORED_STATE", "down");
+        let mail = text(&handler.env("PICORED_APP", "").output().expect("starts"));
+        assert!(!mail.contains("app:") && !mail.contains("published:"), "{mail}");
+        assert!(mail.contains("\nsee why:    picored status, on nyc1\n"), "{mail}");
+
+        let mut handler = shell.handler("mail");
+        assert_eq!(code(&handler.arg("-oQ/tmp").output().expect("starts")), 78, "an option is no recipient");
+        assert_eq!(code(&shell.handler("mail").output().expect("starts")), 78, "nobody to mail to");
+    }
+}

@@ -1,0 +1,172 @@
+//! A cluster of real daemons, and an nginx that serves the first daemon's status page as the manual says.
+
+use std::fs;
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::browser::Browser;
+use crate::support::{Daemon, Folder, Server, free_addr, picored, skip, text, wait_for, which};
+
+pub const SOON: Duration = Duration::from_secs(40);
+pub const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/status/write-status");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/status/index.html");
+const MANUAL: &str = include_str!("../../../etc/docs/status-page.md");
+const NAMES: [&str; 3] = ["fra1", "nyc1", "par1"];
+
+pub struct Cluster {
+    pub nodes: Vec<Daemon>,
+    /// Holds the folder `picored` with the page, and a file for each node whose check fails.
+    pub folder: Folder,
+}
+
+impl Cluster {
+    /// Starts `count` nodes with the app `web`, and waits until all is well.
+    pub fn start(count: usize) -> Self {
+        let cluster = Self::start_with(count, |_, _| ());
+        cluster.wait_until_well();
+        cluster
+    }
+
+    /// `adjust` may change the configuration of each node.
+    pub fn start_with(count: usize, adjust: impl Fn(usize, &mut Value)) -> Self {
+        let folder = Folder::new();
+        fs::create_dir(folder.file("picored")).expect("own folder");
+        let addrs: Vec<_> = (0..count).map(|_| free_addr()).collect();
+        let node = |index: usize| {
+            let check = ["/bin/sh", "-c", "! cat \"$0\" 2>/dev/null", &path(&folder, NAMES[index])];
+            let mut config = json!({
+                "join": addrs,
+                "publish": [format!("192.0.2.{}", index + 1)],
+                "apps": { "web": {
+                    "interval": "1s", "timeout": "1s", "rise": 1, "fall": 2, "grace": "0s", "hold_up": "0s",
+                    "checks": [{ "exec": check }],
+                } },
+            });
+            adjust(index, &mut config);
+            let mut daemon = Daemon::at(NAMES[index], addrs[index], config);
+            daemon.start();
+            daemon
+        };
+        Self { nodes: (0..count).map(node).collect(), folder }
+    }
+
+    pub fn wait_until_well(&self) {
+        wait_for("all addresses to be published", SOON, || {
+            let status = self.nodes[0].status();
+            let published = status["apps"][0]["publish"].as_array().map(Vec::len);
+            status["code"] == 0 && published == Some(self.nodes.len())
+        });
+    }
+
+    /// Waits until the first node's explanation of the address of node `index` contains `wanted`.
+    pub fn wait_for_why(&self, index: usize, wanted: &str) {
+        wait_for(wanted, SOON, || {
+            let why = self.nodes[0].ask("why").expect("the daemon answers");
+            why["apps"][0]["addresses"][index]["why"].as_str().is_some_and(|why| why.contains(wanted))
+        });
+    }
+
+    pub fn fail_check(&self, index: usize, output: &str) {
+        fs::write(self.folder.file(NAMES[index]), output).expect("own folder");
+        self.wait_for_why(index, "down");
+    }
+
+    pub fn pass_check(&self, index: usize) {
+        fs::remove_file(self.folder.file(NAMES[index])).expect("the check was failing");
+        self.wait_until_well();
+    }
+
+    /// Runs the script with `shell`. `program` stands in for picored.
+    pub fn run_script(&self, mut shell: Command, program: &str) -> Output {
+        shell.arg(SCRIPT).arg(self.folder.file("picored")).arg("-c").arg(self.nodes[0].config_path());
+        shell.env("PICORED", program).output().expect("the shell starts")
+    }
+
+    /// Runs the script as cron does. Any output would be mailed.
+    pub fn write_status(&self) {
+        let output = self.run_script(Command::new("sh"), picored());
+        assert_eq!((output.status.code(), text(&output).as_str()), (Some(0), ""));
+    }
+
+    pub fn status_path(&self) -> PathBuf {
+        self.folder.file("picored/status.json")
+    }
+
+    pub fn written(&self) -> Value {
+        let text = self.folder.read("picored/status.json");
+        serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
+    }
+
+    /// Replaces text in status.json.
+    pub fn edit(&self, from: &str, to: &str) {
+        let text = self.folder.read("picored/status.json");
+        assert!(text.contains(from), "{from} is not in {text}");
+        fs::write(self.status_path(), text.replace(from, to)).expect("own file");
+    }
+}
+
+fn path(folder: &Folder, name: &str) -> String {
+    folder.file(name).display().to_string()
+}
+
+pub struct Site {
+    pub browser: Browser,
+    pub addr: SocketAddr,
+    pub nginx: Option<Server>,
+}
+
+impl Site {
+    /// Returns `None` if a program is missing. The test is then skipped, or fails in CI.
+    pub fn start(cluster: &Cluster) -> Option<Self> {
+        let (Some(nginx), Some(_)) = (which("nginx"), which("chromium")) else {
+            skip("nginx or chromium is not installed; scripts/dev/setup does it");
+            return None;
+        };
+        let (folder, addr) = (&cluster.folder, free_addr());
+        let home = folder.path.display().to_string();
+        symlink(PAGE, folder.file("picored/index.html")).expect("own folder");
+        fs::write(folder.file("picored.passwd"), "admin:{PLAIN}secret\n").expect("own folder");
+        let example = MANUAL.split("```nginx").nth(1).and_then(|rest| rest.split("```").next());
+        let location = example.expect("an example").replace("/var/www", &home).replace("/etc/nginx", &home);
+        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+            .map(|kind| format!("{kind}_temp_path {home}/{kind}; "))
+            .concat();
+        let config = format!(
+            "daemon off; master_process off; pid {home}/pid; error_log {home}/log; events {{ }}
+             http {{ access_log off; {temporary} server {{ listen {addr}; {location} }} }}"
+        );
+        fs::write(folder.file("nginx.conf"), config).expect("own folder");
+        let mut command = Command::new(nginx);
+        command.arg("-c").arg(folder.file("nginx.conf")).stdin(Stdio::null()).stderr(Stdio::null());
+        let nginx = Server(command.spawn().expect("nginx starts"));
+        wait_for("nginx to listen", SOON, || TcpStream::connect(addr).is_ok());
+        Some(Self { browser: Browser::start(), addr, nginx: Some(nginx) })
+    }
+
+    /// Loads the page and returns its headline. Every page must fit the phone and stay in its folder.
+    pub fn open(&mut self) -> String {
+        self.browser.open(&format!("http://admin:secret@{}/picored/", self.addr));
+        assert_eq!(self.browser.eval("document.documentElement.scrollWidth"), 360);
+        let own = [format!("{}/picored/", self.addr), format!("{}/picored/status.json", self.addr)];
+        let requests = &self.browser.requests;
+        assert!(requests.iter().any(|url| url.ends_with(&own[1])), "{requests:?}");
+        let is_own = |url: &String| url == "data:," || own.iter().any(|own| url.ends_with(own));
+        assert!(requests.iter().all(is_own), "{requests:?}");
+        self.browser.text("#banner h2")
+    }
+
+    /// Returns the patterns in the bar of node `index`, oldest first.
+    pub fn bar(&mut self, index: usize) -> Vec<String> {
+        serde_json::from_value(self.browser.each(&row(index, ".bar i"), "it.className")).expect("texts")
+    }
+}
+
+/// A selector for `part` in the row of node `index`.
+pub fn row(index: usize, part: &str) -> String {
+    format!(".app .row:nth-child({} of .row) {part}", index + 1)
+}
