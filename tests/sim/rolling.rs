@@ -53,6 +53,19 @@ fn gets_turn(world: &mut World, name: &str, time: Duration) -> bool {
     !winners(world, &[name.into()], time).is_empty()
 }
 
+/// The later node by name may not have seen the earlier one's claim, for example if it has that node listed as failed.
+#[test]
+fn the_first_by_name_waits_until_a_rival_has_given_way() {
+    for_seeds(5, |seed| {
+        let mut world = cluster(seed, 3);
+        // n2 does not ask again, so its claim stays for 5 s.
+        let [reply] = ask(&mut world, ["n2"]);
+        assert!(reply["waiting"].is_string(), "{reply}");
+        assert!(!gets_turn(&mut world, "n1", secs(4)));
+        assert!(gets_turn(&mut world, "n1", secs(3)));
+    });
+}
+
 #[test]
 fn servers_that_ask_at_once_reboot_one_after_the_other() {
     for_seeds(30, |seed| {
