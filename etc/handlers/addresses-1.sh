@@ -2,9 +2,9 @@
 # addresses-1.sh: reads and compares IP addresses for the other handlers. It is not a handler itself, and must be in the
 # same directory as they are.
 #
-# The number in this file's name goes up when its interface changes. An upgrade keeps a handler that you edited, together
-# with the older file that it needs. It also keeps this file if you edited it, so a new handler must not need anything
-# that was added here under the same number.
+# The number in this file's name goes up when its interface changes. An upgrade keeps a handler that you edited,
+# together with the older file that it needs. It also keeps this file if you edited it, so a new handler must not need
+# anything that was added here under the same number.
 #
 # shellcheck disable=SC2015 # in "A && B || C", C handles a failure of either A or B
 

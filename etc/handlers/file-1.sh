@@ -2,9 +2,9 @@
 # file-1.sh: replaces a file safely, for the hosts and records-file handlers. It is not a handler itself, and must be in
 # the same directory as they are. A handler that uses it must set $me and define die.
 #
-# The number in this file's name goes up when its interface changes. An upgrade keeps a handler that you edited, together
-# with the older file that it needs. It also keeps this file if you edited it, so a new handler must not need anything
-# that was added here under the same number.
+# The number in this file's name goes up when its interface changes. An upgrade keeps a handler that you edited,
+# together with the older file that it needs. It also keeps this file if you edited it, so a new handler must not need
+# anything that was added here under the same number.
 
 [ "${me-}" ] || { echo "file-1.sh is a library for the handlers; it does nothing by itself" >&2; exit 78; }
 

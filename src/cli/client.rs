@@ -83,7 +83,7 @@ pub fn without_number(error: &io::Error) -> String {
     text.split(" (os error").next().unwrap_or_default().to_owned()
 }
 
-/// Finds the string value of a top-level `key` in text that is not valid JSON. A tag or a variable may have the same name.
+/// Finds the string value of a top-level `key` in text that is not valid JSON. A tag may have the same name.
 fn find_string_value(text: &str, key: &str) -> Option<String> {
     let (mut depth, mut found, mut in_string_until) = (0i32, None::<(i32, String)>, 0);
     let quoted = format!("\"{key}\"");

@@ -189,7 +189,10 @@ fn is_in_doubt(job: &WhyJob) -> bool {
 /// Whether another node has a handler for the app: its record is among the tags.
 fn has_handler_elsewhere(socket: &Path, app: &str) -> Result<bool, Failure> {
     let Members { members } = reply_to(socket, &Request::Members)?.require("members")?.parse()?;
-    let is_of_app = |name: &str| matches!(Name::parse(name), Some(Name::Handler(key)) if tag::split_key(key).1 == Some(app));
+    let is_of_app = |name: &str| match Name::parse(name) {
+        Some(Name::Handler(key)) => tag::split_key(key).1 == Some(app),
+        _ => false,
+    };
     Ok(members.iter().any(|member| member.tags.keys().any(|name| is_of_app(name))))
 }
 
