@@ -52,6 +52,7 @@ def install_handler(name: str, files: pathlib.Path) -> str:
     """Makes a copy, because as root picored refuses a program that other users can write."""
     folder = files / "handlers"
     folder.mkdir(mode=0o755, exist_ok=True)
-    copy = shutil.copy(ROOT / "etc" / "handlers" / name, folder / name)
-    os.chmod(copy, 0o755)
-    return str(copy)
+    shipped = ROOT / "etc" / "handlers"
+    for file in [shipped / name, *shipped.glob("*.sh")]:
+        os.chmod(shutil.copy(file, folder), 0o755)
+    return str(folder / name)

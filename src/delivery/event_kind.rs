@@ -4,8 +4,8 @@ use crate::check::AppState;
 use crate::names::names;
 
 names! {
-    /// The events of `event` handlers. Matches on it list all variants, so that the compiler names each place that a
-    /// new one needs.
+    /// The events of `event` handlers. A match that may get any of them lists all, so that the compiler names each
+    /// place that a new one needs.
     pub enum EventKind {
         AppUp = "app-up",
         AppDown = "app-down",
@@ -81,6 +81,25 @@ impl EventKind {
 
     pub fn role(self) -> Role {
         self.properties().2
+    }
+
+    /// The nearest that Serf has.
+    pub fn for_serf(self) -> MemberEvent {
+        match self {
+            Self::NodeJoined => MemberEvent::Join,
+            Self::NodeFailed => MemberEvent::Failed,
+            Self::NodeLeft => MemberEvent::Leave,
+            Self::NodeAddress
+            | Self::AppUp
+            | Self::AppDown
+            | Self::AppMaint
+            | Self::Quorum
+            | Self::NoQuorum
+            | Self::HandlerFailing
+            | Self::WitnessFailing
+            | Self::AppUnreachable
+            | Self::AppReachable => MemberEvent::Update,
+        }
     }
 }
 

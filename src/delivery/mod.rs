@@ -52,7 +52,7 @@ use crate::time::{Instant, earliest};
 use coalesce::Coalescer;
 pub use config::{Config, Mode, Place, Where};
 use context::{Outbox, Turn};
-pub use event_kind::{EventKind, MemberEvent};
+pub use event_kind::{EventKind, MemberEvent, Role};
 use fetch::{Fetcher, SharedRecord};
 use handler::{Handler, Lifecycle, Work};
 pub use job::Job;

@@ -171,14 +171,8 @@ fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Op
     }
 }
 
-/// The nearest that Serf has to the event.
 fn serf_run(config: &Config, world: &World<'_>, member: Option<&Member>, event: Option<EventKind>) -> Run {
-    let event = match event {
-        Some(EventKind::NodeJoined) => MemberEvent::Join,
-        Some(EventKind::NodeFailed) => MemberEvent::Failed,
-        Some(EventKind::NodeLeft) => MemberEvent::Leave,
-        _ => MemberEvent::Update,
-    };
+    let event = event.map_or(MemberEvent::Update, EventKind::for_serf);
     let line = |member: &Member| Line { node: (&*member.name).into(), text: serf::line(member) };
     serf::run(config, world, &Batch { event, members: member.map(line).into_iter().collect() }, 1)
 }

@@ -89,8 +89,10 @@ impl Scripts {
 
     /// Wraps a copy of the shipped handler. As root, picored would refuse the original in a user's checkout.
     pub fn picored(&self) -> PathBuf {
-        let handler = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers/nsupdate");
-        self.folder.script("nsupdate", &fs::read_to_string(handler).expect("it is shipped"));
+        let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
+        for name in ["nsupdate", "addresses-1.sh"] {
+            self.folder.script(name, &fs::read_to_string(shipped.join(name)).expect("it is shipped"));
+        }
         let (folder, key) = (self.folder.path.display(), self.key.display());
         let text = format!(
             "#!/bin/sh\n{BEGIN}begin \"$PICORED_SELF\" \"$PICORED_REASON\" \"$PICORED_GENERATION\" $PICORED_UP_ADDRS\n\

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use picored::cli::OPTIONS;
 use picored::cli::usage::{COMMANDS, Help};
-use picored::delivery::{EventKind, MemberEvent};
+use picored::delivery::EventKind;
 
 use crate::facts::{is_up_to_date, reads};
 
@@ -363,10 +363,8 @@ fn the_completions_are_up_to_date() {
 }
 
 #[test]
-fn all_levels_and_events_are_completed() {
+fn all_levels_are_completed() {
     let levels = picored::config::schema::LOG.iter().find(|key| key.name == "level").expect("a level");
     let picored::config::section::Type::Word(words) = levels.of else { panic!("words") };
     assert_eq!(words.join(" "), LEVELS);
-    // `test-handler` takes only the `EventKind` names, not Serf's member events.
-    assert_eq!(EventKind::ALL.len() + MemberEvent::ALL.len(), 18);
 }

@@ -6,6 +6,9 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
+use picored::check::AppState;
+use picored::delivery::{EventKind, Role};
+
 use crate::support::{Folder, Shell, code, executable, shells, skip, text, which};
 
 /// A mail server with a configurable reply to one command. Its threads end with the test process.
@@ -240,6 +243,15 @@ fn outage_mail(shell: &Shell, changes: &[(&str, &str)]) -> String {
 fn assert_lines(mail: &str, lines: &[&str]) {
     for wanted in lines {
         assert!(mail.lines().any(|line| line == *wanted), "no line {wanted:?} in:\n{mail}");
+    }
+}
+
+#[test]
+fn every_recovery_reads_as_one() {
+    for kind in EventKind::ALL {
+        let mail = outage_mail(&shells()[0], &[("PICORED_EVENT", kind.as_str())]);
+        let is_recovery = matches!(kind.role(), Role::Recovery(_)) && kind.state() == AppState::Up;
+        assert_eq!(mail.contains("\nwas: "), is_recovery, "{mail}");
     }
 }
 

@@ -8,6 +8,8 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use picored::check::AppState;
+use picored::delivery::{EventKind, Role};
 use serde_json::{Value, json};
 
 use crate::support::{
@@ -239,6 +241,20 @@ fn each_template_says_why_since_when_and_what_is_published() {
             ["picored tny app web nyc1"; 3]
         );
         assert_eq!(again["event_action"], "trigger");
+    });
+}
+
+/// The script has its own lists of events. With an alarm that it does not know, it would resolve an incident.
+#[test]
+fn every_alarm_triggers_and_every_recovery_reads_as_one() {
+    with_hook(|hook, shell| {
+        for kind in EventKind::ALL {
+            let event = kind.as_str();
+            let body = outage_post(hook, shell, "pagerduty", &[("PICORED_EVENT", event)]);
+            assert_eq!(body["event_action"] == "trigger", kind.role() == Role::Alarm(kind), "{event}");
+            let is_recovery = matches!(kind.role(), Role::Recovery(_)) && kind.state() == AppState::Up;
+            assert_eq!(whole_text("pagerduty", &body).contains("\nwas: "), is_recovery, "{event}");
+        }
     });
 }
 
