@@ -21,7 +21,8 @@ test: ## run all tests (see tests/README.md)
 
 quick: ## run the tests that need no other programs and no waiting
 	@scripts/dev/setup build
-	@SEEDS=1 scripts/dev/test --lib --test tidy --test formats --test fuzz --test bounds --test sim
+	@SEEDS=1 scripts/dev/test --lib --test tidy --test formats --test fuzz --test bounds --test sim \
+		-- --skip behaviour::
 
 interop: ## test picored with real Serf agents and memberlist programs
 	@scripts/dev/setup test
