@@ -143,7 +143,9 @@ fn holder(file: &mut File) -> Option<u32> {
 /// Parses lines like `1: FLOCK ADVISORY WRITE 1234 fd:01:5678 0 EOF`. It ignores the device, because some file systems
 /// report a different one to `stat`.
 fn locker(file: &Metadata) -> Option<u32> {
-    let locks = fs::read_to_string("/proc/locks").ok()?;
+    // The kernel skips a line if another lock ends between two reads. With room, one read takes a whole page.
+    let mut locks = String::with_capacity(8192);
+    File::open("/proc/locks").ok()?.read_to_string(&mut locks).ok()?;
     let end = format!(":{}", file.ino());
     locks.lines().find_map(|line| {
         let mut fields = line.split_ascii_whitespace().skip_while(|&field| field != "FLOCK").skip(3);
