@@ -435,7 +435,7 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
 }
 
 /// Internal limits, which the manual need not list.
-const INSIDE: [&str; 36] = [
+const INSIDE: [&str; 37] = [
     "INCARNATION_MAX",
     "LAMPORT_MAX",
     "USER_MESSAGES_MAX",
@@ -461,6 +461,7 @@ const INSIDE: [&str; 36] = [
     "SERF_KNOWN_MAX",
     "REQUEST_MAX",
     "CLIENT_BACKLOG_MAX",
+    "REPLY_MAX",
     "PACKETS_PER_TURN",
     "LOG_REPEAT",
     "LATE",

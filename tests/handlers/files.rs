@@ -320,11 +320,11 @@ fn the_owner_stays_or_nothing_is_written() {
         let before = inode(&hosts.path());
         fs::set_permissions(&hosts.folder.path, fs::Permissions::from_mode(0o777)).expect("permissions");
         let mut handler = as_nobody(&hosts.folder, "hosts", &hosts.handler("192.0.2.2"));
+        let names = hosts.names();
         let (exit, said) = run(&mut handler);
         assert_eq!(exit, 73, "{said}");
         assert!(said.contains("owner"), "{said}");
-        assert_eq!(inode(&hosts.path()), before);
-        assert_eq!(hosts.names(), ["hosts", "script"]);
+        assert_eq!((inode(&hosts.path()), hosts.names()), (before, names));
     });
 }
 
