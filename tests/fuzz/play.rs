@@ -66,7 +66,7 @@ pub fn settings(text: &str) -> Result<agent::Config, Vec<config::Problem>> {
     Ok(config.agent)
 }
 
-/// The configuration of the node that wrote the files in `tests/state`.
+/// The configuration of the node that wrote the files in `tests/formats/state`.
 pub fn recorded_config() -> agent::Config {
     settings(include_str!("../formats/state/picored.json")).unwrap_or_else(|problems| panic!("{problems:?}"))
 }
