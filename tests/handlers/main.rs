@@ -12,6 +12,7 @@ mod https;
 mod knot;
 mod mail;
 mod nsupdate;
+mod outages;
 mod shipped;
 mod status_page;
 #[path = "../support/mod.rs"]

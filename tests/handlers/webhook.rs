@@ -12,6 +12,7 @@ use picored::check::AppState;
 use picored::delivery::{EventKind, Role};
 use serde_json::{Value, json};
 
+use crate::outages::{LENGTHS, NOT_SECONDS, OUTAGE};
 use crate::support::{
     Folder, Shell, called, executable, fail_at, failing, free_port, run, shells, skip, soon, which,
 };
@@ -152,38 +153,6 @@ fn a_name_causes_no_mention_and_a_long_one_is_truncated() {
         }
     });
 }
-
-/// The event, `PICORED_REMINDER`, `PICORED_DOWN_FOR`, and what the title says after the node's name.
-const LENGTHS: [(&str, &str, &str, &str); 15] = [
-    ("app-down", "0", "59", ": cause"),
-    ("app-down", "0", "60", " for 1m 0s: cause"),
-    ("app-down", "1", "86399", ", still down for 23h 59m: cause"),
-    ("app-down", "1", "", ", still down: cause"),
-    ("app-maint", "1", "86400", ", still in maintenance for 1d 0h: cause"),
-    ("app-unreachable", "1", "3600", ", still unreachable for 1h 0m: cause"),
-    ("node-failed", "1", "3599", ", still failed for 59m 59s: cause"),
-    ("no-quorum", "1", "600", ", still without quorum for 10m 0s: cause"),
-    ("handler-failing", "1", "9999999999", ", still failing for 115740d 17h: cause"),
-    ("app-up", "0", "0", " after 0s, was: cause"),
-    ("app-up", "0", "", ", was: cause"),
-    ("app-reachable", "0", "9", " after 9s, was: cause"),
-    ("node-joined", "0", "303", " after 5m 3s, was: cause"),
-    ("quorum", "0", "7260", " after 2h 1m, was: cause"),
-    ("node-address", "0", "", ": cause"),
-];
-
-/// An outage, as picored describes it. The time zone must not change the dates.
-const OUTAGE: [(&str, &str); 6] = [
-    ("PICORED_WHY", "3/3 failed: connection refused"),
-    ("PICORED_SINCE", "1700000000"),
-    ("PICORED_DOWN_FOR", "2"),
-    ("PICORED_PUBLISHED", "mail: none; web: fra1 par1"),
-    ("PICORED_REMINDER", "0"),
-    ("TZ", "JST-9"),
-];
-
-const NOT_SECONDS: [&str; 9] =
-    ["", "soon", "-5", "1.5", "1e3", "007", "12\n13", "1,\"x\":2", "99999999999999999999"];
 
 /// Returns the JSON that is posted during the [`OUTAGE`], with `changes` to the environment.
 fn outage_post(hook: &Hook, shell: &Shell, template: &str, changes: &[(&str, &str)]) -> Value {
