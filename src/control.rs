@@ -7,7 +7,6 @@
 //! Times are seconds since 1970, or 0 while the date is unknown.
 
 mod request;
-pub mod text;
 mod word;
 
 use serde::Serialize;

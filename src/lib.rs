@@ -14,6 +14,7 @@ pub mod rng;
 pub mod sorted_map;
 pub mod time;
 // layer 2
+pub mod text;
 pub mod wire;
 // layer 3
 pub mod tags;

@@ -113,6 +113,19 @@ impl<'a> Tags<'a> {
     }
 }
 
+/// Scripts for Serf split a member's tags at commas. Free text therefore has this look-alike in their place.
+const COMMA: &str = "\u{201A}";
+
+/// Free text as the value of a `w.*` tag.
+pub fn from_text(text: &str) -> String {
+    text.replace(',', COMMA)
+}
+
+/// The inverse of [`from_text`].
+pub fn to_text(value: &str) -> String {
+    value.replace(COMMA, ",")
+}
+
 /// Returns the metadata, or `None` if it would exceed [`META_MAX`]. The first entry of a name wins.
 pub fn encode(entries: &[Entry]) -> Option<Vec<u8>> {
     let mut sorted: Vec<(&str, &str)> = entries.iter().map(|(name, value)| (&**name, &**value)).collect();

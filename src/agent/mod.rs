@@ -18,10 +18,10 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::check::attempt::{Exit, Outcome, Target};
-use crate::control::text::escape_controls;
 use crate::delivery::{AppDecision, Delivery, HandlerStatus, MemberEvent, Run, RunId, Signal, World};
 use crate::membership::{Member, Membership, QueryId, ResolveId, SendError, StreamEvent, StreamId, stamp};
 use crate::rng::{Rng, Seed};
+use crate::text::escape_controls;
 use crate::time::{Date, Instant, earliest};
 use crate::wire::crypt::KeyRing;
 use crate::{check, delivery, membership, queue, safety};

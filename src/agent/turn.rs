@@ -4,9 +4,9 @@ use crate::agent::logging::run_text;
 use crate::agent::logging::throttle::Kind;
 use crate::agent::outputs::tags;
 use crate::agent::{Action, Agent};
-use crate::control::text;
 use crate::delivery::{self, EventKind, MemberEvent, ReportKind};
 use crate::membership::Member;
+use crate::text;
 use crate::time::Instant;
 
 impl Agent {

@@ -4,6 +4,7 @@ use core::fmt;
 use core::net::SocketAddr;
 
 use crate::limits::REASON_MAX;
+use crate::text::{ELLIPSIS, shortened};
 
 /// The thing to check.
 #[derive(Clone, Debug, PartialEq)]
@@ -161,13 +162,11 @@ pub fn clean(printed: &[u8]) -> String {
         line.push_str(word);
     }
     // Cutting can split a character, and replacing invalid bytes can lengthen the text.
-    if printed.len() > REASON_MAX {
+    if printed.get(REASON_MAX..).is_some_and(|rest| !rest.trim_ascii().is_empty()) {
         line.truncate(line.trim_end_matches('\u{FFFD}').len());
+        line.push_str(ELLIPSIS);
     }
-    while line.len() > REASON_MAX {
-        line.pop();
-    }
-    line
+    shortened(&line, REASON_MAX).into()
 }
 
 impl fmt::Display for Target {
@@ -233,8 +232,9 @@ mod tests {
     #[test]
     fn output_becomes_one_short_line_without_control_characters() {
         assert_eq!(clean(b"  a\x1b[31m\tb\r\n\nc\x00d "), "a [31m b c d");
-        assert_eq!(clean("é".repeat(200).as_bytes()), "é".repeat(100));
-        assert_eq!(clean(format!("x{}", "é".repeat(200)).as_bytes()), format!("x{}", "é".repeat(99)));
+        assert_eq!(clean("é".repeat(200).as_bytes()), "é".repeat(98) + "…");
+        assert_eq!(clean(format!("x{}", "é".repeat(200)).as_bytes()), format!("x{}…", "é".repeat(98)));
+        assert_eq!(clean(format!("{}\n", "x".repeat(200)).as_bytes()), "x".repeat(200));
         assert!(clean(&[0xff; 1_000]).len() <= REASON_MAX);
         assert!(clean(&[0xff; 150]).len() <= REASON_MAX);
     }

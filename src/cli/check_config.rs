@@ -14,13 +14,13 @@ use crate::check::CheckConfig;
 use crate::config::address::{show_addr, show_target};
 use crate::config::schema::FASTINTER_DEFAULT;
 use crate::config::{self, Config, Problem, units};
-use crate::control::text::typed;
 use crate::driver::advertise;
 use crate::driver::children::trampoline;
 use crate::driver::files::{self, LoadError, LoadErrorKind};
 use crate::driver::statefile::StateFile;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::safety::backup::Backup;
+use crate::text::typed;
 
 /// Validates the file, its permissions and its programs. Returns the output and the exit code.
 ///

@@ -13,10 +13,10 @@ use serde_json::Value;
 use crate::cli::exit;
 use crate::config::schema::{CONTROL_DEFAULT, STATE_DEFAULT};
 use crate::control::Request;
-use crate::control::text::{typed, visible};
 use crate::driver::control::connect;
 use crate::json;
 use crate::limits::{CLIENT_BACKLOG_MAX, CONFIG_FILE_MAX, REQUEST_MAX};
+use crate::text::{typed, visible};
 
 /// The default wait for a line. The daemon never blocks, so a longer silence means that it is stuck.
 pub const TIMEOUT: Duration = Duration::from_secs(10);

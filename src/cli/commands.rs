@@ -9,9 +9,9 @@ use crate::cli::withdraw::{self, Withdrawn};
 use crate::cli::{
     complain, exit, has_colour, plan, print, print_then, prometheus, render, screen, write_failed,
 };
-use crate::control::text::visible;
 use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, TestResult, Trying, Why};
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRYING_CLIENTS_MAX};
+use crate::text::visible;
 
 /// How long `restart` waits for the new process to respond.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);

@@ -3,8 +3,8 @@
 use core::net::IpAddr;
 
 use crate::config::{Config, address};
-use crate::control::text::typed;
 use crate::driver::files::INSTALL_HANDLERS;
+use crate::text::typed;
 use crate::wire::base64;
 
 /// The servers of `--nodes`, with their addresses.

@@ -27,10 +27,10 @@ use lexopt::prelude::*;
 
 use crate::config::address::{join_target, unclear_port};
 use crate::config::units;
-use crate::control::text::{cut, parse_duration, typed};
 use crate::control::{self, FOR_MAX_SECS, ForceTo, Request, Switch, target_text};
 use crate::driver::children::{EXEC, RESOLVE, STORE};
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
+use crate::text::{parse_duration, shortened, typed};
 
 /// The exit codes. See picored(8) and sysexits(3).
 pub mod exit {
@@ -471,7 +471,7 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
         return Err("--for, --reason and --wait cannot be used with off".into());
     }
     if let Some(reason) = reason.as_mut().filter(|reason| reason.len() > REASON_MAX) {
-        *reason = cut(reason, REASON_MAX).into();
+        *reason = shortened(reason, REASON_MAX).into();
         complain(&format!("the reason was shortened to {REASON_MAX} bytes"));
     }
     match wait.map(Duration::from_secs) {

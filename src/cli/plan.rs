@@ -12,11 +12,11 @@ use serde_json::Value;
 
 use crate::cli::client::{Failure, reply_to};
 use crate::cli::{has_colour, print, render};
-use crate::control::text::escape_controls;
 use crate::control::{Request, SyncJob, Synced, TestResult};
 use crate::driver::files::read_bounded;
 use crate::json;
 use crate::limits::CONFIG_FILE_MAX;
+use crate::text::escape_controls;
 
 const DRY_RUN: &[u8] = b"PICORED_DRY_RUN";
 /// How much of a program is searched for the variable.

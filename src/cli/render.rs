@@ -4,8 +4,8 @@ use core::time::Duration;
 
 use crate::cli::screen::{indented, labelled, or_dash, padded, push_line, safety};
 use crate::cli::table::{Table, Tone};
-use crate::control::text::{duration, visible};
 use crate::control::{Done, Reloaded, Synced, TestResult, Why, WhyApp, WhyJob};
+use crate::text::{duration, visible};
 
 /// Lists each app with its addresses, its active safety rule and its handlers.
 pub fn why(why: &Why, colour: bool) -> String {

@@ -3,10 +3,10 @@
 use core::time::Duration;
 
 use crate::cli::table::{Table, Tone, WIDTH, wrap};
-use crate::control::text::{columns, duration, visible};
 use crate::control::{Counters, EventLine, Handler, Joined, Members, NOT_SERVED, Pinged, Status};
 use crate::delivery::Where;
 use crate::membership::State;
+use crate::text::{columns, duration, visible};
 
 /// Lists the members. A star marks this node.
 pub fn members(members: &Members, colour: bool) -> String {

@@ -1,11 +1,11 @@
 //! Tables that fit 80 columns, with colour where it is wanted.
 
 use crate::check::AppState;
-use crate::control::text::{columns, visible, width};
 use crate::control::{Level, Word};
 use crate::delivery::Phase;
 use crate::membership::State;
 use crate::names::Named;
+use crate::text::{columns, visible, width};
 
 /// The width of the screen in columns.
 pub const WIDTH: usize = 80;

@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use crate::check::AppState;
 use crate::cli::client::{Failure, reply_to};
 use crate::cli::{exit, print, render};
-use crate::control::text::{duration, visible};
 use crate::control::{Instance, Members, Request, Status, Switch, Why, WhyAddress, WhyJob};
 use crate::delivery::tag::{self, Hash, Tag};
 use crate::membership::State;
 use crate::tags::Name;
+use crate::text::{duration, visible};
 
 /// Allows for gossip, the handler's debounce and one run.
 const WAIT_MAX: Duration = Duration::from_secs(20);

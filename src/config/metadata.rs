@@ -4,9 +4,9 @@ use core::cmp::Reverse;
 
 use crate::agent;
 use crate::agent::outputs::tags::Node;
-use crate::control::text::{cut, printable};
 use crate::limits::META_MAX;
 use crate::tags::{Entry, node_in_maint, size, size_of};
+use crate::text::{cut, printable};
 
 /// The error message lists at most this many tags, preferring the largest.
 const PARTS_MAX: usize = 40;

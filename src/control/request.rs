@@ -4,12 +4,12 @@ use log::LevelFilter;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IntoDeserializer};
 
-use super::text;
 use crate::delivery::EventKind;
 use crate::json::{self, objects};
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::membership::Target;
 use crate::names::names;
+use crate::text;
 
 /// One JSON object, such as `{"cmd":"why","app":"web"}`. Unknown fields are ignored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -311,7 +311,7 @@ pub fn event(word: &str) -> Result<EventKind, String> {
 
 fn shorten(text: &mut Option<String>, max: usize) {
     if let Some(text) = text {
-        text.truncate(text::cut(text, max).len());
+        *text = text::shortened(text, max).into();
     }
 }
 

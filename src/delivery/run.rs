@@ -15,6 +15,7 @@ use crate::check::AppState;
 use crate::limits::REASON_MAX;
 use crate::membership::State;
 use crate::safety::{Address, Reason};
+use crate::text::shortened;
 use crate::time::Instant;
 use crate::view::Instance;
 
@@ -220,7 +221,7 @@ impl<'a> RunInput<'a> {
             addrs: &instance.addrs,
             published: instance.addrs.iter().any(|&addr| self.publish.iter().any(|e| e.addr == addr)),
             why: match (why, &instance.withdrawn_by) {
-                (Some((_, text)), _) => shorten(text).into(),
+                (Some((_, text)), _) => shortened(text, REASON_MAX),
                 (None, Some(by)) => format!("maintenance, said on {by}").into(),
                 (None, None) => "".into(),
             },
@@ -255,12 +256,6 @@ fn event_env(about: &Occurrence, env: &mut Vec<(Box<str>, Box<str>)>) {
     env.push(("PICORED_ADDR".into(), first(true)));
     env.push(("PICORED_ADDR6".into(), first(false)));
     env.push(("PICORED_STATE".into(), about.state.as_str().into()));
-}
-
-/// The first [`REASON_MAX`] bytes, at a character's end.
-fn shorten(text: &str) -> &str {
-    let end = (0..=REASON_MAX.min(text.len())).rev().find(|&at| text.is_char_boundary(at));
-    text.get(..end.unwrap_or(0)).unwrap_or_default()
 }
 
 /// The nodes of a set, sorted; fallback addresses have none.

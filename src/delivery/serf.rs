@@ -18,6 +18,7 @@ use super::world::World;
 use crate::limits::{HANDLER_QUEUE_MAX, SERF_LINES_MAX};
 use crate::membership::Member;
 use crate::sorted_map::SortedMap;
+use crate::tags::{Name, from_text};
 use crate::time::Instant;
 use crate::wire::serf;
 
@@ -107,7 +108,14 @@ impl SerfQueue {
 /// `memberEventStdin`). Tags are passed on byte for byte. They are sorted by name; Serf's order is random.
 pub fn line(member: &Member) -> Rc<[u8]> {
     let tags: SortedMap<&[u8], &[u8]> = serf::raw_tags(&member.meta).collect();
-    let pairs: Vec<Vec<u8>> = tags.iter().map(|(name, value)| [*name, b"=", value].concat()).collect();
+    let pair = |(name, value): (&&[u8], &&[u8])| match str::from_utf8(name).ok().and_then(Name::parse) {
+        // Version 0.2 leaves the commas in a check's output.
+        Some(Name::Why(app)) if member.tags().has(Name::App(app)) => {
+            [name, &b"="[..], from_text(&String::from_utf8_lossy(value)).as_bytes()].concat()
+        }
+        _ => [*name, b"=", value].concat(),
+    };
+    let pairs: Vec<Vec<u8>> = tags.iter().map(pair).collect();
     let role = tags.get(&b"role"[..]).copied().unwrap_or_default();
     let addr = member.addr.ip().to_canonical().to_string();
     let fields =

@@ -27,7 +27,7 @@ use super::logfile::{LogFile, nonblocking_options, write_all_or_fail};
 use super::logqueue::Queue;
 use crate::agent::{LogEvent, log_head};
 use crate::config;
-use crate::control::text::rfc3339;
+use crate::text::rfc3339;
 
 static LINES: Mutex<Lines> = Mutex::new(Lines::new(Output::Stderr(None)));
 

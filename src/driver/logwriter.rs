@@ -15,7 +15,7 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 use super::log::Lines;
 pub use super::logqueue::LOG;
 use super::logqueue::{ERROR_MAX, HEAD, LINE_MAX, NO_ERROR};
-use crate::control::text::cut;
+use crate::text::cut;
 
 /// An idle writer waits this long before it exits, because events come in bursts.
 const QUIET: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use picored::check::attempt::{Body, ExecTarget, Exit, HttpTarget, exec_outcome};
 use picored::check::http::Exchange;
-use picored::control::{Request, text};
+use picored::control::Request;
 use picored::limits::{MESSAGES_PER_PACKET_MAX, NESTING_MAX, PACKET_IN_MAX, STREAM_MAX};
+use picored::text;
 use picored::wire::crypt::{Key, KeyRing};
 use picored::wire::msgpack;
 use picored::wire::packet::{self, Envelope};

@@ -144,7 +144,7 @@ impl Agent {
                 _ if forced => "forced down".into(),
                 Some(reason) if occurrence.state == AppState::Maint => format!("maintenance: {reason}"),
                 None if occurrence.state == AppState::Maint => "maintenance".into(),
-                cause => cause.unwrap_or("its checks fail").to_owned(),
+                cause => cause.unwrap_or("its checks fail".into()),
             };
             let occurrence = self.track(now, occurrence, &cause);
             match change {

@@ -7,8 +7,8 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::agent::logging::names::EventName;
 use crate::control::Level;
-use crate::control::text::{cut, printable, push_field, rfc3339};
 use crate::limits::{EVENTS_MAX, REASON_MAX};
+use crate::text::{cut, printable, push_field, rfc3339};
 use crate::time::{Date, Instant};
 
 /// The longest message of an event, in bytes.

@@ -7,9 +7,9 @@ use crate::agent::logging::events::{Event, TEXT_MAX, log_head};
 use crate::agent::logging::names::LogEvent;
 use crate::check::attempt::Exit;
 use crate::control::Level;
-use crate::control::text::{cut, duration, printable};
 use crate::delivery::{EventKind, Report, ReportKind};
 use crate::limits::OUTPUT_MAX;
+use crate::text::{cut, duration, printable};
 use crate::time::Instant;
 
 /// The cause of the event `handler-failing`.

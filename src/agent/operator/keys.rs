@@ -3,9 +3,9 @@
 use crate::agent::logging::event_text;
 use crate::agent::{Action, Agent};
 use crate::control::Reloaded;
-use crate::control::text::cut;
 use crate::limits::REASON_MAX;
 use crate::membership::QueryId;
+use crate::text::cut;
 use crate::time::Instant;
 use crate::wire::crypt::KeyRing;
 

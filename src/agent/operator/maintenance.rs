@@ -8,11 +8,11 @@ use crate::agent::operator::overrides::{Override, Scope};
 use crate::agent::outputs::tags;
 use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
-use crate::control::text::{duration, typed, visible};
 use crate::control::{self, ForceTo, MAINT_SECS, error_line};
 use crate::limits::{META_MAX, NAME_MAX, OVERRIDES_MAX};
 use crate::membership::{Member, Membership};
 use crate::tags::{Entry, Name, node_in_maint, size, size_of};
+use crate::text::{duration, typed, visible};
 use crate::time::Instant;
 use crate::view;
 

@@ -8,10 +8,10 @@ use std::rc::Rc;
 use serde::Serialize;
 
 use crate::agent::{Action, Agent, ClientId, Shutdown};
-use crate::control::text::printable;
 use crate::control::{self, Trying, error_line, reply_line, target_text};
 use crate::limits::{TRYING_CLIENTS_MAX, TRYING_TIME_MAX};
 use crate::membership::{Answer, Member, Pinged, State, Target, Tried, TryId};
+use crate::text::printable;
 use crate::time::{Instant, earliest};
 
 enum Task {

@@ -6,11 +6,11 @@ use crate::agent::logging::event_text;
 use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::status::View;
 use crate::agent::{Action, Agent, ClientId, Shutdown};
-use crate::control::text::{nearest, typed, visible};
 use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
 use crate::delivery::test_run::TestRequest;
 use crate::limits::{CLIENTS_MAX, REPLY_MAX};
 use crate::membership::NotForgotten;
+use crate::text::{nearest, typed, visible};
 use crate::time::Instant;
 
 impl Agent {

@@ -13,12 +13,12 @@ use crate::agent::operator::out::Out;
 use crate::agent::operator::overrides::{Override, Scope, Turn};
 use crate::agent::{Agent, ClientId, OwnApp};
 use crate::check::AppState;
-use crate::control::text::duration;
 use crate::control::{MAINT_SECS, NotYet, reply_line};
 use crate::delivery::AppDecision;
 use crate::membership::{Member, State, Target};
 use crate::safety::Reason;
 use crate::tags::Name;
+use crate::text::duration;
 use crate::time::Instant;
 use crate::view::Instance;
 

@@ -2,18 +2,18 @@
 
 use crate::agent::operator::overrides::Overrides;
 use crate::agent::{Agent, OwnApp};
-use crate::control::text::{cut, printable};
 use crate::delivery::{EventKind, Occurrence};
 use crate::limits::REASON_MAX;
 use crate::membership::{Member, State};
-use crate::tags::Name;
+use crate::tags::{Name, to_text};
+use crate::text::{shortened, visible};
 use crate::time::Instant;
 use crate::view;
 
 impl Agent {
     /// Returns the event with its outage. Call this also for changes that no handler hears of.
     pub(crate) fn track(&mut self, at: Instant, event: Occurrence, why: &str) -> Occurrence {
-        self.delivery.outages.track(event, cut(&printable(why), REASON_MAX), self.wall.unix_secs(at))
+        self.delivery.outages.track(event, &shortened(&visible(why), REASON_MAX), self.wall.unix_secs(at))
     }
 
     /// Passes an event about this node itself to the event handlers. `why` has no advice, which would only be
@@ -55,16 +55,10 @@ impl Agent {
 }
 
 /// Why `app` is down or in maintenance on `member`, if that is known. Another node than `me` announces it in a tag.
-pub fn cause<'a>(
-    me: &str,
-    apps: &'a [OwnApp],
-    overrides: &'a Overrides,
-    member: &'a Member,
-    app: &str,
-) -> Option<&'a str> {
+pub fn cause(me: &str, apps: &[OwnApp], overrides: &Overrides, member: &Member, app: &str) -> Option<String> {
     match *member.name == *me {
-        true => apps.iter().find(|own| *own.app.config().name == *app)?.cause(overrides),
-        false => member.tags().get(Name::Why(app)),
+        true => apps.iter().find(|own| *own.app.config().name == *app)?.cause(overrides).map(Into::into),
+        false => member.tags().get(Name::Why(app)).map(to_text),
     }
 }
 

@@ -6,11 +6,11 @@ use crate::agent::VERSION;
 use crate::agent::operator::overrides::Overrides;
 use crate::agent::{AppConfig, Identity, OwnApp};
 use crate::check::AppState;
-use crate::control::text::{cut, printable};
 use crate::delivery::{self, Delivery};
 use crate::limits::{META_MAX, REASON_MAX};
 use crate::safety::outside;
-use crate::tags::{Entry, Name, encode, node_in_maint};
+use crate::tags::{Entry, Name, encode, from_text, node_in_maint};
+use crate::text::{printable, shortened};
 use crate::view;
 
 /// The most bytes that the encoding adds for one more tag.
@@ -74,7 +74,8 @@ pub fn own_meta(
         .collect();
     let room = (META_MAX - encode(&tags).unwrap_or_default().len()) / causes.len().max(1);
     for (key, cause) in causes {
-        let cause = cut(cause, room.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
+        let cause = from_text(cause);
+        let cause = shortened(&cause, room.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
         if !cause.is_empty() {
             push_if_fits(&mut tags, (key, cause.into()));
         }

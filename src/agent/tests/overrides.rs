@@ -199,11 +199,12 @@ fn maintenance_withdraws_at_once_expires_and_names_the_operator() {
 
 #[test]
 fn a_cause_gets_only_the_room_that_the_other_tags_leave() {
-    for (used, announced) in [(10, Some(200)), (400, Some(46)), (460, None)] {
+    for (used, announced) in [(10, Some(200)), (400, Some(45)), (460, None)] {
         let config = Config { tags: vec![("dc".into(), "x".repeat(used).into())], ..config(Vec::new()) };
         let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
         world.ok(&format!(r#"{{"cmd":"maint","to":"on","reason":"{}"}}"#, "é".repeat(100)));
         assert_eq!(tag(&mut world, "w.web").map(|cause| cause.len()), announced);
+        assert_eq!(tag(&mut world, "w.web").is_some_and(|cause| cause.ends_with("é…")), used == 400);
         assert_eq!(tag(&mut world, "dc").map(|value| value.len()), Some(used));
         world.ok(r#"{"cmd":"maint","to":"off"}"#);
         assert_eq!(tag(&mut world, "w.web"), None);

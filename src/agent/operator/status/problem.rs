@@ -5,11 +5,11 @@ use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
 use crate::check::AppState;
-use crate::control::text::{duration, printable};
 use crate::control::{self, target_text};
 use crate::delivery::FirstRunWait;
 use crate::membership::JoinEntry;
 use crate::safety::Reason;
+use crate::text::{duration, visible};
 
 /// The most addresses that one problem lists.
 const SHOWN_MAX: usize = 3;
@@ -47,7 +47,7 @@ pub enum Problem<'a> {
     Untried {
         app: &'a str,
         node: &'a str,
-        cause: Option<&'a str>,
+        cause: Option<String>,
     },
     PublishesForOther {
         node: &'a str,
@@ -125,7 +125,9 @@ impl fmt::Display for Problem<'_> {
                 write!(f, "{app}: ")?;
                 reason.fmt(f)
             }
-            Self::Untried { app, node, cause } => write!(f, "{app}: {node} {}", untried_text(*cause)),
+            Self::Untried { app, node, cause } => {
+                write!(f, "{app}: {node} {}", untried_text(cause.as_deref()))
+            }
             Self::PublishesForOther { node, addr, owner } => write!(
                 f,
                 "{node} publishes {addr}, which belongs to {owner}: \"publish\" must list only a server's own \
@@ -170,7 +172,7 @@ impl fmt::Display for Mismatch<'_> {
 }
 
 pub fn untried_text(cause: Option<&str>) -> String {
-    format!("cannot start its checks: {}", printable(cause.unwrap_or("it lacks processes or memory")))
+    format!("cannot start its checks: {}", visible(cause.unwrap_or("it lacks processes or memory")))
 }
 
 fn not_joined(f: &mut fmt::Formatter<'_>, entries: &[JoinEntry<'_>]) -> fmt::Result {

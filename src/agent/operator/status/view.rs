@@ -83,7 +83,7 @@ impl<'a> View<'a> {
         }
     }
 
-    pub fn cause(&self, node: &str, app: &str) -> Option<&'a str> {
+    pub fn cause(&self, node: &str, app: &str) -> Option<String> {
         alarms::cause(
             &self.identity.node,
             self.apps,

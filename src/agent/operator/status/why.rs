@@ -8,7 +8,6 @@ use crate::agent::inputs::observer::unreachable_text;
 use crate::agent::logging::event_text::SILENT;
 use crate::agent::operator::rolling::turn_ends;
 use crate::check::AppState;
-use crate::control::text::{duration, nearest, printable};
 use crate::control::{Why, WhyAddress, WhyApp, WhyJob, reply_line};
 use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Place, Verified, tag};
 use crate::limits::REPLY_MAX;
@@ -16,6 +15,7 @@ use crate::membership::{Member, State};
 use crate::safety::addresses::{self, Address, contains, difference, union};
 use crate::safety::outside::Reports;
 use crate::tags::Name;
+use crate::text::{duration, nearest, printable, visible};
 use crate::time::Instant;
 use crate::view::Instance;
 
@@ -177,13 +177,15 @@ impl View<'_> {
             }
             AppState::Maint => format!("in maintenance{by}"),
             state if instance.forced => format!("forced {}{by}", state.as_str()),
-            AppState::Unknown if instance.untried => untried_text(self.cause(&instance.node, &decision.name)),
+            AppState::Unknown if instance.untried => {
+                untried_text(self.cause(&instance.node, &decision.name).as_deref())
+            }
             AppState::Unknown => "no check result yet".into(),
             AppState::Up => "up".into(),
             AppState::Down if is_own => format!("down: {}", own.app.summary(self.now)),
             AppState::Down => {
-                let cause = self.cause(&instance.node, &decision.name).unwrap_or("its checks fail");
-                format!("down: {}", printable(cause))
+                let cause = self.cause(&instance.node, &decision.name).unwrap_or("its checks fail".into());
+                format!("down: {}", visible(&cause))
             }
         };
         match instance.member {

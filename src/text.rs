@@ -167,6 +167,17 @@ pub fn cut(text: &str, max: usize) -> &str {
     &text[..end]
 }
 
+/// Like [`cut`], but text that was cut ends with `…`.
+pub fn shortened(text: &str, max: usize) -> Cow<'_, str> {
+    match max.checked_sub(ELLIPSIS.len()) {
+        _ if text.len() <= max => text.into(),
+        Some(room) if room > 0 => format!("{}{ELLIPSIS}", cut(text, room)).into(),
+        _ => "".into(),
+    }
+}
+
+pub const ELLIPSIS: &str = "…";
+
 /// A date as RFC 3339 in UTC with milliseconds: `2026-07-14T09:26:53.589Z`. `unix` is since 1970.
 pub fn rfc3339(unix: Duration) -> String {
     let secs = unix.as_secs().min(MAX_SECS);
