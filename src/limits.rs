@@ -105,10 +105,18 @@ pub const REASON_MAX: usize = 200;
 pub const OUTPUT_MAX: usize = 4 * 1024;
 /// Events queued for one `event` handler.
 pub const HANDLER_QUEUE_MAX: usize = 256;
-/// How long an event stays queued. This outlasts a mail server's upgrade and a pause of the handler on all nodes.
+/// How long an event stays queued. This outlasts a pause of the handler on all nodes.
 pub const HANDLER_QUEUE_AGE_MAX: Duration = Duration::from_secs(3_600);
-/// Outages whose start a node remembers. Further ones get no reminders, and their recovery has no duration.
+/// The same for an alert. This outlasts a mail server's bad night.
+pub const ALERT_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
+/// Events in one run of a handler with `group`. Their text stays below Linux's limit of 128 KiB for a variable.
+pub const GROUP_MAX: usize = 128;
+/// Outages that a node follows at once. Further ones are told when others end.
 pub const OUTAGES_MAX: usize = 256;
+/// Words in the record of an `event` handler. After a partition, an outage may have one from each side.
+pub const WORDS_MAX: usize = 2 * OUTAGES_MAX;
+/// Recoveries among them. They keep an old copy of the record from opening their alarms again.
+pub const WORDS_CLOSED_MAX: usize = 64;
 /// Other nodes' runs that one handler waits for. Only a broken peer causes more.
 pub const PEER_RUNS_MAX: usize = MEMBERS_MAX;
 /// Nodes whose last run a record lists. Older runs count as known.

@@ -24,6 +24,10 @@ pub enum Name<'a> {
     Observer(&'a str),
     /// The apps of this other node that the node has put into maintenance.
     Maint(&'a str),
+    /// The reason of that maintenance.
+    MaintWhy(&'a str),
+    /// When the maintenance that was set on the node itself ends, in seconds since 1970.
+    MaintEnd,
     /// The runs of `HANDLER` or `HANDLER.APP`.
     Handler(&'a str),
     /// It differs between a member's processes, and so tells a server that was off from one that only paused.
@@ -43,9 +47,18 @@ impl<'a> Name<'a> {
         let subject = name.split_once('.').map_or("", |(_, subject)| subject);
         let with_subject =
             [Self::PublishApp, Self::App, Self::Why, Self::Observer, Self::Maint, Self::Handler];
-        let plain = [Self::Cluster, Self::Version, Self::Publish, Self::Start, Self::Claim, Self::Until];
+        let plain = [
+            Self::Cluster,
+            Self::Version,
+            Self::Publish,
+            Self::Start,
+            Self::Claim,
+            Self::Until,
+            Self::MaintEnd,
+        ];
         plain
             .into_iter()
+            .chain(subject.strip_prefix("m.").map(Self::MaintWhy))
             .chain(with_subject.map(|kind| kind(subject)))
             .find(|known| known.is(name.as_bytes()))
     }
@@ -65,6 +78,8 @@ impl<'a> Name<'a> {
             Self::Why(app) => ("w.", app),
             Self::Observer(app) => ("o.", app),
             Self::Maint(node) => ("m.", node),
+            Self::MaintWhy(node) => ("w.m.", node),
+            Self::MaintEnd => ("t.end", ""),
             Self::Handler(job) => ("h.", job),
             Self::Start => ("t.start", ""),
             Self::Claim => ("t.claim", ""),
@@ -166,6 +181,8 @@ mod tests {
             (Name::Observer("web"), "o.web"),
             (Name::Maint("par1.example.net"), "m.par1.example.net"),
             (Name::Handler("dns.web"), "h.dns.web"),
+            (Name::MaintWhy("par1.example.net"), "w.m.par1.example.net"),
+            (Name::MaintEnd, "t.end"),
             (Name::Start, "t.start"),
             (Name::Claim, "t.claim"),
             (Name::Until, "t.until"),

@@ -51,7 +51,7 @@ _picored() {
     maint:--node) all="$(_picored_names members)" ;;
     maint:--for) all="15m 1h 8h 1d" ;;
     maint:--wait) all="15m 1h 8h 1d" ;;
-    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable" ;;
+    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed" ;;
     test-handler:--app) all="$(_picored_names apps)" ;;
     test-handler:--node) all="$(_picored_names members)" ;;
     esac
@@ -68,7 +68,7 @@ _picored() {
         app) all="--for $global" ;;
         maint) all="--app --node --for --reason --wait $global" ;;
         sync) all="--dry-run --force --json $global" ;;
-        test-handler) all="--event --app --node --json $global" ;;
+        test-handler) all="--event --app --node --send --json $global" ;;
         keygen) all="--from-raw $global" ;;
         *) all=$global ;;
         esac

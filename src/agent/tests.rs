@@ -51,6 +51,8 @@ fn mail() -> delivery::Config {
         timeout: secs(30),
         debounce: Duration::ZERO,
         remind: None,
+        group: None,
+        after: Duration::ZERO,
         removal_debounce: Duration::ZERO,
         min_interval: Duration::ZERO,
         resync: secs(600),

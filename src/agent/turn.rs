@@ -4,7 +4,7 @@ use crate::agent::logging::run_text;
 use crate::agent::logging::throttle::Kind;
 use crate::agent::outputs::tags;
 use crate::agent::{Action, Agent};
-use crate::delivery::{self, EventKind, MemberEvent, ReportKind};
+use crate::delivery::{self, MemberEvent};
 use crate::membership::Member;
 use crate::text;
 use crate::time::Instant;
@@ -57,7 +57,6 @@ impl Agent {
         let wanted = [self.watch_suspects(now), self.observe(now)].concat();
         self.update_probes(now, wanted);
         self.shorten_needless_holds(now);
-        self.review_outages();
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);
         self.update_tags(now);
@@ -109,13 +108,6 @@ impl Agent {
                 }
                 delivery::Action::Report(report) => {
                     let event = run_text::of_report(now, &report);
-                    if report.what == ReportKind::Failing {
-                        self.own_occurrence(
-                            now,
-                            EventKind::HandlerFailing,
-                            &run_text::keeps_failing(&report),
-                        );
-                    }
                     let output = run_text::output_of(&report, &event);
                     self.emit(event);
                     if let Some((level, output)) = output {

@@ -223,7 +223,8 @@ mod tests {
         "handlers": {
           "dns": { "run": ["/bin/true"], "resync": "1h", "user": "nobody", "apps": ["web"], "timeout": "8s",
             "debounce": "1s", "min_interval": "2s" },
-          "mail": { "run": ["/bin/true"], "mode": "event", "where": "self", "events": ["app-up"], "remind": "1d" },
+          "mail": { "run": ["/bin/true"], "mode": "event", "where": "self", "events": ["app-up"], "remind": "1d",
+            "group": "20s", "after": "2m" },
           "pager": { "run": ["/bin/true"], "mode": "event", "quorum": "off" },
           "script": { "run": ["/bin/true"], "mode": "serf", "events": ["member-join", "member-reap"] } },
         "safety": { "settle": "3s", "quorum": "off", "witness": ["tcp://192.0.2.9:53", "http://192.0.2.8/x"],

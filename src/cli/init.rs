@@ -124,8 +124,8 @@ const TEMPLATE: &str = r#"{
       "run": ["/etc/picored/handlers/mail", "root"],
       "mode": "event",
       "quorum": "off",
-      "remind": "1d",
-      "events": ["app-up", "app-down", "app-unreachable", "app-reachable", "node-failed", "node-joined", "no-quorum", "quorum", "handler-failing", "witness-failing"]
+      "group": "20s",
+      "remind": "1d"
     }
   },
 

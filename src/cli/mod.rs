@@ -270,7 +270,7 @@ impl RawArgs {
 
 /// The options of each command: command, long name, short name, and whether it takes a value. Tests compare
 /// the manual and the completions with this table.
-pub const OPTIONS: [(&str, &str, Option<char>, bool); 21] = [
+pub const OPTIONS: [(&str, &str, Option<char>, bool); 22] = [
     ("run", "cron", None, false),
     ("init", "node", None, true),
     ("init", "join", None, true),
@@ -291,6 +291,7 @@ pub const OPTIONS: [(&str, &str, Option<char>, bool); 21] = [
     ("test-handler", "event", None, true),
     ("test-handler", "app", None, true),
     ("test-handler", "node", None, true),
+    ("test-handler", "send", None, false),
     ("keygen", "from-raw", None, true),
 ];
 
@@ -511,8 +512,9 @@ fn handler_command(name: &str, words: &[String], args: &RawArgs) -> Result<Comma
                 .map(|kind| kind.as_str().into()),
             app: args.value("app"),
             node: args.value("node"),
+            send: args.has("send"),
         },
-        _ => return Err("usage: picored test-handler NAME [--event E] [--app A] [--node N]".into()),
+        _ => return Err("usage: picored test-handler NAME [--send] [--event E] [--app A] [--node N]".into()),
     }))
 }
 
@@ -616,6 +618,7 @@ mod tests {
         assert_eq!(
             asked("test-handler mail --event node-failed --node par1"),
             Command::Ask(Request::TestHandler {
+                send: false,
                 handler: "mail".into(),
                 program: None,
                 event: Some("node-failed".into()),

@@ -52,6 +52,7 @@ fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String
         return Err(format!("{program} does not mention PICORED_DRY_RUN and could make real changes"));
     }
     let request = Request::TestHandler {
+        send: false,
         handler: job.handler.clone(),
         program: Some(program.to_string_lossy().into_owned()),
         event: None,

@@ -199,12 +199,13 @@ none runs here, 64 usage, 69 no daemon, 71 system error.",
     },
     Help {
         name: "test-handler",
-        arguments: "NAME [--event E] [--app A] [--node N]",
+        arguments: "NAME [--send] [--event E] [...]",
         summary: "run a handler as a dry run and show the details",
         text: "Runs the handler with the current addresses and PICORED_DRY_RUN=1. Shows its
 environment (with env_file values masked), input, output, exit code and time.
 A handler of your own that ignores PICORED_DRY_RUN makes real changes.
 
+  --send     send a real test message through an event handler
   --event E  app-up, app-down, node-failed, ... (default: test)
   --app A    the app (default: the handler's first)
   --node N   the node that the event is about (default: this one)

@@ -87,6 +87,8 @@ fn handler(
         resync,
         later_half_resync: if section.is_set("resync") { resync } else { resync * 3 / 2 },
         remind: section.is_set("remind").then(|| section.duration(report, "remind")),
+        group: section.is_set("group").then(|| section.duration(report, "group")),
+        after: section.duration(report, "after"),
         env: Vec::new(),
         env_file: section.text(&mut Report::default(), "env_file").map(Into::into), // any error is already reported
         own_env: env,
@@ -117,11 +119,11 @@ fn show(report: &mut Report, config: &Config) {
 /// Warns about the keys that have no effect in this mode, and hides them.
 fn ignore_unused_keys(report: &mut Report, section: &Section<'_>, mode: Mode) {
     let ignored: &[&str] = match mode {
-        Mode::Sync => &["remind"],
-        Mode::Picored1 => &["resync", "remind"],
+        Mode::Sync => &["remind", "group", "after"],
+        Mode::Picored1 => &["resync", "remind", "group", "after"],
         // A queued event does not change, so there is nothing to debounce.
         Mode::Event => &["resync", "debounce"],
-        Mode::Serf => &["apps", "resync", "debounce", "min_interval", "remind"],
+        Mode::Serf => &["apps", "resync", "debounce", "min_interval", "remind", "group", "after"],
     };
     for spot in ignored.iter().filter_map(|name| section.spot(name)) {
         report.note(spot.value.at, &spot.path, format!("has no effect for mode \"{}\"", mode.as_str()));

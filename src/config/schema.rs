@@ -126,6 +126,8 @@ pub const HANDLER: &[Key] = &[
     key("min_interval", Duration(0, DAY), "5s"),
     key("resync", Duration(SECOND, 30 * DAY), "10m"),
     key("remind", Duration(SECOND, 30 * DAY), ""),
+    key("group", Duration(SECOND, HOUR), ""),
+    key("after", Duration(0, DAY), "0s"),
     key("events", List, ""),
     key("env", Object, ""),
     key("env_file", Path { max: PATH_MAX }, ""),

@@ -75,6 +75,9 @@ pub enum Request {
         event: Option<String>,
         app: Option<String>,
         node: Option<String>,
+        /// Makes a real run, which delivers a test message.
+        #[serde(skip_serializing_if = "core::ops::Not::not")]
+        send: bool,
     },
     /// Tests UDP and TCP to one member, or to all that have not left.
     PingMembers {
@@ -175,6 +178,7 @@ objects! {
         node: Option<String>,
         program: Option<String>,
         reason: Option<String>,
+        send: bool,
         targets: Option<Vec<String>>,
         to: Option<String>,
         verbose: bool,
@@ -233,9 +237,14 @@ impl Line {
             Command::CancelTurn => Request::CancelTurn { app },
             Command::Why => Request::Why { app },
             Command::Sync => Request::Sync { handler, dry_run, force },
-            Command::TestHandler => {
-                Request::TestHandler { handler: required(handler, "handler")?, program, event, app, node }
-            }
+            Command::TestHandler => Request::TestHandler {
+                handler: required(handler, "handler")?,
+                program,
+                event,
+                app,
+                node,
+                send: self.send,
+            },
             Command::PingMembers => Request::PingMembers { node },
             Command::Join => Request::Join { targets: required(self.targets, "targets")? },
             Command::Forget => Request::Forget { node: required(node, "node")? },

@@ -31,6 +31,10 @@ pub struct Config {
     pub later_half_resync: Duration,
     /// How often an `event` handler hears again of an outage that goes on.
     pub remind: Option<Duration>,
+    /// How long an `event` handler collects events for one run.
+    pub group: Option<Duration>,
+    /// An `event` handler does not hear of shorter outages.
+    pub after: Duration,
     /// The variables of a run: `env`, and then the content of `env_file`, which takes precedence.
     pub env: Variables,
     /// `env` as it is written. A value that the file overrides applies again when the file drops it.

@@ -23,6 +23,10 @@ names! {
         /// The observers cannot reach this node's public endpoint, or can again.
         AppUnreachable = "app-unreachable",
         AppReachable = "app-reachable",
+        HandlerRecovered = "handler-recovered",
+        WitnessRecovered = "witness-recovered",
+        /// A node no longer has an app that had an alarm.
+        AppRemoved = "app-removed",
     }
 }
 
@@ -54,6 +58,9 @@ impl EventKind {
             Self::AppUp => (AnyApp, Up, Recovery(Self::AppDown)),
             Self::AppDown => (AnyApp, Down, Alarm(self)),
             Self::AppMaint => (AnyApp, Maint, Alarm(Self::AppDown)),
+            Self::AppRemoved => (AnyApp, Down, Recovery(Self::AppDown)),
+            Self::HandlerRecovered => (OwnNode, Up, Recovery(Self::HandlerFailing)),
+            Self::WitnessRecovered => (OwnNode, Up, Recovery(Self::WitnessFailing)),
             Self::NodeJoined => (AnyNode, Up, Recovery(Self::NodeFailed)),
             Self::NodeFailed => (AnyNode, Down, Alarm(self)),
             Self::NodeLeft => (AnyNode, Down, Recovery(Self::NodeFailed)),
@@ -83,6 +90,14 @@ impl EventKind {
         self.properties().2
     }
 
+    /// The alarm that stands for all events about the same subject.
+    pub fn topic(self) -> Self {
+        match self.role() {
+            Role::Alarm(topic) | Role::Recovery(topic) => topic,
+            Role::Neither => self,
+        }
+    }
+
     /// The nearest that Serf has.
     pub fn for_serf(self) -> MemberEvent {
         match self {
@@ -98,7 +113,10 @@ impl EventKind {
             | Self::HandlerFailing
             | Self::WitnessFailing
             | Self::AppUnreachable
-            | Self::AppReachable => MemberEvent::Update,
+            | Self::AppReachable
+            | Self::HandlerRecovered
+            | Self::WitnessRecovered
+            | Self::AppRemoved => MemberEvent::Update,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The Fetch rule: which peer this node asks for its records, and when.
 //!
-//! The request is empty. The answer is a JSON list of [`SharedRecord`], one for each of the peer's `where: one` jobs.
-//! One request is open at a time.
+//! The request is empty. The answer is a JSON list of [`SharedRecord`], one for each of the peer's `where: one` jobs
+//! and `event` handlers. One request is open at a time.
 
 use core::time::Duration;
 use std::rc::Rc;
@@ -10,8 +10,9 @@ use serde::Serialize;
 
 use super::context::Turn;
 use super::output::Action;
-use super::record::Record;
+use super::record::{Record, Said};
 use super::replica::MissingRun;
+use super::told::SavedWord;
 use crate::json::objects;
 use crate::limits::FETCH_PEERS_MAX;
 use crate::membership::Member;
@@ -31,6 +32,11 @@ objects! {
         pub kind: Box<str>,
         pub app: Box<str>,
         pub record: Record,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub said: Option<Said>,
+        /// What an `event` handler has told. Its `app` is empty.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub words: Vec<SavedWord>,
     }
 }
 
@@ -50,11 +56,11 @@ enum Peer {
 }
 
 impl Fetcher {
-    /// Asks the next peer, if there is a reason. `keys` are those of the tags of this node's shared jobs.
+    /// Asks the next peer, if there is a reason. `keys` are those of the tags of this node's shared records.
     pub fn update<'a>(
         &mut self,
         turn: &mut Turn<'_>,
-        keys: &[Box<str>],
+        keys: &[&str],
         missing: impl Iterator<Item = (&'a Rc<str>, &'a mut MissingRun)>,
     ) {
         let shares_a_job = |member: &Member| keys.iter().any(|key| member.tags().has(Name::Handler(key)));

@@ -4,8 +4,9 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
+use super::occurrence::SavedEvent;
 use super::record::{Record, RunEntry, hash};
-use super::saved::{Saved, SavedEvent, SavedHandler, SavedJob, SavedQueue};
+use super::saved::{Saved, SavedHandler, SavedJob, SavedQueue};
 use super::tag::{Hash, Tag};
 use crate::json::{self, objects};
 use crate::safety::addresses::{Address, sorted};
@@ -94,6 +95,7 @@ impl Queue {
             delivered,
             running_since: self.record.running_since,
             events: self.events,
+            ..SavedQueue::default()
         }
     }
 }

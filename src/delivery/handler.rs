@@ -7,10 +7,12 @@ use super::child::Child;
 use super::coalesce::Flushed;
 use super::config::{Config, Mode, Place};
 use super::context::{HandlerContext, Outbox, Turn};
-use super::event::EventQueue;
+use super::event::{EventQueue, Findings};
+use super::fetch::SharedRecord;
 use super::job::Job;
 use super::output::{HandlerStatus, Phase, RunId};
 use super::peer_runs::PeerRuns;
+use super::replica::Replica;
 use super::run::Run;
 use super::run_state::RunState;
 use super::saved::SavedHandler;
@@ -66,7 +68,7 @@ impl Handler {
             Mode::Sync | Mode::Picored1 => {
                 Work::Jobs(config.apps.iter().map(|app| Job::new(me, config, app, now)).collect())
             }
-            Mode::Event => Work::Events(Box::new(EventQueue::new(config, all))),
+            Mode::Event => Work::Events(Box::new(EventQueue::new(me, config, all, now))),
             Mode::Serf => Work::Serf(Box::new(SerfQueue::new(config))),
         };
         let blocked = Some(Blocked { since: now, hand_over_at: now });
@@ -87,8 +89,43 @@ impl Handler {
             Work::Jobs(jobs) => {
                 jobs.iter_mut().for_each(|job| job.read_tags(turn, &self.config, &self.peer_runs))
             }
-            Work::Events(queue) => queue.read_tags(turn.world),
+            Work::Events(queue) => queue.read_tags(turn),
             Work::Serf(_) => {}
+        }
+    }
+
+    /// Merges a peer's record, if it is one of this handler's.
+    pub fn handle_record(&mut self, now: Instant, shared: &SharedRecord, out: &mut Outbox) {
+        let SharedRecord { handler, kind, app, record, said, words } = shared;
+        if (handler, &**kind) != (&self.config.name, self.config.kind()) || !record.is_valid() {
+            return;
+        }
+        let is_plausible = |replica: &Replica| replica.is_plausible(record.greatest_number());
+        for job in self.work.jobs_mut().iter_mut().filter(|job| job.app == *app && is_plausible(&job.replica))
+        {
+            job.merge(now, &self.config, record, out);
+            said.iter().for_each(|said| job.handle_said(said));
+        }
+        if let Work::Events(queue) = &mut self.work
+            && is_plausible(&queue.replica)
+        {
+            queue.merge(record, words);
+        }
+    }
+
+    /// Its part of the answer to a peer's request for records.
+    pub fn records(&self) -> Vec<SharedRecord> {
+        let shared = |app: &str, replica: &Replica| SharedRecord {
+            handler: self.config.name.clone(),
+            kind: self.config.kind().into(),
+            app: app.into(),
+            record: replica.record.clone(),
+            ..SharedRecord::default()
+        };
+        let of_job = |job: &Job| SharedRecord { said: job.said().cloned(), ..shared(&job.app, &job.replica) };
+        match &self.work {
+            Work::Events(queue) => vec![SharedRecord { words: queue.words(), ..shared("", &queue.replica) }],
+            work => work.jobs().iter().map(of_job).collect(),
         }
     }
 
@@ -115,6 +152,7 @@ impl Handler {
         replaced: Option<&Child>,
         unasked_peer: Option<&Rc<str>>,
         members: &Flushed,
+        findings: Option<Findings<'_>>,
     ) {
         let blocked = self.update_blocked(turn);
         let child = self.child.as_ref().or(replaced);
@@ -136,7 +174,9 @@ impl Handler {
         };
         let started = match &mut self.work {
             Work::Jobs(jobs) => update_jobs(jobs, &mut self.next_job, turn, &mut context),
-            Work::Events(queue) => queue.update(turn, &context).map(|run| (queue.current_app(), run)),
+            Work::Events(queue) => {
+                queue.update(turn, &context, findings).map(|run| (queue.current_app(), run))
+            }
             Work::Serf(queue) => queue.update(turn, &context, members).map(|run| (None, run)),
         };
         if let Some((app, run)) = started {
@@ -205,6 +245,10 @@ impl Handler {
         self.child.as_ref().is_some_and(|child| !child.is_stuck())
     }
 
+    pub fn jobs(&self) -> impl Iterator<Item = (&Config, &Job)> {
+        self.work.jobs().iter().map(|job| (&self.config, job))
+    }
+
     pub fn tags(&self) -> Vec<(&RunState, Tag)> {
         match &self.work {
             Work::Jobs(jobs) => jobs.iter().map(|job| (&job.state, job.tag())).collect(),
@@ -249,6 +293,15 @@ impl Handler {
 impl Work {
     pub fn jobs(&self) -> &[Job] {
         if let Self::Jobs(jobs) = self { jobs } else { &[] }
+    }
+
+    /// The tag's key and the replica of each record.
+    pub fn replicas(&mut self) -> Vec<(&str, &mut Replica)> {
+        match self {
+            Self::Jobs(jobs) => jobs.iter_mut().map(|job| (&*job.state.key, &mut job.replica)).collect(),
+            Self::Events(queue) => vec![(&queue.state.key, &mut queue.replica)],
+            Self::Serf(_) => Vec::new(),
+        }
     }
 
     pub fn jobs_mut(&mut self) -> &mut [Job] {

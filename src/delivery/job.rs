@@ -7,17 +7,18 @@ use super::calls::{Call, Calls};
 use super::config::{Config, Mode, Place};
 use super::config_mismatch::ConfigMismatch;
 use super::context::{HandlerContext, Outbox, Turn};
-use super::output::{HandlerStatus, ReportKind};
+use super::occurrence::one_line;
+use super::output::{HandlerStatus, LastRun, ReportKind};
 use super::overdue::Overdue;
 use super::peer_runs::PeerRuns;
-use super::record::{Change, Record, hash};
+use super::record::{Change, Record, Said, hash};
 use super::replica::Replica;
 use super::resync::Resync;
 use super::retry::{FAILURES_MAX, RunResult};
 use super::run::{Run, RunInput};
 use super::run_state::RunState;
 use super::saved::SavedJob;
-use super::tag::{Availability, Hash, Tag};
+use super::tag::{Availability, Tag};
 use super::verify::Verify;
 use super::waiting::{FirstRunWait, Waiting};
 use super::world::{AppDecision, World};
@@ -48,6 +49,7 @@ pub struct Job {
     resync: Resync,
     verify: Verify,
     mismatch: ConfigMismatch,
+    said: Option<Said>,
 }
 
 /// What the next run would do.
@@ -92,6 +94,7 @@ impl Job {
             resync: Resync::default(),
             verify: Verify::default(),
             mismatch: ConfigMismatch::default(),
+            said: None,
         }
     }
 
@@ -131,6 +134,15 @@ impl Job {
         }
         if generation != self.record().generation {
             self.settings_hash = config.settings_hash();
+        }
+    }
+
+    /// Keeps the words of the newest run that has ended.
+    pub(super) fn handle_said(&mut self, said: &Said) {
+        if self.said.as_ref().is_none_or(|own| own.number < said.number)
+            && self.replica.is_plausible(said.number)
+        {
+            self.said = Some(Said { node: one_line(&said.node), text: one_line(&said.text), ..*said });
         }
     }
 
@@ -397,6 +409,9 @@ impl Job {
     pub(super) fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         let Some(current) = self.current.take() else { return };
         let succeeded = result == RunResult::Success;
+        let text = self.state.last.as_ref().map(LastRun::last_line).unwrap_or_default().into();
+        let (number, node) = (current.on_success.generation, (*self.replica.me).into());
+        self.handle_said(&Said { number, node, ok: succeeded, text });
         if current.call.is_some() || !succeeded {
             self.due_since = self.state.last.as_ref().map(|last| last.started);
         }
@@ -468,6 +483,36 @@ impl Job {
         &self.replica.record
     }
 
+    /// What the last run has printed, on whichever node.
+    pub fn said(&self) -> Option<&Said> {
+        self.said.as_ref().filter(|said| said.number >= self.record().generation)
+    }
+
+    /// The same, if that run has failed.
+    pub(super) fn failure(&self) -> Option<&Said> {
+        self.said().filter(|said| !said.ok)
+    }
+
+    /// Whether its last run has failed, and a takeover has not helped or is not possible.
+    pub(super) fn is_stuck(&self, config: &Config, world: &World<'_>) -> bool {
+        let peers = world.others().filter(|member| member.state.is_running() && config.place.is_one());
+        let tags = peers.filter_map(|member| Tag::of(member, &self.state.key)).chain([self.tag()]);
+        let (able, failed): (Vec<Tag>, Vec<Tag>) =
+            tags.partition(|tag| matches!(tag.state, Availability::Idle | Availability::Running));
+        self.failure().is_some() && (able.is_empty() || failed.len() >= 2)
+    }
+
+    /// Whether the alarm `handler-failing` holds.
+    pub(super) fn keeps_failing(&self) -> bool {
+        let retry = &self.state.retry;
+        retry.gave_up || (retry.failures > FAILURES_MAX && retry.is_failing())
+    }
+
+    /// Whether its work is done, here or on another node.
+    pub(super) fn is_done(&self) -> bool {
+        self.current.is_none() && self.state.waiting.is_none() && !self.state.retry.gave_up
+    }
+
     pub(super) fn is_new(&self, now: Instant) -> bool {
         self.record().published.is_none() && now < self.created + first_run::ROLLOUT_TIME
     }
@@ -494,9 +539,7 @@ impl Job {
     }
 
     pub(super) fn tag(&self) -> Tag {
-        let run = self.replica.own_run();
-        let hash = if run.number == 0 { Hash::Nothing } else { run.hash.map_or(Hash::Unknown, Hash::Of) };
-        Tag { state: self.state.availability, number: run.number, hash }
+        self.replica.tag(self.state.availability)
     }
 
     pub(super) fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {

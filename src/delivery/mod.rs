@@ -18,7 +18,6 @@ pub mod format1;
 mod handler;
 mod job;
 mod occurrence;
-mod outages;
 mod output;
 mod overdue;
 mod peer_runs;
@@ -35,6 +34,7 @@ pub mod tag;
 pub mod test_run;
 #[cfg(test)]
 mod tests;
+mod told;
 mod verify;
 mod waiting;
 mod world;
@@ -44,7 +44,7 @@ use std::rc::Rc;
 
 use crate::check::attempt::Exit;
 use crate::json;
-use crate::membership::Member;
+use crate::membership::{Member, State};
 use crate::queue;
 use crate::rng::Rng;
 use crate::tags::{Entry, Name};
@@ -52,17 +52,17 @@ use crate::time::{Instant, earliest};
 use coalesce::Coalescer;
 pub use config::{Config, Mode, Place, Where};
 use context::{Outbox, Turn};
+use event::{Findings, Outages, Publication};
 pub use event_kind::{EventKind, MemberEvent, Role};
 use fetch::{Fetcher, SharedRecord};
 use handler::{Handler, Lifecycle, Work};
 pub use job::Job;
 pub use occurrence::Occurrence;
-use outages::Outages;
+use occurrence::SavedEvent;
 pub use output::{Action, HandlerStatus, LastRun, Phase, Report, ReportKind, RunId, Signal};
 pub use record::{Change, Record};
 pub use run::Run;
 pub use saved::Saved;
-use saved::SavedEvent;
 use tag::{Availability, Hash, NUMBER_MAX, Tag};
 pub use waiting::{FirstRunWait, Waiting};
 pub use world::{AppDecision, Verified, World};
@@ -76,7 +76,9 @@ pub struct Delivery {
     fetcher: Fetcher,
     /// Collects member events if there are `serf` handlers.
     members: Option<Coalescer>,
-    pub outages: Outages,
+    outages: Outages,
+    /// Events that are no part of an outage, until the next pass.
+    news: Vec<Occurrence>,
     lifecycle: Lifecycle,
     out: Outbox,
 }
@@ -90,6 +92,7 @@ impl Delivery {
             fetcher: Fetcher::default(),
             members: None,
             outages: Outages::default(),
+            news: Vec::new(),
             lifecycle: Lifecycle::Running,
             out: Outbox { actions: VecDeque::new(), deadline: None, rng: Rng::new(seed), next_id: 1 },
         };
@@ -119,9 +122,9 @@ impl Delivery {
         self.out.deadline = None;
         let mut turn = Turn { now, world, out: &mut self.out };
         shared(&mut self.handlers).for_each(|handler| handler.read_tags(&mut turn));
-        let mut jobs: Vec<&mut Job> = shared(&mut self.handlers).flat_map(|it| it.work.jobs_mut()).collect();
-        let keys: Vec<Box<str>> = jobs.iter().map(|job| job.state.key.clone()).collect();
-        self.fetcher.update(&mut turn, &keys, jobs.iter_mut().flat_map(|job| job.replica.missing.iter_mut()));
+        let replicas: Vec<_> = shared(&mut self.handlers).flat_map(|it| it.work.replicas()).collect();
+        let keys: Vec<&str> = replicas.iter().map(|(key, _)| *key).collect();
+        self.fetcher.update(&mut turn, &keys, replicas.into_iter().flat_map(|(_, it)| it.missing.iter_mut()));
     }
 
     /// Enforces timeouts and starts the runs that are due.
@@ -133,14 +136,28 @@ impl Delivery {
                 child.enforce_timeout(&mut turn, &handler.config);
             }
         }
-        for handler in &mut self.handlers {
-            if let Work::Events(queue) = &mut handler.work {
-                queue.remind(&mut turn, &handler.config, &self.outages);
-            }
+        let update = |handler: &mut Handler, turn: &mut Turn<'_>, findings: Option<Findings<'_>>| {
             let replaced = self.retired.iter().find(|old| old.config.name == handler.config.name);
             let replaced = replaced.and_then(|old| old.child.as_ref());
-            handler.update(&mut turn, self.lifecycle, replaced, self.fetcher.unasked_peer(), &members);
+            handler.update(turn, self.lifecycle, replaced, self.fetcher.unasked_peer(), &members, findings);
+        };
+        // The `event` handlers come last, because they report on the others.
+        let (mut of_events, mut others): (Vec<&mut Handler>, Vec<&mut Handler>) =
+            self.handlers.iter_mut().partition(|handler| handler.config.mode == Mode::Event);
+        others.iter_mut().for_each(|handler| update(handler, &mut turn, None));
+        let mut events = core::mem::take(&mut self.news);
+        if of_events.is_empty() {
+            return;
         }
+        let jobs: Vec<_> = others.iter().flat_map(|handler| handler.jobs()).collect();
+        if world.is_past_settle {
+            review_jobs(&mut self.outages, &jobs);
+            events.extend(self.outages.review(&mut turn));
+        }
+        let publication = Publication { world, jobs: &jobs };
+        let findings = Findings { outages: &self.outages, events: &events, publication };
+        let findings = world.is_past_settle.then_some(findings);
+        of_events.iter_mut().for_each(|handler| update(handler, &mut turn, findings));
     }
 
     // What happened.
@@ -156,18 +173,8 @@ impl Delivery {
     pub fn handle_records(&mut self, now: Instant, node: &str, answer: Option<&[u8]>) {
         let records = answer.and_then(|text| json::read::<Vec<SharedRecord>>(text).ok());
         self.fetcher.handle_answer(now, node, records.is_some());
-        for Handler { config, work, .. } in shared(&mut self.handlers) {
-            for job in work.jobs_mut() {
-                let is_same = |it: &&SharedRecord| {
-                    (&it.handler, &*it.kind, &it.app) == (&config.name, config.kind(), &job.app)
-                };
-                if let Some(SharedRecord { record, .. }) = records.iter().flatten().find(is_same)
-                    && record.is_valid()
-                    && job.replica.is_plausible(record.greatest_number())
-                {
-                    job.merge(now, config, record, &mut self.out);
-                }
-            }
+        for handler in shared(&mut self.handlers) {
+            records.iter().flatten().for_each(|record| handler.handle_record(now, record, &mut self.out));
         }
     }
 
@@ -184,25 +191,16 @@ impl Delivery {
         shared(&mut self.handlers).for_each(|handler| handler.handle_own_tags(now, unix_now, meta));
     }
 
-    /// Queues an event for the `event` handlers that want it.
-    pub fn handle_occurrence(&mut self, now: Instant, event: &Occurrence) {
-        for Handler { config, work, .. } in &mut self.handlers {
-            if let Work::Events(queue) = work {
-                queue.push(now, config, event);
-            }
+    /// A node has joined, left or moved, or an app has its first result. If that ends an outage, the next pass finds it.
+    pub fn handle_news(&mut self, event: Occurrence) {
+        if !self.outages.iter().any(|alarm| event.replaces(alarm)) {
+            self.news.push(event);
         }
     }
 
-    /// An app's first check result is "up". Only the current runner queues this event. If the runner does not regard it as
-    /// a change, a successor would otherwise deliver it much later.
-    pub fn handle_first_up(&mut self, now: Instant, event: &Occurrence) {
-        for Handler { config, work, .. } in &mut self.handlers {
-            if let Work::Events(queue) = work
-                && (!config.place.is_one() || queue.is_runner())
-            {
-                queue.push(now, config, event);
-            }
-        }
+    /// Takes the state of something that only this node knows, such as its quorum. `why` is the cause of an alarm.
+    pub fn handle_own_state(&mut self, kind: EventKind, app: Option<&str>, why: &str) {
+        self.outages.set_own(kind, app, why);
     }
 
     /// Queues an event for `serf` handlers. `member` is `None` if it is no longer in the table.
@@ -216,17 +214,21 @@ impl Delivery {
 
     /// Applies a reloaded configuration. Handlers keep their records and queues, and current runs go on.
     pub fn reconfigure(&mut self, configs: &[Config], now: Instant) {
-        let mut old = core::mem::take(&mut self.handlers);
+        let (mut old, mut adds_a_queue) = (core::mem::take(&mut self.handlers), false);
         for config in configs {
             let is_same = |it: &Handler| it.config.name == config.name && it.config.kind() == config.kind();
             let kept = old.iter().position(is_same).map(|index| old.remove(index));
+            adds_a_queue |= kept.is_none() && config.mode == Mode::Event;
             let mut handler = kept.unwrap_or_else(|| Handler::new(&self.me, config, configs, now));
             handler.reconfigure(&self.me, config, configs, now);
             self.handlers.push(handler);
         }
         self.retired.extend(old.into_iter().filter(|handler| handler.child.is_some()));
-        if self.jobs().any(|(config, job)| config.place.is_one() && job.is_new(now)) {
+        if adds_a_queue || self.jobs().any(|(config, job)| config.place.is_one() && job.is_new(now)) {
             self.fetcher.forget_peers();
+        }
+        if configs.iter().all(|config| config.mode != Mode::Event) {
+            self.outages.clear();
         }
         let has_serf = configs.iter().any(|config| config.mode == Mode::Serf);
         self.members = has_serf.then(|| self.members.take().unwrap_or_default());
@@ -263,7 +265,7 @@ impl Delivery {
     }
 
     pub fn jobs(&self) -> impl Iterator<Item = (&Config, &Job)> {
-        self.handlers.iter().flat_map(|handler| handler.work.jobs().iter().map(|job| (&handler.config, job)))
+        self.handlers.iter().flat_map(Handler::jobs)
     }
 
     pub fn jobs_of(&self, app: &str) -> impl Iterator<Item = (&Config, &Job)> {
@@ -272,13 +274,7 @@ impl Delivery {
 
     /// The answer to a peer's request for records.
     pub fn shared_records(&self) -> Vec<u8> {
-        let jobs = self.jobs().filter(|(config, _)| config.place.is_one());
-        let records = jobs.map(|(config, job)| SharedRecord {
-            handler: config.name.clone(),
-            kind: config.kind().into(),
-            app: job.app.clone(),
-            record: job.record().clone(),
-        });
+        let records = self.handlers.iter().filter(|it| it.config.place.is_one()).flat_map(Handler::records);
         serde_json::to_vec(&records.collect::<Vec<_>>()).unwrap_or_default()
     }
 
@@ -291,9 +287,14 @@ impl Delivery {
         }
     }
 
-    /// Whether the last run of a job failed here, and none has succeeded since.
-    pub fn is_failing(&self) -> bool {
-        self.jobs().any(|(_, job)| job.state.retry.failures > 0 || job.state.retry.gave_up)
+    /// Whether this node would run an `event` handler for `node-failed` if all suspects failed.
+    pub fn would_report_failure(&self, world: &World<'_>) -> bool {
+        self.handlers.iter().any(|Handler { config, work, .. }| {
+            let Work::Events(queue) = work else { return false };
+            let runner =
+                queue.state.runner_without(config, world, queue.tag(), |it| it.state == State::Suspect);
+            config.place == Place::All || (config.place.is_one() && runner == Some(world.node))
+        })
     }
 
     /// Whether a run is under way that is not stuck.
@@ -353,6 +354,22 @@ impl Delivery {
     pub fn saved(&self) -> Saved {
         let outages = self.outages.iter().map(|alarm| SavedEvent::new(alarm, 0, 0)).collect();
         Saved { handlers: self.handlers.iter().map(Handler::saved).collect(), outages }
+    }
+}
+
+/// Raises or ends the alarm `handler-failing`. A reload or a restart resets the failures, so it ends only when the work is
+/// done.
+fn review_jobs(outages: &mut Outages, jobs: &[(&Config, &Job)]) {
+    match jobs.iter().find(|(_, job)| job.keeps_failing()) {
+        Some((config, job)) => {
+            let said = job.state.last.as_ref().map(LastRun::last_line).unwrap_or_default();
+            let why = format!("{} for {} keeps failing: {said}", config.name, job.app);
+            outages.set_own(EventKind::HandlerFailing, None, &why);
+        }
+        None if jobs.iter().all(|(_, job)| job.is_done()) => {
+            outages.set_own(EventKind::HandlerRecovered, None, "")
+        }
+        None => {}
     }
 }
 

@@ -120,7 +120,7 @@ names! {
 impl Phase {
     pub(super) fn of(waiting: &Waiting) -> Self {
         match waiting {
-            Waiting::Debounce { .. } => Self::Debouncing,
+            Waiting::Debounce { .. } | Waiting::Group { .. } => Self::Debouncing,
             Waiting::Backoff { .. } => Self::Backoff,
             Waiting::Paused | Waiting::GaveUp => Self::StandsBack,
             Waiting::Runner(_) | Waiting::Undecided(_) | Waiting::Shutdown => Self::Idle,
@@ -138,4 +138,14 @@ pub struct LastRun {
     /// It exited with 0 before its timeout.
     pub ok: bool,
     pub output: Box<str>,
+}
+
+impl LastRun {
+    /// The last line of its output, or else how it failed.
+    pub fn last_line(&self) -> String {
+        match (self.output.lines().next_back(), &self.exit) {
+            (None, Some(exit)) if !self.ok => exit.to_string(),
+            (line, _) => line.unwrap_or_default().trim().into(),
+        }
+    }
 }

@@ -36,6 +36,15 @@ objects! {
         /// The hash of the set that it published. `None`: it has not ended, or it failed.
         pub hash: Option<u32>,
     }
+
+    /// The last line that a job's run has printed. It travels beside the record.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Said {
+        pub number: u32,
+        pub node: Box<str>,
+        pub ok: bool,
+        pub text: Box<str>,
+    }
 }
 
 /// The addresses that a run adds and removes.

@@ -6,7 +6,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::record::{Change, Record, RunEntry, hash};
-use super::tag::Tag;
+use super::tag::{Availability, Hash, Tag};
 use crate::limits::{MEMBERS_MAX, RUN_NUMBER_JUMP_MAX};
 use crate::safety::addresses::{Address, Addresses};
 use crate::sorted_map::SortedMap;
@@ -40,6 +40,13 @@ impl Replica {
         self.record.run_of(&self.me)
     }
 
+    /// The tag that announces this node's last run.
+    pub fn tag(&self, state: Availability) -> Tag {
+        let run = self.own_run();
+        let hash = if run.number == 0 { Hash::Nothing } else { run.hash.map_or(Hash::Unknown, Hash::Of) };
+        Tag { state, number: run.number, hash }
+    }
+
     /// Whether to believe a run number from a peer.
     pub fn is_plausible(&self, number: u32) -> bool {
         number.saturating_sub(self.record.greatest_number()) <= RUN_NUMBER_JUMP_MAX
@@ -68,6 +75,12 @@ impl Replica {
         }
         self.missing.retain(|node, missing| !self.record.knows(node, missing.run));
         with
+    }
+
+    /// Takes only the runs of `other`, for a record without a published set.
+    pub fn add_runs(&mut self, other: &Record) {
+        self.record = self.record.merge(other);
+        self.missing.retain(|node, missing| !self.record.knows(node, missing.run));
     }
 
     /// The missing run with the greatest number. It wrote last, unless runs overlapped.

@@ -7,11 +7,9 @@ use serde::Serialize;
 
 use super::config::{Config, Mode};
 use super::env_file;
-use super::event_kind::EventKind;
 use super::occurrence::Occurrence;
 use super::record::{Change, Record};
 use super::world::{AppDecision, World};
-use crate::check::AppState;
 use crate::limits::REASON_MAX;
 use crate::membership::State;
 use crate::safety::{Address, Reason};
@@ -74,9 +72,6 @@ impl<'a> RunInput<'a> {
         if let Some(about) = self.about.as_ref() {
             event_env(about, &mut env);
         }
-        if let (Mode::Event, Some(about)) = (self.config.mode, &self.about) {
-            self.outage_env(about, &mut env);
-        }
         if let Some((_, change)) = self.change {
             env.push(("PICORED_ADD".into(), join(change.add.iter().map(|address| address.addr))));
             env.push(("PICORED_REMOVE".into(), join(change.remove.iter().map(|address| address.addr))));
@@ -124,42 +119,6 @@ impl<'a> RunInput<'a> {
         put("PICORED_SELF", self.world.node.into());
         put("PICORED_CLUSTER", self.world.cluster.into());
         put("PICORED_DRY_RUN", "0".into());
-    }
-
-    fn outage_env(&self, about: &Occurrence, env: &mut Vec<(Box<str>, Box<str>)>) {
-        let outage = about.outage.as_ref();
-        let dated = outage.filter(|it| it.since > 0);
-        let down_for = dated.map(|it| it.ended.unwrap_or(self.world.unix_now).saturating_sub(it.since));
-        env.extend([
-            ("PICORED_WHY".into(), outage.map(|it| it.why.clone()).unwrap_or_default()),
-            ("PICORED_SINCE".into(), join(dated.map(|it| it.since))),
-            ("PICORED_DOWN_FOR".into(), join(down_for)),
-            ("PICORED_REMINDER".into(), join([u8::from(about.is_reminder())])),
-            ("PICORED_PUBLISHED".into(), self.published(about).into()),
-        ]);
-    }
-
-    /// Such as `mail: fra1; web: fra1 par1`.
-    fn published(&self, about: &Occurrence) -> String {
-        // A fresh event comes just before the run that publishes the desired set, unless something prevents that run.
-        let will_run =
-            self.world.may_act.is_ok() && about.kind != EventKind::HandlerFailing && !about.is_reminder();
-        let of_app = |app: &AppDecision| {
-            let servers = match app.overall.desired.as_ref().filter(|_| will_run).or(app.published.as_ref()) {
-                None => "unknown".into(),
-                Some(set) if set.is_empty() => "none".into(),
-                Some(set) if nodes(set).is_empty() => "the fallback addresses".into(),
-                Some(set) => join(nodes(set).into_iter().map(|node| match app.instance(node) {
-                    Some(it) if !it.member.is_running() => format!("{node} ({})", it.member.as_str()),
-                    Some(it) if it.app == AppState::Down => format!("{node} (down)"),
-                    _ => node.into(),
-                })),
-            };
-            format!("{}: {servers}", app.name)
-        };
-        let apps =
-            self.world.apps.iter().filter(|app| self.config.has_app(&app.name) && !app.by_handler.is_empty());
-        apps.map(of_app).collect::<Vec<_>>().join("; ")
     }
 
     fn stdin(&self) -> Vec<u8> {

@@ -1,15 +1,11 @@
 //! The handlers' part of the state file.
 
-use core::net::IpAddr;
-
 use serde::Serialize;
 
-use super::event_kind::EventKind;
-use super::occurrence::{Occurrence, Outage};
+use super::occurrence::SavedEvent;
 use super::record::Record;
-use crate::check::AppState;
+use super::told::SavedWord;
 use crate::json::objects;
-use crate::limits::ADDRESSES_PER_INSTANCE_MAX;
 use crate::safety::addresses::Address;
 
 objects! {
@@ -50,21 +46,9 @@ objects! {
         pub delivered: Option<u32>,
         pub running_since: Option<u64>,
         pub events: Vec<SavedEvent>,
-    }
-
-    #[derive(Clone, Debug, PartialEq, Serialize)]
-    pub struct SavedEvent requires kind, node, addrs, state, incarnation, at {
-        kind: Box<str>,
-        app: Option<Box<str>>,
-        node: Box<str>,
-        addrs: Vec<IpAddr>,
-        state: Box<str>,
-        incarnation: u32,
-        /// In seconds since 1970; 0 if unknown.
-        pub at: u64,
-        pub attempts: u32,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        outage: Option<Outage>,
+        /// The handler's record. The released versions have none.
+        pub runs: Option<Record>,
+        pub words: Vec<SavedWord>,
     }
 }
 
@@ -74,33 +58,8 @@ impl Saved {
         for handler in &mut self.handlers {
             handler.jobs.iter_mut().for_each(|job| job.running_since = None);
             if let Some(queue) = &mut handler.queue {
-                *queue = SavedQueue { greatest: queue.greatest, ..SavedQueue::default() };
+                (queue.number, queue.delivered, queue.running_since, queue.events) = Default::default();
             }
         }
-    }
-}
-
-impl SavedEvent {
-    pub fn new(event: &Occurrence, at: u64, attempts: u32) -> Self {
-        Self {
-            kind: event.kind.as_str().into(),
-            app: event.app.clone(),
-            node: (*event.node).into(),
-            addrs: event.addrs.clone(),
-            state: event.state.as_str().into(),
-            incarnation: event.incarnation,
-            at,
-            attempts,
-            outage: event.outage.clone(),
-        }
-    }
-
-    /// Returns `None` for an event that this version does not know.
-    pub fn occurrence(self) -> Option<Occurrence> {
-        let kind = EventKind::parse(&self.kind)?;
-        let state = AppState::parse(&self.state)?;
-        let Self { app, node, mut addrs, incarnation, outage, .. } = self;
-        addrs.truncate(ADDRESSES_PER_INSTANCE_MAX);
-        Some(Occurrence { kind, app, node: node.into(), addrs, state, incarnation, outage })
     }
 }

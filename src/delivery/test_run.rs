@@ -1,4 +1,4 @@
-//! `picored test-handler`: builds the run that a handler would get now, marked with `PICORED_DRY_RUN=1`.
+//! `picored test-handler`: builds the run that a handler would get now, marked as a test.
 //!
 //! It takes the place of the handler's one run, but no job or queue hears of its result.
 
@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::child::Child;
 use super::coalesce::{Batch, Line};
 use super::config::{Config, Mode, Place};
+use super::event::{self, Findings, Publication};
 use super::event_kind::{EventKind, MemberEvent};
-use super::occurrence::Occurrence;
-use super::outages::Outages;
+use super::occurrence::{Occurrence, Outage};
 use super::output::RunId;
 use super::retry::RunResult;
 use super::run::{Run, RunInput};
@@ -23,6 +23,7 @@ use crate::view::{self, Instance};
 
 /// The value of `PICORED_EVENT` without `--event`.
 const TEST: &str = "test";
+const TEST_WHY: &str = "this is a test";
 
 /// The arguments of `test-handler`.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +34,8 @@ pub struct TestRequest<'a> {
     pub app: Option<&'a str>,
     /// The node concerned; default: this one. It is a member.
     pub node: Option<&'a str>,
+    /// `--send`: the run is real, and delivers a test message.
+    pub sends: bool,
 }
 
 pub struct TestEnd {
@@ -71,16 +74,30 @@ impl Delivery {
         if test.event.is_some() && config.mode == Mode::Sync {
             return Err(format!("{} handles addresses, not events; leave out --event", config.name));
         }
+        if test.sends && (config.mode != Mode::Event || test.event.is_some()) {
+            return Err(
+                "--send is only for a handler in mode \"event\", and without --event: any other run \
+                would change something or raise a false alarm"
+                    .into(),
+            );
+        }
         let node = test.node.unwrap_or(world.node);
         let mut run = if config.mode == Mode::Serf {
             serf_run(config, world, world.member(node), test.event)
         } else {
             let app = app_of(config, test.app)?.and_then(|name| world.app(name));
             let about = occurrence(test.event.unwrap_or(EventKind::AppUp), app, node, world.member(node));
-            let about = Outages::default().track(about, "this is a test", world.unix_now);
-            self.app_run(now, world, config, app, about)
+            let outage = Outage { why: TEST_WHY.into(), since: world.unix_now, ..Outage::default() };
+            let about = Occurrence { outage: about.is_alarm().then_some(outage), ..about };
+            let mut run = self.app_run(now, world, config, app, about.clone());
+            if config.mode == Mode::Event {
+                let publication = Publication { world, jobs: &Vec::from_iter(self.jobs()) };
+                let findings = Findings { outages: &self.outages, events: &[], publication };
+                run.env.extend(event::test_variables(config, findings, about));
+            }
+            run
         };
-        mark(&mut run, test.event);
+        mark(&mut run, world.node, test);
         Ok(run)
     }
 
@@ -177,18 +194,24 @@ fn serf_run(config: &Config, world: &World<'_>, member: Option<&Member>, event: 
     serf::run(config, world, &Batch { event, members: member.map(line).into_iter().collect() }, 1)
 }
 
-/// Marks the environment and the standard input as a dry run.
-fn mark(run: &mut Run, event: Option<EventKind>) {
-    let event = event.map_or(TEST, EventKind::as_str);
+/// Marks the environment and the standard input as a test.
+fn mark(run: &mut Run, me: &str, test: TestRequest<'_>) {
+    let event = test.event.map_or(TEST, EventKind::as_str);
     for (name, value) in &mut run.env {
         match &**name {
-            "PICORED_DRY_RUN" => *value = "1".into(),
+            "PICORED_DRY_RUN" if !test.sends => *value = "1".into(),
             "PICORED_EVENT" => *value = event.into(),
+            _ if test.event.is_some() => {}
+            "PICORED_WHY" if test.sends => *value = TEST_WHY.into(),
+            "PICORED_SUBJECTS" => *value = format!("over\t{TEST}\t\t{me}\t{TEST_WHY}").into(),
+            "PICORED_SUMMARY" | "PICORED_TEXT" if !value.is_empty() => {
+                *value = format!("{TEST_WHY}, sent by {me}").into();
+            }
             _ => {}
         }
     }
     if let Ok(Value::Object(mut input)) = json::read(&run.stdin) {
-        input.insert("dry_run".into(), true.into());
+        input.insert("dry_run".into(), (!test.sends).into());
         if input.contains_key("event") {
             input.insert("event".into(), event.into());
         }

@@ -41,6 +41,8 @@ fn config(mode: Mode, place: Place) -> Config {
         timeout: secs(30),
         debounce: secs(3),
         remind: None,
+        group: None,
+        after: Duration::ZERO,
         removal_debounce: secs(3),
         min_interval: secs(5),
         resync: secs(600),
@@ -180,6 +182,9 @@ impl Scene {
             by_handler: vec![],
             why: Some(("n3".into(), "http 502, 3/3 failed".into())),
             verified: self.verified.clone(),
+            cause: None,
+            sites: vec![],
+            has_backups: false,
         };
         let members: Vec<&Member> = self.members.iter().collect();
         let apps: Vec<AppDecision> = self.apps.iter().map(|name| app(name)).collect();
@@ -193,6 +198,7 @@ impl Scene {
             acts_since: None,
             is_later_half: false,
             peers_withdraw: false,
+            is_past_settle: true,
             never_seen: self.never_seen,
             witness: "",
         };
@@ -266,6 +272,7 @@ impl Scene {
             acts_since: None,
             is_later_half: false,
             peers_withdraw: false,
+            is_past_settle: true,
             never_seen: None,
             witness: "",
         };

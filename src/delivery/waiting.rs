@@ -35,6 +35,10 @@ pub enum Waiting {
     MinInterval {
         until: Instant,
     },
+    /// More events, or the published set that follows them.
+    Group {
+        until: Instant,
+    },
     Backoff {
         until: Instant,
     },
@@ -75,6 +79,7 @@ impl Waiting {
             | Self::Orphan { until }
             | Self::Debounce { until }
             | Self::MinInterval { until }
+            | Self::Group { until }
             | Self::Backoff { until } => Some(*until),
             _ => None,
         }
@@ -112,6 +117,7 @@ impl fmt::Display for Waiting {
             Self::OwnRun => write!(f, "waiting for another run of this handler"),
             Self::Debounce { .. } => write!(f, "debounce"),
             Self::MinInterval { .. } => write!(f, "min_interval"),
+            Self::Group { .. } => write!(f, "collecting events for one message"),
             Self::Backoff { .. } => write!(f, "backoff"),
             Self::Paused => write!(f, "failed three times in a row, so another node takes over"),
             Self::GaveUp => write!(f, "disabled on this node until `picored reload`"),

@@ -25,6 +25,8 @@ pub struct World<'a> {
     pub is_later_half: bool,
     /// `"on_no_quorum": "withdraw_self"` is set, so a failed member may have removed its own addresses.
     pub peers_withdraw: bool,
+    /// The peers were reached since the start, or `settle` is over. Until then the members may be out of date.
+    pub is_past_settle: bool,
     /// A voter that was never seen alive.
     pub never_seen: Option<&'a str>,
     /// How many witnesses answer, such as `2/3`; empty without witnesses.
@@ -47,6 +49,12 @@ pub struct AppDecision {
     /// The explanation of a node's check result. It is only known for this node.
     pub why: Option<(Rc<str>, String)>,
     pub verified: Vec<Verified>,
+    /// Why this node's instance is down or in maintenance.
+    pub cause: Option<String>,
+    /// Whether the public endpoints of failed members have answered their last probe.
+    pub sites: Vec<(Rc<str>, bool)>,
+    /// `publish_max` is set.
+    pub has_backups: bool,
 }
 
 /// The last probe of a failed member's public endpoint.

@@ -44,6 +44,8 @@ pub enum Purpose {
     Failed,
     /// One of the deadtime rule's overlapping probes.
     Suspect(u32),
+    /// The node is suspected. The alarm about its failure says whether its site still serves.
+    Alarm,
     /// The outside rule's regular probe.
     Observed,
     /// The observed node does not answer. This probe shows whether other servers do.

@@ -6,16 +6,14 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{self, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::poller::now;
 use crate::runs::Run;
 use crate::scenario::{BACK, DEAD_APP, Row, scenario};
 use crate::support::namespaces::picored::Picored;
-use crate::support::picored;
+use crate::support::{picored, released};
 use crate::verdict::Limits;
 use crate::world::{Setup, World, install, start_installed};
 
@@ -113,22 +111,6 @@ fn upgrade_scenario(version: &'static str, what: &'static str, steps: fn(&mut Cl
         steps(&mut cluster);
         cluster.judge(row);
     });
-}
-
-/// Returns the released program, or `None` if this tree lacks its commit. That is no failure even in CI, which may
-/// use a shallow clone.
-fn released(version: &str) -> Option<PathBuf> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/dev/released");
-    let output = Command::new(script).arg(version).output().expect("the script exists");
-    let error = String::from_utf8_lossy(&output.stderr);
-    if output.status.code() == Some(3) {
-        // Unlike `eprintln!`, this bypasses the test harness, which hides the output of passing tests.
-        let notice = format!("\n*** SKIPPED: no upgrade scenarios: {} ***\n\n", error.trim());
-        drop(io::stderr().write_all(notice.as_bytes()));
-        return None;
-    }
-    assert!(output.status.success(), "scripts/dev/released failed:\n{error}");
-    Some(String::from_utf8_lossy(&output.stdout).trim().into())
 }
 
 /// Three servers. Each step checks the runs that it caused.

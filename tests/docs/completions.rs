@@ -83,6 +83,7 @@ fn description(command: &str, long: &str) -> &'static str {
         ("sync", "force") => "override max_remove once",
         ("test-handler", "event") => "pass this event to the handler",
         ("test-handler", "app") => "pass this app to the handler",
+        ("test-handler", "send") => "send a real test message",
         ("test-handler", "node") => "pass this node to the handler",
         ("keygen", "from-raw") => "convert a key of the original PicoRed",
         _ => panic!("{command} --{long}: add its description here"),

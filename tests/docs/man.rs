@@ -419,6 +419,8 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
         ("OUTAGES_MAX", n(OUTAGES_MAX), "{} outages at once"),
         ("OUTPUT_MAX", n(OUTPUT_MAX), "{} bytes of a handler's output"),
         ("HANDLER_QUEUE_MAX", n(HANDLER_QUEUE_MAX), "{} events queued"),
+        ("ALERT_AGE_MAX", ALERT_AGE_MAX.as_secs(), "at most, or {} s with"),
+        ("GROUP_MAX", n(GROUP_MAX), "{} events in one run"),
         ("HANDLER_QUEUE_AGE_MAX", HANDLER_QUEUE_AGE_MAX.as_secs(), "handler, for {} s"),
         ("EVENTS_MAX", n(EVENTS_MAX), "{} events shown by events"),
         ("CLIENTS_MAX", n(CLIENTS_MAX), "{} connections to the control socket"),
@@ -435,7 +437,9 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
 }
 
 /// Internal limits, which the manual need not list.
-const INSIDE: [&str; 37] = [
+const INSIDE: [&str; 39] = [
+    "WORDS_MAX",
+    "WORDS_CLOSED_MAX",
     "INCARNATION_MAX",
     "LAMPORT_MAX",
     "USER_MESSAGES_MAX",

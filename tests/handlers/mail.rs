@@ -13,13 +13,17 @@ use crate::outages::{LENGTHS, NOT_SECONDS, OUTAGE};
 use crate::support::{Folder, Shell, code, executable, shells, skip, text, which};
 
 /// A mail server with a configurable reply to one command. Its threads end with the test process.
-struct MailServer {
-    port: u16,
+pub struct MailServer {
+    pub port: u16,
     got: Arc<Mutex<Vec<String>>>,
 }
 
 impl MailServer {
-    fn start(command: &'static str, answer: &'static str) -> MailServer {
+    pub fn mails(&self) -> Vec<String> {
+        self.got.lock().expect("no panic").iter().map(|mail| mail.replace('\r', "")).collect()
+    }
+
+    pub fn start(command: &'static str, answer: &'static str) -> MailServer {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
         let port = listener.local_addr().expect("an address").port();
         let got = Arc::new(Mutex::new(Vec::new()));
@@ -72,13 +76,17 @@ fn serve(
     Ok(())
 }
 
-/// Returns the handler with msmtp as its `sendmail`, as Debian's msmtp-mta sets it up.
-fn handler(shell: &Shell, home: &Folder, settings: &str) -> Command {
+/// Makes msmtp the `sendmail` in `home`, as Debian's msmtp-mta does.
+pub fn set_up_msmtp(home: &Folder, settings: &str) {
     let file = home.write(".msmtprc", settings);
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).expect("own file");
     if !home.path.join("sendmail").exists() {
         symlink(which("msmtp").expect("asked for before"), home.path.join("sendmail")).expect("a link");
     }
+}
+
+fn handler(shell: &Shell, home: &Folder, settings: &str) -> Command {
+    set_up_msmtp(home, settings);
     let mut command = shell.handler("mail");
     command.arg("ops@example.com").env("HOME", &home.path);
     command.env("PATH", format!("{}:{}", home.path.display(), shell.path()));
@@ -86,14 +94,14 @@ fn handler(shell: &Shell, home: &Folder, settings: &str) -> Command {
     command
 }
 
-fn settings(port: u16) -> String {
+pub fn settings(port: u16) -> String {
     format!(
         "account default\nhost 127.0.0.1\nport {port}\nfrom picored@example.com\nauth plain\nuser picored\npassword secret\ntls off\n"
     )
 }
 
 /// Returns whether msmtp is installed, and reports a skipped test if not.
-fn can_mail() -> bool {
+pub fn can_mail() -> bool {
     which("msmtp").is_some() || {
         skip("msmtp is not installed (Debian's package msmtp)");
         false

@@ -3,6 +3,7 @@
 //! Most tests run with the system's `sh` and with BusyBox's shell and tools, as on Alpine. If a program is missing, the
 //! test is skipped, or fails in CI.
 
+mod alerts;
 mod api;
 mod examples;
 mod files;
@@ -13,6 +14,7 @@ mod knot;
 mod mail;
 mod nsupdate;
 mod outages;
+mod pager;
 mod shipped;
 mod status_page;
 #[path = "../support/mod.rs"]

@@ -568,13 +568,13 @@ impl Request {
 }
 
 /// The mock server. Its threads end with the test process.
-struct Hook {
+pub struct Hook {
     port: u16,
     got: Arc<Mutex<Vec<Request>>>,
 }
 
 /// Runs `test` with a fresh mock for each shell.
-fn with_hook(test: impl Fn(&Hook, &Shell)) {
+pub fn with_hook(test: impl Fn(&Hook, &Shell)) {
     for shell in shells() {
         if which("curl").is_none() {
             return skip("curl is not installed; scripts/dev/setup does it");
@@ -598,7 +598,7 @@ impl Hook {
         hook
     }
 
-    fn handler(&self, shell: &Shell, path: &str, template: &str) -> Command {
+    pub fn handler(&self, shell: &Shell, path: &str, template: &str) -> Command {
         let mut command = shell.handler("webhook");
         command.env("WEBHOOK_URL", format!("http://127.0.0.1:{}/{path}", self.port));
         command.env("WEBHOOK_TEMPLATE", template).env("WEBHOOK_TIMEOUT", "5");
@@ -616,6 +616,15 @@ impl Hook {
         command
     }
 
+    pub fn bodies(&self) -> Vec<Value> {
+        let got = self.got.lock().expect("no panic");
+        got.iter().map(|request| serde_json::from_slice(&request.body).expect("JSON")).collect()
+    }
+
+    pub fn last_path(&self) -> String {
+        self.last().path
+    }
+
     fn count(&self) -> usize {
         self.got.lock().expect("no panic").len()
     }
@@ -629,7 +638,7 @@ impl Hook {
 /// Answers one request as the first part of its path says.
 fn serve(mut stream: TcpStream, got: &Mutex<Vec<Request>>) {
     let Some(request) = Request::read(&mut stream) else { return };
-    let kind = request.path.split('/').nth(1).unwrap_or_default().to_owned();
+    let kind = request.path.split(['/', '?']).nth(1).unwrap_or_default().to_owned();
     let before = {
         let mut got = got.lock().expect("no panic");
         got.push(request);

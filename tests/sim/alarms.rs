@@ -45,7 +45,8 @@ fn an_outage_is_reported_with_its_cause_repeated_hourly_and_closed_with_its_leng
             ["change", "remind", "remind"]
         );
         let others = format!("web: {}", world.records("web").join(" "));
-        assert!(first.iter().all(|mail| mail.published == others), "{first:?}");
+        assert!(first[0].published.contains(&format!("{node} (down, to be removed)")), "{first:?}");
+        assert!(first[1..].iter().all(|mail| mail.published == others), "{first:?}");
         for index in 0..3 {
             assert!(world.ask(index, r#"{"cmd":"why"}"#).to_string().contains(&format!("down: {REFUSED}")));
         }
@@ -80,7 +81,10 @@ fn a_server_that_stays_published_although_it_is_down_is_marked() {
         world.set_health(&name, "web", Health::Down);
         published.extend(mails(&mut world, 1).pop().map(|mail| mail.published));
     }
-    assert_eq!(published, ["web: n2 n3", "web: n3", "web: n3 (down)"]);
+    assert_eq!(
+        published,
+        ["web: n1 (down, to be removed) n2 n3", "web: n2 (down, to be removed) n3", "web: n3 (down)"]
+    );
 }
 
 #[test]

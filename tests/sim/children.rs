@@ -4,6 +4,7 @@ use picored::check::attempt::Exit;
 use picored::delivery::{Run, RunId, Signal};
 
 use crate::engine::{Entry, What};
+use crate::mailbox::Mail;
 use crate::net::INTERNET;
 use crate::node::{Behaviour, Input, Running};
 use crate::told::Told;
@@ -90,6 +91,9 @@ impl World {
                     let app = self.settings.apps.iter().position(|app| *app == told.app);
                     self.visitors.written(app.expect("the app is known"), &told.addrs);
                     self.outside.write(self.now, &name, told);
+                }
+                (None, false) if told.mode == "event" => {
+                    self.outside.mails.push(Mail { at: self.now, by: name, told: told.clone() });
                 }
                 (None, false) => {}
             }

@@ -6,6 +6,7 @@
 //! the tests share: seeds, units, printing.
 
 mod alarms;
+mod alerts;
 mod backup;
 mod behaviour;
 mod children;
@@ -19,6 +20,7 @@ mod handlers;
 mod holds;
 mod hostile;
 mod invariants;
+mod mailbox;
 mod model;
 mod net;
 mod node;

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use picored::delivery::Record;
 use picored::time::Instant;
 
+use crate::mailbox::Mail;
 use crate::told::Told;
 
 /// A run that was started somewhere.
@@ -37,6 +38,7 @@ pub struct Outside {
     pub called: BTreeMap<String, BTreeSet<IpAddr>>,
     pub starts: Vec<Start>,
     pub writes: Vec<Write>,
+    pub mails: Vec<Mail>,
 }
 
 impl Outside {

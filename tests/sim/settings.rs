@@ -269,6 +269,8 @@ impl Settings {
             timeout: secs(30),
             debounce: secs(3),
             remind: None,
+            group: None,
+            after: Duration::ZERO,
             removal_debounce: secs(if self.patient { 3 } else { 0 }),
             min_interval: secs(5),
             resync: self.resync,

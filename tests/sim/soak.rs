@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::faults::{Faults, play, stop_faults};
 use crate::swarm::{QUIET_AFTER, QUIET_FOR, comes_to_rest, is_right};
 use crate::world::World;
-use crate::{hours, mins, number_from_environment, say};
+use crate::{hours, mailbox, mins, number_from_environment, say};
 
 const FAULTS_FOR: Duration = mins(20);
 /// The allowed growth per node, in bytes. The texts about failures and the last runs vary in length.
@@ -26,6 +26,7 @@ fn cycle(world: &mut World) {
     let runs = world.outside.starts_since(since).count();
     assert_eq!(runs, 0, "{}", world.blame("runs did not stop"));
     assert!(is_right(world) && world.all_see_all(), "{}", world.full_picture());
+    mailbox::judge(world);
     world.forget_history();
 }
 
@@ -34,7 +35,9 @@ fn cycle(world: &mut World) {
 fn weeks_of_faults_leak_no_memory() {
     let wanted = number_from_environment("SOAK_HOURS");
     let (nodes, time) = (if wanted.is_some() { 20 } else { 4 }, hours(wanted.unwrap_or(24)));
-    let mut world = World::new(1).nodes(nodes).app("web").settled();
+    let mut world = World::new(1).nodes(nodes).app("web");
+    world.settings.handlers.push(mailbox::handler(&world, 1));
+    let mut world = world.settled();
     world.inspect_every = mins(1);
     let (begin, mut now, mut in_use) = (world.now, 0, Vec::new());
     while world.now.since(begin) < time {

@@ -9,7 +9,7 @@ use crate::failover::at_rest;
 use crate::node::Health;
 use crate::swarm::is_right;
 use crate::world::{Down, World};
-use crate::{for_seeds, mins, secs};
+use crate::{for_seeds, mailbox, mins, secs};
 
 const NODES_MAX: usize = 9;
 
@@ -20,6 +20,7 @@ fn cluster(seed: u64, nodes: usize) -> World {
     if world.rng.chance(0.2) {
         world.settings.backup = Some(Backup { publish_max: 1, prefer: vec!["n2".into()] });
     }
+    world.settings.handlers.push(mailbox::handler(&world, seed));
     let mut world = at_rest(world);
     world.always("the name is never empty", |world| !world.records("web").is_empty());
     world
@@ -64,6 +65,8 @@ fn repair(world: &mut World) {
     world.names().iter().for_each(|name| world.set_health(name, "web", Health::Up));
     world.start_all();
     world.expect_within(mins(12), "all are published again", |world| is_right(world));
+    world.run_for(mins(5));
+    mailbox::judge(world);
 }
 
 /// The seeds go through every size and proportion.

@@ -13,7 +13,7 @@ use crate::disk::Memory;
 use crate::faults::{Faults, play, stop_faults};
 use crate::settings::Joins;
 use crate::world::{Down, World};
-use crate::{for_seeds, mins, secs};
+use crate::{for_seeds, mailbox, mins, secs};
 
 /// The longest time that the configuration can delay the last correction. It covers a `hold_up` that has
 /// doubled to 10 min, a failing node's pause of 10 min, a backoff of 5 min and a `resync`.
@@ -63,6 +63,7 @@ fn cluster_with(seed: u64, backup: Option<Backup>) -> World {
         let base = world.settings.handler();
         world.settings.handlers.push(Config { name: "hosts".into(), place: Place::All, ..base });
     }
+    world.settings.handlers.push(mailbox::handler(&world, seed));
     // For half of the seeds, the faults begin while the cluster is still forming.
     if world.rng.chance(0.5) { world.settled() } else { world.started() }
 }
@@ -165,6 +166,7 @@ fn story(mut world: World) {
     assert!(is_right(&world), "{}", world.blame("the records did not stay right"));
     assert!(world.all_see_all(), "{}", world.full_picture());
     world.expect_within(mins(1), "all nodes hold the true record", |world| all_hold_the_true_record(world));
+    mailbox::judge(&world);
     restarts_change_nothing(&mut world);
 }
 

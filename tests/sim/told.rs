@@ -41,6 +41,12 @@ pub struct Told {
     pub why: String,
     pub down_for: Option<u64>,
     pub published: String,
+    pub is_planned: bool,
+    pub is_over: bool,
+    pub subjects: String,
+    /// Both are empty without `group`.
+    pub summary: String,
+    pub text: String,
     /// `picored1`: the last two arguments.
     pub call: Option<(IpAddr, String)>,
     /// `PICORED_UP_ADDRS`, in the order given.
@@ -83,6 +89,11 @@ impl Told {
             why: optional("PICORED_WHY"),
             down_for: optional("PICORED_DOWN_FOR").parse().ok(),
             published: optional("PICORED_PUBLISHED"),
+            is_planned: optional("PICORED_PLANNED") == "1",
+            is_over: optional("PICORED_OVER") == "1",
+            subjects: optional("PICORED_SUBJECTS"),
+            summary: optional("PICORED_SUMMARY"),
+            text: optional("PICORED_TEXT"),
             call,
             handler: run.handler.to_string(),
             app: value("PICORED_APP"),

@@ -147,13 +147,12 @@ impl Agent {
             return;
         }
         let first = self.rules.reported_quorum.replace(has).is_none();
-        if first && has {
-            return;
+        if !(first && has) {
+            self.emit(event_text::of_quorum(now, quorum));
         }
-        self.emit(event_text::of_quorum(now, quorum));
         match quorum {
-            Ok(()) => self.own_occurrence(now, EventKind::Quorum, ""),
-            Err(reason) => self.own_occurrence(now, EventKind::NoQuorum, &format!("{reason:#}")),
+            Ok(()) => self.delivery.handle_own_state(EventKind::Quorum, None, ""),
+            Err(reason) => self.delivery.handle_own_state(EventKind::NoQuorum, None, &format!("{reason:#}")),
         }
     }
 
@@ -162,10 +161,15 @@ impl Agent {
             // The reason for the missing quorum already mentions the witnesses.
             return self.rules.witnesses.reset_timer(now);
         }
+        if self.rules.witnesses.are_fine() {
+            self.delivery.handle_own_state(EventKind::WitnessRecovered, None, "");
+        }
         let Some(fail) = self.rules.witnesses.poll_change(now) else { return };
         self.emit(event_text::of_witnesses(now, self.rules.witnesses.problem().map(|it| it.to_string())));
         if let Some(problem) = self.rules.witnesses.problem().filter(|_| fail) {
-            self.own_occurrence(now, EventKind::WitnessFailing, &format!("{problem:#}"));
+            self.delivery.handle_own_state(EventKind::WitnessFailing, None, &format!("{problem:#}"));
+        } else {
+            self.delivery.handle_own_state(EventKind::WitnessRecovered, None, "");
         }
     }
 }

@@ -159,6 +159,7 @@ impl NodeRules {
             acts_since: self.acts_since,
             is_later_half: self.votes.is_half() && self.votes.lowest_name_missing,
             peers_withdraw: self.config.on_no_quorum == OnNoQuorum::WithdrawSelf,
+            is_past_settle: self.is_past_settle(),
             never_seen: self.votes.never_seen.as_deref(),
             witness: self.witnesses.answering().unwrap_or_default(),
         }

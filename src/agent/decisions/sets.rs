@@ -48,6 +48,9 @@ impl Agent {
             instances,
             why: own.app.has_instance().then(|| (self.identity.node.clone(), own.app.summary(now))),
             verified: Vec::new(),
+            cause: own.cause(&self.operator.overrides).map(Into::into),
+            sites: Vec::new(),
+            has_backups: own.policy.backup.is_some(),
         }
     }
 

@@ -19,11 +19,20 @@ pub struct Witnesses {
     /// When `too_few` last changed.
     since: Instant,
     was_reported: bool,
+    /// Enough have answered. A witness that was not probed yet does not count.
+    enough_answer: bool,
 }
 
 impl Witnesses {
     pub fn new(now: Instant) -> Self {
-        Self { answering: String::new(), needed: 0, too_few: false, since: now, was_reported: false }
+        Self {
+            answering: String::new(),
+            needed: 0,
+            too_few: false,
+            since: now,
+            was_reported: false,
+            enough_answer: false,
+        }
     }
 
     /// Records how many witnesses answered recently and how many have not been probed.
@@ -31,6 +40,7 @@ impl Witnesses {
         let all = config.witness.len();
         self.needed = config.witness_min;
         let too_few = config.quorum && answered + untried < self.needed.min(all);
+        self.enough_answer = !config.quorum || answered >= self.needed.min(all);
         if too_few != self.too_few {
             (self.too_few, self.since) = (too_few, now);
         }
@@ -44,6 +54,11 @@ impl Witnesses {
     /// `2/3`; `None` without witnesses.
     pub fn answering(&self) -> Option<&str> {
         Some(&*self.answering).filter(|answering| !answering.is_empty())
+    }
+
+    /// Whether an alarm of the previous process is over.
+    pub fn are_fine(&self) -> bool {
+        self.enough_answer && !self.was_reported
     }
 
     pub fn problem(&self) -> Option<TooFew> {

@@ -4,16 +4,12 @@ use crate::agent::Agent;
 use crate::agent::inputs::transitions::Change;
 use crate::agent::logging::event_text;
 use crate::agent::logging::throttle::Kind;
-use crate::agent::outputs::alarms;
 use crate::check::AppState;
 use crate::delivery::{EventKind, MemberEvent, Occurrence};
 use crate::membership::{self, Member};
 use crate::tags::Name;
 use crate::time::Instant;
 use crate::view;
-
-/// The cause of `node-failed`.
-const NO_ANSWER: &str = "its picored does not answer";
 
 impl Agent {
     pub(crate) fn drain_membership(&mut self, now: Instant) {
@@ -56,26 +52,21 @@ impl Agent {
                 self.compare_app_tags(now, &node);
                 // Members that this node finds while it starts did not just join.
                 if returned || self.rules.has_settled() {
-                    self.node_occurrence(now, EventKind::NodeJoined, &node);
+                    self.node_news(EventKind::NodeJoined, &node);
                 }
             }
-            Gossip::Updated { node } | Gossip::LastTags { node } => self.compare_app_tags(now, &node),
-            Gossip::FoundFailed { node } => {
+            Gossip::Updated { node } | Gossip::LastTags { node } | Gossip::FoundFailed { node } => {
                 self.compare_app_tags(now, &node);
-                if let Some(member) = self.membership.member(&node) {
-                    self.track(now, alarms::of_node(EventKind::NodeFailed, member), NO_ANSWER);
-                }
             }
             Gossip::OwnSeen { meta } => {
                 self.delivery.handle_own_tags(now, self.wall.unix_secs(now), &meta);
                 self.dirty = true;
             }
-            Gossip::Failed { node, .. } => self.node_occurrence(now, EventKind::NodeFailed, &node),
-            Gossip::Left { node } => self.node_occurrence(now, EventKind::NodeLeft, &node),
+            Gossip::Left { node } => self.node_news(EventKind::NodeLeft, &node),
             Gossip::Moved { node, to, .. } => {
                 self.log_throttle.resolve(Kind::Conflict, &event_text::conflict(&node, to));
                 self.compare_app_tags(now, &node);
-                self.node_occurrence(now, EventKind::NodeAddress, &node);
+                self.node_news(EventKind::NodeAddress, &node);
             }
             Gossip::Forgotten { node } => {
                 self.transitions.forget(&node);
@@ -101,19 +92,12 @@ impl Agent {
         }
     }
 
-    /// Passes a node event to the event handlers. Changes found before settling are old and are skipped. A failure that
-    /// no peer knew of is passed on, because after a power cut no other node would report it.
-    fn node_occurrence(&mut self, now: Instant, kind: EventKind, node: &str) {
-        let Some(member) = self.membership.member(node) else { return };
-        let should_report = match kind {
-            EventKind::NodeJoined => true,
-            EventKind::NodeFailed => !member.failed_elsewhere || self.rules.has_settled(),
-            _ => self.rules.has_settled(),
-        };
-        let why = if member.tags().has(Name::Until) { "it is its turn to reboot" } else { NO_ANSWER };
-        let event = self.track(now, alarms::of_node(kind, member), why);
-        if should_report && node != &*self.identity.node {
-            self.delivery.handle_occurrence(now, &event);
+    /// Tells the event handlers that another node has joined, left or moved. Changes found before settling are old.
+    fn node_news(&mut self, kind: EventKind, node: &str) {
+        let is_new = kind == EventKind::NodeJoined || self.rules.has_settled();
+        if let Some(member) = self.membership.member(node).filter(|_| is_new && *node != *self.identity.node)
+        {
+            self.delivery.handle_news(Occurrence::new(kind, member, None));
             self.dirty = true;
         }
     }
@@ -136,21 +120,8 @@ impl Agent {
             let why =
                 self.own_summary(now, &occurrence).filter(|_| !forced && occurrence.state != AppState::Maint);
             self.emit(event_text::of_app(now, &occurrence, forced, change, why.as_deref()));
-            let (me, app) = (&self.identity.node, occurrence.app.as_deref().unwrap_or_default());
-            let member = self.membership.member(node);
-            let cause = match member
-                .and_then(|it| alarms::cause(me, &self.apps, &self.operator.overrides, it, app))
-            {
-                _ if forced => "forced down".into(),
-                Some(reason) if occurrence.state == AppState::Maint => format!("maintenance: {reason}"),
-                None if occurrence.state == AppState::Maint => "maintenance".into(),
-                cause => cause.unwrap_or("its checks fail".into()),
-            };
-            let occurrence = self.track(now, occurrence, &cause);
-            match change {
-                Change::Nothing | Change::Learned => continue,
-                Change::Transition => self.delivery.handle_occurrence(now, &occurrence),
-                Change::FirstUp => self.delivery.handle_first_up(now, &occurrence),
+            if change == Change::FirstUp {
+                self.delivery.handle_news(occurrence);
             }
             self.dirty = true;
         }
@@ -183,14 +154,5 @@ fn app_occurrence(member: &Member, app: &str, state: AppState) -> Occurrence {
         AppState::Down | AppState::Unknown => EventKind::AppDown,
         AppState::Maint => EventKind::AppMaint,
     };
-    let addrs = view::instances(app, core::iter::once(member)).pop().map(|instance| instance.addrs);
-    Occurrence {
-        kind,
-        app: Some(app.into()),
-        node: member.name.clone(),
-        addrs: addrs.unwrap_or_default(),
-        state,
-        incarnation: member.incarnation,
-        outage: None,
-    }
+    Occurrence::new(kind, member, Some(app))
 }

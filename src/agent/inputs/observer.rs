@@ -100,6 +100,7 @@ impl Agent {
         for index in 0..self.apps.len() {
             let (own, app) = (&self.apps[index], &self.decisions[index]);
             let Some(instance) = app.instance(&node).filter(|_| own.policy.outside.is_some()) else {
+                self.delivery.handle_own_state(EventKind::AppReachable, Some(&app.name), "");
                 continue;
             };
             let reports = Reports::read(&app.name, self.membership.members());
@@ -108,6 +109,16 @@ impl Agent {
             let (name, addrs) = (app.name.clone(), instance.addrs.clone());
             let observer = &mut self.apps[index].observer;
             let is_new = core::mem::replace(&mut observer.warning, warning.clone()) != warning;
+            match (verdict, &warning) {
+                (Verdict::Reachable, _) => {
+                    self.delivery.handle_own_state(EventKind::AppReachable, Some(&name), "")
+                }
+                (Verdict::Warn | Verdict::Remove, why) => {
+                    let why = why.as_deref().unwrap_or_default();
+                    self.delivery.handle_own_state(EventKind::AppUnreachable, Some(&name), why);
+                }
+                (Verdict::Undecided, _) => {}
+            }
             let (kind, state) = match (verdict, observer.is_unreachable) {
                 (Verdict::Warn | Verdict::Remove, false) => (EventKind::AppUnreachable, AppState::Down),
                 (Verdict::Reachable, true) => (EventKind::AppReachable, AppState::Up),
@@ -128,9 +139,7 @@ impl Agent {
                 incarnation: 0,
                 outage: None,
             };
-            let event = self.track(now, event, warning.as_deref().unwrap_or_default());
             self.emit(event_text::of_reachability(now, &event, warning.as_deref()));
-            self.delivery.handle_occurrence(now, &event);
         }
     }
 }

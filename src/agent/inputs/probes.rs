@@ -3,6 +3,7 @@
 
 use core::net::IpAddr;
 use core::time::Duration;
+use std::rc::Rc;
 
 use crate::agent::Action;
 use crate::agent::decisions::rule_state::{WITNESS_EVERY, WITNESS_EVERY_IDLE};
@@ -10,6 +11,8 @@ use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::evidence::Evidence;
 use crate::agent::{Agent, OwnApp};
 use crate::delivery::{AppDecision, Verified};
+use crate::limits::WATCHES_MAX;
+use crate::membership::State;
 use crate::safety::addresses::has_instance;
 use crate::safety::verify::Step;
 use crate::safety::verify::{HEALTHY_PEERS_MAX, Key, Purpose, UNTRIED_EVERY, VERIFY_EVERY, Wanted};
@@ -23,12 +26,14 @@ impl Agent {
         wanted.extend(self.witnesses());
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             wanted.extend(self.endpoints(own, app));
+            wanted.extend(self.alarm_probes(now, own, app));
         }
         self.rules.probes.want(now, wanted);
         let evidence =
             Evidence { now, me: &self.identity.node, membership: &self.membership, rules: &self.rules };
         for app in &mut self.decisions {
             app.verified = app.instances.iter().filter_map(|it| verified(evidence, &app.name, it)).collect();
+            app.sites = app.instances.iter().filter_map(|it| site(evidence, &app.name, it)).collect();
         }
     }
 
@@ -75,6 +80,21 @@ impl Agent {
             }
         }
         wanted
+    }
+
+    /// `node-failed` does not wait for a probe, so the node that would report it probes the suspects beforehand.
+    fn alarm_probes(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Vec<Wanted> {
+        let is_open = |it: &&Instance| match it.member {
+            State::Suspect => it.may_be_up(),
+            _ => it.may_still_serve() && now.since(it.since) < VERIFY_EVERY,
+        };
+        let mut open = app.instances.iter().filter(is_open).take(WATCHES_MAX).peekable();
+        let members = || Vec::from_iter(self.membership.members());
+        if open.peek().is_none() || !self.delivery.would_report_failure(&self.world(now, &members())) {
+            return Vec::new();
+        }
+        let probes = open.filter_map(|it| endpoint(own, app, &self.identity.node, it, Purpose::Alarm));
+        probes.map(|probe| Wanted { since: self.rules.started, ..probe }).collect()
     }
 
     fn witnesses(&self) -> Vec<Wanted> {
@@ -160,4 +180,11 @@ fn verified(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<Ve
         answered: last.is_some_and(|last| last.answered),
         unsendable_at: probes.unsendable_at(&key),
     })
+}
+
+/// Whether the endpoint of a failed member has answered, if it was probed.
+fn site(evidence: Evidence<'_>, app: &str, instance: &Instance) -> Option<(Rc<str>, bool)> {
+    let before = || evidence.rules.probes.last(&Key::node(app, &instance.node, Purpose::Alarm));
+    let last = instance.may_still_serve().then(|| evidence.last_probe(app, instance).or_else(before))??;
+    Some((instance.node.clone(), last.answered))
 }

@@ -1,10 +1,8 @@
-//! Decides which changes of the `a.APP` tags are events for handlers.
+//! Decides which changes of the `a.APP` tags are logged, and how.
 //!
-//! - A change between `up`, `down` and `maint` is an event.
-//! - `unknown` never replaces a result, so a restart (`up`, `unknown`, `up`) is no event.
-//! - An instance's first result is an event only if this node saw it as `unknown` and has settled.
-//!
-//! Settling waits for the local results. They are therefore events only if they differ from the state file.
+//! - A change between `up`, `down` and `maint` is a transition.
+//! - `unknown` never replaces a result, so a restart (`up`, `unknown`, `up`) is none.
+//! - An instance's first result is one only if this node saw it as `unknown` and has settled.
 
 use std::rc::Rc;
 
@@ -14,11 +12,10 @@ use crate::check::AppState;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     Nothing,
-    /// A first result that is only logged.
+    /// A first result.
     Learned,
-    /// An event for handlers.
     Transition,
-    /// An event too, but handlers never saw this instance as down.
+    /// An event for handlers too, although it ends no outage.
     FirstUp,
 }
 
@@ -55,11 +52,6 @@ impl Transitions {
             AppState::Unknown if state == AppState::Up => Change::FirstUp,
             _ => Change::Transition,
         }
-    }
-
-    pub fn state(&self, node: &str, app: &str) -> Option<AppState> {
-        let place = self.0.binary_search_by(|known| (&*known.node, &*known.app).cmp(&(node, app)));
-        Some(self.0[place.ok()?].state)
     }
 
     /// Returns the last known results of `node`'s apps.

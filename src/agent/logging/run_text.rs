@@ -12,11 +12,6 @@ use crate::limits::OUTPUT_MAX;
 use crate::text::{cut, duration, printable};
 use crate::time::Instant;
 
-/// The cause of the event `handler-failing`.
-pub fn keeps_failing(report: &Report) -> String {
-    format!("{} keeps failing", job_name(report))
-}
-
 fn job_name(report: &Report) -> String {
     match &report.app {
         Some(app) => format!("{} for {app}", report.handler),
@@ -132,8 +127,9 @@ pub fn output_line(report: &Report, output: &str) -> String {
     format!("{head}: {}", printable(output.trim_end()))
 }
 
-pub fn test_started(now: Instant, handler: &str) -> Event {
-    Event::new(now, Level::Info, LogEvent::HandlerTest, format!("testing {handler} with PICORED_DRY_RUN=1"))
+pub fn test_started(now: Instant, handler: &str, sends: bool) -> Event {
+    let how = if sends { "a real message" } else { "PICORED_DRY_RUN=1" };
+    Event::new(now, Level::Info, LogEvent::HandlerTest, format!("testing {handler} with {how}"))
         .with("handler", handler)
 }
 

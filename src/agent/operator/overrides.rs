@@ -49,6 +49,10 @@ impl Override {
         let kind = |entry: &Self| (entry.state == AppState::Maint, entry.turn.is_some());
         (&self.node, &self.app, kind(self)) == (&other.node, &other.app, kind(other))
     }
+    /// When it expires, in Unix seconds.
+    pub fn end(&self) -> Option<u64> {
+        Some(self.at.saturating_add(self.until?.1.as_secs()))
+    }
     fn is_over(&self, now: Instant) -> bool {
         self.until.is_some_and(|(at, _)| at <= now)
     }
@@ -128,7 +132,7 @@ impl Overrides {
         let mut tags: Vec<Entry> = Vec::new();
         tags.extend(self.claim.as_ref().map(|_| Name::Claim.with("1")));
         let turns = self.entries.iter().filter(|entry| entry.turn.is_some());
-        let until = turns.filter_map(|entry| Some(entry.at.saturating_add(entry.until?.1.as_secs()))).max();
+        let until = turns.filter_map(Override::end).max();
         tags.extend(until.map(|until| Name::Until.with(&until.to_string())));
         for entry in &self.entries {
             let Some(node) = &entry.node else { continue };

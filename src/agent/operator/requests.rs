@@ -63,10 +63,15 @@ impl Agent {
             Request::Sync { handler, dry_run, force } => {
                 self.answer_sync(now, client, handler.as_deref(), (dry_run, force));
             }
-            Request::TestHandler { handler, program, event, app, node } => {
+            Request::TestHandler { handler, program, event, app, node, send } => {
                 let event = event.as_deref().map(control::event).transpose()?;
-                let test =
-                    TestRequest { handler: &handler, event, app: app.as_deref(), node: node.as_deref() };
+                let test = TestRequest {
+                    handler: &handler,
+                    event,
+                    app: app.as_deref(),
+                    node: node.as_deref(),
+                    sends: send,
+                };
                 self.start_test(now, client, test, program.as_deref())?;
             }
             Request::Stop => {

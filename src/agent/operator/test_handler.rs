@@ -49,7 +49,7 @@ impl Agent {
             .start_test(now, run)
             .ok_or(format!("{name} is running; try again when it has finished"))?;
         self.operator.test = Some(Test { id, client, result });
-        self.emit(run_text::test_started(now, name));
+        self.emit(run_text::test_started(now, name, test.sends));
         self.dirty = true;
         Ok(())
     }

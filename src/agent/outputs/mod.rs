@@ -1,5 +1,4 @@
 //! What the agent tells others: its tags, the events for handlers, and the state file.
 
-pub mod alarms;
 pub mod state;
 pub mod tags;

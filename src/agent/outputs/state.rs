@@ -37,7 +37,7 @@ objects! {
         pub delivery: delivery::Saved,
         pub safety: safety::Saved,
         pub overrides: overrides::Saved,
-        /// The last state of each local app, so that a change during a restart causes an event.
+        /// The last state of each local app, so that the log shows a change during a restart.
         pub check_results as "verdicts": Vec<(Box<str>, Box<str>)>,
         /// See [`Agent::handle_boot`]. Empty if unknown.
         #[serde(skip_serializing_if = "str::is_empty")]

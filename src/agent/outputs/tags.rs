@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 
 use crate::agent::VERSION;
-use crate::agent::operator::overrides::Overrides;
+use crate::agent::operator::overrides::{Override, Overrides};
 use crate::agent::{AppConfig, Identity, OwnApp};
 use crate::check::AppState;
 use crate::delivery::{self, Delivery};
@@ -67,10 +67,15 @@ pub fn own_meta(
     if apps.iter().any(|own| own.app.has_instance()) {
         push_if_fits(&mut tags, Name::Start.with(&format!("{:x}", identity.start)));
     }
+    let ends = apps.iter().filter_map(|own| overrides.of_own(&own.app.config().name));
+    if let Some(end) = ends.filter(|entry| entry.state == AppState::Maint).filter_map(Override::end).min() {
+        push_if_fits(&mut tags, Name::MaintEnd.with(&end.to_string()));
+    }
     // The causes share the remaining room.
     let causes = apps.iter().filter(|own| own.app.has_instance() && !withdrawn);
     let causes: Vec<_> = causes
         .filter_map(|own| Some((Name::Why(&own.app.config().name).to_string(), own.cause(overrides)?)))
+        .chain(overrides.list().filter_map(reason))
         .collect();
     let room = (META_MAX - encode(&tags).unwrap_or_default().len()) / causes.len().max(1);
     for (key, cause) in causes {
@@ -81,6 +86,11 @@ pub fn own_meta(
         }
     }
     OwnMeta { bytes: encode(&tags).unwrap_or_default(), left_out }
+}
+
+/// The tag's name and the reason, if `entry` is the maintenance of another node.
+fn reason(entry: &Override) -> Option<(String, &str)> {
+    Some((Name::MaintWhy(entry.node.as_ref()?).to_string(), &*entry.reason)).filter(|(_, it)| !it.is_empty())
 }
 
 fn push_if_fits(tags: &mut Vec<Entry>, tag: Entry) {

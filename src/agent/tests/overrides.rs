@@ -199,7 +199,7 @@ fn maintenance_withdraws_at_once_expires_and_names_the_operator() {
 
 #[test]
 fn a_cause_gets_only_the_room_that_the_other_tags_leave() {
-    for (used, announced) in [(10, Some(200)), (400, Some(45)), (460, None)] {
+    for (used, announced) in [(10, Some(200)), (400, Some(33)), (460, None)] {
         let config = Config { tags: vec![("dc".into(), "x".repeat(used).into())], ..config(Vec::new()) };
         let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
         world.ok(&format!(r#"{{"cmd":"maint","to":"on","reason":"{}"}}"#, "é".repeat(100)));

@@ -1,6 +1,6 @@
 //! Which node reports to the operator, and whether the report is accurate.
 
-use super::cluster::{Cluster, dns};
+use super::cluster::{Cluster, config_of, dns};
 use super::*;
 
 /// A mail that one of the nodes sends.
@@ -48,6 +48,22 @@ fn both_sides_report_a_cut_and_repeat_nothing_when_it_heals() {
     cluster.heal();
     cluster.run_for(secs(300));
     assert_eq!(alarms(&cluster).len(), 2);
+}
+
+/// n1 starts without a state file. With `where: all`, nothing tells it that its own handler has heard of the failure.
+#[test]
+fn after_a_start_a_failure_is_reported_only_if_the_record_lacks_it() {
+    for (place, reported) in [(Place::OnePerSide, &[][..]), (Place::All, &["n1 node-failed"][..])] {
+        let mut cluster = Cluster::settled(3, |_, config| config.handlers = vec![dns(), alarm(place)]);
+        cluster.node(1).runs = false;
+        cluster.kill(3);
+        cluster.run_for(secs(120));
+        cluster.ran.clear();
+        cluster.node(1).runs = true;
+        cluster.restart(1, Config { handlers: vec![dns(), alarm(place)], ..config_of(1, 3) });
+        cluster.run_for(secs(300));
+        assert_eq!(alarms(&cluster), reported, "{place:?}");
+    }
 }
 
 fn why(cluster: &mut Cluster, node: usize) -> Vec<(Option<bool>, String)> {

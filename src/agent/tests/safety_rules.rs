@@ -58,7 +58,10 @@ fn a_failed_node_that_serves_is_kept_logged_once_and_probed_until_it_stops() {
 
 #[test]
 fn the_runner_probes_a_failed_node_again_just_before_the_run() {
-    let mut cluster = Cluster::settled(3, no_deadtime);
+    let mut cluster = Cluster::settled(3, |node, config| {
+        no_deadtime(node, config);
+        config.handlers.retain(|handler| handler.mode == Mode::Sync);
+    });
     cluster.kill(3);
     cluster.run_for(SEEN + ACTED);
     let sync_runs = cluster.sync_runs();
@@ -581,21 +584,6 @@ fn a_failure_during_the_start_is_reported() {
     cluster.restart(1, config);
     cluster.run_for(secs(120));
     assert_eq!(cluster.ran.iter().filter(|ran| ran.handler == "failures").count(), 1, "{:?}", cluster.ran);
-}
-
-#[test]
-fn a_failure_that_peers_reported_is_not_reported_again_after_a_start() {
-    let mut cluster = Cluster::settled(3, failures_mailed);
-    cluster.node(1).runs = false;
-    cluster.kill(3);
-    cluster.run_for(secs(120));
-    cluster.ran.clear();
-    let mut config = config_of(1, 3);
-    failures_mailed(1, &mut config);
-    cluster.node(1).runs = true;
-    cluster.restart(1, config);
-    cluster.run_for(secs(300));
-    assert_eq!(cluster.ran.iter().filter(|ran| ran.handler == "failures").count(), 0, "{:?}", cluster.ran);
 }
 
 /// Each server is down for three minutes, and the next follows soon after its return. The last one stays

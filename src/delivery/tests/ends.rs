@@ -113,21 +113,12 @@ fn a_stuck_run_of_an_event_handler_leaves_the_events_to_the_others() {
     let config = with_runner(OWN, config(Mode::Event, Place::One));
     let key = format!("h.{}", config.name);
     let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
-    let event = Occurrence {
-        outage: None,
-        kind: EventKind::AppDown,
-        app: Some("web".into()),
-        node: "n3".into(),
-        addrs: vec![ip(3)],
-        state: AppState::Down,
-        incarnation: 1,
-    };
-    scene.delivery.handle_occurrence(scene.now, &event);
+    super::events::set_app(&mut scene, "n3", "web", "down");
     scene.look();
     scene.only_run();
     scene.run_for(secs(39));
-    assert_eq!(scene.tag_shown(), "r:1:-");
+    assert_eq!(scene.tag_shown(), "r:1:?");
     scene.run_for(secs(1));
-    assert_eq!(scene.tag_shown(), "n:1:-");
+    assert_eq!(scene.tag_shown(), "n:1:?");
     assert!(!scene.delivery.is_running());
 }

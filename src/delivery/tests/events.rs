@@ -2,29 +2,27 @@
 
 use super::*;
 
-fn occurrence(kind: EventKind, node: &str) -> Occurrence {
-    let app = matches!(kind, EventKind::AppUp | EventKind::AppDown).then(|| "web".into());
-    Occurrence {
-        kind,
-        app,
-        node: node.into(),
-        addrs: vec![ip(7)],
-        state: AppState::Down,
-        incarnation: 3,
-        outage: None,
-    }
-}
-
 /// An event handler with the default of no `min_interval`.
 fn event(place: Place) -> Config {
     Config { min_interval: secs(0), ..config(Mode::Event, place) }
 }
 
+/// The app goes down on these nodes.
 fn tell(scene: &mut Scene, nodes: &[&str]) {
-    for node in nodes {
-        scene.delivery.handle_occurrence(scene.now, &occurrence(EventKind::AppDown, node));
-    }
+    nodes.iter().for_each(|node| set_app(scene, node, "web", "down"));
     scene.look();
+}
+
+/// Sets the state of an app as gossip would. The node joins if it is new.
+pub fn set_app(scene: &mut Scene, node: &str, app: &str, state: &str) {
+    if scene.members.iter().all(|member| *member.name != *node) {
+        scene.members.push(member(node));
+    }
+    let (name, member) = (format!("a.{app}"), scene.member(node));
+    let others =
+        member.tags().all().filter(|(key, _)| *key != name).map(|(k, v)| (k.to_owned(), v.to_owned()));
+    member.meta = meta(&others.chain([(name.clone(), state.to_owned())]).collect::<Vec<_>>());
+    member.incarnation += 1;
 }
 
 /// Ends each run with `code`, and returns the nodes that the events were about.
@@ -59,11 +57,15 @@ fn only_events_of_the_configured_kinds_and_apps_are_delivered() {
     let mut wanted = event(Place::All);
     wanted.events = vec![EventKind::AppDown];
     let mut scene = Scene::new(wanted);
-    scene.delivery.handle_occurrence(scene.now, &occurrence(EventKind::AppUp, "n1"));
-    let other = Occurrence { app: Some("mail".into()), ..occurrence(EventKind::AppDown, "n2") };
-    scene.delivery.handle_occurrence(scene.now, &other);
+    set_app(&mut scene, "n1", "web", "maint");
+    set_app(&mut scene, "n2", "mail", "down");
     tell(&mut scene, &["n3"]);
     assert_eq!(told(&mut scene, 0), ["n3"]);
+    set_app(&mut scene, "n3", "web", "up");
+    scene.look();
+    assert_eq!(scene.runs(), []);
+    tell(&mut scene, &["n3"]);
+    assert_eq!(told(&mut scene, 0), ["n3"], "the record has followed the recovery");
 }
 
 #[test]
@@ -74,16 +76,23 @@ fn where_self_delivers_only_this_nodes_events() {
 }
 
 #[test]
-fn an_event_is_retried_until_it_is_an_hour_old() {
+fn an_event_that_the_handler_refuses_blocks_the_others_for_an_hour_at_most() {
     let mut scene = Scene::new(event(Place::All));
     tell(&mut scene, &["n1"]);
-    let mut attempts = 0;
-    for _ in 0..4_200 {
-        attempts += told(&mut scene, 1).len();
+    scene.run_for(secs(600));
+    tell(&mut scene, &["n2"]);
+    let (mut refused, mut delivered) = (0, Vec::new());
+    for _ in 0..3_600 {
+        while let Some((id, run)) = scene.runs().pop() {
+            let is_refused = env(&run, "PICORED_NODE") == "n1";
+            refused += usize::from(is_refused);
+            delivered.extend((!is_refused).then_some(scene.now.since(Instant::ZERO).as_secs() / 400));
+            scene.end(id, is_refused.into());
+        }
         scene.run_for(secs(1));
     }
-    assert!((14..=22).contains(&attempts), "{attempts}");
-    assert!(scene.delivery.next_deadline().is_none());
+    assert!((12..=26).contains(&refused), "{refused}");
+    assert_eq!(delivered, [9], "once, within a backoff of the hour");
 }
 
 #[test]
@@ -109,7 +118,8 @@ fn a_ten_minute_outage_loses_no_event() {
 fn a_full_queue_drops_the_oldest_event_and_reports_it() {
     let mut scene = Scene::new(event(Place::All));
     for n in 0..300 {
-        scene.delivery.handle_occurrence(scene.now, &occurrence(EventKind::AppDown, &format!("n{n}")));
+        let kind = EventKind::NodeJoined;
+        scene.delivery.handle_news(Occurrence::new(kind, &member(&format!("n{n}")), None));
     }
     scene.look();
     let dropped =
@@ -119,74 +129,146 @@ fn a_full_queue_drops_the_oldest_event_and_reports_it() {
     assert_eq!((nodes.len(), nodes.first().map(String::as_str)), (256, Some("n44")));
 }
 
-/// Returns a peer's `h.HANDLER` tag after it has delivered the event about `node`.
-fn done_by_other(config: &Config, node: &str) -> String {
-    let mut other = Scene::new(Config { place: Place::One, ..config.clone() });
-    tell(&mut other, &[node]);
-    told(&mut other, 0);
-    other.tag_shown()
+/// The peer par1 is the runner. It has this node's members, and delivers `count` events. This node fetches its record.
+fn delivered_by_par1(scene: &mut Scene, config: &Config, count: usize) {
+    let mut other = Scene::new(config.clone());
+    other.delivery = Delivery::new("par1".into(), core::slice::from_ref(config), 1, Instant::ZERO);
+    other.members = scene.members.iter().filter(|member| *member.name != *OWN).cloned().collect();
+    other.look();
+    for left in (0..count).rev() {
+        let (id, _) = other.only_run();
+        other.delivery.handle_exit(other.now, id, Exit::Code(0), b"");
+        if left > 0 {
+            other.look();
+        }
+    }
+    let tag = other.tag_shown().replace("r:", "i:");
+    scene.tag("par1", &[(&format!("h.{}", config.name), &tag), ("v", "0.3.0")]);
+    scene.look();
+    assert_eq!(scene.asked_peer().as_deref(), Some("par1"));
+    scene.delivery.handle_records(scene.now, "par1", Some(&other.delivery.shared_records()));
+    scene.look();
+}
+
+fn standby() -> (Scene, Config) {
+    let config = with_runner("par1", event(Place::One));
+    (Scene::new(config.clone()).other("par1", &[(&format!("h.{}", config.name), "i:0:-")]), config)
+}
+
+fn kill_par1(scene: &mut Scene) {
+    scene.member("par1").state = MemberState::Dead;
+    scene.look();
 }
 
 #[test]
-fn peers_drop_delivered_events_and_a_new_runner_delivers_the_rest() {
-    let config = with_runner("par1", event(Place::One));
-    let key = format!("h.{}", config.name);
-    let done = done_by_other(&config, "n2");
-    let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
+fn a_new_runner_delivers_what_the_record_lacks() {
+    let (mut scene, config) = standby();
     tell(&mut scene, &["n1", "n2", "n3"]);
     assert_eq!(scene.runs(), []);
-    scene.tag("par1", &[(&key, &done)]);
+    delivered_by_par1(&mut scene, &config, 2);
     scene.run_for(secs(1));
-    scene.member("par1").state = MemberState::Dead;
-    scene.look();
+    kill_par1(&mut scene);
     let (id, run) = scene.only_run();
     assert_eq!((env(&run, "PICORED_NODE"), env(&run, "PICORED_REASON")), ("n3", "takeover"));
-    assert!(scene.tag_shown().starts_with("r:"));
+    assert_eq!(scene.tag_shown(), "r:3:?");
     scene.end(id, 0);
-    assert_eq!(scene.runs(), []);
+    assert_eq!(told(&mut scene, 0), ["par1"]);
+}
+
+#[test]
+fn a_new_runner_closes_an_alarm_that_it_never_saw() {
+    let (mut scene, config) = standby();
+    set_app(&mut scene, "n1", "web", "down");
+    delivered_by_par1(&mut scene, &config, 1);
+    let record = scene.delivery.shared_records();
+    scene.delivery = Delivery::new(OWN.into(), &[config], 1, scene.now);
+    scene.delivery.handle_records(scene.now, "par1", Some(&record));
+    set_app(&mut scene, "n1", "web", "up");
+    scene.members.retain(|member| *member.name != *"par1");
+    scene.look();
+    let run = scene.only_run().1;
+    assert_eq!((env(&run, "PICORED_EVENT"), env(&run, "PICORED_WHY")), ("app-up", "its checks fail"));
+}
+
+/// Otherwise two runners that see different things would answer each other for ever.
+#[test]
+fn a_runner_with_older_information_does_not_contradict_the_record() {
+    for (may_act, runs) in [(Err(lost()), 0), (Ok(()), 1)] {
+        let config = with_runner("par1", event(Place::OnePerSide));
+        let mut scene = Scene::new(config.clone()).other("par1", &[(&format!("h.{}", config.name), "i:0:-")]);
+        set_app(&mut scene, "n1", "web", "up");
+        let stale = scene.member("n1").clone();
+        set_app(&mut scene, "n1", "web", "down");
+        delivered_by_par1(&mut scene, &config, 1);
+        (*scene.member("n1"), scene.may_act) = (stale, may_act);
+        scene.members.retain(|member| *member.name != *"par1");
+        scene.run_for(secs(119));
+        assert_eq!(scene.runs(), []);
+        // The node may have lost its incarnation, so a runner with a quorum believes itself in the end.
+        scene.run_for(secs(3_600));
+        assert_eq!(told(&mut scene, 0).len(), runs);
+    }
+}
+
+#[test]
+fn a_standby_keeps_an_outage_that_is_over_only_until_the_runner_has_had_its_chance() {
+    for (wait, expected) in [(30, &["n1", "n1", "par1"][..]), (90, &["par1"])] {
+        let (mut scene, _) = standby();
+        tell(&mut scene, &["n1"]);
+        set_app(&mut scene, "n1", "web", "up");
+        scene.run_for(secs(wait));
+        kill_par1(&mut scene);
+        assert_eq!(told(&mut scene, 0), expected);
+    }
+}
+
+#[test]
+fn an_app_that_is_removed_closes_its_alarm_without_a_return() {
+    let mut scene = Scene::new(event(Place::One));
+    tell(&mut scene, &["n1"]);
+    told(&mut scene, 0);
+    scene.tag("n1", &[]);
+    scene.look();
+    assert_eq!(env(&scene.only_run().1, "PICORED_EVENT"), "app-removed");
 }
 
 /// Goal: restarting the runner sends no mail about a server that stayed up.
 #[test]
 fn a_first_check_result_that_the_runner_skips_is_never_delivered() {
-    let config = with_runner("par1", event(Place::One));
-    let key = format!("h.{}", config.name);
-    let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
+    let (mut scene, _) = standby();
+    set_app(&mut scene, "n1", "web", "up");
     scene.look();
-    let up = Occurrence { state: AppState::Up, ..occurrence(EventKind::AppUp, "par1") };
-    scene.delivery.handle_first_up(scene.now, &up);
+    let up = Occurrence::new(EventKind::AppUp, scene.member("n1"), Some("web"));
+    scene.delivery.handle_news(up.clone());
     scene.run_for(secs(10));
-    scene.member("par1").state = MemberState::Dead;
-    scene.run_for(secs(60));
-    assert_eq!(scene.runs(), []);
-    scene.delivery.handle_first_up(scene.now, &up);
+    kill_par1(&mut scene);
+    assert_eq!(told(&mut scene, 0), ["par1"]);
+    scene.delivery.handle_news(up);
     scene.look();
-    assert_eq!(told(&mut scene, 0), ["par1"], "now it is the runner");
+    assert_eq!(told(&mut scene, 0), ["n1"], "now it is the runner");
 }
 
 /// The runner's app changes state and its run starts in the same turn. The runner and its peers therefore see
 /// the event at different incarnations.
 #[test]
-fn the_next_runner_does_not_repeat_an_event_about_the_previous_one() {
-    let config = with_runner("par1", event(Place::One));
-    let key = format!("h.{}", config.name);
-    let done = done_by_other(&config, "par1");
-    let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
-    let heard = Occurrence { incarnation: 4, ..occurrence(EventKind::AppDown, "par1") };
-    scene.delivery.handle_occurrence(scene.now, &heard);
-    scene.tag("par1", &[(&key, &done)]);
-    scene.run_for(secs(1));
-    scene.member("par1").state = MemberState::Dead;
-    scene.run_for(secs(60));
-    assert_eq!(scene.runs(), []);
+fn the_next_runner_does_not_repeat_an_event_that_it_saw_at_another_incarnation() {
+    let (mut scene, config) = standby();
+    set_app(&mut scene, "n1", "web", "down");
+    let before = scene.members.clone();
+    scene.member("n1").incarnation += 1;
+    scene.look();
+    let after = core::mem::replace(&mut scene.members, before);
+    delivered_by_par1(&mut scene, &config, 1);
+    scene.members = after;
+    kill_par1(&mut scene);
+    assert_eq!(told(&mut scene, 0), ["par1"]);
 }
 
 #[test]
 fn a_failure_is_cleared_when_a_peer_delivers_the_event() {
     let config = with_runner(OWN, event(Place::One));
     let key = format!("h.{}", config.name);
-    let done = done_by_other(&config, "n1");
-    let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
+    let mut scene = Scene::new(config.clone()).other("par1", &[(&key, "i:0:-")]);
     tell(&mut scene, &["n1"]);
     for _ in 0..3 {
         let (id, _) = scene.only_run();
@@ -194,8 +276,9 @@ fn a_failure_is_cleared_when_a_peer_delivers_the_event() {
         scene.run_for(secs(30));
     }
     assert_eq!(scene.status(|status| (status.is_failing, status.gave_up)), (true, false));
-    scene.tag("par1", &[(&key, &done)]);
-    scene.look();
+    // The peer's run comes after the three that failed here.
+    scene.tag("n1", &[("a.web", "down"), (&key, "n:3:?")]);
+    delivered_by_par1(&mut scene, &config, 1);
     assert!(!scene.status(|status| status.is_failing));
     scene.run_for(secs(600));
     assert_eq!(scene.status(|status| (status.failures_in_a_row, status.gave_up)), (0, false));
@@ -223,7 +306,7 @@ fn quorum_events_are_delivered_locally_even_by_a_non_runner() {
     let key = format!("h.{}", config.name);
     let mut scene = Scene::new(config).other("par1", &[(&key, "i:0:-")]);
     scene.may_act = Err(Reason::Settling);
-    scene.delivery.handle_occurrence(scene.now, &occurrence(EventKind::NoQuorum, OWN));
+    scene.delivery.handle_own_state(EventKind::NoQuorum, None, "no quorum");
     tell(&mut scene, &["n1"]);
     let (_, run) = scene.only_run();
     assert_eq!(env(&run, "PICORED_EVENT"), "no-quorum");

@@ -103,6 +103,8 @@ fn beside(peers: &[&str]) -> Scene {
 
 fn json(kind: &str, record: Record) -> Vec<u8> {
     serde_json::to_vec(&[SharedRecord {
+        said: None,
+        words: Vec::new(),
         handler: "dns".into(),
         kind: kind.into(),
         app: "web".into(),

@@ -154,17 +154,12 @@ fn mail() -> Config {
     Config { name: "mail".into(), min_interval: secs(0), ..config(Mode::Event, Place::One) }
 }
 
-fn failed(node: &str) -> Occurrence {
-    let (kind, state) = (EventKind::NodeFailed, AppState::Down);
-    Occurrence { kind, app: None, node: node.into(), addrs: vec![ip(7)], state, incarnation: 3, outage: None }
-}
-
 /// The event for n1 is delivered, n2's is running and n3's is queued.
 fn in_the_middle() -> Scene {
     let mut scene = Scene::new(mail());
     scene.look();
     for node in ["n1", "n2", "n3"] {
-        scene.delivery.handle_occurrence(scene.now, &failed(node));
+        super::events::set_app(&mut scene, node, "web", "down");
     }
     scene.look();
     let (id, _) = scene.only_run();
@@ -187,22 +182,26 @@ fn pending_events_are_delivered_after_a_restart_in_order_with_growing_numbers() 
 
 #[test]
 fn events_keep_their_age_across_a_restart() {
-    let mut scene = restarted(&in_the_middle(), mail(), 3_600);
-    scene.run_for(secs(60));
-    assert_eq!(scene.runs(), []);
+    for (later, expected) in [(3_000, "app-down"), (3_600, "app-up")] {
+        let mut before = in_the_middle();
+        before.now += secs(later);
+        let mut scene = restarted(&before, mail(), later);
+        super::events::set_app(&mut scene, "n1", "web", "down");
+        ["n2", "n3"].iter().for_each(|node| super::events::set_app(&mut scene, node, "web", "up"));
+        scene.run_for(secs(60));
+        assert_eq!(env(&scene.only_run().1, "PICORED_EVENT"), expected);
+    }
 }
 
 #[test]
 fn an_event_whose_delivery_only_peers_saw_is_not_repeated() {
     let mut scene = in_the_middle();
     let before = saved(&scene);
-    let id = scene.delivery.out.next_id - 1;
-    scene.end(id, 0);
-    let held: Vec<(String, String)> =
-        scene.delivery.tags().into_iter().map(|(k, v)| (k, v.replace("r:3", "i:2"))).collect();
+    scene.delivery.handle_exit(scene.now, scene.delivery.out.next_id - 1, Exit::Code(0), b"");
+    let record = scene.delivery.shared_records();
     scene.delivery = Delivery::new(OWN.into(), &[mail()], 1, scene.now);
     scene.delivery.restore(scene.now, UNIX + 100, before);
-    scene.delivery.handle_own_tags(scene.now, UNIX, &meta(&held));
+    scene.delivery.handle_records(scene.now, "par1", Some(&record));
     scene.actions.clear();
     scene.look();
     assert_eq!(env(&scene.only_run().1, "PICORED_NODE"), "n3");

@@ -111,7 +111,8 @@ fn queued_events_are_delivered_in_order() {
     for mut node in Node::open_idle() {
         node.run_for(180);
         let runs = node.runs("mail", &["GENERATION", "EVENT", "NODE", "APP", "ADDR", "ATTEMPT"]);
-        assert_eq!(runs.len(), 8, "six from the file, then the failures of n2 and n3: {runs:?}");
+        assert_eq!(runs.len(), 9, "six from the file, then the failures of n2 and n3: {runs:?}");
+        assert_eq!(runs[8], "20,node-left,n5,,127.0.0.5,1", "n5 was forgotten, which closes its alarm");
         assert_eq!(
             runs[..6],
             [

@@ -11,12 +11,12 @@ use crate::agent::logging::events::WallClock;
 use crate::agent::logging::throttle::{Kind, LogThrottle};
 use crate::agent::operator::Operator;
 use crate::agent::operator::keys::KeySource;
-use crate::agent::outputs::alarms;
 use crate::agent::outputs::state::Store;
 use crate::agent::{Agent, Identity, OwnApp};
 use crate::control::Lifecycle;
 use crate::delivery::{AppDecision, Delivery, HandlerStatus, Phase};
 use crate::membership::{JoinEntry, Membership, State};
+use crate::tags::{Name, to_text};
 use crate::time::Instant;
 use crate::wire;
 
@@ -83,14 +83,12 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Why `app` is down or in maintenance on `node`, if that is known. Other nodes announce it in a tag.
     pub fn cause(&self, node: &str, app: &str) -> Option<String> {
-        alarms::cause(
-            &self.identity.node,
-            self.apps,
-            &self.operator.overrides,
-            self.membership.member(node)?,
-            app,
-        )
+        match *node == *self.identity.node {
+            true => self.decisions.iter().find(|it| *it.name == *app)?.cause.clone(),
+            false => self.membership.member(node)?.tags().get(Name::Why(app)).map(to_text),
+        }
     }
 
     pub fn evidence(&self) -> Evidence<'a> {

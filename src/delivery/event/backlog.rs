@@ -1,0 +1,267 @@
+//! The events that a handler has not delivered yet, in order.
+//!
+//! The record alone would lose an outage that ends before it is told. So every node lists the changes that it sees, and
+//! drops them when the record shows that people know.
+
+use core::time::Duration;
+
+use super::filter;
+use super::outages::Outages;
+use crate::delivery::config::{Config, Place};
+use crate::delivery::context::Turn;
+use crate::delivery::event_kind::EventKind;
+use crate::delivery::occurrence::{Occurrence, SavedEvent};
+use crate::delivery::told::Told;
+use crate::limits::{ALERT_AGE_MAX, HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
+use crate::time::Instant;
+
+/// With `group`, a maintenance is told in one message when it ends, unless it lasts longer than this.
+const MAINT_TOLD_AFTER: Duration = Duration::from_secs(900);
+/// With `group`, a node waits this long before it reports that it has no quorum because it never saw some voters.
+const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
+
+#[derive(Default)]
+pub struct Backlog {
+    events: Vec<Queued>,
+    /// Events lost since the last report.
+    dropped: usize,
+}
+
+pub struct Queued {
+    pub event: Occurrence,
+    /// When this node saw it.
+    pub seen: Instant,
+    /// The same in seconds since 1970; 0 if unknown.
+    at_unix: u64,
+    /// Until then the outage is too short to be told.
+    counts_from: Instant,
+    pub attempts: u32,
+    /// It is due even if the record has it, or is ahead of it.
+    pub is_forced: bool,
+    /// It is part of the run that is under way.
+    is_running: bool,
+}
+
+/// An event as a run tells it.
+pub struct Item {
+    /// The outage of an alarm that is over has its end.
+    pub event: Occurrence,
+    /// A later event has replaced it.
+    pub is_over: bool,
+    /// False if it only goes into the record.
+    pub is_wanted: bool,
+}
+
+impl Backlog {
+    /// Adds an event, unless it ends an outage that nobody needs to hear of.
+    pub fn push(
+        &mut self,
+        turn: &Turn<'_>,
+        config: &Config,
+        told: &Told,
+        event: Occurrence,
+        is_forced: bool,
+    ) {
+        let (now, world) = (turn.now, turn.world);
+        let is_open = |this: &Self| match this.events.iter().rfind(|it| event.replaces(&it.event)) {
+            Some(last) => last.event.is_alarm(),
+            None => told.open(&event).next().is_some(),
+        };
+        // These two exist only to close an alarm.
+        let only_closes =
+            matches!(event.kind, EventKind::HandlerRecovered | EventKind::AppRemoved) && !is_forced;
+        if (only_closes || !filter::follows(config, world.node, &event)) && !is_open(self) {
+            return;
+        }
+        if !event.is_alarm()
+            && self.take_back(now, &event)
+            && event.kind != EventKind::NodeLeft
+            && !is_open(self)
+        {
+            return;
+        }
+        if self.is_full() {
+            self.events.remove(self.events.iter().position(|it| !it.is_running).unwrap_or(0));
+            self.dropped += 1;
+        }
+        let is_first =
+            event.kind == EventKind::NoQuorum && config.group.is_some() && world.never_seen.is_some();
+        let after = if is_first { config.after.max(FIRST_QUORUM_WITHIN) } else { config.after };
+        self.events.push(Queued { is_forced, ..Queued::new(now, world.unix_now, after, event) });
+    }
+
+    /// Drops the waiting alarms of the outage that `recovery` ends, if it was too short, or if only this node was cut
+    /// off. Returns whether there were any.
+    fn take_back(&mut self, now: Instant, recovery: &Occurrence) -> bool {
+        let cut_since = recovery.outage.as_ref().filter(|it| it.was_cut).map(|it| it.since);
+        let was_cut =
+            |alarm: &Occurrence| alarm.outage.as_ref().is_some_and(|it| Some(it.since) == cut_since);
+        let before = self.events.len();
+        self.events.retain(|it| {
+            let is_void = now < it.counts_from || (it.event.is_alarm() && was_cut(&it.event));
+            it.is_running || !is_void || !recovery.replaces(&it.event)
+        });
+        self.events.len() < before
+    }
+
+    /// Drops the events that the record has or is ahead of, and those that are too old. Returns how many were lost.
+    pub fn prune(&mut self, turn: &mut Turn<'_>, config: &Config, told: &Told) -> usize {
+        // People still want to hear of last night's outage. A handler that moves an address must not replay it.
+        let age_max = if config.place == Place::OnePerSide { ALERT_AGE_MAX } else { HANDLER_QUEUE_AGE_MAX };
+        let mut index = 0;
+        while let Some(it) = self.events.get(index) {
+            let is_first = || !self.events[..index].iter().any(|before| it.event.replaces(&before.event));
+            let is_known = !it.is_forced
+                && (told.is_ahead_of(turn.world, &it.event)
+                    || (told.has(&it.event) && is_first())
+                    || told.is_told_for_all(turn.world, config, &it.event));
+            let is_old = turn.has_reached(it.seen.max(it.counts_from) + age_max);
+            if it.is_running || !(is_known || is_old) {
+                index += 1;
+                continue;
+            }
+            self.dropped += usize::from(!is_known);
+            self.events.remove(index);
+        }
+        core::mem::take(&mut self.dropped)
+    }
+
+    /// Drops the cluster's outages that ended more than `time` ago. The runner has told them, or never saw them.
+    pub fn drop_ended(&mut self, turn: &mut Turn<'_>, time: Duration) {
+        let is_shared = |it: &Queued| !it.is_running && !it.event.kind.is_local();
+        while let Some(at) = self
+            .events
+            .iter()
+            .position(|it| is_shared(it) && !it.event.is_alarm() && turn.has_reached(it.seen + time))
+        {
+            let (later, end) = (self.events.split_off(at + 1), self.events.remove(at).event);
+            self.events.retain(|it| !is_shared(it) || !end.replaces(&it.event));
+            self.events.extend(later);
+        }
+    }
+
+    /// Another node is the runner, and makes its own reminders and corrections.
+    pub fn drop_forced(&mut self) {
+        self.events.retain(|it| !it.is_forced || it.is_running || it.event.kind.is_local());
+    }
+
+    pub fn drop_all(&mut self) {
+        self.dropped += self.events.drain(..).count();
+    }
+
+    /// The positions of the events that are ready to be told.
+    pub fn next(&self, turn: &mut Turn<'_>, config: &Config, outages: &Outages) -> Vec<usize> {
+        let mut is_held = |it: &Queued| {
+            let in_maint = || outages.iter().any(|alarm| alarm.node == it.event.node && alarm.is_planned());
+            let awaits_end = config.group.is_some() && it.event.is_planned() && !it.is_forced && in_maint();
+            !turn.has_reached(it.counts_from) || (awaits_end && !turn.has_reached(it.seen + MAINT_TOLD_AFTER))
+        };
+        let held: Vec<bool> = self.events.iter().map(&mut is_held).collect();
+        // An event that is free takes the earlier ones of its subject along.
+        let is_free = |&at: &usize| {
+            (at..held.len())
+                .any(|later| !held[later] && self.events[later].event.replaces(&self.events[at].event))
+        };
+        (0..held.len()).filter(is_free).collect()
+    }
+
+    pub fn event(&self, at: usize) -> &Occurrence {
+        &self.events[at].event
+    }
+
+    /// The events at `positions`, as a run would tell them.
+    pub fn items(&self, config: &Config, told: &Told, positions: &[usize]) -> Vec<Item> {
+        let item = |&at: &usize| {
+            let Queued { event, is_forced, .. } = &self.events[at];
+            let queued = self.events[..at].iter().rfind(|it| event.replaces(&it.event)).map(|it| &it.event);
+            let open = told.open(event).next().map(|word| &word.event);
+            let before = queued.or(open).filter(|it| it.is_alarm());
+            let is_acknowledgement =
+                event.is_planned() && !is_forced && before.is_some_and(|it| it.kind == event.kind);
+            let is_wanted =
+                filter::wants(config, event, before.is_some() || *is_forced) && !is_acknowledgement;
+            let next = self.events[at + 1..]
+                .iter()
+                .find(|it| it.event.replaces(event) && it.event.kind != event.kind);
+            let mut event = event.clone();
+            // The node that told the alarm may have seen more of the outage.
+            if let Some(alarm) =
+                open.filter(|it| queued.is_none() && it.has_subject_of(&event) && !event.is_alarm())
+                && event
+                    .outage
+                    .as_ref()
+                    .is_none_or(|own| alarm.outage.as_ref().is_some_and(|it| it.since < own.since))
+            {
+                event.outage = alarm.ended(self.events[at].at_unix);
+            }
+            if let (Some(next), Some(outage)) = (next, &mut event.outage) {
+                outage.ended.get_or_insert(next.at_unix);
+            }
+            Item { event, is_over: next.is_some(), is_wanted }
+        };
+        positions.iter().map(item).collect()
+    }
+
+    /// Marks the events of a run. Returns the first one.
+    pub fn begin(&mut self, positions: &[usize]) -> &Queued {
+        for &at in positions {
+            let queued = &mut self.events[at];
+            (queued.is_running, queued.attempts) = (true, queued.attempts.saturating_add(1));
+        }
+        &self.events[positions[0]]
+    }
+
+    pub fn end(&mut self, succeeded: bool) {
+        self.events.retain_mut(|it| !(core::mem::take(&mut it.is_running) && succeeded));
+    }
+
+    /// Whether an event about the subject of `event` is waiting, or one that it would replace.
+    pub fn concerns(&self, event: &Occurrence) -> bool {
+        self.events.iter().any(|it| it.event.replaces(event) || event.replaces(&it.event))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.events.is_empty()
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.events.len() >= HANDLER_QUEUE_MAX
+    }
+
+    /// The events of a run that is under way count as not delivered.
+    pub fn saved(&self) -> Vec<SavedEvent> {
+        self.events.iter().map(|it| SavedEvent::new(&it.event, it.at_unix, it.attempts)).collect()
+    }
+
+    pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: Vec<SavedEvent>) {
+        let excess = saved.len().saturating_sub(HANDLER_QUEUE_MAX);
+        for saved in saved.into_iter().skip(excess) {
+            let (at_unix, attempts) = (if saved.at == 0 { unix_now } else { saved.at }, saved.attempts);
+            let seen = now - Duration::from_secs(unix_now.saturating_sub(at_unix));
+            if let Some(event) = saved.occurrence() {
+                let is_forced = event.is_reminder();
+                self.events.push(Queued {
+                    attempts,
+                    is_forced,
+                    ..Queued::new(seen, at_unix, config.after, event)
+                });
+            }
+        }
+    }
+
+    /// Drops the alarms that a reloaded handler no longer follows.
+    pub fn reconfigure(&mut self, config: &Config, me: &str) {
+        self.events
+            .retain(|it| it.is_running || !it.event.is_alarm() || filter::follows(config, me, &it.event));
+    }
+}
+
+impl Queued {
+    fn new(seen: Instant, at_unix: u64, after: Duration, event: Occurrence) -> Self {
+        let alarm = event.outage.as_ref().filter(|_| event.is_alarm());
+        let wait =
+            alarm.map(|it| after.saturating_sub(Duration::from_secs(at_unix.saturating_sub(it.since))));
+        let counts_from = seen + wait.unwrap_or_default();
+        Self { event, seen, at_unix, counts_from, attempts: 0, is_forced: false, is_running: false }
+    }
+}

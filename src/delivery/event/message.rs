@@ -1,0 +1,329 @@
+//! The variables that only `event` handlers get, and the sentences of a grouped message.
+
+use core::time::Duration;
+
+use super::backlog::Item;
+use super::outages::Outages;
+use super::publication::{Publication, Server};
+use crate::delivery::config::Config;
+use crate::delivery::env_file::Variables;
+use crate::delivery::event_kind::EventKind;
+use crate::delivery::occurrence::Occurrence;
+use crate::delivery::told::Told;
+use crate::membership::State;
+use crate::text::{rfc3339, shortened, visible};
+use crate::view::Instance;
+
+/// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them whole.
+const CAUSE_MAX: usize = 90;
+
+/// What one run tells.
+pub struct Message<'a> {
+    pub config: &'a Config,
+    pub publication: Publication<'a>,
+    pub outages: &'a Outages,
+    pub told: &'a Told,
+    /// In order. At least one is wanted.
+    pub items: &'a [Item],
+}
+
+impl<'a> Message<'a> {
+    /// The last wanted event of each subject, the most urgent first.
+    fn latest(&self) -> Vec<&'a Item> {
+        let wanted = |items: &'a [Item]| items.iter().filter(|item| item.is_wanted);
+        let mut latest: Vec<&Item> = Vec::new();
+        for item in wanted(self.items) {
+            latest.retain(|earlier| !item.event.replaces(&earlier.event));
+            latest.insert(latest.partition_point(|it| urgency(it) >= urgency(item)), item);
+        }
+        latest
+    }
+
+    /// The event that the usual variables describe.
+    pub fn main(&self) -> &'a Item {
+        self.latest().first().copied().unwrap_or(&self.items[0])
+    }
+
+    pub fn variables(&self) -> Variables {
+        let Item { event, is_over, .. } = self.main();
+        let dated = event.outage.as_ref().filter(|it| it.since > 0);
+        let number = |value: Option<u64>| value.map(|value| value.to_string()).unwrap_or_default();
+        let flag = |is_set: bool| u8::from(is_set).to_string();
+        let (summary, text) = self.config.group.map(|_| self.text()).unwrap_or_default();
+        let variables = [
+            ("PICORED_WHY", event.why().into()),
+            ("PICORED_SINCE", number(dated.map(|it| it.since))),
+            ("PICORED_DOWN_FOR", number(self.length(event))),
+            ("PICORED_REMINDER", flag(event.is_reminder())),
+            ("PICORED_PLANNED", flag(event.is_planned())),
+            ("PICORED_OVER", flag(*is_over)),
+            ("PICORED_PUBLISHED", self.publication.describe(self.config)),
+            ("PICORED_SUBJECTS", self.subjects()),
+            ("PICORED_SUMMARY", summary),
+            ("PICORED_TEXT", text),
+        ];
+        variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+    }
+
+    /// In seconds.
+    fn length(&self, event: &Occurrence) -> Option<u64> {
+        let outage = event.outage.as_ref().filter(|it| it.since > 0)?;
+        Some(outage.ended.unwrap_or(self.publication.world.unix_now).saturating_sub(outage.since))
+    }
+
+    /// Whether `item` is a recovery, and people hear of its outage only now.
+    fn is_news(&self, item: &Item) -> bool {
+        let is_alarm =
+            |it: &Item| it.is_wanted && it.event.is_alarm() && it.event.has_subject_of(&item.event);
+        !item.event.is_alarm()
+            && self.items.iter().any(is_alarm)
+            && !self.told.open(&item.event).any(|word| word.is_sure())
+    }
+
+    /// One line for each subject whose state the message sets, so that a pager can keep one incident for each.
+    fn subjects(&self) -> String {
+        let mut lines = String::new();
+        for item in self.latest() {
+            let event = &item.event;
+            let state = match event.is_alarm() {
+                _ if event.is_planned() && event.is_alarm() => "planned",
+                true if !item.is_over => "alarm",
+                true => "over",
+                false if self.is_news(item) && !event.is_planned() => "over",
+                false => "closed",
+            };
+            let mut closed = vec![event];
+            for alarm in self.told.open(event).map(|word| &word.event) {
+                closed.extend(closed.iter().all(|it| !it.has_subject_of(alarm)).then_some(alarm));
+            }
+            let sentence = self.config.group.map(|_| self.sentences(item).join("; ")).unwrap_or_default();
+            for (index, it) in closed.iter().enumerate() {
+                let (app, node) = (visible(it.app.as_deref().unwrap_or_default()), visible(&it.node));
+                let (state, sentence) = if index == 0 { (state, &*sentence) } else { ("closed", "") };
+                lines +=
+                    &format!("{state}\t{}\t{app}\t{node}\t{}\n", it.kind.topic(), shortened(sentence, 300));
+            }
+        }
+        lines.trim_end_matches('\n').into()
+    }
+
+    /// The summary on one line, and the whole text.
+    fn text(&self) -> (String, String) {
+        let latest = self.latest();
+        // A server that is off needs no word about its maintenance, and one whose apps are back none about its return.
+        let is_implied = |it: &Occurrence| {
+            latest.iter().map(|other| &other.event).filter(|other| other.node == it.node).any(|other| {
+                (it.kind == EventKind::AppMaint && other.kind == EventKind::NodeFailed)
+                    || (it.kind == EventKind::NodeJoined && other.kind == EventKind::AppUp)
+            })
+        };
+        let shown: Vec<&Item> = latest.iter().copied().filter(|it| !is_implied(&it.event)).collect();
+        let mut lines = join_apps(shown.iter().flat_map(|item| self.sentences(item)).collect());
+        let is_closed = |alarm: &Occurrence| self.items.iter().any(|it| it.event.replaces(alarm));
+        let is_well = self.outages.iter().next().is_none()
+            && latest.iter().all(|it| !self.publication.lags(self.config, &it.event))
+            && self.told.iter().all(|word| !word.event.is_alarm() || is_closed(&word.event));
+        let mut summary = lines.first().cloned().unwrap_or_default();
+        match lines.len() {
+            0 | 1 => {}
+            count => summary += &format!(" (and {} more)", count - 1),
+        }
+        if is_well {
+            summary += "; all is well";
+        }
+        lines.push(String::new());
+        self.add_details(&shown, &mut lines);
+        (summary, lines.join("\n"))
+    }
+
+    /// The causes and times, the handlers' own words, and what is published.
+    fn add_details(&self, shown: &[&Item], lines: &mut Vec<String>) {
+        for Item { event, .. } in shown {
+            let Some(outage) = event.outage.as_ref().filter(|it| it.since > 0) else { continue };
+            let of_app = event.app.as_ref().map(|app| format!("{} on ", visible(app))).unwrap_or_default();
+            let until = outage.ended.map(|at| format!(" until {}", date(at))).unwrap_or_default();
+            let from = if until.is_empty() { "since" } else { "from" };
+            let (node, since) = (visible(&event.node), date(outage.since));
+            lines.push(format!("{of_app}{node}, {from} {since}{until} UTC: {}", outage.why));
+        }
+        for app in self.publication.apps(self.config) {
+            let concerns = |it: &&Item| it.event.app.as_ref().is_none_or(|name| *name == app.name);
+            for (config, job) in self.publication.jobs_of(&app.name).filter(|_| shown.iter().any(concerns)) {
+                if let Some(said) = job.said().filter(|said| !said.text.is_empty()) {
+                    let how = if said.ok { "said" } else { "failed" };
+                    lines.push(format!(
+                        "{} for {} {how} on {}: {}",
+                        config.name, app.name, said.node, said.text
+                    ));
+                }
+            }
+        }
+        let published = self.publication.describe(self.config);
+        lines.extend((!published.is_empty()).then(|| format!("published: {}", visible(&published))));
+    }
+
+    /// One sentence for each published app that the event concerns, or else a single one.
+    fn sentences(&self, item: &Item) -> Vec<String> {
+        let event = &item.event;
+        let is_past = item.is_over && event.is_alarm();
+        let servers = if item.is_over { Vec::new() } else { self.publication.servers(self.config, event) };
+        if event.outage.as_ref().is_some_and(|outage| outage.was_cut) {
+            let after = self.length(event).map(|secs| format!(" after {}", spoken(secs))).unwrap_or_default();
+            return vec![
+                visible(&format!("{} reaches {} again{after}", self.publication.world.node, event.node))
+                    .into(),
+            ];
+        }
+        let mut sentences: Vec<String> = servers
+            .iter()
+            .map(|server| match server.site_answers() {
+                Some(true) if !event.is_planned() => format!(
+                    "{}: picored on {} does not answer, but its site still serves{}",
+                    server.app.name,
+                    event.node,
+                    if server.is_removed() { "" } else { " and stays published" }
+                ),
+                _ => format!("{}: {}{}", server.app.name, self.state(item), self.outcome(event, server)),
+            })
+            .collect();
+        if sentences.is_empty() {
+            let app = event.app.as_ref().map(|app| format!("{app}: ")).unwrap_or_default();
+            let state = if is_past { self.past(event) } else { self.state(item) };
+            sentences.push(app + &state);
+        }
+        sentences.iter().map(|sentence| visible(sentence).into_owned()).collect()
+    }
+
+    /// Such as `par1 is down (HTTP 502)`.
+    fn state(&self, item: &Item) -> String {
+        let (event, world) = (&item.event, self.publication.world);
+        let (node, cause) = (&event.node, cause(event));
+        // Apps that went and came together get the same length, and so the same sentence.
+        let lengths =
+            self.items.iter().map(|it| &it.event).filter(|it| (it.kind, &it.node) == (event.kind, node));
+        let lengths = lengths.filter_map(|it| self.length(it));
+        let length =
+            self.length(event).and_then(|own| lengths.filter(|it| it.abs_diff(own) < 30).max()).map(spoken);
+        let after = length.as_ref().map(|length| format!(" after {length}")).unwrap_or_default();
+        let so_far = length.filter(|_| event.is_reminder()).map(|length| format!(" for {length}"));
+        let (is, so_far) = so_far.map_or(("is", String::new()), |so_far| ("has been", so_far));
+        let is_cut = world.may_act.as_ref().is_err_and(|reason| reason.is_no_quorum());
+        match event.kind {
+            EventKind::NodeLeft => format!("{node} has left the cluster"),
+            EventKind::NodeAddress => {
+                let addrs: Vec<String> = event.addrs.iter().map(ToString::to_string).collect();
+                format!("{node} has moved to {}", addrs.join(" "))
+            }
+            EventKind::AppRemoved => format!("{node} no longer has this app"),
+            EventKind::AppUp | EventKind::NodeJoined if event.is_planned() => {
+                format!("{node} is back{after} as planned ({cause})")
+            }
+            _ if self.is_news(item) => format!("{}, is fine again", self.past(event)),
+            EventKind::AppUp | EventKind::NodeJoined => format!("{node} is back{after}"),
+            EventKind::AppReachable => format!("{node} is reachable again{after}"),
+            EventKind::Quorum => format!("{node} has a quorum again{after}"),
+            EventKind::HandlerRecovered => format!("the handlers on {node} no longer fail{after}"),
+            EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
+            EventKind::AppMaint => {
+                let reason = cause.strip_prefix("maintenance: ").map(|reason| format!(" ({reason})"));
+                format!("{node} {is} in maintenance{so_far}{}", reason.unwrap_or_default())
+            }
+            EventKind::NodeFailed if event.is_planned() => format!("{node} is off as planned ({cause})"),
+            EventKind::NodeFailed if is_cut => format!("{node} {is} unreachable from {}{so_far}", world.node),
+            EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far} ({cause})"),
+            EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far} ({cause})"),
+            EventKind::NoQuorum => {
+                format!("{node} {is} unable to act{so_far} ({cause})")
+            }
+            EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
+        }
+    }
+
+    /// Such as `par1 was down for 3 min (HTTP 502)`.
+    fn past(&self, event: &Occurrence) -> String {
+        let what = match event.kind.topic() {
+            _ if event.is_planned() => "was in maintenance",
+            EventKind::NoQuorum => "was unable to act",
+            EventKind::HandlerFailing | EventKind::WitnessFailing => "had a fault",
+            EventKind::AppUnreachable => "was unreachable",
+            _ => "was down",
+        };
+        let length = self.length(event).map(|secs| format!(" for {}", spoken(secs))).unwrap_or_default();
+        format!("{} {what}{length} ({})", event.node, cause(event))
+    }
+
+    /// What has become of the server's addresses. It continues the sentence of [`Self::state`].
+    fn outcome(&self, event: &Occurrence, server: &Server<'_>) -> String {
+        let servers = server.app.instances.iter().filter(|it| it.member != State::Left);
+        let serves = |it: &&Instance| {
+            let server = self.publication.server(server.app, &it.node);
+            server.is_some_and(|server| {
+                server.is_published() && (it.is_good() || server.site_answers() == Some(true))
+            })
+        };
+        let (serving, all) = (servers.clone().filter(serves).count(), servers.count());
+        let count = format!("; {serving} of {all} servers serve");
+        let obstacle = || shortened(&server.obstacle(), CAUSE_MAX).into_owned();
+        let goes = event.is_alarm() || event.kind == EventKind::NodeLeft;
+        match server.lags() {
+            true if goes && !server.is_expected() => format!(" and is STILL PUBLISHED: {}", obstacle()),
+            false if goes && server.is_removed() => {
+                let has_backups = server.app.has_backups;
+                format!(" and {}{count}", if has_backups { "is not published" } else { "was removed" })
+            }
+            _ if goes => String::new(),
+            _ if !server.is_expected() => {
+                format!(", but the app is {} there", server.instance.effective().as_str())
+            }
+            true => format!(" but is NOT PUBLISHED yet: {}", obstacle()),
+            false if server.is_backup() => " and stands by".into(),
+            false => format!(" and published again{}", if serving < all { &count } else { "" }),
+        }
+    }
+}
+
+fn urgency(item: &Item) -> (bool, bool, bool) {
+    let (event, is_open) = (&item.event, item.event.is_alarm() && !item.is_over);
+    // A node without a quorum may be wrong about the others.
+    (is_open && !event.is_planned(), is_open && event.kind == EventKind::NoQuorum, !event.kind.is_local())
+}
+
+/// Makes `api, web: par1 is down` of two sentences that differ only in the app.
+fn join_apps(sentences: Vec<String>) -> Vec<String> {
+    let mut joined: Vec<(Vec<&str>, &str)> = Vec::new();
+    for sentence in &sentences {
+        let split = sentence.split_once(": ").filter(|(app, _)| !app.contains(' '));
+        let (app, rest) = split.unwrap_or(("", sentence));
+        match joined.iter_mut().find(|(_, known)| *known == rest && !app.is_empty()) {
+            Some((apps, _)) => apps.insert(apps.partition_point(|it| *it < app), app),
+            None => joined.push((vec![app], rest)),
+        }
+    }
+    let line = |(apps, rest): &(Vec<&str>, &str)| match apps[..] {
+        [""] => rest.to_string(),
+        _ => format!("{}: {rest}", apps.join(", ")),
+    };
+    joined.iter().map(line).collect()
+}
+
+/// The cause without the count that a check's tag begins with, such as `3/3 failed: `.
+fn cause(event: &Occurrence) -> String {
+    let is_count = |count: &str| count.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'/'));
+    let rest = event.why().split_once(" failed: ").filter(|(count, _)| is_count(count));
+    shortened(rest.map_or(event.why(), |(_, rest)| rest), CAUSE_MAX).into()
+}
+
+/// A length of time as one would say it.
+fn spoken(secs: u64) -> String {
+    match secs {
+        0..120 => format!("{secs} s"),
+        120..7_200 => format!("{} min", secs / 60),
+        7_200..172_800 => format!("{} h", (secs + 1_800) / 3_600),
+        _ => format!("{} days", secs.saturating_add(43_200) / 86_400),
+    }
+}
+
+/// Such as `2026-07-14 09:26:53`.
+fn date(unix: u64) -> String {
+    rfc3339(Duration::from_secs(unix))[..19].replace('T', " ")
+}

@@ -1,0 +1,592 @@
+//! Mode `event`. The runner compares what is (`outages`) with what people were told (`told`), and tells the difference.
+//! `backlog` keeps the changes in order until they are delivered.
+//!
+//! With `where: one`, the record travels like a job's: a tag announces each run, and the peers fetch the record.
+
+mod backlog;
+mod filter;
+mod message;
+mod outages;
+mod publication;
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::config::{Config, Mode, Place};
+use super::context::{HandlerContext, Outbox, Turn};
+use super::event_kind::EventKind;
+use super::occurrence::{Occurrence, Outage};
+use super::output::{HandlerStatus, Phase, ReportKind};
+use super::record::{Record, RunEntry};
+use super::replica::Replica;
+use super::retry::RunResult;
+use super::run::{Run, RunInput};
+use super::run_state::RunState;
+use super::saved::SavedQueue;
+use super::tag::{Availability, Hash, NUMBER_MAX, Tag};
+use super::told::{SavedWord, Told, Word};
+use super::waiting::Waiting;
+use super::world::{AppDecision, World};
+use crate::hash::Fnv;
+use crate::limits::{GROUP_MAX, HANDLER_QUEUE_MAX, WORDS_MAX};
+use crate::membership::{Member, State};
+use crate::safety::addresses::Addresses;
+use crate::tags::Name;
+use crate::time::Instant;
+use crate::view::Instance;
+use backlog::{Backlog, Item};
+use message::Message;
+pub use outages::Outages;
+pub use publication::Publication;
+
+/// How much longer than `group` a message with an alarm waits for the published set to follow.
+const ALARM_WAIT_MAX: Duration = Duration::from_secs(90);
+/// The same for other messages. A server that returns has to pass its checks and `hold_up`.
+const RECOVERY_WAIT_MAX: Duration = Duration::from_secs(180);
+/// A standby keeps an outage that is over for this long, because the runner may have died unnoticed.
+const STANDBY_KEEPS: Duration = Duration::from_secs(60);
+/// A runner that has been idle for this long is not between two attempts, nor waiting for a record.
+const RUNNER_IDLE_AFTER: Duration = Duration::from_secs(15);
+/// Gossip has settled a disagreement by then. If the record still seems ahead, a node has lost its incarnation.
+const OVERRULE_AFTER: Duration = Duration::from_secs(120);
+/// A run whose record was lost is looked for again after this long.
+const FETCH_AGAIN_AFTER: Duration = Duration::from_secs(60);
+
+pub struct EventQueue {
+    pub state: RunState,
+    /// The runs of the record. Its published set is unused.
+    pub replica: Replica,
+    told: Told,
+    backlog: Backlog,
+    current: Option<Current>,
+    /// The highest run number in any tag or record.
+    highest_run_number: u32,
+    runner_since: Option<Instant>,
+    /// Another node is the runner, and has shown this tag without a failure since then.
+    idle_runner: Option<(Tag, Instant)>,
+    /// The backlog is the queue of a released version, which keeps events that the runner never saw.
+    has_old_queue: bool,
+    /// Since when events have been ready. `group` counts from here.
+    ready_since: Option<Instant>,
+    /// Since when the record has been ahead of what this node sees.
+    behind_since: Option<Instant>,
+    /// The reminders that were due up to this Unix time are queued, here or on the runner.
+    reminded_until: Option<u64>,
+    /// Apps with exactly one shared `sync` handler, and that handler's name. Events come with its desired set.
+    sync_handlers: Vec<(Box<str>, Box<str>)>,
+}
+
+/// The run that is under way.
+struct Current {
+    words: Vec<Word>,
+    /// The record's runs when it began.
+    known: Record,
+    app: Option<Box<str>>,
+}
+
+/// What one pass has found, for all `event` handlers.
+#[derive(Clone, Copy)]
+pub struct Findings<'a> {
+    pub outages: &'a Outages,
+    /// The changes since the last pass.
+    pub events: &'a [Occurrence],
+    pub publication: Publication<'a>,
+}
+
+impl EventQueue {
+    pub fn new(me: &Rc<str>, config: &Config, all: &[Config], now: Instant) -> Self {
+        Self {
+            state: RunState::new(config, None),
+            replica: Replica::new(me.clone(), Record::default(), now),
+            told: Told::default(),
+            backlog: Backlog::default(),
+            current: None,
+            highest_run_number: 0,
+            runner_since: None,
+            idle_runner: None,
+            has_old_queue: false,
+            ready_since: None,
+            behind_since: None,
+            reminded_until: None,
+            sync_handlers: sync_handlers(config, all),
+        }
+    }
+
+    pub fn reconfigure(&mut self, config: &Config, all: &[Config]) {
+        self.sync_handlers = sync_handlers(config, all);
+        self.backlog.reconfigure(config, &self.replica.me);
+        self.state.retry.resume();
+    }
+
+    // Keeping the record up to date.
+
+    pub fn read_tags(&mut self, turn: &mut Turn<'_>) {
+        self.replica.missing.retain(|_, missing| !turn.has_reached(missing.lost_at + FETCH_AGAIN_AFTER));
+        for member in turn.world.others() {
+            let Some(tag) = Tag::of(member, &self.state.key) else { continue };
+            self.note_number(tag.number);
+            if member.state.is_running() && keeps_a_record(member) {
+                self.replica.handle_tag(turn.now, &member.name, tag);
+            }
+        }
+    }
+
+    fn note_number(&mut self, number: u32) {
+        if self.replica.is_plausible(number) {
+            self.highest_run_number = self.highest_run_number.max(number);
+        }
+    }
+
+    /// A peer still has this tag of this node. It may be newer than the state file.
+    pub fn handle_own_tag(&mut self, now: Instant, unix_now: u64, config: &Config, tag: Tag) {
+        let own = self.replica.own_run().number;
+        match tag.state {
+            Availability::Running if tag.number > own.max(self.highest_run_number) => {
+                self.state.adopt_orphan(now, unix_now, config, unix_now)
+            }
+            Availability::Running => {}
+            _ if tag.number >= own => self.state.orphan_until = None,
+            _ => {}
+        }
+        self.note_number(tag.number);
+    }
+
+    pub fn merge(&mut self, runs: &Record, words: &[SavedWord]) {
+        self.told.merge(&self.replica.record, Told::restore(words, runs), runs);
+        self.replica.add_runs(runs);
+        self.note_number(runs.greatest_number());
+    }
+
+    pub fn words(&self) -> Vec<SavedWord> {
+        self.told.saved()
+    }
+
+    // Finding what is due.
+
+    /// Returns the run to start, if events are ready. `findings` is `None` until this node has heard from its peers.
+    pub fn update(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        findings: Option<Findings<'_>>,
+    ) -> Option<Run> {
+        let (now, config, world) = (turn.now, handler.config, turn.world);
+        self.update_availability(turn, handler);
+        let runner = self.state.runner(config, world, self.tag());
+        let is_runner = match world.allows(config.place) {
+            Ok(()) => runner == Some(world.node),
+            Err(_) => handler.alert_waited_too_long && runner.is_none_or(|runner| runner == world.node),
+        };
+        let was_runner = self.is_runner();
+        self.runner_since = is_runner.then(|| self.runner_since.unwrap_or(now));
+        let findings = findings?;
+        // An app's first result is news only to the node that saw the app start.
+        let is_first_up = |it: &Occurrence| it.kind == EventKind::AppUp && it.outage.is_none();
+        for event in
+            findings.events.iter().filter(|it| !is_first_up(it) || was_runner || !config.place.is_one())
+        {
+            self.push(turn, config, event.clone(), false);
+        }
+        if !self.delivers_all(config) {
+            self.stand_by(turn, handler, runner);
+        }
+        // Events that the handler does not want go into the record without a run.
+        for _ in 0..HANDLER_QUEUE_MAX + WORDS_MAX {
+            let count = self.backlog.prune(turn, config, &self.told);
+            if count > 0 && (self.delivers_all(config) || runner.is_none()) {
+                turn.out.report(config, None, ReportKind::Dropped { count });
+            }
+            if self.current.is_some() {
+                return None;
+            }
+            self.compare(turn, config, findings);
+            self.remind(turn, config, findings.outages);
+            let (positions, items) = match self.next(turn, handler, findings, runner) {
+                Ok(next) => next,
+                Err(waiting) => return self.wait(turn, handler, waiting),
+            };
+            if items.iter().any(|item| item.is_wanted) {
+                return Some(self.start(turn, handler, findings, &positions, &items));
+            }
+            self.begin(config, findings, &positions, &items);
+            self.finish(true);
+        }
+        None
+    }
+
+    fn push(&mut self, turn: &Turn<'_>, config: &Config, event: Occurrence, is_forced: bool) {
+        if config.place.is_one() || !self.state.retry.gave_up {
+            self.backlog.push(turn, config, &self.told, event, is_forced);
+        }
+    }
+
+    /// Other nodes need not wait for the run of a local event.
+    fn update_availability(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) {
+        let is_shared = self.current.iter().flat_map(|it| &it.words).any(|word| !word.event.kind.is_local());
+        self.state.update_availability(turn, is_shared && !handler.run_is_stuck, handler.hands_over);
+    }
+
+    /// Forgets the past once the runner has had its chance to tell it.
+    fn stand_by(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>, runner: Option<&str>) {
+        self.backlog.drop_forced();
+        let (config, member) = (handler.config, runner.and_then(|runner| turn.world.member(runner)));
+        let tag = member.filter(|it| it.state == State::Alive).and_then(|it| Tag::of(it, &self.state.key));
+        let is_idle = |tag: &Tag| tag.state == Availability::Idle && tag.hash != Hash::Unknown;
+        self.idle_runner = tag
+            .filter(|tag| is_idle(tag) && handler.other_run.is_none())
+            .map(|tag| self.idle_runner.filter(|(before, _)| *before == tag).unwrap_or((tag, turn.now)));
+        if self.idle_runner.is_some() && core::mem::take(&mut self.has_old_queue) {
+            self.backlog.drop_ended(turn, Duration::ZERO);
+        }
+        if let Some((_, since)) = self.idle_runner.filter(|_| !self.backlog.is_empty())
+            && turn.has_reached(since + RUNNER_IDLE_AFTER)
+        {
+            let group = config.group.map(|group| group + RECOVERY_WAIT_MAX).unwrap_or_default();
+            self.backlog.drop_ended(turn, STANDBY_KEEPS + config.min_interval + group);
+        }
+    }
+
+    /// Queues what is true and was not told, and a correction for what was told and is not true.
+    fn compare(&mut self, turn: &mut Turn<'_>, config: &Config, findings: Findings<'_>) {
+        let (Findings { outages, publication, .. }, world) = (findings, turn.world);
+        let is_open = |word: &&Word| {
+            word.event.is_alarm()
+                || word.awaits_set
+                || !word.is_sure()
+                || self.told.last(&word.event).is_none()
+        };
+        let followed = outages.iter().filter(|alarm| filter::follows(config, world.node, alarm));
+        let subjects = followed.chain(self.told.iter().filter(is_open).map(|word| &word.event));
+        let events: Vec<Occurrence> = subjects.filter_map(|about| outages.current(world, about)).collect();
+        let mut is_behind = false;
+        for event in events {
+            let is_queued = self.backlog.concerns(&event) || self.backlog.is_full();
+            if is_queued || !self.is_mine(config, &event) || self.told.is_told_for_all(world, config, &event)
+            {
+                continue;
+            }
+            let last = self.told.last(&event);
+            if self.told.has(&event) {
+                if last.is_some_and(|word| word.awaits_set) && !publication.lags(config, &event) {
+                    self.push(turn, config, event, true);
+                }
+                continue;
+            }
+            // The runner may have been told to forget a failed member, and this node not.
+            let is_forgotten =
+                event.is_alarm() && last.is_some_and(|it| it.event.kind == EventKind::NodeLeft);
+            if !self.told.is_ahead_of(world, &event) {
+                self.push(turn, config, event, false);
+            } else if !is_forgotten {
+                is_behind = true;
+                let since = *self.behind_since.get_or_insert(turn.now);
+                if world.may_act.is_ok() && turn.has_reached(since + OVERRULE_AFTER) {
+                    self.push(turn, config, event, true);
+                }
+            }
+        }
+        self.behind_since.take_if(|_| !is_behind);
+    }
+
+    /// Queues a reminder whenever an outage has lasted another `remind`. All nodes keep the same schedule, so a new runner
+    /// needs no record of earlier reminders.
+    fn remind(&mut self, turn: &mut Turn<'_>, config: &Config, outages: &Outages) {
+        let Some(every) = config.remind.map(|every| every.as_secs().max(1)) else {
+            return self.reminded_until = None;
+        };
+        let unix_now = turn.world.unix_now;
+        let before = self.reminded_until.replace(unix_now).unwrap_or(unix_now);
+        // A maintenance may be forgotten. What it explains needs no reminder of its own.
+        let is_repeated = |it: &&Occurrence| !it.is_planned() || it.kind == EventKind::AppMaint;
+        for alarm in outages.iter().filter(is_repeated).filter(|alarm| filter::wants(config, alarm, false)) {
+            let Some(outage) = &alarm.outage else { continue };
+            let age = |at: u64| at.saturating_sub(outage.since);
+            turn.wake_at(Some(turn.now + Duration::from_secs(every - age(unix_now) % every)));
+            if age(unix_now) / every > age(before) / every
+                && self.is_mine(config, alarm)
+                && self.told.has(alarm)
+                && !self.backlog.concerns(alarm)
+                && outages.current(turn.world, alarm).is_some()
+            {
+                let outage = Some(Outage { is_reminder: true, ..outage.clone() });
+                self.push(turn, config, Occurrence { outage, ..alarm.clone() }, true);
+            }
+        }
+    }
+
+    fn delivers_all(&self, config: &Config) -> bool {
+        !config.place.is_one() || self.is_runner()
+    }
+
+    /// Only this node knows of its local events, so it delivers them itself, whatever `where` says.
+    fn is_mine(&self, config: &Config, event: &Occurrence) -> bool {
+        self.delivers_all(config) || event.kind.is_local()
+    }
+
+    // Runs.
+
+    /// The events to deliver now, and their positions. Otherwise what they are waiting for, if there are any.
+    fn next(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        findings: Findings<'_>,
+        runner: Option<&str>,
+    ) -> Result<(Vec<usize>, Vec<Item>), Option<Waiting>> {
+        let (now, config) = (turn.now, handler.config);
+        let mut positions = self.backlog.next(turn, config, findings.outages);
+        let is_ready = !positions.is_empty();
+        positions.retain(|&at| self.is_mine(config, self.backlog.event(at)));
+        positions.truncate(if config.group.is_some() { GROUP_MAX } else { 1 });
+        let ready_since = *self.ready_since.get_or_insert(now);
+        self.ready_since.take_if(|_| positions.is_empty());
+        if !is_ready || self.state.retry.gave_up {
+            return Err(is_ready.then_some(Waiting::GaveUp));
+        }
+        if positions.is_empty() {
+            turn.world.allows(config.place).map_err(|reason| Waiting::Safety(reason.clone()))?;
+            return Err(Some(self.state.left_to(now, runner)));
+        }
+        let items = self.backlog.items(config, &self.told, &positions);
+        let is_local = items.iter().all(|item| item.event.kind.is_local());
+        let other_run = match is_local {
+            true => self.state.orphan_until.map(|until| Waiting::Orphan { until }),
+            false => handler.other_run.clone(),
+        };
+        let is_run = items.iter().any(|item| item.is_wanted);
+        let of_run = [
+            self.state.backoff(),
+            self.state.min_interval(config),
+            group(config, findings, &items, ready_since),
+        ];
+        let timers = of_run.into_iter().filter(|_| is_run).chain([other_run]);
+        let missing = self.replica.missing.iter().find(|(_, missing)| !turn.has_reached(missing.lost_at));
+        let peer = missing.map(|(node, _)| node).or(handler.unasked_peer).filter(|_| !is_local);
+        let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
+        match Waiting::longest(now, timers).or(fetch).or(handler.busy.clone()) {
+            None => Ok((positions, items)),
+            waiting => Err(waiting),
+        }
+    }
+
+    fn wait(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        waiting: Option<Waiting>,
+    ) -> Option<Run> {
+        match waiting {
+            Some(waiting) => self.state.wait(turn, handler, None, waiting),
+            None => {
+                let newest = self.replica.record.newest_run();
+                if newest.is_some_and(|(node, run)| *node != self.replica.me && run.hash.is_some()) {
+                    self.state.retry.nothing_due(turn.now, handler.config.place);
+                }
+                self.state.waiting = None;
+            }
+        }
+        None
+    }
+
+    fn start(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        findings: Findings<'_>,
+        positions: &[usize],
+        items: &[Item],
+    ) -> Run {
+        let (config, world) = (handler.config, turn.world);
+        let Findings { outages, publication, .. } = findings;
+        let message = Message { config, publication, outages, told: &self.told, items };
+        let (event, variables) = (message.main().event.clone(), message.variables());
+        let (attempt, seen) = self.begin(config, findings, positions, items);
+        let reason = match attempt {
+            1 if event.is_reminder() => "remind",
+            1 if config.place.is_one() && !event.kind.is_local() && self.runner_since > Some(seen) => {
+                "takeover"
+            }
+            1 => "change",
+            _ => "retry",
+        };
+        let app = event.app.as_deref().and_then(|name| world.app(name));
+        let (set, guard) = app.map(|app| self.addresses(app)).unwrap_or_default();
+        let report =
+            self.state.start(turn, reason, attempt, set.iter().map(|address| address.addr).collect());
+        turn.out.report(config, event.app.as_deref(), report);
+        self.current.iter_mut().for_each(|current| current.app = event.app.clone());
+        self.update_availability(turn, handler);
+        let (now, generation, publish, about) = (turn.now, self.highest_run_number, &*set, Some(event));
+        let input = RunInput {
+            config,
+            now,
+            world,
+            app,
+            reason,
+            generation,
+            attempt,
+            publish,
+            guard,
+            change: None,
+            about,
+        };
+        let mut run = input.run();
+        run.env.extend(variables);
+        run
+    }
+
+    /// Enters a run into the record and the tag. Returns the number of the attempt, and when its first event was seen.
+    fn begin(
+        &mut self,
+        config: &Config,
+        findings: Findings<'_>,
+        positions: &[usize],
+        items: &[Item],
+    ) -> (u32, Instant) {
+        self.highest_run_number = self.highest_run_number.saturating_add(1).min(NUMBER_MAX);
+        let (by, run) = (self.replica.me.clone(), RunEntry { number: self.highest_run_number, hash: None });
+        self.replica.record.add_run(&by, run);
+        let word = |Item { event, is_over, is_wanted }: &Item| {
+            let is_said = config.group.is_some() && *is_wanted && !is_over;
+            let awaits_set = is_said && findings.publication.lags(config, event);
+            Word { event: event.clone(), by: by.clone(), run, awaits_set }
+        };
+        let words: Vec<Word> = items.iter().map(word).collect();
+        words.iter().for_each(|word| self.told.begin(word.clone()));
+        self.current = Some(Current { words, known: self.replica.record.clone(), app: None });
+        let first = self.backlog.begin(positions);
+        (first.attempts, first.seen)
+    }
+
+    /// Ends the run in the record. Returns its app.
+    fn finish(&mut self, succeeded: bool) -> Option<Box<str>> {
+        let Current { words, known, app } = self.current.take()?;
+        self.backlog.end(succeeded);
+        if let Some(last) = words.last().filter(|_| succeeded) {
+            let run = RunEntry { hash: Some(hash(&last.event)), ..last.run };
+            self.replica.record.add_run(&last.by, run);
+            words.into_iter().for_each(|word| self.told.succeed(Word { run, ..word }, &known));
+            self.ready_since = None;
+        }
+        app
+    }
+
+    pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        let app = self.finish(result == RunResult::Success);
+        if result == RunResult::Success {
+            self.state.report_end(now, config, app.as_deref(), out);
+            return self.state.retry.succeeded();
+        }
+        self.state.fail(now, config, app.as_deref(), result, out);
+        if self.state.retry.gave_up && !config.place.is_one() {
+            self.backlog.drop_all();
+        }
+    }
+
+    /// The addresses that come with an event of `app`, and the value of `PICORED_GUARD`.
+    fn addresses(&self, app: &AppDecision) -> (Addresses, &'static str) {
+        let handler = self.sync_handlers.iter().find(|(name, _)| *name == app.name);
+        let decision = handler.map(|(_, handler)| app.decision_for(handler));
+        let desired = decision.and_then(|decision| Some((decision.desired.clone()?, decision.guard())));
+        let is_backup = |it: &Instance| app.overall.backups.iter().any(|(backup, _)| backup.node == it.node);
+        desired.unwrap_or_else(|| (app.addresses(|it| it.is_good() && !is_backup(it)).into(), ""))
+    }
+
+    // Queries and the state file.
+
+    pub fn is_runner(&self) -> bool {
+        self.runner_since.is_some()
+    }
+
+    pub fn current_app(&self) -> Option<Box<str>> {
+        self.current.as_ref()?.app.clone()
+    }
+
+    pub fn tag(&self) -> Tag {
+        self.replica.tag(self.state.availability)
+    }
+
+    pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
+        let status = self.state.status(config, world, self.tag());
+        let is_paused = config.place.is_one() && self.state.availability == Availability::Paused;
+        match status.phase {
+            Phase::Idle if is_paused || self.state.retry.gave_up => {
+                HandlerStatus { phase: Phase::StandsBack, ..status }
+            }
+            _ => status,
+        }
+    }
+
+    pub fn saved(&self) -> SavedQueue {
+        let RunEntry { number, hash: delivered } = self.replica.own_run();
+        SavedQueue {
+            number,
+            greatest: self.highest_run_number,
+            delivered,
+            running_since: self.state.running_since(),
+            events: self.backlog.saved(),
+            runs: Some(self.replica.record.clone()),
+            words: self.words(),
+        }
+    }
+
+    pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedQueue) {
+        self.has_old_queue = saved.runs.is_none() && !saved.events.is_empty();
+        if let Some(runs) = saved.runs.filter(Record::is_valid) {
+            (self.told, self.replica.record) = (Told::restore(&saved.words, &runs), runs);
+        }
+        let own = RunEntry { number: saved.number.min(NUMBER_MAX), hash: saved.delivered };
+        if own.number > 0 {
+            self.replica.record.add_run(&self.replica.me, own);
+        }
+        self.highest_run_number = saved.greatest.max(self.replica.record.greatest_number());
+        if let Some(started) = saved.running_since {
+            self.state.adopt_orphan(now, unix_now, config, started);
+        }
+        self.backlog.restore(now, unix_now, config, saved.events);
+    }
+}
+
+/// The variables of a test run about `event`.
+pub fn test_variables(
+    config: &Config,
+    findings: Findings<'_>,
+    event: Occurrence,
+) -> super::env_file::Variables {
+    let Findings { outages, publication, .. } = findings;
+    let items = [Item { event, is_over: false, is_wanted: true }];
+    Message { config, publication, outages, told: &Told::default(), items: &items }.variables()
+}
+
+/// The wait of the setting `group`, which is longer while the published set is about to follow.
+fn group(config: &Config, findings: Findings<'_>, items: &[Item], since: Instant) -> Option<Waiting> {
+    let current = || items.iter().filter(|item| item.is_wanted && !item.is_over).map(|item| &item.event);
+    let is_pending = |event| findings.publication.servers(config, event).iter().any(|it| it.is_pending());
+    let until = since + config.group?;
+    let longer = if current().any(Occurrence::is_alarm) { ALARM_WAIT_MAX } else { RECOVERY_WAIT_MAX };
+    Some(Waiting::Group { until: if current().any(is_pending) { until + longer } else { until } })
+}
+
+fn sync_handlers(config: &Config, all: &[Config]) -> Vec<(Box<str>, Box<str>)> {
+    let only_handler = |app: &str| {
+        let mut found =
+            all.iter().filter(|it| it.mode == Mode::Sync && it.place == Place::One && it.has_app(app));
+        let only = found.next().filter(|_| found.next().is_none())?;
+        Some((app.into(), only.name.clone()))
+    };
+    config.apps.iter().filter_map(|app| only_handler(app)).collect()
+}
+
+/// The released versions have the same tag, but no record of what they told.
+fn keeps_a_record(member: &Member) -> bool {
+    member.tags().get(Name::Version).is_some_and(|it| !it.starts_with("0.1.") && !it.starts_with("0.2."))
+}
+
+/// The hash in the tag. By it, nodes of the released versions find the delivered event in their queues.
+fn hash(event: &Occurrence) -> u32 {
+    let mut hash = Fnv::start();
+    hash.field(event.kind.as_str().as_bytes());
+    hash.field(event.app.as_deref().unwrap_or_default().as_bytes());
+    hash.field(event.node.as_bytes());
+    hash.write(&event.incarnation.to_be_bytes()).hash()
+}

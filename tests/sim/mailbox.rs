@@ -1,0 +1,142 @@
+//! The messages of `event` handlers as a recipient gets them, and the promise that they are judged by: once things are
+//! calm, the last word about each subject is true.
+
+use std::collections::BTreeMap;
+
+use picored::delivery::{Config, Mode, Place};
+use picored::time::Instant;
+
+use crate::node::Health;
+use crate::told::Told;
+use crate::world::World;
+use crate::{mins, secs};
+
+pub struct Mail {
+    pub at: Instant,
+    pub by: String,
+    pub told: Told,
+}
+
+/// The alarm that stands for a subject, its app and its node.
+type Subject = (String, String, String);
+
+/// Each recovery with its alarm. Maintenance is a state of the app, too.
+const TOPICS: [(&str, &str); 9] = [
+    ("app-up", "app-down"),
+    ("app-maint", "app-down"),
+    ("app-removed", "app-down"),
+    ("app-reachable", "app-unreachable"),
+    ("node-joined", "node-failed"),
+    ("node-left", "node-failed"),
+    ("quorum", "no-quorum"),
+    ("handler-recovered", "handler-failing"),
+    ("witness-recovered", "witness-failing"),
+];
+
+impl Mail {
+    /// Each subject of the message, and whether its alarm is open afterwards.
+    fn words(&self) -> Vec<(Subject, bool)> {
+        let Told { event, app, node, subjects, summary, .. } = &self.told;
+        if summary.is_empty() {
+            let topic = TOPICS.iter().find(|(name, _)| name == event).map_or(&**event, |(_, topic)| topic);
+            let is_open = (topic == event || event == "app-maint") && event != "node-address";
+            return vec![((topic.into(), app.clone(), node.clone()), is_open)];
+        }
+        let word = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
+            [state, topic, app, node, _] => {
+                ((topic.into(), app.into(), node.into()), ["alarm", "planned"].contains(&state))
+            }
+            _ => panic!("not a subject: {line}"),
+        };
+        subjects.lines().map(word).collect()
+    }
+}
+
+/// The handler `mail`, with one of the ways to set it up.
+pub fn handler(world: &World, seed: u64) -> Config {
+    let (mode, name, min_interval) = (Mode::Event, "mail".into(), secs(0));
+    let mail = Config { name, mode, min_interval, place: Place::OnePerSide, ..world.settings.handler() };
+    match seed % 4 {
+        0 => mail,
+        1 => Config { group: Some(secs(20)), ..mail },
+        2 => Config { place: Place::One, ..mail },
+        _ => Config { group: (seed % 8 == 3).then_some(secs(20)), after: mins(2), ..mail },
+    }
+}
+
+/// The last message about each subject, and whether it left the alarm open.
+pub fn last_words(world: &World) -> BTreeMap<Subject, (bool, &Mail)> {
+    let mut last: BTreeMap<Subject, (bool, &Mail)> = BTreeMap::new();
+    for mail in &world.outside.mails {
+        if mail.told.event == "node-left" && mail.told.summary.is_empty() {
+            last.retain(|(_, _, node), _| *node != mail.told.node);
+        }
+        last.extend(mail.words().into_iter().map(|(subject, is_open)| (subject, (is_open, mail))));
+    }
+    last
+}
+
+/// Drops the messages that the next judgement does not need.
+pub fn keep_open_alarms(world: &mut World) {
+    let open = last_words(world).into_values().filter(|(is_open, _)| *is_open);
+    let first = open.map(|(_, mail)| mail.at).min();
+    world.outside.mails.retain(|mail| first.is_some_and(|first| mail.at >= first));
+    world.outside.mails.shrink_to_fit();
+}
+
+/// Judges a cluster that is calm: all its servers see each other, and none is in maintenance.
+pub fn judge(world: &World) {
+    let last = last_words(world);
+    let mut truth: BTreeMap<Subject, bool> = last.keys().map(|subject| (subject.clone(), false)).collect();
+    for node in &world.nodes {
+        if node.is_running() {
+            for (app, health) in world.settings.apps.iter().zip(&node.health) {
+                truth.insert(("app-down".into(), app.clone(), node.name.clone()), *health != Health::Up);
+                // Nobody tries to reach an app that is down.
+                if *health != Health::Up {
+                    truth.remove(&("app-unreachable".into(), app.clone(), node.name.clone()));
+                }
+            }
+            continue;
+        }
+        let running = world.nodes.iter().filter(|it| it.is_running());
+        let views = running.map(|it| world.view(it.index).into_iter().find(|seen| seen.name == node.name));
+        let has_failed: Vec<bool> =
+            views.map(|seen| seen.is_some_and(|seen| seen.state == "failed")).collect();
+        if has_failed.contains(&true) {
+            // Nobody knows the state of its apps. If some nodes never saw it or saw it leave, both words are true.
+            truth.retain(|(_, _, name), _| *name != node.name);
+            let subject = ("node-failed".into(), String::new(), node.name.clone());
+            truth.extend((!has_failed.contains(&false)).then_some((subject, true)));
+        }
+    }
+    for (subject, is_open) in truth {
+        let word = last.get(&subject);
+        if word.is_some_and(|(told, _)| *told) != is_open
+            && !word.is_some_and(|(_, mail)| is_lost(world, mail))
+        {
+            let what =
+                format!("the alarm {subject:?} should be open: {is_open}\n{}", list(&world.outside.mails));
+            panic!("{}", world.blame(&what));
+        }
+    }
+}
+
+/// Whether the cluster cannot know of the message, because its sender has lost its state since.
+fn is_lost(world: &World, mail: &Mail) -> bool {
+    let sender = world.node(&mail.by);
+    sender.forgot_all || sender.disk.failed || sender.restored || sender.gone_for_good
+}
+
+/// One line for each message.
+pub fn list(mails: &[Mail]) -> String {
+    let line = |mail: &Mail| {
+        let Mail { at, by, told } = mail;
+        let text = match told.summary.is_empty() {
+            true => format!("{} {} {}: {}", told.event, told.app, told.node, told.why),
+            false => format!("{} {:?}", told.summary, mail.words()),
+        };
+        format!("  {at:?} {by} ({}, {}): {text}\n", told.lc, told.reason)
+    };
+    mails.iter().map(line).collect()
+}
