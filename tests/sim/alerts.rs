@@ -68,7 +68,7 @@ fn fail_everywhere(world: &mut World, handler: Option<&'static str>) {
 }
 
 fn open_alarms(world: &World) -> Vec<String> {
-    let open = mailbox::last_words(world).into_iter().filter(|(_, (is_open, _))| *is_open);
+    let open = world.outside.last_words.iter().filter(|(_, (is_open, _))| *is_open);
     open.map(|((topic, _, node), _)| format!("{topic} {node}")).collect()
 }
 

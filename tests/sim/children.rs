@@ -4,7 +4,7 @@ use picored::check::attempt::Exit;
 use picored::delivery::{Run, RunId, Signal};
 
 use crate::engine::{Entry, What};
-use crate::mailbox::Mail;
+use crate::mailbox::{self, Mail};
 use crate::net::INTERNET;
 use crate::node::{Behaviour, Input, Running};
 use crate::told::Told;
@@ -93,7 +93,7 @@ impl World {
                     self.outside.write(self.now, &name, told);
                 }
                 (None, false) if told.mode == "event" => {
-                    self.outside.mails.push(Mail { at: self.now, by: name, told: told.clone() });
+                    mailbox::deliver(self, Mail { at: self.now, by: name, told: told.clone() });
                 }
                 (None, false) => {}
             }

@@ -18,7 +18,7 @@ pub struct Mail {
 }
 
 /// The alarm that stands for a subject, its app and its node.
-type Subject = (String, String, String);
+pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app, too.
 const TOPICS: [(&str, &str); 9] = [
@@ -64,29 +64,19 @@ pub fn handler(world: &World, seed: u64) -> Config {
     }
 }
 
-/// The last message about each subject, and whether it left the alarm open.
-pub fn last_words(world: &World) -> BTreeMap<Subject, (bool, &Mail)> {
-    let mut last: BTreeMap<Subject, (bool, &Mail)> = BTreeMap::new();
-    for mail in &world.outside.mails {
-        if mail.told.event == "node-left" && mail.told.summary.is_empty() {
-            last.retain(|(_, _, node), _| *node != mail.told.node);
-        }
-        last.extend(mail.words().into_iter().map(|(subject, is_open)| (subject, (is_open, mail))));
+/// Puts a message into the mailbox.
+pub fn deliver(world: &mut World, mail: Mail) {
+    let last = &mut world.outside.last_words;
+    if mail.told.event == "node-left" && mail.told.summary.is_empty() {
+        last.retain(|(_, _, node), _| *node != mail.told.node);
     }
-    last
-}
-
-/// Drops the messages that the next judgement does not need.
-pub fn keep_open_alarms(world: &mut World) {
-    let open = last_words(world).into_values().filter(|(is_open, _)| *is_open);
-    let first = open.map(|(_, mail)| mail.at).min();
-    world.outside.mails.retain(|mail| first.is_some_and(|first| mail.at >= first));
-    world.outside.mails.shrink_to_fit();
+    last.extend(mail.words().into_iter().map(|(subject, is_open)| (subject, (is_open, mail.by.clone()))));
+    world.outside.mails.push(mail);
 }
 
 /// Judges a cluster that is calm: all its servers see each other, and none is in maintenance.
 pub fn judge(world: &World) {
-    let last = last_words(world);
+    let last = &world.outside.last_words;
     let mut truth: BTreeMap<Subject, bool> = last.keys().map(|subject| (subject.clone(), false)).collect();
     for node in &world.nodes {
         if node.is_running() {
@@ -112,9 +102,7 @@ pub fn judge(world: &World) {
     }
     for (subject, is_open) in truth {
         let word = last.get(&subject);
-        if word.is_some_and(|(told, _)| *told) != is_open
-            && !word.is_some_and(|(_, mail)| is_lost(world, mail))
-        {
+        if word.is_some_and(|(told, _)| *told) != is_open && !word.is_some_and(|(_, by)| is_lost(world, by)) {
             let what =
                 format!("the alarm {subject:?} should be open: {is_open}\n{}", list(&world.outside.mails));
             panic!("{}", world.blame(&what));
@@ -123,8 +111,8 @@ pub fn judge(world: &World) {
 }
 
 /// Whether the cluster cannot know of the message, because its sender has lost its state since.
-fn is_lost(world: &World, mail: &Mail) -> bool {
-    let sender = world.node(&mail.by);
+fn is_lost(world: &World, by: &str) -> bool {
+    let sender = world.node(by);
     sender.forgot_all || sender.disk.failed || sender.restored || sender.gone_for_good
 }
 

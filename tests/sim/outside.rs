@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use picored::delivery::Record;
 use picored::time::Instant;
 
-use crate::mailbox::Mail;
+use crate::mailbox::{Mail, Subject};
 use crate::told::Told;
 
 /// A run that was started somewhere.
@@ -39,6 +39,8 @@ pub struct Outside {
     pub starts: Vec<Start>,
     pub writes: Vec<Write>,
     pub mails: Vec<Mail>,
+    /// Whether the last message about each subject left its alarm open, and its sender.
+    pub last_words: BTreeMap<Subject, (bool, String)>,
 }
 
 impl Outside {

@@ -13,7 +13,6 @@ use picored::time::Instant;
 
 use crate::disk::Memory;
 use crate::engine::Entry;
-use crate::mailbox;
 use crate::net::{INTERNET, Net};
 use crate::node::{Behaviour, Health, Node};
 use crate::outside::Outside;
@@ -433,7 +432,7 @@ impl World {
     /// Clears the recorded log lines, runs and writes.
     pub fn forget_history(&mut self) {
         self.nodes.iter_mut().for_each(|node| node.notes = Vec::new());
-        mailbox::keep_open_alarms(self);
+        self.outside.mails = Vec::new();
         // The rules judge a run by the runs before it, so the last ones stay.
         let (starts, writes) = (&mut self.outside.starts, &mut self.outside.writes);
         *starts = starts.split_off(starts.len().saturating_sub(self.nodes.len()));
