@@ -31,10 +31,12 @@ fn cycle(world: &mut World) {
 }
 
 /// Goal: memory in use at quiet moments is the same in the second half as in the first.
+///
+/// The record of the `mail` handler takes about 12 hours to get a word for each subject, so a day is too short.
 #[test]
 fn weeks_of_faults_leak_no_memory() {
     let wanted = number_from_environment("SOAK_HOURS");
-    let (nodes, time) = (if wanted.is_some() { 20 } else { 4 }, hours(wanted.unwrap_or(24)));
+    let (nodes, time) = (if wanted.is_some() { 20 } else { 4 }, hours(wanted.unwrap_or(60)));
     let mut world = World::new(1).nodes(nodes).app("web");
     world.settings.handlers.push(mailbox::handler(&world, 1));
     let mut world = world.settled();
