@@ -70,7 +70,8 @@ impl Told {
     }
 
     fn has_replaced(&self, runs: &Record, word: &Word) -> bool {
-        let replaces = |it: &Word| it.event.replaces(&word.event) && it.run > word.run;
+        // The subjects may differ: a `node-left` has replaced the word, and a `node-joined` that one.
+        let replaces = |it: &Word| it.event.node == word.event.node && it.run > word.run;
         runs.knows(&word.by, word.run) && self.0.iter().any(replaces)
     }
 

@@ -79,7 +79,11 @@ pub fn judge(world: &World) {
     let last = &world.outside.last_words;
     let mut truth: BTreeMap<Subject, bool> = last.keys().map(|subject| (subject.clone(), false)).collect();
     for node in &world.nodes {
-        if node.is_running() {
+        if let Some(agent) = node.agent.as_ref().filter(|_| node.is_running()) {
+            // A server that is gone for good may be half of this node's voters.
+            if agent.waits() {
+                truth.remove(&("no-quorum".into(), String::new(), node.name.clone()));
+            }
             for (app, health) in world.settings.apps.iter().zip(&node.health) {
                 truth.insert(("app-down".into(), app.clone(), node.name.clone()), *health != Health::Up);
                 // Nobody tries to reach an app that is down.

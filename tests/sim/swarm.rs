@@ -176,6 +176,12 @@ fn swarm() {
     for_seeds(100, |seed| story(cluster(seed)));
 }
 
+/// An old record brought back an alarm that `node-left` had closed. A planned alarm was lost after a failed run.
+#[test]
+fn histories_that_once_left_a_false_word() {
+    [1_568, 1_636].into_iter().for_each(|seed| story(cluster(seed)));
+}
+
 #[test]
 fn swarm_with_backups() {
     for_seeds(40, |seed| {

@@ -176,8 +176,9 @@ impl Backlog {
             let queued = self.events[..at].iter().rfind(|it| event.replaces(&it.event)).map(|it| &it.event);
             let open = told.open(event).next().map(|word| &word.event);
             let before = queued.or(open).filter(|it| it.is_alarm());
+            let known = queued.or(told.last(event).map(|word| &word.event));
             let is_acknowledgement =
-                event.is_planned() && !is_forced && before.is_some_and(|it| it.kind == event.kind);
+                event.is_planned() && known.is_some_and(|it| it.kind == event.kind && !it.is_planned());
             let is_wanted =
                 filter::wants(config, event, before.is_some() || *is_forced) && !is_acknowledgement;
             let next = self.events[at + 1..]

@@ -89,7 +89,7 @@ impl Outages {
     ) -> Option<EventKind> {
         let tag = app.map(|app| member.tags().get(Name::App(app)));
         match member.state {
-            State::Left => Some(EventKind::NodeLeft),
+            State::Left => (*member.name != *world.node).then_some(EventKind::NodeLeft),
             State::Dead => (topic == EventKind::NodeFailed).then_some(topic),
             _ if !member.heard => None,
             _ if topic == EventKind::NodeFailed => Some(EventKind::NodeJoined),
