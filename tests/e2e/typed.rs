@@ -139,7 +139,8 @@ fn overlong_input_is_reported_as_too_long() {
             "{output:?}"
         );
         let kept = node.status()["overrides"][0]["reason"].as_str().map(str::to_owned).unwrap_or_default();
-        assert!(kept.len() > 190 && typed.starts_with(&kept), "{kept}");
+        let start = kept.strip_suffix('…').expect("the cut is marked");
+        assert!(start.len() > 190 && typed.starts_with(start), "{kept}");
     }
     assert!(node.is_running());
 }
