@@ -103,6 +103,11 @@ objects! {
         /// The difference from the published set.
         pub add: Vec<String>,
         pub remove: Vec<String>,
+        /// The published set is unknown, so the run removes all other addresses. Those of these absent servers may be
+        /// among them.
+        pub removes_unknown: Option<Vec<String>>,
+        /// What the handler last said it changed, on whichever node, or why it fails.
+        pub said: Option<String>,
         /// The safety rule that changed the desired set.
         pub guard: Option<String>,
         /// The node that runs the handler. It is `null` if every node does, or if none can.
@@ -174,6 +179,8 @@ objects! {
         pub runner: Option<String>,
         pub phase: Word<Phase>,
         pub waits: Option<String>,
+        /// What the handler last said it changed, on whichever node, or why it fails.
+        pub said: Option<String>,
         /// Each node's name and its tag for this job.
         pub records: Vec<(String, String)>,
     }
@@ -301,6 +308,8 @@ objects! {
         /// Why the state file cannot be written. New overrides are then kept in memory only.
         pub state_problem: Option<String>,
         pub members: MemberCounts,
+        /// The members that run picored and have not left.
+        pub servers: Vec<Server>,
         pub apps: Vec<App>,
         pub handlers: Vec<Handler>,
         /// 0 while unknown.
@@ -312,6 +321,22 @@ objects! {
         pub incarnation: u32,
         /// With `verbose` only.
         pub counters: Option<Counters>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Server {
+        pub node: String,
+        pub state: Word<State>,
+        /// For people, such as `web down: connection refused`.
+        pub apps: Vec<String>,
+        /// The apps for which a handler has published it.
+        pub published: Vec<String>,
+        /// Whether it could run the shared handlers that publish addresses. It is `null` if there are none.
+        pub takes_over: Option<bool>,
+        /// All of them have `retest`, so a wrong key would show.
+        pub is_retested as "retested": bool,
+        /// Why it could not.
+        pub obstacle: Option<String>,
     }
 
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -427,6 +452,8 @@ objects! {
         /// It does not run here again until a reload.
         pub gave_up: bool,
         pub last_run: Option<LastRun>,
+        /// What the handler last said it changed, on whichever node, or why it fails.
+        pub said: Option<String>,
     }
 
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -456,6 +483,14 @@ objects! {
         pub bad: SortedMap<String, u64>,
         pub not_allowed: u64,
         pub refused: u64,
+    }
+}
+
+impl Override {
+    /// The operator's name, without the uid that `by` ends with.
+    pub fn operator(&self) -> Option<&str> {
+        let name = self.by.rsplit_once(" (uid ").map_or(&*self.by, |(name, _)| name);
+        Some(if name == "uid 0" { "root" } else { name }).filter(|name| !name.is_empty())
     }
 }
 

@@ -9,6 +9,7 @@ pub mod hash;
 pub mod json;
 pub mod limits;
 pub mod names;
+pub mod passwords;
 pub mod queue;
 pub mod rng;
 pub mod sorted_map;

@@ -28,6 +28,10 @@ pub enum Name<'a> {
     MaintWhy(&'a str),
     /// When the maintenance that was set on the node itself ends, in seconds since 1970.
     MaintEnd,
+    /// Why the dry runs of this handler fail.
+    Retest(&'a str),
+    /// Hashes of the settings that all nodes must share.
+    Fingerprint,
     /// The runs of `HANDLER` or `HANDLER.APP`.
     Handler(&'a str),
     /// It differs between a member's processes, and so tells a server that was off from one that only paused.
@@ -55,10 +59,12 @@ impl<'a> Name<'a> {
             Self::Claim,
             Self::Until,
             Self::MaintEnd,
+            Self::Fingerprint,
         ];
         plain
             .into_iter()
             .chain(subject.strip_prefix("m.").map(Self::MaintWhy))
+            .chain(subject.strip_prefix("h.").map(Self::Retest))
             .chain(with_subject.map(|kind| kind(subject)))
             .find(|known| known.is(name.as_bytes()))
     }
@@ -80,6 +86,8 @@ impl<'a> Name<'a> {
             Self::Maint(node) => ("m.", node),
             Self::MaintWhy(node) => ("w.m.", node),
             Self::MaintEnd => ("t.end", ""),
+            Self::Retest(handler) => ("w.h.", handler),
+            Self::Fingerprint => ("t.file", ""),
             Self::Handler(job) => ("h.", job),
             Self::Start => ("t.start", ""),
             Self::Claim => ("t.claim", ""),
@@ -183,6 +191,8 @@ mod tests {
             (Name::Handler("dns.web"), "h.dns.web"),
             (Name::MaintWhy("par1.example.net"), "w.m.par1.example.net"),
             (Name::MaintEnd, "t.end"),
+            (Name::Retest("dns"), "w.h.dns"),
+            (Name::Fingerprint, "t.file"),
             (Name::Start, "t.start"),
             (Name::Claim, "t.claim"),
             (Name::Until, "t.until"),

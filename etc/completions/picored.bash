@@ -21,7 +21,7 @@ _picored() {
         word=${COMP_WORDS[i]}
         ((i += 1))
         case $word in
-        -c | --config | --socket | --app | --event | --for | --from-raw | --join | --lines | --node | --nodes | --reason | --wait | -n)
+        -c | --config | --socket | --app | --dns | --dns-server | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --reason | --user | --wait | --zone | -n)
             # --config=FILE comes as three words.
             [[ ${COMP_WORDS[i]} == = ]] && ((i += 1))
             option=$word
@@ -51,14 +51,15 @@ _picored() {
     maint:--node) all="$(_picored_names members)" ;;
     maint:--for) all="15m 1h 8h 1d" ;;
     maint:--wait) all="15m 1h 8h 1d" ;;
-    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed" ;;
+    test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered" ;;
     test-handler:--app) all="$(_picored_names apps)" ;;
     test-handler:--node) all="$(_picored_names members)" ;;
     esac
     if [[ -z $option && $cur == -* ]]; then
         case ${words[0]-} in
         run) all="--cron $global" ;;
-        init) all="--node --join --nodes $global" ;;
+        init) all="--node --join --nodes --dns --dns-server --zone --mail $global" ;;
+        doctor) all="--user --staged --listen $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --prometheus --json $global" ;;
         members) all="--json $global" ;;
@@ -74,7 +75,7 @@ _picored() {
         esac
     elif [[ -z $option ]]; then
         case ${words[0]-}:${#words[@]} in
-        :0 | help:1) all="run init check-config status members events ping join forget why holds app maint sync test-handler leave stop restart reload log-level keygen help" ;;
+        :0 | help:1) all="run init doctor check-config status members events ping join forget why holds app maint sync test-handler leave stop restart reload log-level keygen help" ;;
         ping:1) all="$(_picored_names members)" ;;
         forget:1) all="$(_picored_names members)" ;;
         why:1) all="$(_picored_names apps)" ;;

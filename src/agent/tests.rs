@@ -52,6 +52,7 @@ fn mail() -> delivery::Config {
         debounce: Duration::ZERO,
         remind: None,
         group: None,
+        retest: None,
         after: Duration::ZERO,
         removal_debounce: Duration::ZERO,
         min_interval: Duration::ZERO,

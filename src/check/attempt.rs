@@ -4,6 +4,7 @@ use core::fmt;
 use core::net::SocketAddr;
 
 use crate::limits::REASON_MAX;
+use crate::passwords;
 use crate::text::{ELLIPSIS, shortened};
 
 /// The thing to check.
@@ -128,7 +129,8 @@ pub const EXIT_NO_RESOURCES: u8 = 117;
 /// plugins work unchanged.
 pub fn exec_outcome(target: &ExecTarget, exit: &Exit, output: &[u8]) -> Outcome {
     // Nagios performance data follows a `|`. It must not end up in the output of `status`.
-    let printed = clean(output.split(|&byte| byte == b'|').next().unwrap_or_default());
+    let printed = String::from_utf8_lossy(output.split(|&byte| byte == b'|').next().unwrap_or_default());
+    let printed = clean(passwords::hidden(&printed).as_bytes());
     let with = |text: String| match printed.is_empty() {
         true => text.into_boxed_str(),
         false => format!("{text}: {printed}").into_boxed_str(),
@@ -174,10 +176,10 @@ impl fmt::Display for Target {
         match self {
             Self::Tcp(addr) => write!(f, "tcp {addr}"),
             Self::Unix(path) => write!(f, "unix {path}"),
-            Self::Http(http) => write!(f, "http://{}{}", http.addr, http.path),
+            Self::Http(http) => write!(f, "http://{}{}", http.addr, passwords::hidden(&http.path)),
             Self::Exec(exec) => {
                 f.write_str("exec")?;
-                exec.argv.iter().try_for_each(|word| write!(f, " {word}"))
+                passwords::hidden_arguments(&exec.argv).iter().try_for_each(|word| write!(f, " {word}"))
             }
         }
     }

@@ -3,7 +3,9 @@
 use core::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
+use super::plan;
 use crate::check::attempt::Target;
+use crate::check::attempt::host_of;
 use crate::config::{Config, Problem, units};
 use crate::delivery;
 use crate::driver::{advertise, files};
@@ -24,6 +26,11 @@ pub fn notes(config: &Config) -> Vec<Problem> {
         if never_hears(handler) {
             let text = "handles only app events but has no app, so it never runs";
             note(format!("handlers.{}", handler.name), text.into());
+        }
+        if handler.retest.is_none() && handler.mode.publishes() && plan::is_shipped(handler) {
+            let text =
+                "is not set, so a wrong key on a standby shows only when it has to take over; set \"1d\"";
+            note(format!("handlers.{}.retest", handler.name), text.into());
         }
         variables(handler, &mut note);
     }
@@ -49,6 +56,7 @@ fn cluster(config: &Config, note: Note<'_>) {
             || own.is_some_and(|own| own.ip() == ip)
             || agent.publish.contains(&ip)
             || joins(config, ip)
+            || config.servers.iter().any(|server| server.addrs.contains(&ip))
     };
     for (index, witness) in agent.safety.witness.iter().enumerate() {
         if let Some(addr) = witness.addr().filter(|addr| is_server(addr.ip())) {
@@ -120,6 +128,17 @@ fn apps(config: &Config, note: Note<'_>) {
                     addr.ip()
                 );
                 note(format!("apps.{name}.checks[{index}]"), text);
+            }
+            let is_published = handlers.iter().any(|it| it.mode.publishes() && it.has_app(name));
+            if let Target::Http(http) = &check.target
+                && is_published
+                && http.addr.port() == 80
+                && [&*host_of(http.addr), "localhost", "localhost:80", &http.addr.to_string()]
+                    .contains(&&*http.host)
+            {
+                let text = "asks for no particular site, so the web server's default page may answer while yours is \
+                     broken; add \"host\": \"www.example.com\"";
+                note(format!("apps.{name}.checks[{index}].http"), text.into());
             }
             if matches!(&check.target, Target::Http(http) if http.addr.port() == 443) {
                 let text = "uses port 443 without TLS, which web servers refuse; use \"exec\": \
@@ -241,7 +260,8 @@ mod tests {
         let notes = |name: &str, variable: &str| {
             let program = handlers.join(name);
             notes(&format!(
-                r#"{JOIN}, {APP}, "handlers": {{ "h": {{ "run": ["{}"], "env": {{ "{variable}": "x" }} }} }}"#,
+                r#"{JOIN}, {APP}, "handlers": {{ "h": {{ "run": ["{}"], "retest": "1d",
+                   "env": {{ "{variable}": "x" }} }} }}"#,
                 program.display()
             ))
         };

@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 
 use rustix::process::geteuid;
 
-use super::advice;
 use super::exit::{CONFIGURATION, DONE};
+use super::{advice, starter};
 use crate::check::CheckConfig;
 use crate::config::address::{show_addr, show_target};
 use crate::config::schema::FASTINTER_DEFAULT;
@@ -21,6 +21,7 @@ use crate::driver::statefile::StateFile;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::safety::backup::Backup;
 use crate::text::typed;
+use crate::{json, passwords};
 
 /// Validates the file, its permissions and its programs. Returns the output and the exit code.
 ///
@@ -37,9 +38,7 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
         problems = Vec::new();
         if is_server { &mut problems } else { &mut config.notes }.push(unlisted);
     }
-    config.notes.extend(logs_nowhere(&config));
-    config.notes.extend(publishes_private(&config));
-    config.notes.extend(advice::notes(&config));
+    add_notes(&mut config);
     // The daemon does not start if the state path names something other than a file.
     let state = StateFile::new(Path::new(&*config.state).into()).problem();
     problems.extend(state.map(|text| Problem::unplaced("", text)));
@@ -56,6 +55,40 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
         };
     }
     (summary(path, &config), DONE)
+}
+
+/// Adds the warnings that the daemon does not log.
+pub fn add_notes(config: &mut Config) {
+    config.notes.extend(logs_nowhere(config));
+    config.notes.extend(publishes_private(config));
+    config.notes.extend(advice::notes(config));
+}
+
+/// The internal command for `scripts/deploy`: `__list FILE`.
+pub const LIST: &str = "__list";
+
+/// Returns a line `server NAME ADDRESS` for each entry of `nodes`, and `secret PATH` for each file of secrets. Those files
+/// are on the servers, so they are not read.
+pub fn list(path: &Path) -> Result<String, String> {
+    let (text, _) = files::read_config(path).map_err(|why| format!("{}: {why}", path.display()))?;
+    let keys_file =
+        json::read::<serde_json::Value>(&text).ok().and_then(|it| Some(it["keys_file"].as_str()?.to_owned()));
+    let mut secrets = String::new();
+    let mut stand_in = |path: &str| {
+        push_line(&mut secrets, format_args!("secret {path}"));
+        if keys_file.as_deref() == Some(path) {
+            Ok(format!("[\"{}\"]", starter::keygen(None)?))
+        } else {
+            Ok(String::new())
+        }
+    };
+    let config = Config::parse(&text, "host", Ok(()), &mut stand_in).map_err(|problems| {
+        LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) }.text("")
+    })?;
+    let line = |server: &config::Server| {
+        format!("server {} {}\n", server.name, server.addrs.first().map_or("-".into(), ToString::to_string))
+    };
+    Ok(config.servers.iter().map(line).collect::<String>() + &secrets)
 }
 
 /// Shortens a very long path.
@@ -101,7 +134,7 @@ fn push_line(out: &mut String, line: core::fmt::Arguments<'_>) {
 
 fn push_notes(out: &mut String, notes: &[Problem]) {
     if !notes.is_empty() {
-        push_line(out, format_args!("warnings:"));
+        push_line(out, format_args!("warnings: {} to note:", notes.len()));
     }
     notes.iter().for_each(|note| push_line(out, format_args!("{note}")));
 }
@@ -169,7 +202,25 @@ fn fastinter_hint(check: &CheckConfig) -> Option<String> {
 fn effective(path: &Path, node: &str) -> Option<String> {
     let (text, _) = files::read_bounded(path, CONFIG_FILE_MAX).ok()?;
     let values = config::effective_values(&text, node, &mut files::read_secret)?;
-    serde_json::to_string_pretty(&values).ok()
+    serde_json::to_string_pretty(&without_passwords(values)).ok()
+}
+
+fn without_passwords(value: serde_json::Value) -> serde_json::Value {
+    use serde_json::Value;
+    match value {
+        Value::String(text) => passwords::hidden(&text).into(),
+        Value::Array(items) => {
+            match items.iter().map(|it| it.as_str().map(Into::into)).collect::<Option<Vec<_>>>() {
+                Some(argv) => passwords::hidden_arguments(&argv).into(),
+                None => items.into_iter().map(without_passwords).collect(),
+            }
+        }
+        Value::Object(mut members) => {
+            members.values_mut().for_each(|value| *value = without_passwords(value.take()));
+            members.into()
+        }
+        other => other,
+    }
 }
 
 #[cfg(test)]
@@ -224,7 +275,7 @@ mod tests {
           "dns": { "run": ["/bin/true"], "resync": "1h", "user": "nobody", "apps": ["web"], "timeout": "8s",
             "debounce": "1s", "min_interval": "2s" },
           "mail": { "run": ["/bin/true"], "mode": "event", "where": "self", "events": ["app-up"], "remind": "1d",
-            "group": "20s", "after": "2m" },
+            "group": "20s", "after": "2m", "retest": "1d" },
           "pager": { "run": ["/bin/true"], "mode": "event", "quorum": "off" },
           "script": { "run": ["/bin/true"], "mode": "serf", "events": ["member-join", "member-reap"] } },
         "safety": { "settle": "3s", "quorum": "off", "witness": ["tcp://192.0.2.9:53", "http://192.0.2.8/x"],
@@ -302,7 +353,7 @@ mod tests {
         assert_eq!(code, DONE);
         assert!(said.contains(": ok\n  node      a in cluster default\n"), "{said}");
         assert!(
-            said.contains("warnings:\n  1:1 safety.witness: is not set: the last running node"),
+            said.contains(" to note:\n  1:1 safety.witness: is not set: the last running node"),
             "{said}"
         );
     }
@@ -327,7 +378,7 @@ mod tests {
         let (without, code) = said("nowhere", r#"{ "insecure": true, "node": "a" }"#);
         assert_eq!(code, DONE);
         assert!(
-            without.contains("warnings:\n  log.file: not set") && without.contains("--cron"),
+            without.contains(" to note:\n  log.file: not set") && without.contains("--cron"),
             "{without}"
         );
         let (with, _) = said("somewhere", r#"{ "insecure": true, "node": "a", "log": { "file": "/l" } }"#);

@@ -193,6 +193,16 @@ fn find(name: &Path) -> PathBuf {
     found.unwrap_or_else(|| name.to_owned())
 }
 
+/// For `doctor`: this process goes on as `user`.
+pub fn become_user(user: &OsStr) -> Result<(), String> {
+    switch_user(Some(user)).map(drop).map_err(|failure| failure.text)
+}
+
+pub fn user_name(uid: u32) -> Option<String> {
+    let passwd = read_limited("/etc/passwd").ok()?;
+    accounts(&passwd).find(|account| account.uid.as_raw() == uid).map(|account| account.name.to_owned())
+}
+
 /// Switches to the user and the user's groups. Returns the home directory.
 fn switch_user(user: Option<&OsStr>) -> Result<OsString, Failure> {
     let own = Account { name: "", uid: getuid(), gid: getgid(), home: "/" };

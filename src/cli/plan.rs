@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::cli::client::{Failure, reply_to};
 use crate::cli::{has_colour, print, render};
 use crate::control::{Request, SyncJob, Synced, TestResult};
+use crate::delivery;
 use crate::driver::files::read_bounded;
 use crate::json;
 use crate::limits::CONFIG_FILE_MAX;
@@ -92,6 +93,15 @@ fn supports_dry_run(program: &Path) -> bool {
     has(&text, DRY_RUN)
         || text.starts_with(b"#!")
             && beside().map(|entry| entry.path()).any(|path| is_part(&path) && has(&bytes(&path), DRY_RUN))
+}
+
+/// Whether the handler is one of picored's own, by its name and its first comment. These heed `PICORED_DRY_RUN`.
+pub fn is_shipped(handler: &delivery::Config) -> bool {
+    let Some(program) = handler.run.first().and_then(|path| fs::canonicalize(&**path).ok()) else {
+        return false;
+    };
+    let head = format!("#!/bin/sh\n# {}: picored ", program.file_name().unwrap_or_default().display());
+    bytes(&program).starts_with(head.as_bytes()) && supports_dry_run(&program)
 }
 
 /// Returns nothing unless `path` is a readable file.

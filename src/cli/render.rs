@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::cli::screen::{indented, labelled, or_dash, padded, push_line, safety};
+use crate::cli::screen::{indented, labelled, or_dash, padded, phase_text, push_line, safety};
 use crate::cli::table::{Table, Tone};
 use crate::control::{Done, Reloaded, Synced, TestResult, Why, WhyApp, WhyJob};
 use crate::text::{duration, visible};
@@ -53,15 +53,10 @@ fn why_app(out: &mut String, app: &WhyApp, colour: bool) {
 fn why_job(out: &mut String, job: &WhyJob) {
     let (of, runner) = job.runner.as_deref().map_or(("", ""), |runner| (", runner ", runner));
     let (colon, waits) = job.waits.as_deref().map_or(("", ""), |waits| (": ", waits));
-    let text = [&job.handler, of, runner, ", ", &job.phase, colon, waits];
+    let text = [&job.handler, of, runner, ", ", phase_text(&job.phase), colon, waits];
     labelled(out, "  handler", &text.concat());
-    let mut records = String::new();
-    for (node, record) in &job.records {
-        let comma = if records.is_empty() { "" } else { ", " };
-        records.extend([comma, node, " ", record]);
-    }
-    if !records.is_empty() {
-        labelled(out, "  runs", &records);
+    if let Some(said) = &job.said {
+        labelled(out, "  said", said);
     }
 }
 
@@ -83,7 +78,15 @@ pub fn synced(synced: &Synced, dry_runs: &[String], colour: bool) -> String {
         let set = job.publish.as_deref().map_or("none".into(), listed);
         labelled(&mut out, "  wanted", &set);
         labelled(&mut out, "  add", &listed(&job.add));
-        labelled(&mut out, "  remove", &listed(&job.remove));
+        let remove = match job.removes_unknown.as_deref() {
+            None => listed(&job.remove),
+            Some([]) => "any other address that is published".into(),
+            Some(absent) => format!("any other address that is published, such as {}", listed(absent)),
+        };
+        labelled(&mut out, "  remove", &remove);
+        if let Some(said) = &job.said {
+            labelled(&mut out, "  before", said);
+        }
         if let Some(guard) = &job.guard {
             labelled(&mut out, "  safety", guard);
         }
@@ -161,6 +164,7 @@ mod tests {
             why: "failed 3m ago, its last word: up; its endpoint answers (tried 4s ago)".into(),
         };
         let job = WhyJob {
+            said: Some("www: removed A 192.0.2.1".into()),
             handler: "dns".into(),
             runner: Some("fra1".into()),
             phase: Word::other("debouncing"),
@@ -186,7 +190,7 @@ mod tests {
             "safety    this node may make changes",
             "\n  safety",
             "handler   dns, runner fra1, debouncing",
-            "i:41:00c0ffee",
+            "www: removed A 192.0.2.1",
         ] {
             let found = text.contains(part) || text.contains(&part.replacen("   ", " ", 1));
             assert!(found, "{part}\n{text}");

@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use crate::cli::table::{Table, Tone, WIDTH, wrap};
-use crate::control::{Counters, EventLine, Handler, Joined, Members, NOT_SERVED, Pinged, Status};
-use crate::delivery::Where;
+use crate::control::{Counters, EventLine, Handler, Joined, Members, NOT_SERVED, Pinged, Status, Word};
+use crate::delivery::{Phase, Where};
 use crate::membership::State;
 use crate::text::{columns, duration, visible};
 
@@ -129,6 +129,7 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     if problems.len() > 1 {
         problems.iter().for_each(|problem| labelled(&mut out, "  !", problem));
     }
+    servers(&mut out, status, colour);
     apps(&mut out, status, verbose, colour);
     overrides(&mut out, status, colour);
     handlers(&mut out, status, verbose, colour);
@@ -136,13 +137,37 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     if verbose && let Some(counters) = &status.counters {
         traffic(&mut out, counters);
     }
-    process(&mut out, status);
+    process(&mut out, status, verbose);
     out
 }
 
 /// Replaces `|`, which Nagios would read as the start of performance data.
 pub fn first_line(text: &str) -> String {
     visible(text).replace('|', "¦")
+}
+
+fn servers(out: &mut String, status: &Status, colour: bool) {
+    let mut table = Table::new(&["SERVER", "STATE", "APPS", "PUBLISHED", "CAN TAKE OVER"]);
+    for server in &status.servers {
+        table.cell(&server.node);
+        table.word(&server.state);
+        table.cell(or_dash(&server.apps.join(", ")));
+        match &server.published[..] {
+            [] => table.cell("no"),
+            [_] if server.apps.len() == 1 => table.toned("yes", Tone::Good),
+            apps => table.toned(&apps.join(", "), Tone::Good),
+        }
+        match (server.takes_over, &server.obstacle) {
+            (_, Some(obstacle)) => table.toned(&["no: ", obstacle].concat(), Tone::Bad),
+            (Some(_), None) if server.is_retested => table.toned("yes", Tone::Good),
+            (Some(_), None) => table.cell("yes (not tested)"),
+            (None, None) => table.cell("-"),
+        }
+    }
+    // An older daemon lists none.
+    if !status.servers.is_empty() {
+        add(out, &table, colour);
+    }
 }
 
 fn cluster(out: &mut String, status: &Status) {
@@ -170,10 +195,13 @@ fn cluster(out: &mut String, status: &Status) {
     safety(out, status.waiting.as_deref());
 }
 
-fn process(out: &mut String, status: &Status) {
+fn process(out: &mut String, status: &Status, verbose: bool) {
     push_line(out, "");
     let uptime = secs(status.uptime_secs);
     labelled(out, "picored", &[&status.version, ", ", &status.phase, " for ", &uptime].concat());
+    if !verbose {
+        return;
+    }
     let rss = match status.rss_kib {
         0 => "RSS not known".into(),
         rss => format!("RSS {rss} KiB"),
@@ -241,7 +269,7 @@ fn overrides(out: &mut String, status: &Status, colour: bool) {
         table.cell(&entry.node);
         table.word(&entry.state);
         table.cell(&entry.for_secs.map_or("never".into(), secs));
-        table.cell(&[or_dash(&entry.by), ", ", &secs(entry.since_secs), " ago"].concat());
+        table.cell(&[entry.operator().unwrap_or("-"), ", ", &secs(entry.since_secs), " ago"].concat());
         table.cell(&entry.reason);
     }
     if !status.overrides.is_empty() {
@@ -292,16 +320,23 @@ fn handlers(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     if status.handlers.is_empty() {
         return;
     }
-    let mut table = Table::new(&["HANDLER", "APP", "MODE", "RUNNER", "PHASE", "LAST RUN"]);
+    let mut table = Table::new(match verbose {
+        true => &["HANDLER", "APP", "MODE", "RUNNER", "PHASE", "LAST RUN HERE"],
+        false => &["HANDLER", "APP", "RUNNER", "PHASE", "LAST SAID"],
+    });
     for handler in &status.handlers {
-        let (place, phase) = (&handler.place, &handler.phase);
-        let nobody = if *place == Where::One { "nobody" } else { "each" };
+        let nobody = if handler.place == Where::One { "nobody" } else { "each" };
         table.cell(&handler.name);
         table.cell(handler.app.as_deref().unwrap_or("-"));
-        table.cell(&[&*handler.mode, "/", place].concat());
+        if verbose {
+            table.cell(&[&*handler.mode, "/", &handler.place].concat());
+        }
         table.cell(handler.runner.as_deref().unwrap_or(nobody));
-        table.word(phase);
-        last_run(&mut table, handler);
+        table.toned(phase_text(&handler.phase), Tone::from(&handler.phase));
+        match verbose {
+            true => last_run(&mut table, handler),
+            false => table.cell(handler.said.as_deref().unwrap_or("-")),
+        }
     }
     add(out, &table, colour);
     for handler in &status.handlers {
@@ -318,6 +353,10 @@ fn handlers(out: &mut String, status: &Status, verbose: bool, colour: bool) {
             output.lines().for_each(|line| indented(out, line));
         }
     }
+}
+
+pub fn phase_text(phase: &Word<Phase>) -> &str {
+    if *phase == Phase::StandsBack { "failed here" } else { phase }
 }
 
 fn last_run(table: &mut Table, handler: &Handler) {
@@ -400,217 +439,4 @@ fn secs(secs: u64) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::control::Word;
-    use crate::control::{App, Check, Instance, LastRun, Member, MemberApp, MemberCounts};
-
-    fn members(reply: &Members) -> String {
-        super::members(reply, false)
-    }
-
-    fn pinged(replies: &[Pinged]) -> String {
-        super::pinged(replies, false)
-    }
-
-    fn fits(text: &str) {
-        let wide = text.lines().find(|line| line.chars().count() > WIDTH);
-        assert_eq!(wide, None, "{text}");
-    }
-
-    #[test]
-    fn members_show_what_they_run_and_serf_agents_their_tags() {
-        let app = MemberApp { name: "web".into(), state: Word::other("up"), forced: true };
-        let own = Member {
-            name: "fra1".into(),
-            address: "203.0.113.10:7946".into(),
-            state: Word::other("alive"),
-            since_secs: 192,
-            apps: vec![app],
-            version: Some("0.1.0".into()),
-            is_self: true,
-            ..Member::default()
-        };
-        let serf = Member { name: "serf1".into(), state: Word::other("failed"), ..Member::default() };
-        let tags = [("dc", "fra"), ("role", "a\u{1b}[1m")].map(|(name, value)| (name.into(), value.into()));
-        let tagged = Member {
-            name: "serf2".into(),
-            state: Word::other("alive"),
-            tags: tags.into_iter().collect(),
-            ..serf.clone()
-        };
-        let text = members(&Members { members: vec![own.clone(), serf.clone(), tagged] });
-        assert_eq!(
-            text,
-            "NAME    ADDRESS            STATE   SINCE  APPS, TAGS              VERSION\n\
-             fra1 *  203.0.113.10:7946  alive   3m12s  web=up!                 0.1.0\n\
-             serf1                      failed  0s     -                       -\n\
-             serf2                      alive   0s     dc=fra role=a\\u{1b}[1m  -\n"
-        );
-        let long = Member { tags: vec![("x".into(), "y".repeat(500))].into(), ..serf };
-        fits(&members(&Members { members: vec![own, long] }));
-    }
-
-    #[test]
-    fn a_member_without_udp_is_shown_as_such_with_what_to_do() {
-        let member = Member {
-            name: "nyc1".into(),
-            address: "192.0.2.5:7946".into(),
-            state: Word::other("alive"),
-            udp_blocked: true,
-            ..Member::default()
-        };
-        let text = members(&Members { members: vec![member.clone()] });
-        fits(&text);
-        assert!(
-            text.contains("alive (no UDP)") && text.contains("UDP to or from nyc1 (192.0.2.5:7946)"),
-            "{text}"
-        );
-        let well = Member { udp_blocked: false, ..member };
-        assert!(!members(&Members { members: vec![well] }).contains("UDP"));
-    }
-
-    #[test]
-    fn pings_show_times_and_what_a_missing_answer_means() {
-        let well = Pinged {
-            node: "par1".into(),
-            state: Word::other("alive"),
-            udp_ms: Some(0.412),
-            indirect_ms: Some(23.456),
-            relays: vec!["nyc1".into()],
-            via: Some("nyc1".into()),
-            tcp_ms: Some(250.4),
-            ..Pinged::default()
-        };
-        let ill = Pinged {
-            node: "ber1".into(),
-            state: Word::other("failed"),
-            problem: Some("ber1 does not answer \x1b".into()),
-            ..Pinged::default()
-        };
-        let text = pinged(&[well, ill]);
-        assert_eq!(
-            text,
-            "NAME  STATE   UDP        INDIRECT          TCP\n\
-             par1  alive   0.41 ms    23.5 ms via nyc1  250 ms\n\
-             ber1  failed  no answer  -                 no answer\n\
-             \n\
-             ber1 does not answer \\u{1b}\n"
-        );
-        let mut long = Pinged { node: "n".repeat(128), via: Some("v".repeat(128)), ..Pinged::default() };
-        (long.indirect_ms, long.relays) = (Some(1.0), vec!["v".repeat(128)]);
-        fits(&pinged(&[long]));
-        assert!(pinged(&[]).contains("no other member"));
-    }
-
-    fn full() -> Status {
-        let instance = Instance {
-            node: "amsterdam-very-long-name-1".into(),
-            member: Word::other("suspect"),
-            state: Word::other("down"),
-            addrs: vec!["2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".into(), "203.0.113.110".into()],
-            ..Instance::default()
-        };
-        let check = Check {
-            target: "exec /usr/local/lib/picored/check-something-long --with arguments".into(),
-            fails: 3,
-            last: Some("exit 2: CRITICAL \x1b[31mno space left on device".into()),
-            ..Check::default()
-        };
-        let app = App {
-            name: "web".into(),
-            state: Word::other("down"),
-            summary: "3/3 failed: connection refused by 127.0.0.1:8080".into(),
-            publish: Some(vec!["203.0.113.10".into(), "2001:db8::10".into()]),
-            guard: Some("fewer than min_up".into()),
-            instances: vec![instance],
-            checks: vec![check],
-            ..App::default()
-        };
-        let run = LastRun {
-            ended_secs_ago: Some(75),
-            took_ms: Some(1_200),
-            exit: Some("exit 1".into()),
-            output: Some("line one\nline \x07two\n".into()),
-            ..LastRun::default()
-        };
-        let handler = Handler {
-            name: "dns".into(),
-            app: Some("web".into()),
-            mode: Word::other("sync"),
-            place: Word::other("one"),
-            phase: Word::other("backoff"),
-            failures_in_a_row: 2,
-            last_run: Some(run),
-            ..Handler::default()
-        };
-        Status {
-            code: 2,
-            summary: "PICORED CRITICAL - 2 problems, first: all apps of this node are down".into(),
-            problems: vec!["all apps of this node are down".into(), "web: fewer than min_up".into()],
-            node: "fra1".into(),
-            members: MemberCounts { known: 3, alive: 2, failed: 1, ..MemberCounts::default() },
-            apps: vec![app],
-            handlers: vec![handler],
-            counters: Some(Counters::default()),
-            ..Status::default()
-        }
-    }
-
-    #[test]
-    fn a_status_fits_the_screen_and_begins_with_the_summary() {
-        for verbose in [false, true] {
-            let text = status(&full(), verbose, false);
-            fits(&text);
-            assert!(
-                text.starts_with("PICORED CRITICAL - 2 problems, first: all apps of this node are down\n")
-            );
-            assert!(!text.contains(['\x1b', '\x07']), "{text}");
-        }
-    }
-
-    #[test]
-    fn the_verbose_status_adds_checks_output_and_counters() {
-        let [short, long] = [false, true].map(|verbose| status(&full(), verbose, false));
-        for what in ["dns printed:", "packets", "MEMBER", "IN A ROW"] {
-            assert!(!short.contains(what) && long.contains(what), "{what}\n{long}");
-        }
-        assert!(short.contains("2 in a row"), "{short}");
-    }
-
-    #[test]
-    fn a_status_shows_problems_first_and_the_process_last() {
-        let text = status(&full(), true, false);
-        let parts = ["\n  !", "\nAPP", "\nHANDLER", "\nmembers", "\npackets", "\nprocess", "\nloop"];
-        assert!(parts.map(|part| text.find(part).unwrap()).is_sorted(), "{text}");
-    }
-
-    #[test]
-    fn on_a_terminal_an_event_is_wrapped_between_words() {
-        let line = EventLine {
-            time: "2026-11-23T00:50:00.042Z".into(),
-            level: Word::other("info"),
-            event: "publish".into(),
-            message: "web should point to 192.0.2.5, 2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".into(),
-        };
-        assert_eq!(
-            event(&line, true, false).lines().collect::<Vec<_>>(),
-            [
-                "2026-11-23T00:50:00Z info  publish: web should point to 192.0.2.5,",
-                "                           2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff"
-            ]
-        );
-    }
-
-    #[test]
-    fn in_a_pipe_an_event_is_one_line_whatever_it_says() {
-        let line = EventLine {
-            time: "2026-11-23T00:50:00.042Z".into(),
-            level: Word::other("warn"),
-            event: "node-failed".into(),
-            message: "x\ny failed".into(),
-        };
-        let text = event(&line, false, false);
-        assert_eq!(text, "2026-11-23T00:50:00.042Z warn  node-failed      x\\ny failed\n");
-    }
-}
+mod tests;

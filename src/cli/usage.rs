@@ -10,7 +10,7 @@ pub struct Help {
 }
 
 /// All commands of this version.
-pub const COMMANDS: [Help; 21] = [
+pub const COMMANDS: [Help; 22] = [
     Help {
         name: "run",
         arguments: "[--cron]",
@@ -26,19 +26,42 @@ Exit codes: 0 stopped, 71 system error, 75 already running, 78 configuration.",
     },
     Help {
         name: "init",
-        arguments: "[--nodes NAME=ADDR,...] [--join ADDR,...] [...]",
-        summary: "print a starter configuration with a new gossip key",
-        text: "  --nodes NAME=ADDR,...  the host names and public addresses of all servers;
+        arguments: "[SITE] [--dns PROVIDER] [--nodes LIST] [...]",
+        summary: "print a configuration with a new gossip key",
+        text: "SITE is your site's name, or the URL of a page that shows whether it works.
+
+  --dns PROVIDER         cloudflare, desec, digitalocean, gandi, hetzner,
+                         powerdns, or nsupdate for BIND and Knot
+  --dns-server SERVER    nsupdate: the primary's address; powerdns: its URL
+  --zone ZONE            the DNS zone (default: the site's domain)
+  --mail ADDRESS,...     who gets the alerts
+  --nodes NAME=ADDR,...  the host names and public addresses of all servers;
                          repeat a name to add its IPv6 address
+
+Run it once, because all servers need the same key:
+  picored init www.example.com --dns cloudflare --mail you@example.com \\
+      --nodes fra1=203.0.113.10,par1=198.51.100.7 > picored.json
+
+Without SITE it prints a commented file to edit, and also takes:
   --join ADDR,...        instead of --nodes: only the addresses of all servers
   --node NAME            this node's name (default: the host name)
 
-Run it once and copy the file, because all servers need the same key:
-  umask 077
-  picored init --nodes fra1=203.0.113.10,par1=198.51.100.7 > picored.json
-Edit the file before you move it to /etc: cron starts picored once it is there.
-
 Exit codes: 0 printed, 64 usage.",
+    },
+    Help {
+        name: "doctor",
+        arguments: "[--user NAME] [--staged] [--listen]",
+        summary: "try everything that a failover needs, and change nothing",
+        text: "Tests the file, the supervisor, the user's rights, each check, each handler as
+a dry run, the witnesses and the other servers' ports. It needs no daemon.
+A handler of your own is run only if it has \"retest\".
+
+  --user NAME  test as this user (default: the one that picored runs as)
+  --staged     for scripts/deploy: prefer FILE.new to each file of secrets,
+               and expect all other servers to listen
+  --listen     only answer at the gossip port, for the other servers' tests
+
+Exit codes: 0 no test failed, 1 a test failed, 64 usage.",
     },
     Help {
         name: "check-config",

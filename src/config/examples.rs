@@ -1,4 +1,4 @@
-//! Warns about placeholders from `init` that were never edited.
+//! Warns about text that was never meant to be there: placeholders from `init`, and what pasting leaves behind.
 
 use super::file::{Kind, Value};
 use super::report::{Report, quoted};
@@ -10,6 +10,16 @@ const NAME: &str = "example.com";
 pub fn note(report: &mut Report, file: &Value<'_>) {
     let mut found = Vec::new();
     look(file, "", &mut found);
+    for (at, path, text) in &found {
+        if let Some(trace) = trace_of_pasting(text) {
+            report.note(
+                *at,
+                path,
+                format!("has {trace}; was it pasted from a word processor or a web page? Type it anew"),
+            );
+        }
+    }
+    found.retain(|(.., text)| text.contains(NAME));
     let Some((at, path, text)) = found.first() else { return };
     let others = match found.len() - 1 {
         0 => String::new(),
@@ -22,9 +32,32 @@ pub fn note(report: &mut Report, file: &Value<'_>) {
     );
 }
 
+fn trace_of_pasting(text: &str) -> Option<&'static str> {
+    let is_wrapped = |start, end| text.len() > 2 && text.starts_with(start) && text.ends_with(end);
+    let begins_with_dash = text.starts_with(['\u{2010}', '\u{2011}', '–', '—', '\u{2212}']);
+    Some(match () {
+        () if text.contains(['\u{a0}', '\u{202f}', '\u{2007}']) => "a no-break space",
+        () if text.contains(['\u{ad}', '\u{200b}', '\u{200e}', '\u{2060}', '\u{feff}']) => {
+            "an invisible character"
+        }
+        () if text.starts_with(['“', '”', '„', '‘', '’']) => "typographic quotes",
+        () if begins_with_dash || (!text.contains(' ') && text.contains(['\u{2010}', '\u{2011}', '–'])) => {
+            "a typographic dash instead of -"
+        }
+        () if text.contains("](http") || text.contains("](mailto:") => "a Markdown link",
+        () if is_wrapped('`', '`')
+            || (is_wrapped('<', '>') && text.contains(['@', ':']) && !text.contains(' ')) =>
+        {
+            "Markdown's marks around it"
+        }
+        () => return None,
+    })
+}
+
+/// Collects all strings.
 fn look<'a>(value: &'a Value<'_>, path: &str, found: &mut Vec<(usize, String, &'a str)>) {
     match &value.kind {
-        Kind::Text(text) if text.contains(NAME) => found.push((value.at, path.into(), text)),
+        Kind::Text(text) => found.push((value.at, path.into(), text)),
         Kind::List(items) => {
             for (index, item) in items.iter().enumerate() {
                 look(item, &format!("{path}[{index}]"), found);

@@ -89,6 +89,7 @@ fn handler(
         remind: section.is_set("remind").then(|| section.duration(report, "remind")),
         group: section.is_set("group").then(|| section.duration(report, "group")),
         after: section.duration(report, "after"),
+        retest: (section.is_set("retest") && mode != Mode::Serf).then(|| section.duration(report, "retest")),
         env: Vec::new(),
         env_file: section.text(&mut Report::default(), "env_file").map(Into::into), // any error is already reported
         own_env: env,
@@ -123,7 +124,7 @@ fn ignore_unused_keys(report: &mut Report, section: &Section<'_>, mode: Mode) {
         Mode::Picored1 => &["resync", "remind", "group", "after"],
         // A queued event does not change, so there is nothing to debounce.
         Mode::Event => &["resync", "debounce"],
-        Mode::Serf => &["apps", "resync", "debounce", "min_interval", "remind", "group", "after"],
+        Mode::Serf => &["apps", "resync", "debounce", "min_interval", "remind", "group", "after", "retest"],
     };
     for spot in ignored.iter().filter_map(|name| section.spot(name)) {
         report.note(spot.value.at, &spot.path, format!("has no effect for mode \"{}\"", mode.as_str()));

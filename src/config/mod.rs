@@ -92,6 +92,41 @@ pub struct Config {
     pub programs: Vec<Problem>,
     /// This machine is not in `nodes`. The daemon refuses that, but `check-config` may run on a workstation.
     pub unlisted: Option<Problem>,
+    /// The entries of `nodes`, for the command line. The daemon drops them.
+    pub servers: Vec<Server>,
+}
+
+/// An entry of `nodes`.
+#[derive(Clone)]
+pub struct Server {
+    pub name: Box<str>,
+    /// Where the others reach it.
+    pub gossip: Option<SocketAddr>,
+    /// The apps that it serves, with the addresses that it publishes for each.
+    pub apps: Vec<(Box<str>, Vec<IpAddr>)>,
+    /// All of its addresses that the file names.
+    pub addrs: Vec<IpAddr>,
+}
+
+impl Server {
+    fn new(entry: &Node<'_>, agent: &agent::Config) -> Self {
+        let gossip = Vec::from_iter(entry.gossip.map(|addr| addr.ip()));
+        let of_app = |app: &agent::AppConfig| {
+            let addrs = [&app.publish, &agent.publish].into_iter().find(|addrs| !addrs.is_empty());
+            (app.check.name.clone(), addrs.unwrap_or(&gossip).clone())
+        };
+        let apps = agent.apps.iter().filter(|app| app.check.is_served()).map(of_app).collect();
+        Self {
+            name: entry.name.into(),
+            gossip: entry.gossip,
+            apps,
+            addrs: [&agent.publish[..], &gossip].concat(),
+        }
+    }
+
+    pub fn addresses(&self, app: &str) -> &[IpAddr] {
+        self.apps.iter().find(|(name, _)| **name == *app).map_or(&[], |(_, addrs)| addrs)
+    }
 }
 
 /// The `log` part.
@@ -177,7 +212,8 @@ fn read(
             break;
         }
         let mut other = Report::default();
-        read_for(&mut other, Some(entry), &mut Programs(Vec::new()));
+        let its = read_for(&mut other, Some(entry), &mut Programs(Vec::new()));
+        config.servers.push(Server::new(entry, &its.agent));
         report.merge(other);
     }
     config.unlisted = nodes.unlisted(&name).map(|text| Problem::unplaced("nodes", text));
@@ -239,6 +275,7 @@ fn read_node(
         notes: Vec::new(),
         programs: Vec::new(),
         unlisted: None,
+        servers: Vec::new(),
     }
 }
 

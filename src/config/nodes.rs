@@ -17,7 +17,7 @@ pub struct Node<'v> {
     pub name: &'v str,
     pub section: Section<'v>,
     /// Where the other nodes reach it, if its entry tells.
-    gossip: Option<SocketAddr>,
+    pub gossip: Option<SocketAddr>,
     publish: Vec<IpAddr>,
 }
 
@@ -72,7 +72,10 @@ impl<'v> Nodes<'v> {
     pub fn unlisted(&self, name: &str) -> Option<String> {
         let advice = match self.names().find(|other| Target::are_alike(other, name)) {
             Some(alike) => {
-                format!("names must match letter for letter, so rename the entry {}", quoted(alike))
+                format!(
+                    "if this is {}, set \"node\" in this machine's copy, or rename the entry {0}",
+                    quoted(alike)
+                )
             }
             None => "add it, change the host name, or set \"node\" in this machine's copy".into(),
         };

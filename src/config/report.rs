@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 use super::Problem;
 use super::file::{self, Kind, Spot};
 use super::units;
+use crate::passwords;
 
 /// Further problems are only counted, to keep the output readable.
 const PROBLEMS_MAX: usize = 100;
@@ -156,7 +157,8 @@ fn placed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
     let more = found.len().saturating_sub(PROBLEMS_MAX);
     found.truncate(PROBLEMS_MAX);
     let mut places = file::Places::new(text);
-    let problem = |found: Found| Problem::placed(places.of(found.at), &found.path, found.text);
+    let problem =
+        |found: Found| Problem::placed(places.of(found.at), &found.path, passwords::hidden(&found.text));
     let mut problems: Vec<Problem> = found.into_iter().map(problem).collect();
     if more > 0 {
         problems.push(Problem { count: more, ..Problem::unplaced("", format!("and {more} more")) });
@@ -172,7 +174,7 @@ pub fn join(path: &str, key: &str) -> String {
 
 /// A string of the file in quotes, short and without control characters.
 pub fn quoted(text: &str) -> String {
-    format!("\"{}\"", shortened(text))
+    format!("\"{}\"", shortened(&passwords::hidden(text)))
 }
 
 fn shortened(text: &str) -> Cow<'_, str> {

@@ -128,6 +128,7 @@ pub const HANDLER: &[Key] = &[
     key("remind", Duration(SECOND, 30 * DAY), ""),
     key("group", Duration(SECOND, HOUR), ""),
     key("after", Duration(0, DAY), "0s"),
+    key("retest", Duration(SECOND, 30 * DAY), ""),
     key("events", List, ""),
     key("env", Object, ""),
     key("env_file", Path { max: PATH_MAX }, ""),

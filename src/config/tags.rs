@@ -69,7 +69,15 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
         Some(Name::App(_) | Name::PublishApp(_) | Name::Handler(_) | Name::Maint(_)) => {
             return Usage::Reserved("begins like a tag");
         }
-        Some(Name::Start | Name::Claim | Name::Until | Name::MaintEnd | Name::MaintWhy(_)) => true,
+        Some(
+            Name::Start
+            | Name::Claim
+            | Name::Until
+            | Name::MaintEnd
+            | Name::MaintWhy(_)
+            | Name::Retest(_)
+            | Name::Fingerprint,
+        ) => true,
         Some(Name::Why(name)) => app(name).is_some(),
         Some(Name::Observer(name)) => app(name).is_some_and(|app| app.policy.outside.is_some()),
     };

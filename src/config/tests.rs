@@ -128,7 +128,7 @@ fn the_example_is_parsed_as_written() {
         (Mode::Sync, Place::One, 4, Some("nobody"))
     );
     for told in [mail, chat] {
-        assert_eq!((told.mode, told.events.len(), told.apps.len()), (Mode::Event, 14, 1));
+        assert_eq!((told.mode, told.events.len(), told.apps.len()), (Mode::Event, 16, 1));
     }
     let programs: Vec<&str> = config.programs.iter().map(|program| program.text.as_str()).collect();
     assert_eq!(
@@ -371,7 +371,7 @@ fn each_wrong_value_of_a_handler_is_one_problem_at_its_place() {
     handler(
         r#""run": ["/x"], "mode": "event", "events": ["app-upp"]"#,
         "\"app-upp",
-        ".events[0]: \"app-upp\" is not one of \"app-up\", \"app-down\", \"app-maint\", \"node-joined\", \"node-failed\", \"node-left\", \"node-address\", \"quorum\", \"no-quorum\", \"handler-failing\", \"witness-failing\", \"app-unreachable\", \"app-reachable\", \"handler-recovered\", \"witness-recovered\", \"app-removed\"; did you mean \"app-up\"?",
+        ".events[0]: \"app-upp\" is not one of \"app-up\", \"app-down\", \"app-maint\", \"node-joined\", \"node-failed\", \"node-left\", \"node-address\", \"quorum\", \"no-quorum\", \"handler-failing\", \"witness-failing\", \"app-unreachable\", \"app-reachable\", \"handler-recovered\", \"witness-recovered\", \"app-removed\", \"retest-failing\", \"retest-recovered\"; did you mean \"app-up\"?",
     );
     handler(
         r#""run": ["/x"], "apps": []"#,

@@ -10,6 +10,7 @@ use super::run::Run;
 use super::secrets::Secrets;
 use crate::check::attempt::Exit;
 use crate::limits::OUTPUT_MAX;
+use crate::passwords;
 use crate::time::{Instant, earliest};
 
 /// From TERM to KILL, and from KILL until the run counts as stuck.
@@ -93,6 +94,6 @@ impl Child {
     /// The end of the output, without secrets.
     pub fn masked(&self, output: &[u8]) -> String {
         let masked = self.secrets.mask(output);
-        String::from_utf8_lossy(&masked[masked.len().saturating_sub(OUTPUT_MAX)..]).into_owned()
+        passwords::hidden(&String::from_utf8_lossy(&masked[masked.len().saturating_sub(OUTPUT_MAX)..]))
     }
 }

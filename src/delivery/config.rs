@@ -35,6 +35,8 @@ pub struct Config {
     pub group: Option<Duration>,
     /// An `event` handler does not hear of shorter outages.
     pub after: Duration,
+    /// How often every node makes a dry run.
+    pub retest: Option<Duration>,
     /// The variables of a run: `env`, and then the content of `env_file`, which takes precedence.
     pub env: Variables,
     /// `env` as it is written. A value that the file overrides applies again when the file drops it.

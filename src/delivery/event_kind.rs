@@ -27,6 +27,9 @@ names! {
         WitnessRecovered = "witness-recovered",
         /// A node no longer has an app that had an alarm.
         AppRemoved = "app-removed",
+        /// A node's dry runs of a handler with `retest` fail, or all pass again.
+        RetestFailing = "retest-failing",
+        RetestRecovered = "retest-recovered",
     }
 }
 
@@ -61,6 +64,8 @@ impl EventKind {
             Self::AppRemoved => (AnyApp, Down, Recovery(Self::AppDown)),
             Self::HandlerRecovered => (OwnNode, Up, Recovery(Self::HandlerFailing)),
             Self::WitnessRecovered => (OwnNode, Up, Recovery(Self::WitnessFailing)),
+            Self::RetestFailing => (AnyNode, Down, Alarm(self)),
+            Self::RetestRecovered => (AnyNode, Up, Recovery(Self::RetestFailing)),
             Self::NodeJoined => (AnyNode, Up, Recovery(Self::NodeFailed)),
             Self::NodeFailed => (AnyNode, Down, Alarm(self)),
             Self::NodeLeft => (AnyNode, Down, Recovery(Self::NodeFailed)),
@@ -116,7 +121,9 @@ impl EventKind {
             | Self::AppReachable
             | Self::HandlerRecovered
             | Self::WitnessRecovered
-            | Self::AppRemoved => MemberEvent::Update,
+            | Self::AppRemoved
+            | Self::RetestFailing
+            | Self::RetestRecovered => MemberEvent::Update,
         }
     }
 }

@@ -52,6 +52,7 @@ pub fn read(delivery: &Value, node: &str) -> serde_json::Result<Saved> {
         kind: old.kind,
         jobs: old.jobs.into_iter().map(|job| job.convert(node)).collect(),
         queue: old.queue.map(Queue::convert),
+        retest: None,
     };
     let handlers: Option<Vec<Handler>> = json::read(&serde_json::to_vec(&delivery["handlers"])?)?;
     Ok(Saved { handlers: handlers.into_iter().flatten().map(convert).collect(), outages: Vec::new() })

@@ -13,6 +13,7 @@ use super::job::Job;
 use super::output::{HandlerStatus, Phase, RunId};
 use super::peer_runs::PeerRuns;
 use super::replica::Replica;
+use super::retest::Retest;
 use super::run::Run;
 use super::run_state::RunState;
 use super::saved::SavedHandler;
@@ -34,6 +35,7 @@ pub struct Handler {
     pub config: Config,
     pub work: Work,
     pub child: Option<Child>,
+    pub retest: Retest,
     peer_runs: PeerRuns,
     /// Set while the safety rules keep this node from running the handler.
     blocked: Option<Blocked>,
@@ -76,6 +78,7 @@ impl Handler {
             config: config.clone(),
             work,
             child: None,
+            retest: Retest::default(),
             peer_runs: PeerRuns::default(),
             blocked,
             next_job: 0,
@@ -180,6 +183,7 @@ impl Handler {
             Work::Serf(queue) => queue.update(turn, &context, members).map(|run| (None, run)),
         };
         if let Some((app, run)) = started {
+            self.retest.give_way(turn.out);
             self.child = Some(Child::start(turn.now, turn.out, &self.config, app, run));
         }
     }
@@ -274,11 +278,13 @@ impl Handler {
             name: self.config.name.clone(),
             kind: self.config.kind().into(),
             jobs: self.work.jobs().iter().map(Job::saved).collect(),
+            retest: self.config.retest.map(|_| self.retest.last.clone()),
             queue: if let Work::Events(queue) = &self.work { Some(queue.saved()) } else { None },
         }
     }
 
     pub fn restore(&mut self, now: Instant, unix_now: u64, saved: SavedHandler) {
+        self.retest.last = saved.retest.unwrap_or_default();
         for saved in saved.jobs.into_iter().filter(|saved| saved.record.is_valid()) {
             if let Some(job) = self.work.jobs_mut().iter_mut().find(|job| job.app == saved.app) {
                 job.restore(now, unix_now, &self.config, saved);

@@ -64,6 +64,7 @@ struct Plan {
 struct Current {
     desired: Addresses,
     call: Option<Call>,
+    has_change: bool,
     /// Merged into the record if the run succeeds. The merge detects runs that overlapped it.
     on_success: Record,
 }
@@ -142,7 +143,12 @@ impl Job {
         if self.said.as_ref().is_none_or(|own| own.number < said.number)
             && self.replica.is_plausible(said.number)
         {
-            self.said = Some(Said { node: one_line(&said.node), text: one_line(&said.text), ..*said });
+            self.said = Some(Said {
+                node: one_line(&said.node),
+                text: one_line(&said.text),
+                changed: one_line(&said.changed),
+                ..*said
+            });
         }
     }
 
@@ -395,7 +401,8 @@ impl Job {
         let number = record.begin(me, &change);
         let mut on_success = record.clone();
         on_success.succeed(me, &change, set);
-        self.current = Some(Current { desired: plan.desired.clone(), call, on_success });
+        self.current =
+            Some(Current { desired: plan.desired.clone(), call, has_change: !change.is_empty(), on_success });
         (self.state.availability, self.due_since) = (Availability::Running, None);
         self.verify.reset();
         if let Some(manual) = &mut self.manual {
@@ -409,9 +416,13 @@ impl Job {
     pub(super) fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         let Some(current) = self.current.take() else { return };
         let succeeded = result == RunResult::Success;
-        let text = self.state.last.as_ref().map(LastRun::last_line).unwrap_or_default().into();
+        let text = self.state.last.as_ref().map(LastRun::last_line).unwrap_or_default();
+        let changed = match succeeded && (current.has_change || self.said.is_none()) {
+            true => text.as_str().into(),
+            false => self.said.as_ref().map(|said| said.changed.clone()).unwrap_or_default(),
+        };
         let (number, node) = (current.on_success.generation, (*self.replica.me).into());
-        self.handle_said(&Said { number, node, ok: succeeded, text });
+        self.handle_said(&Said { number, node, ok: succeeded, text: text.into(), changed });
         if current.call.is_some() || !succeeded {
             self.due_since = self.state.last.as_ref().map(|last| last.started);
         }
@@ -547,6 +558,7 @@ impl Job {
         HandlerStatus {
             app: Some(&self.app),
             config_mismatch_since,
+            said: self.said(),
             ..self.state.status(config, world, self.tag())
         }
     }

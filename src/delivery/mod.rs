@@ -24,6 +24,7 @@ mod peer_runs;
 mod record;
 mod replica;
 mod resync;
+mod retest;
 mod retry;
 pub mod run;
 mod run_state;
@@ -129,10 +130,15 @@ impl Delivery {
 
     /// Enforces timeouts and starts the runs that are due.
     pub fn update(&mut self, now: Instant, world: &World<'_>) {
+        self.update_handlers(now, world);
+        self.start_retests(now, world);
+    }
+
+    fn update_handlers(&mut self, now: Instant, world: &World<'_>) {
         let members = self.members.as_mut().map(|members| members.flush(now)).unwrap_or_default();
         let mut turn = Turn { now, world, out: &mut self.out };
         for handler in self.handlers.iter_mut().chain(&mut self.retired) {
-            if let Some(child) = &mut handler.child {
+            for child in handler.child.iter_mut().chain(&mut handler.retest.child) {
                 child.enforce_timeout(&mut turn, &handler.config);
             }
         }
@@ -164,6 +170,7 @@ impl Delivery {
 
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: Exit, output: &[u8]) {
         for handler in self.handlers.iter_mut().chain(&mut self.retired) {
+            handler.retest.handle_exit(now, &handler.config, id, &exit, output, &mut self.out);
             handler.handle_exit(now, id, &exit, output, &mut self.out);
         }
         self.retired.retain(|handler| handler.child.is_some());
@@ -223,6 +230,7 @@ impl Delivery {
             handler.reconfigure(&self.me, config, configs, now);
             self.handlers.push(handler);
         }
+        old.iter_mut().for_each(|handler| handler.retest.give_way(&mut self.out));
         self.retired.extend(old.into_iter().filter(|handler| handler.child.is_some()));
         if adds_a_queue || self.jobs().any(|(config, job)| config.place.is_one() && job.is_new(now)) {
             self.fetcher.forget_peers();
@@ -295,6 +303,11 @@ impl Delivery {
                 queue.state.runner_without(config, world, queue.tag(), |it| it.state == State::Suspect);
             config.place == Place::All || (config.place.is_one() && runner == Some(world.node))
         })
+    }
+
+    /// The name and the words of each handler whose dry runs fail here.
+    pub fn failed_retests(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.handlers.iter().filter_map(|it| Some((&*it.config.name, it.retest.last.failure.as_deref()?)))
     }
 
     /// Whether a run is under way that is not stuck.

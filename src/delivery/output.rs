@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::config::Config;
+use super::record::Said;
 use super::run::Run;
 use super::waiting::Waiting;
 use crate::check::attempt::Exit;
@@ -67,6 +68,10 @@ pub enum ReportKind {
     },
     /// The handler gave up here, or has failed on all nodes.
     Failing,
+    /// The dry runs of `retest` fail with these words, or pass again.
+    Retested {
+        failure: Option<Box<str>>,
+    },
     /// Events were dropped because the queue was full or they were too old.
     Dropped {
         count: usize,
@@ -93,6 +98,8 @@ pub struct HandlerStatus<'a> {
     pub phase: Phase,
     pub waiting: Option<&'a Waiting>,
     pub last: Option<LastRun>,
+    /// The words of a job's last run, on whichever node.
+    pub said: Option<&'a Said>,
     pub failures_in_a_row: u32,
     /// See [`ReportKind::Differs`].
     pub config_mismatch_since: Option<Instant>,
@@ -147,5 +154,18 @@ impl LastRun {
             (None, Some(exit)) if !self.ok => exit.to_string(),
             (line, _) => line.unwrap_or_default().trim().into(),
         }
+    }
+}
+
+impl HandlerStatus<'_> {
+    /// What the handler last said it changed, or why it fails. Its run here comes first if that has failed.
+    pub fn words(&self) -> Option<String> {
+        let own = self.last.as_ref().filter(|last| last.ended.is_some());
+        match (own, self.said) {
+            (Some(own), said) if said.is_none() || self.failures_in_a_row > 0 => Some(own.last_line()),
+            (_, Some(said)) if !said.ok => Some(format!("failed on {}: {}", said.node, said.text)),
+            (_, said) => said.map(|said| said.words().into()),
+        }
+        .filter(|words| !words.is_empty())
     }
 }

@@ -44,6 +44,8 @@ objects! {
         pub node: Box<str>,
         pub ok: bool,
         pub text: Box<str>,
+        /// The last line of the last successful run that had something to change.
+        pub changed: Box<str>,
     }
 }
 
@@ -181,6 +183,13 @@ impl Record {
             && (self.known_below..=NUMBER_MAX).contains(&self.greatest_number())
             && is_valid_set(self.addresses())
             && is_valid_set(&self.doubtful)
+    }
+}
+
+impl Said {
+    /// What the operator wants to know: why it fails, or else what it has changed.
+    pub fn words(&self) -> &str {
+        if self.ok && !self.changed.is_empty() { &self.changed } else { &self.text }
     }
 }
 

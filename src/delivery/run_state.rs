@@ -171,6 +171,7 @@ impl RunState {
             },
             waiting: self.waiting.as_ref(),
             last: self.last.clone(),
+            said: None,
             failures_in_a_row: self.retry.failures,
             config_mismatch_since: None,
             gave_up: self.retry.gave_up,

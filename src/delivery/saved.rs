@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::occurrence::SavedEvent;
 use super::record::Record;
+use super::retest::SavedRetest;
 use super::told::SavedWord;
 use crate::json::objects;
 use crate::safety::addresses::Address;
@@ -23,6 +24,8 @@ objects! {
         pub kind: Box<str>,
         pub jobs: Vec<SavedJob>,
         pub queue: Option<SavedQueue>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub retest: Option<SavedRetest>,
     }
 
     #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -57,6 +60,7 @@ impl Saved {
     pub fn drop_own(&mut self) {
         for handler in &mut self.handlers {
             handler.jobs.iter_mut().for_each(|job| job.running_since = None);
+            handler.retest = None;
             if let Some(queue) = &mut handler.queue {
                 (queue.number, queue.delivered, queue.running_since, queue.events) = Default::default();
             }

@@ -1,11 +1,10 @@
-//! Masks the values of `env_file` in a run's output before it is stored or shown.
+//! Masks the values of `env_file`, and the secrets in `env`, in a run's output before it is stored or shown.
 
 use super::config::Config;
 use super::env_file;
 use crate::limits::OUTPUT_MAX;
+use crate::passwords::{MASK, is_secret};
 
-/// Shown instead of a value.
-pub const MASK: &str = "********";
 /// Shorter values are not masked, because they would match ordinary text.
 const SECRET_MIN: usize = 6;
 
@@ -16,7 +15,13 @@ pub struct Secrets(Vec<Box<str>>);
 impl Secrets {
     pub fn of(config: &Config) -> Self {
         let names = env_file::set(&mut config.secrets.iter().map(|name| &**name));
-        Self::new(config.env.iter().filter(|(name, _)| names.contains(&**name)).map(|(_, value)| &**value))
+        Self::new(
+            config
+                .env
+                .iter()
+                .filter(|(name, _)| names.contains(&**name) || is_secret(name))
+                .map(|(_, value)| &**value),
+        )
     }
 
     /// Also masks the part after a value's last colon, because programs print it alone (`user:password`, a named TSIG

@@ -7,8 +7,10 @@ use serde_json::Value;
 use super::child::Child;
 use super::coalesce::{Batch, Line};
 use super::config::{Config, Mode, Place};
+use super::context::Turn;
 use super::event::{self, Findings, Publication};
 use super::event_kind::{EventKind, MemberEvent};
+use super::handler::{Handler, Lifecycle};
 use super::occurrence::{Occurrence, Outage};
 use super::output::RunId;
 use super::retry::RunResult;
@@ -18,6 +20,8 @@ use super::{Delivery, serf};
 use crate::check::attempt::Exit;
 use crate::json;
 use crate::membership::Member;
+use crate::safety::{Address, Decision};
+use crate::tags::{self, Name};
 use crate::time::Instant;
 use crate::view::{self, Instance};
 
@@ -53,7 +57,31 @@ impl Delivery {
         if handler.child.is_some() || self.retired.iter().any(|old| old.config.name == run.handler) {
             return None;
         }
+        handler.retest.give_way(&mut self.out);
         Some(handler.child.insert(Child::start(now, &mut self.out, &handler.config, None, run)).id)
+    }
+
+    /// Starts the dry runs of `retest` that are due. They wait for a handler that is idle, and for addresses to publish.
+    pub(super) fn start_retests(&mut self, now: Instant, world: &World<'_>) {
+        for index in 0..self.handlers.len() {
+            let Handler { retest, config, child, .. } = &mut self.handlers[index];
+            if self.lifecycle != Lifecycle::Running {
+                retest.give_way(&mut self.out);
+                continue;
+            }
+            let due = retest.poll(&mut Turn { now, world, out: &mut self.out }, config);
+            let Some(app) = due.filter(|_| child.is_none() && world.is_past_settle) else { continue };
+            let config = &self.handlers[index].config;
+            let app = config.apps.get(app).map(|app| &**app);
+            let desired = app.and_then(|app| world.app(app)?.decision_for(&config.name).desired.as_ref());
+            let test = TestRequest { handler: &config.name, event: None, app, node: None, sends: false };
+            if (desired.is_some_and(|set| !set.is_empty()) || !config.mode.publishes())
+                && let Ok(run) = self.test_run(now, world, test)
+            {
+                let Handler { retest, config, .. } = &mut self.handlers[index];
+                retest.start(&mut Turn { now, world, out: &mut self.out }, config, run);
+            }
+        }
     }
 
     /// Replaces [`Delivery::handle_exit`] for a test.
@@ -131,6 +159,53 @@ impl Delivery {
         };
         input.run()
     }
+}
+
+/// The dry run of `doctor`, as if the servers of `set` were the cluster, and all were up. `app` is empty for an `event`
+/// handler.
+pub fn without_daemon(config: &Config, node: &str, cluster: &str, app: &str, set: &[Address]) -> Run {
+    let now = Instant::ZERO;
+    let mut names: Vec<&str> = set.iter().map(|address| &*address.node).collect();
+    names.sort_unstable();
+    names.dedup();
+    let member = |name: &&str| {
+        let addrs: Vec<_> = set.iter().filter(|it| *it.node == **name).map(|it| it.addr).collect();
+        let publish = Name::Publish.with(&view::publish_tag(&addrs, &[]).unwrap_or_default());
+        let mut member = Member::new(name, (addrs[0], 0).into(), now);
+        member.meta = tags::encode(&[Name::App(app).with("up"), publish]).unwrap_or_default().into();
+        member
+    };
+    let members: Vec<Member> = names.iter().map(member).collect();
+    let overall = Decision { desired: Some(set.into()), ..Decision::default() };
+    let apps = [AppDecision {
+        name: app.into(),
+        instances: view::instances(app, members.iter()),
+        overall,
+        ..AppDecision::default()
+    }];
+    let world = World {
+        node,
+        cluster,
+        unix_now: 0,
+        members: &Vec::from_iter(&members),
+        apps: &apps,
+        may_act: Ok(()),
+        acts_since: None,
+        is_later_half: false,
+        peers_withdraw: false,
+        is_past_settle: true,
+        never_seen: None,
+        witness: "",
+    };
+    let test = TestRequest {
+        handler: &config.name,
+        event: None,
+        app: Some(app).filter(|it| !it.is_empty()),
+        node: None,
+        sends: false,
+    };
+    let delivery = Delivery::new(node.into(), core::slice::from_ref(config), 0, now);
+    delivery.test_run(now, &world, test).expect("the handler and its app exist")
 }
 
 /// Whether a run that ended like this succeeded, and what the daemon would do next.

@@ -42,6 +42,7 @@ fn config(mode: Mode, place: Place) -> Config {
         debounce: secs(3),
         remind: None,
         group: None,
+        retest: None,
         after: Duration::ZERO,
         removal_debounce: secs(3),
         min_interval: secs(5),

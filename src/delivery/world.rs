@@ -34,7 +34,7 @@ pub struct World<'a> {
 }
 
 /// One app of this node's configuration. The agent computes it anew in each pass.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct AppDecision {
     pub name: Box<str>,
     pub instances: Vec<Instance>,

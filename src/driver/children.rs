@@ -99,13 +99,22 @@ pub struct Job<'a> {
     /// Arguments for the trampoline.
     args: Vec<Cow<'a, OsStr>>,
     env: &'a [(Box<str>, Box<str>)],
-    stdin: Vec<u8>,
+    pub(super) stdin: Vec<u8>,
 }
 
 impl<'a> Job<'a> {
     pub fn run(run: &'a mut Run) -> Self {
         let stdin = core::mem::take(&mut run.stdin);
         Self { args: exec_args(run.user.as_deref(), &run.argv), env: &run.env, stdin }
+    }
+
+    pub(super) fn command(&self, trampoline: &Path) -> Command {
+        let mut command = Command::new(trampoline);
+        command.arg0("picored").args(&self.args);
+        command.env_clear().env("PATH", PATH).env("LANG", "C");
+        // A member's name may contain a NUL, but a variable may not. Such a member must not stop handlers from running.
+        command.envs(self.env.iter().map(|(name, value)| (&**name, value.replace('\0', "\u{fffd}"))));
+        command
     }
 
     pub fn check(target: &'a ExecTarget) -> Self {
@@ -209,11 +218,7 @@ impl Child {
     /// Starts the child. An error leaves no process or descriptor behind.
     pub fn spawn(trampoline: &Path, job: Job<'_>, purpose: Purpose) -> io::Result<Self> {
         let (read, write) = pipe_with(PipeFlags::CLOEXEC)?;
-        let mut command = Command::new(trampoline);
-        command.arg0("picored").args(&job.args);
-        command.env_clear().env("PATH", PATH).env("LANG", "C");
-        // A member's name may contain a NUL, but a variable may not. Such a member must not stop handlers from running.
-        command.envs(job.env.iter().map(|(name, value)| (&**name, value.replace('\0', "\u{fffd}"))));
+        let mut command = job.command(trampoline);
         if let Purpose::Resolve { .. } = purpose {
             // glibc waits 5 s per name server by default, so two dead ones would use up the whole deadline.
             command.env("RES_OPTIONS", "timeout:2");

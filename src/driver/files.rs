@@ -9,9 +9,12 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 
+use super::advertise;
 use super::disk::Disk;
-use crate::config::{Config, Problem};
-use crate::limits::CONFIG_FILE_MAX;
+use crate::agent::state::Saved;
+use crate::config::{Config, Problem, Server};
+use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
+use crate::membership::Target;
 
 /// Longer scripts are not searched for the files that they source.
 const SCRIPT_MAX: usize = 64 * 1024;
@@ -70,7 +73,7 @@ pub fn load(path: &Path) -> Result<Config, LoadError> {
 
 /// Like [`load`], but reads through `disk`.
 pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
-    let (mut config, programs) = load_parts_from(path, disk)?;
+    let (mut config, programs) = load_parts_from(path, disk, read_secret)?;
     if let Some(problem) = config.unlisted {
         return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(vec![problem]) });
     }
@@ -81,16 +84,28 @@ pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
     }
     config.notes.extend(missing.into_iter().map(|(problem, _)| problem));
     config.notes.sort_unstable_by(|a, b| (a.line, a.column, &a.path).cmp(&(b.line, b.column, &b.path)));
-    config.programs = Vec::new();
+    (config.programs, config.servers) = (Vec::new(), Vec::new());
     Ok(config)
 }
 
 /// Returns the configuration and the problems with its programs. `true` marks an unsafe program.
 pub(crate) fn load_parts(path: &Path) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
-    load_parts_from(path, &mut Disk::Direct)
+    load_parts_from(path, &mut Disk::Direct, read_secret)
 }
 
-fn load_parts_from(path: &Path, disk: &mut Disk) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
+/// Like [`load_parts`], but `FILE.new` stands in for a file of secrets where it exists.
+pub(crate) fn load_staged(path: &Path) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
+    load_parts_from(path, &mut Disk::Direct, |path| {
+        let staged = format!("{path}.new");
+        read_secret(if Path::new(&staged).exists() { &staged } else { path })
+    })
+}
+
+fn load_parts_from(
+    path: &Path,
+    disk: &mut Disk,
+    read_secret: fn(&str) -> Result<String, String>,
+) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
     let failed = |kind| LoadError { path: path.into(), kind };
     let mut secrets = Ok(());
     let text = disk.ask(|| {
@@ -102,8 +117,16 @@ fn load_parts_from(path: &Path, disk: &mut Disk) -> Result<(Config, Vec<(Problem
     let text = text.map_err(|why| failed(LoadErrorKind::Unreadable(why)))?;
     let secrets = disk.ask(|| secrets.map(|()| String::new())).map(drop);
     let node = disk.ask(|| Ok(host_name().unwrap_or_default())).unwrap_or_default();
-    let mut config = Config::parse(&text, &node, secrets, &mut |path| disk.ask(|| read_secret(path)))
-        .map_err(|problems| failed(LoadErrorKind::Problems(problems)))?;
+    let parse = |node: &str, disk: &mut Disk| {
+        Config::parse(&text, node, secrets.clone(), &mut |path| disk.ask(|| read_secret(path)))
+            .map_err(|problems| failed(LoadErrorKind::Problems(problems)))
+    };
+    let mut config = parse(&node, disk)?;
+    if config.unlisted.is_some()
+        && let Ok(entry) = disk.ask(|| confirmed_entry(&config, &node).ok_or_else(String::new))
+    {
+        config = parse(&entry, disk)?;
+    }
     let root = rustix::process::geteuid().is_root();
     let writable = disk.ask(|| Ok(writable_by_others(path).filter(|_| root).unwrap_or_default()));
     let writable = writable.ok().filter(|text| !text.is_empty());
@@ -122,6 +145,20 @@ fn load_parts_from(path: &Path, disk: &mut Disk) -> Result<(Config, Vec<(Problem
     let passwd = disk.ask(|| Ok(fs::read_to_string("/etc/passwd").unwrap_or_default())).unwrap_or_default();
     programs.extend(unknown_users(&config, &passwd).map(|problem| (problem, false)));
     Ok((config, programs))
+}
+
+/// The entry of `nodes` that a host called `PAR1` or `par1.example.com` stands for. The name alone could be another
+/// machine's, so the state file or one of this machine's addresses must confirm it.
+fn confirmed_entry(config: &Config, host_name: &str) -> Option<String> {
+    let state = read_bounded(Path::new(&*config.state), STATE_FILE_MAX).ok();
+    let saved = state.and_then(|(text, _)| Saved::parse(&text).ok());
+    let is_confirmed = |server: &&Server| {
+        saved.as_ref().is_some_and(|saved| saved.node == server.name)
+            || server.addrs.iter().any(|&addr| advertise::is_own(addr))
+    };
+    let mut found =
+        config.servers.iter().filter(|it| Target::are_alike(&it.name, host_name)).filter(is_confirmed);
+    found.next().filter(|_| found.next().is_none()).map(|server| server.name.to_string())
 }
 
 /// Finds handlers whose user does not exist. Their runs would fail without a retry.

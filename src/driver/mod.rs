@@ -8,6 +8,7 @@
 
 pub mod advertise;
 mod attempts;
+pub mod blocking;
 pub mod children;
 pub mod clock;
 pub mod control;

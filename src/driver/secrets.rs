@@ -119,9 +119,13 @@ impl Driver {
         self.preparing.set_failed(&filter.handler, *exit != Exit::Code(0));
     }
 
-    /// Looks for new secrets for the handlers that are failing.
+    /// Looks for new secrets for the handlers that are failing, and for those whose `retest` must try them.
     pub(super) fn watch_secrets(&mut self, now: Instant) {
-        for handler in self.preparing.failed.clone() {
+        let retested =
+            self.agent.delivery().configs().filter(|it| it.retest.is_some() && it.env_file.is_some());
+        let mut handlers: Vec<Box<str>> = retested.map(|config| config.name.clone()).collect();
+        handlers.extend(self.preparing.failed.iter().cloned());
+        for handler in handlers {
             self.read_secrets(now, &handler);
         }
     }

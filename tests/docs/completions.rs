@@ -42,7 +42,7 @@ fn places(help: &Help) -> Vec<What> {
             (_, "up|down|auto") => What::Words("up down auto"),
             (_, "on|off") => What::Words("on off"),
             (_, "LEVEL") => What::Words(LEVELS),
-            (_, "ADDR") => What::Anything,
+            (_, "ADDR" | "SITE") => What::Anything,
             (name, word) => panic!("{name} {word}: say here how that is completed"),
         });
         rest = rest.get(word.len()..).unwrap_or("").trim_start();
@@ -53,7 +53,7 @@ fn places(help: &Help) -> Vec<What> {
 /// Returns the kind of an option's value, if it takes one.
 fn value(command: &str, long: &str, has_value: bool) -> Option<What> {
     has_value.then(|| match (command, long) {
-        ("init", _) | (_, "lines" | "reason" | "from-raw") => What::Anything,
+        ("init", _) | (_, "lines" | "reason" | "from-raw" | "user") => What::Anything,
         (_, "node") => What::Members,
         (_, "app") => What::Apps,
         (_, "event") => What::Events,
@@ -69,6 +69,13 @@ fn description(command: &str, long: &str) -> &'static str {
         ("init", "node") => "set the name of this node",
         ("init", "join") => "list the nodes to join",
         ("init", "nodes") => "list the names and addresses of all servers",
+        ("init", "dns") => "name the DNS provider",
+        ("init", "dns-server") => "name the server of nsupdate or powerdns",
+        ("init", "zone") => "name the DNS zone",
+        ("init", "mail") => "list who gets the alerts",
+        ("doctor", "user") => "test as this user",
+        ("doctor", "staged") => "test the files that scripts/deploy has brought",
+        ("doctor", "listen") => "only answer at the gossip port",
         ("check-config", "show") => "print the effective configuration",
         ("status", "verbose") => "add checks, instances, counters and handler output",
         ("status", "prometheus") => "print figures for Prometheus",

@@ -7,22 +7,11 @@ use std::process::Command;
 use crate::support::skip;
 use picored::config::Config;
 
-/// The text between a line "```LANGUAGE" and the next "```".
-fn blocks(language: &str) -> Vec<String> {
-    let readme = include_str!("../../README.md");
-    let opening = format!("\n```{language}\n");
-    readme.split(&opening).skip(1).filter_map(|rest| Some(rest.split_once("\n```")?.0.to_owned())).collect()
-}
-
 #[test]
-fn the_readme_configuration_is_valid() {
-    let shown = blocks("json");
-    assert_eq!(shown.len(), 1, "one configuration is shown");
-    let key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
-    let text = shown[0].replace("the key that init made", key);
-    assert_ne!(text, shown[0], "the key is left for init to make");
+fn the_readmes_init_writes_a_valid_file() {
+    let text = crate::support::readme_configuration();
     let mut secrets = |path: &str| match path {
-        "/etc/picored/dns.env" => Ok("DNS_TSIG=hmac-sha256:picored:SECRET\n".to_owned()),
+        "/etc/picored/dns.env" => Ok("CLOUDFLARE_API_TOKEN=x\n".to_owned()),
         other => Err(format!("the README does not say how {other} is made")),
     };
     let config = Config::parse(&text, "fra1", Ok(()), &mut secrets);

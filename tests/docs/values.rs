@@ -145,10 +145,7 @@ fn assert_agreed(texts: &[String]) -> (usize, usize) {
 
 #[test]
 fn shipped_and_generated_configurations_fit_the_schema() {
-    let readme = read("README.md");
-    let shown =
-        readme.split("\n```json\n").nth(1).and_then(|rest| rest.split("\n```").next()).expect("one is shown");
-    let shown = shown.replace("the key that init made", "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=");
+    let shown = crate::support::readme_configuration();
     let manual = read("etc/man/picored.json.5");
     let example =
         manual.split("\n.nf\n{\n").nth(1).and_then(|rest| rest.split("\n.fi").next()).expect("an example");

@@ -12,6 +12,7 @@ mod cluster;
 mod contract;
 mod dates;
 mod disks;
+mod doctor;
 mod host;
 mod keys;
 mod leaks;

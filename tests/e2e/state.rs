@@ -255,7 +255,7 @@ fn with_64_descriptors_the_state_is_stored_and_commands_are_answered() {
 struct Pair {
     outside: Folder,
     nodes: [Daemon; 2],
-    _webs: [Web; 2],
+    _web: Web,
 }
 
 const HANDLER: &str = r#"#!/bin/sh
@@ -269,12 +269,12 @@ impl Pair {
     fn new() -> Self {
         let outside = Folder::new();
         let handler = outside.script("handler", HANDLER);
-        let webs = [Web::start(), Web::start()];
+        let web = Web::start();
         let addrs = [free_addr(), free_addr()];
         let node = |i: usize| {
             let extra = json!({
                 "join": addrs.map(|addr| addr.to_string()), "publish": [format!("192.0.2.{}", i + 1)],
-                "apps": web_app(&webs[i]),
+                "apps": web_app(&web),
                 "handlers": { "dns": {
                     "run": [handler, outside.path], "apps": ["web"], "debounce": "300ms", "min_interval": "0s",
                 } },
@@ -282,7 +282,7 @@ impl Pair {
             Daemon::at(["a", "b"][i], addrs[i], extra)
         };
         let nodes = [node(0), node(1)];
-        Self { outside, nodes, _webs: webs }
+        Self { outside, nodes, _web: web }
     }
 
     fn wait_for_records(&self, expected: &str) {

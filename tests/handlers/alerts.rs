@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::mail::{MailServer, can_mail, set_up_msmtp, settings};
-use crate::support::{Daemon, Folder, code, free_addr, released, text, wait_for};
+use crate::support::{Daemon, Folder, code, free_addr, readme_configuration, released, text, wait_for};
 
 const SOON: Duration = Duration::from_secs(150);
 
@@ -28,7 +28,8 @@ impl Cluster {
         let web = TcpListener::bind("127.0.0.1:0").expect("a port");
         let (accepting, at) = (web.try_clone().expect("a descriptor"), web.local_addr().expect("an address"));
         std::thread::spawn(move || accepting.incoming().for_each(drop));
-        let mut mail = mail_of_readme();
+        let readme: Value = serde_json::from_str(&readme_configuration()).expect("JSON");
+        let mut mail = readme["handlers"]["mail"].clone();
         mail["run"][0] = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/handlers/mail").into();
         mail["env"] = json!({ "HOME": home.path, "PATH": format!("{}:/usr/bin:/bin", home.path.display()) });
         change(&mut mail);
@@ -72,12 +73,6 @@ impl Cluster {
         assert!(last.contains("forced down") && !last.contains(" more)"), "{subjects:#?} {last}");
         subjects
     }
-}
-
-fn mail_of_readme() -> Value {
-    let lines = include_str!("../../README.md").lines();
-    let line = lines.filter_map(|line| line.trim().strip_prefix("\"mail\": ")).next();
-    serde_json::from_str(line.expect("the README has the handler")).expect("JSON")
 }
 
 #[test]
@@ -127,10 +122,12 @@ fn a_first_start_of_64_servers_makes_no_mail_and_a_test_makes_one() {
     assert_eq!(cluster.end(), ["this is a test, sent by n8"]);
 }
 
-/// Three nodes of version 0.2, which has no `group`.
+/// Three nodes of version 0.2, which has neither `group` nor `retest`.
 fn old_cluster() -> Option<Cluster> {
     let old = released("0.2").filter(|_| can_mail())?;
-    let single = |mail: &mut Value| drop(mail.as_object_mut().expect("an object").remove("group"));
+    let single = |mail: &mut Value| {
+        mail.as_object_mut().expect("an object").retain(|key, _| key != "group" && key != "retest")
+    };
     let mut cluster = Cluster::new(3, &["web"], "picored", single);
     cluster.nodes.iter_mut().for_each(|node| node.start_as(Command::new(&old)));
     cluster.wait_for_published(3);

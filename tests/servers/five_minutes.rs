@@ -1,8 +1,7 @@
-//! Follows the README's setup literally: its commands, its configuration, and its lines for named.conf and
-//! dns.env.
+//! Follows the README's setup literally, for BIND, after making on one server each mistake that it must catch.
 //!
-//! The test provides what the README assumes: web servers, BIND, cron, and an operator who fills in the key
-//! and the secret. It skips only `make static`, which must have run before.
+//! The test provides what the README assumes: web servers, BIND, cron, and an operator who fills in the secret. It skips
+//! only `make static`, which must have run before.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,8 +11,20 @@ use crate::machines::{Machine, Net, wait_for, wait_up_to};
 
 const HOSTS: &str = "203.0.113.10 fra1\n198.51.100.7 par1\n192.0.2.5 nyc1\n192.0.2.53 dns\n198.18.0.1 desk";
 const SERVERS: [&str; 3] = ["fra1", "par1", "nyc1"];
-const PROGRAMS: [&str; 11] =
-    ["ssh", "sshd", "cron", "named", "tsig-keygen", "dig", "nsupdate", "nginx", "nsenter", "curl", "openssl"];
+const PROGRAMS: [&str; 12] = [
+    "ssh",
+    "sshd",
+    "cron",
+    "named",
+    "tsig-keygen",
+    "dig",
+    "nsupdate",
+    "nginx",
+    "nsenter",
+    "curl",
+    "openssl",
+    "nft",
+];
 
 /// Returns the code blocks of the README's setup section, as (language, text).
 fn blocks() -> Vec<(String, String)> {
@@ -46,69 +57,127 @@ fn dns(desk: &Machine) -> Vec<String> {
     addresses
 }
 
+/// Each mistake: the server, the commands that make and undo it there, and what `scripts/deploy` must say.
+const MISTAKES: [(&str, &str, &str, &str); 5] = [
+    (
+        "par1",
+        "sed -i 's|location /|location = / { return 302 /login; } &|' /etc/nginx/nginx.conf; nginx -s reload",
+        "sed -i 's|location = / { return 302 /login; } ||' /etc/nginx/nginx.conf; nginx -s reload",
+        "302",
+    ),
+    (
+        "nyc1",
+        "FILTER tcp dport 7946 reject with tcp reset",
+        "nft flush ruleset",
+        "192.0.2.5:7946 over TCP: connection refused",
+    ),
+    (
+        "nyc1",
+        "FILTER udp dport 7946 drop",
+        "nft flush ruleset",
+        "192.0.2.5:7946 answers over TCP, but not over UDP",
+    ),
+    (
+        "par1",
+        "mv /usr/local/sbin/sendmail /root; for it in sendmail msmtp mail; do ! at=$(command -v $it) || \
+         mount --bind /dev/null $at; done",
+        "mv /root/sendmail /usr/local/sbin",
+        "no sendmail is installed",
+    ),
+    ("nyc1", "pkill -x cron", "cron", "cron is not running"),
+];
+const FILTER: &str = "nft 'add table inet t; add chain inet t in { type filter hook input priority 0; }'; nft add rule inet t in";
+const DEPLOY: &str = "cd /srv/picored; scripts/deploy --yes ~/picored.json";
+
+/// `scripts/deploy` must fail, name the server and the cause, and leave DNS and all servers as they were.
+fn is_caught(net: &Net, server: &str, cause: &str) {
+    let (code, said) = net.at("desk").code(&format!("{DEPLOY} 2>&1"));
+    let failures: Vec<&str> = said.lines().filter(|line| line.starts_with("  FAIL")).collect();
+    assert!(
+        code == 1 && !failures.is_empty() && failures.iter().all(|line| line.contains(cause)),
+        "{cause}: {said}"
+    );
+    let last = said.lines().next_back().unwrap_or_default();
+    assert!(last.contains(server) || failures.iter().all(|line| line.contains(server)), "{said}");
+    assert_eq!(dns(net.at("desk")), ["198.18.0.99"], "{said}");
+    for server in SERVERS {
+        let at = net.at(server);
+        assert!(
+            !at.try_run("ls /etc/picored.json* || ls /etc/picored/*.new || pgrep -f '[-]-listen'"),
+            "{server}: {said}"
+        );
+    }
+}
+
+fn mistakes_with_secrets(net: &Net) {
+    let (desk, par1) = (net.at("desk"), net.at("par1"));
+    desk.run("mkdir ~/par1; echo DNS_TSIG=hmac-sha256:picored:d3Jvbmcgc2VjcmV0 >~/par1/dns.env");
+    is_caught(net, "par1", "handler dns");
+    desk.run("rm -r ~/par1; mkdir ~/fra1 ~/nyc1; cp ~/dns.env ~/fra1; mv ~/dns.env ~/nyc1");
+    is_caught(net, "par1", "/etc/picored/dns.env: no such file");
+    // par1 has the secret from before, but runs picored as another user now.
+    par1.write("/etc/picored/dns.env", &desk.run("cat ~/fra1/dns.env"));
+    par1.run("chmod 600 /etc/picored/dns.env");
+    desk.run("cd /srv/picored; scripts/install --user picored root@par1");
+    let (code, said) = desk.code(&format!("{DEPLOY} 2>&1"));
+    let report = said.split("\npar1:\n").nth(1).unwrap_or_default();
+    assert!(
+        code == 1 && report.contains("dns.env: permission denied") && report.contains("runs as picored"),
+        "{said}"
+    );
+    assert_eq!(dns(desk), ["198.18.0.99"]);
+    par1.run("rm -r /etc/picored/dns.env /var/lib/picored");
+    desk.run(
+        "mv ~/fra1/dns.env ~; rm -r ~/fra1 ~/nyc1; cd /srv/picored; scripts/install --user root root@par1",
+    );
+}
+
 #[test]
-fn the_readme_leads_to_a_cluster_of_three() {
+fn the_readme_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched() {
     let Some(_) = bare::program() else { return };
     let Some(net) = furnished() else { return };
     let (desk, name_server) = (net.at("desk"), net.at("dns"));
     let mut blocks = blocks().into_iter();
+    let [steps, events, zone, secret_line] =
+        ["sh", "sh", "text", "sh"].map(|language| next(&mut blocks, language));
+    assert!(blocks.next().is_none(), "the README has a block that this test does not run");
 
-    // 1. Build and install.
-    let copy = next(&mut blocks, "sh");
-    let copy = copy.strip_prefix("make static\n").expect("it is built first");
-    let said = desk.run(&format!("cd /srv/picored\n{copy}"));
-    assert_eq!(said.matches("next: ").count(), 3, "{said}");
-
-    // 2. Edit the configuration, keeping the key that init made.
-    let made = desk.run("cat ~/picored.json");
-    let key = made
-        .split_once("\"keys\": [\"")
-        .and_then(|(_, rest)| rest.split_once('"'))
-        .expect("init makes a key")
-        .0;
-    let shown = next(&mut blocks, "json");
-    assert!(shown.contains("the key that init made"));
-    desk.write("~/picored.json", &shown.replace("the key that init made", key));
-    assert_eq!(desk.run("stat -c %a ~/picored.json"), "600\n");
-
-    // 3. Give picored access to DNS.
-    let zone = next(&mut blocks, "text");
+    // BIND, as the README's table and its last steps say.
     name_server.run("tsig-keygen picored >/etc/bind.key");
     name_server.write("/etc/named.conf", &format!("{NAMED}include \"/etc/bind.key\";\n{zone}\n"));
     name_server.run("named -u root -c /etc/named.conf");
     let secret = name_server.run("sed -n 's/.*secret \"\\(.*\\)\";/\\1/p' /etc/bind.key");
-    let env = next(&mut blocks, "text");
-    desk.write("~/dns.env", &format!("{}\n", env.replace("SECRET", secret.trim())));
     wait_for("BIND to answer", || desk.try_run("dig +time=1 @192.0.2.53 example.com SOA").then_some(()));
+    let for_bind = "--dns nsupdate --dns-server 192.0.2.53";
+    assert!(include_str!("../../README.md").contains(for_bind));
+    let steps = steps.replace("\\\n", "").replace("--dns cloudflare", for_bind);
+    let ["make static", init, _token, deploy] = steps.lines().collect::<Vec<_>>()[..] else {
+        panic!("{steps}")
+    };
+    let said = desk.run(&format!("cd /srv/picored\n{{ {init}; }} 2>&1"));
+    assert!(said.contains("dns.env") && said.contains("DNS_TSIG="), "{said}");
+    assert_eq!(desk.run("stat -c %a ~/picored.json"), "600\n");
+    desk.run(&secret_line.replace("SECRET", secret.trim()));
 
-    // 4. Copy both files.
-    let copied = desk.run(&next(&mut blocks, "sh"));
-    assert!(!copied.contains("problem"), "{copied}");
-    let all = ["192.0.2.5", "198.51.100.7", "203.0.113.10"];
-    wait_up_to(Duration::from_secs(240), "cron, and all three in DNS", || (dns(desk) == all).then_some(()));
-    for server in SERVERS {
-        // At the start of each minute, cron's `run --cron` briefly appears as a second process.
-        let one = || (net.at(server).daemon().lines().count() == 1).then_some(());
-        wait_for(&format!("{server} to have one picored"), one);
-        assert!(net.at(server).try_run("test -e /var/run/crond.pid"), "{server}: by cron");
+    mistakes_with_secrets(&net);
+    for (server, make, undo, cause) in MISTAKES {
+        net.at(server).run(&make.replace("FILTER", FILTER));
+        is_caught(&net, server, cause);
+        net.at(server).run(undo);
     }
 
-    // 5. Watch it work.
-    let look = next(&mut blocks, "sh");
-    let lines: Vec<&str> = look.lines().collect();
-    let [status, test_handler, events] = lines[..] else { panic!("status, test-handler, events: {look}") };
-    let said = wait_for("all to be well", || {
-        let (code, said) = desk.code(status);
-        (code == 0).then_some(said)
-    });
-    assert!(said.starts_with("PICORED OK - fra1: 3 of 3"), "{said}");
-    // `test-handler` is refused until the first run has ended.
-    wait_for("the dry run to pass", || desk.try_run(test_handler).then_some(()));
-    let events = events.split('#').next().unwrap_or_default();
+    let (code, said) = desk.code(&format!("cd /srv/picored; echo n | {deploy}"));
+    let plan = said.split("What would change:").nth(1).unwrap_or_default();
+    assert!(code == 1 && plan.contains("198.18.0.99") && plan.contains("203.0.113.10"), "{said}");
+    assert_eq!(dns(desk), ["198.18.0.99"]);
+    let said = desk.run(&format!("cd /srv/picored; echo y | {deploy}"));
+    println!("{said}");
+    assert!(said.contains("\nPICORED OK - fra1: 3 of 3"), "{said}");
+    assert_eq!(dns(desk), ["192.0.2.5", "198.51.100.7", "203.0.113.10"]);
+
+    // The README says: "stop the web server on par1".
     desk.run(&format!("{events} >~/events 2>&1 </dev/null &"));
     wait_for("past events", || desk.try_run("grep -q . ~/events").then_some(()));
-
-    // The README says: "now stop a web server".
     net.at("par1").run("nginx -s stop");
     wait_up_to(Duration::from_secs(120), "par1 to go from DNS", || {
         (dns(desk) == ["192.0.2.5", "203.0.113.10"]).then_some(())
@@ -117,17 +186,37 @@ fn the_readme_leads_to_a_cluster_of_three() {
         wait_for(event, || desk.try_run(&format!("grep -q '{event}' ~/events")).then_some(()));
     }
     let kept = desk.run("dig +short @192.0.2.53 www.example.com AAAA");
-    assert_eq!(kept, "2001:db8::10\n", "the example leaves AAAA records alone");
-    wait_for("a mail about it", || {
-        SERVERS
-            .iter()
-            .any(|server| net.at(server).try_run("grep -q 'app-down web par1' /var/mail/root"))
-            .then_some(())
-    });
-    assert!(blocks.next().is_none(), "the README has a block that this test does not run");
+    assert_eq!(kept, "2001:db8::10\n", "the file leaves AAAA records alone");
+    let has_mail =
+        |server: &&str| net.at(server).try_run("grep -q 'par1 is down .* and was removed' /var/mail/root");
+    wait_up_to(Duration::from_secs(60), "a mail about it", || SERVERS.iter().any(has_mail).then_some(()));
+    net.at("par1").run("nginx");
+    wait_up_to(Duration::from_secs(120), "par1 to return", || (dns(desk).len() == 3).then_some(()));
+    later_changes(&net);
     for server in SERVERS {
         assert!(!net.at(server).try_run("test -s /var/mail/cron"), "cron had nothing to mail");
     }
+}
+
+/// A change is a reload. A server that refuses it keeps its old file, and so does the one after it.
+fn later_changes(net: &Net) {
+    let (desk, pids) = (net.at("desk"), || SERVERS.map(|server| net.at(server).run("pgrep -of __daemon")));
+    let has = |word: &str| {
+        SERVERS.map(|server| net.at(server).try_run(&format!("grep -q {word} /etc/picored.json")))
+    };
+    let before = pids();
+    desk.run("sed -i 's/\"remind\": \"1d\"/\"remind\": \"12h\"/' ~/picored.json");
+    let said = desk.run(DEPLOY);
+    assert!(said.matches("now in effect: handlers.mail").count() == 3 && pids() == before, "{said}");
+    assert_eq!(has("12h"), [true; 3]);
+
+    // The maintenance of other nodes takes room in par1's tags, which only its running daemon knows.
+    net.at("par1")
+        .run("for node in fra1 nyc1; do picored maint on --node $node --app $(printf %060d 0); done");
+    desk.run("sed -i \"s/\\\"keys\\\"/\\\"tags\\\": { \\\"rack\\\": \\\"$(printf %0330d 0)\\\" }, &/\" ~/picored.json");
+    let (code, said) = desk.code(&format!("{DEPLOY} 2>&1"));
+    assert!(code == 1 && said.contains("par1 keeps its old file"), "{said}");
+    assert_eq!((has("rack"), pids()), ([true, false, false], before));
 }
 
 /// Creates servers with nginx, cron and sshd, a machine for BIND, and the operator's machine with the
@@ -158,7 +247,7 @@ fn furnished() -> Option<Net> {
     at.run("mkdir -p /var/lib/bind /run/named");
     at.write(
         "/var/lib/bind/example.com",
-        "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\nwww AAAA 2001:db8::10\n",
+        "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\nwww A 198.18.0.99\nwww AAAA 2001:db8::10\n",
     );
     Some(net)
 }
@@ -166,7 +255,7 @@ fn furnished() -> Option<Net> {
 const NGINX: &str = "events { } pid /run/nginx.pid; error_log /var/log/nginx/error.log;
 http { access_log off; ssl_certificate site.pem; ssl_certificate_key site.key;
     server { listen 80; return 301 https://www.example.com$request_uri; }
-    server { listen 443 ssl; server_name www.example.com; location /health { return 200 OK; } } }\n";
+    server { listen 443 ssl; server_name www.example.com; location / { return 200 OK; } } }\n";
 
 const CERTIFICATE: &str = "openssl req -x509 -newkey rsa:2048 -nodes -keyout ~/site.key -out ~/site.pem -days 90 \
     -subj /CN=www.example.com -addext subjectAltName=DNS:www.example.com 2>&1";

@@ -19,13 +19,18 @@ impl World {
         let node = &mut self.nodes[index];
         let behaviour = match node.cannot_fork || node.failing == Some(&told.handler) {
             true => Behaviour::Fail(1),
+            false if told.is_dry && node.dry_runs_hang => Behaviour::Hang,
             false => node.script.pop_front().unwrap_or(node.behaviour),
         };
         node.minute.reasons += 1;
         node.runs.insert(id, Running { told: told.clone(), behaviour, began: now });
         let name = node.name.clone();
-        self.outside.started(now, &name, &told);
-        self.to_judge.push((index, told));
+        if told.is_dry {
+            self.outside.dry_runs.push((now, name));
+        } else {
+            self.outside.started(now, &name, &told);
+            self.to_judge.push((index, told));
+        }
         let (from, to, code) = match behaviour {
             Behaviour::Succeed => (50, 1_500, 0),
             Behaviour::Slow => (2_000, 12_000, 0),
@@ -83,7 +88,7 @@ impl World {
         let no_uplink = self.nodes[index].no_uplink;
         let sends = is_local || !(no_uplink || self.net.is_cut(index, INTERNET));
         let hears = is_local || !(no_uplink || self.net.is_cut(INTERNET, index));
-        if works && sends {
+        if works && sends && !told.is_dry {
             match (&told.call, told.is_sync()) {
                 (Some((addr, state)), _) => self.outside.call(&name, *addr, state),
                 (None, true) if is_local => self.outside.write_own(&name, told),

@@ -132,7 +132,8 @@ fn own_alive(world: &World, index: usize, bytes: &[u8]) -> Option<(u64, usize)> 
 /// Checks a new run. A node runs each handler once at a time, and publishes an empty set only if configured to.
 pub fn check_run(world: &World, index: usize, told: &Told) {
     let node = &world.nodes[index];
-    let another = node.runs.values().any(|running| running.told.handler == told.handler);
+    let another =
+        node.runs.values().any(|running| running.told.handler == told.handler && !running.told.is_dry);
     assert!(
         !another,
         "{}",

@@ -21,7 +21,8 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app, too.
-const TOPICS: [(&str, &str); 9] = [
+const TOPICS: [(&str, &str); 10] = [
+    ("retest-recovered", "retest-failing"),
     ("app-up", "app-down"),
     ("app-maint", "app-down"),
     ("app-removed", "app-down"),

@@ -31,6 +31,7 @@ mod person;
 mod public;
 mod records;
 mod resync;
+mod retests;
 mod rolling;
 mod rules;
 mod scale;

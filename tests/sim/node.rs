@@ -188,6 +188,7 @@ pub struct Node {
     pub behaviour: Behaviour,
     /// The handler of this name always fails here.
     pub failing: Option<&'static str>,
+    pub dry_runs_hang: bool,
     /// Its own settings, where they differ from the others'.
     pub settings: Option<Settings>,
     pub notes: Vec<Note>,
@@ -273,6 +274,7 @@ impl Node {
             script: VecDeque::new(),
             behaviour: Behaviour::Succeed,
             failing: None,
+            dry_runs_hang: false,
             settings: None,
             notes: Vec::new(),
             joined: BTreeMap::new(),

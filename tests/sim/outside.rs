@@ -38,6 +38,8 @@ pub struct Outside {
     pub called: BTreeMap<String, BTreeSet<IpAddr>>,
     pub starts: Vec<Start>,
     pub writes: Vec<Write>,
+    /// When, and on which node.
+    pub dry_runs: Vec<(Instant, String)>,
     pub mails: Vec<Mail>,
     /// Whether the last message about each subject left its alarm open, and its sender.
     pub last_words: BTreeMap<Subject, (bool, String)>,

@@ -52,6 +52,8 @@ pub struct Settings {
     /// Apps are checked by a program instead of a connection.
     pub exec: bool,
     pub resync: Duration,
+    /// For `dns`.
+    pub retest: Option<Duration>,
     pub check_interval: Duration,
     /// The timing of version 0.1: no `fastinter`, no `deadtime`, and a `debounce` for every change.
     pub patient: bool,
@@ -91,6 +93,7 @@ impl Default for Settings {
             handlers: Vec::new(),
             exec: false,
             resync: mins(10),
+            retest: None,
             check_interval: secs(10),
             patient: false,
             half_delay_is_set: false,
@@ -270,6 +273,7 @@ impl Settings {
             debounce: secs(3),
             remind: None,
             group: None,
+            retest: self.retest,
             after: Duration::ZERO,
             removal_debounce: secs(if self.patient { 3 } else { 0 }),
             min_interval: secs(5),

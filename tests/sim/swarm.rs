@@ -177,9 +177,10 @@ fn swarm() {
 }
 
 /// An old record brought back an alarm that `node-left` had closed. A planned alarm was lost after a failed run.
+/// An outage was told as over because a maintenance had begun. A suspended run sent its mail after a later one.
 #[test]
 fn histories_that_once_left_a_false_word() {
-    [1_568, 1_636].into_iter().for_each(|seed| story(cluster(seed)));
+    [1_568, 1_636, 2_387, 3_574].into_iter().for_each(|seed| story(cluster(seed)));
 }
 
 #[test]

@@ -256,3 +256,13 @@ pub fn wait_for_quiet(nodes: &[Daemon]) {
         first.len() == nodes.len() && nodes.iter().all(idle) && nodes.iter().all(|node| tags(node) == first)
     });
 }
+
+/// The file that the README's `init` command writes.
+pub fn readme_configuration() -> String {
+    let command =
+        include_str!("../../README.md").split("picored-x86_64 init ").nth(1).expect("the README has it");
+    let words = command.split('>').next().unwrap_or_default().split_whitespace().filter(|word| *word != "\\");
+    let output = Command::new(picored()).arg("init").args(words).output().expect("the binary was built");
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).expect("text")
+}

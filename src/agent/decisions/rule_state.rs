@@ -31,7 +31,7 @@ pub struct NodeRules {
     pub acts_since: Option<Instant>,
     pub config: safety::Config,
     /// `members` of the configuration.
-    pub(super) expected: Vec<Box<str>>,
+    pub expected: Vec<Box<str>>,
     pub started: Instant,
     pub(super) settle: Settle,
     pub(super) self_check: SelfCheck,

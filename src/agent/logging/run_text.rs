@@ -49,6 +49,16 @@ fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
             let text = format!("{name} keeps failing; whatever it updates may be out of date");
             Event::new(now, Level::Error, EventKind::HandlerFailing, text)
         }
+        ReportKind::Retested { failure: Some(words) } => {
+            let text = with_output(format!("the dry run of {name} fails"), words);
+            Event::new(now, Level::Error, EventKind::RetestFailing, text)
+        }
+        ReportKind::Retested { failure: None } => Event::new(
+            now,
+            Level::Info,
+            EventKind::RetestRecovered,
+            format!("the dry run of {name} passes again"),
+        ),
         ReportKind::Dropped { count } => {
             new(Level::Warn, LogEvent::HandlerDropped, format!("{name} missed events: {count} dropped"))
                 .with("count", &count.to_string())

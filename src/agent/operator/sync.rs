@@ -2,8 +2,8 @@
 
 use crate::agent::{Agent, ClientId};
 use crate::control::{SyncJob, Synced, error_line, reply_line};
-use crate::delivery::{Config, HandlerStatus, Phase, Place, Waiting, test_run};
-use crate::safety::Address;
+use crate::delivery::{Config, HandlerStatus, Mode, Phase, Place, Waiting, test_run};
+use crate::safety::{Address, addresses};
 use crate::time::Instant;
 
 impl Agent {
@@ -103,11 +103,30 @@ impl Agent {
             publish: publish.as_deref().map(texts),
             add: texts(&change.add),
             remove: texts(&change.remove),
+            removes_unknown: (record.published.is_none() && job.config.mode == Mode::Sync)
+                .then(|| self.absent(publish.as_deref())),
+            said: job.words(),
             guard: decision.guard.as_ref().map(ToString::to_string),
             runner: was.runner.as_deref().map(str::to_owned),
             here,
             text,
         })
+    }
+
+    /// The addresses of the members and of the entries in `join` that are not in `set`.
+    fn absent(&self, set: Option<&[Address]>) -> Vec<String> {
+        let joined = self
+            .membership
+            .join_entries()
+            .filter(|entry| entry.member.is_none())
+            .flat_map(|it| it.addrs.to_vec());
+        let mut addrs: Vec<_> = joined.map(|addr| addr.ip().to_canonical()).collect();
+        addrs.retain(|addr| *addr != self.identity.advertise.ip());
+        addrs.extend(self.decisions.iter().flat_map(|app| &app.instances).flat_map(|it| &it.addrs));
+        addrs.retain(|addr| !addresses::contains(set.unwrap_or_default(), *addr));
+        addrs.sort_unstable();
+        addrs.dedup();
+        addrs.iter().map(ToString::to_string).collect()
     }
 
     /// Describes what the job will do. Returns `Err` if it does not run here.

@@ -5,9 +5,9 @@ use crate::agent::{Agent, ClientId};
 use crate::check::attempt::Exit;
 use crate::control::{TestResult, reply_line};
 use crate::delivery::env_file;
-use crate::delivery::secrets::MASK;
 use crate::delivery::test_run::TestRequest;
 use crate::delivery::{Run, RunId};
+use crate::passwords::{MASK, hidden, hidden_arguments, is_secret};
 use crate::time::Instant;
 
 /// The test that is under way, and the part of its result that is already known.
@@ -57,10 +57,13 @@ impl Agent {
     fn describe(&self, run: &Run) -> TestResult {
         let configs = self.delivery.configs().filter(|config| config.name == run.handler);
         let secrets = env_file::set(&mut configs.flat_map(|config| &config.secrets).map(|name| &**name));
-        let shown = |name: &str, value: &str| if secrets.contains(name) { MASK } else { value }.to_owned();
+        let shown = |name: &str, value: &str| match secrets.contains(name) || is_secret(name) {
+            true => MASK.to_owned(),
+            false => hidden(value),
+        };
         TestResult {
             handler: run.handler.to_string(),
-            argv: run.argv.iter().map(ToString::to_string).collect(),
+            argv: hidden_arguments(&run.argv),
             user: run.user.as_deref().map(str::to_owned),
             env: run.env.iter().map(|(name, value)| (name.to_string(), shown(name, value))).collect(),
             stdin: String::from_utf8_lossy(&run.stdin).into_owned(),

@@ -4,6 +4,7 @@ use core::net::IpAddr;
 
 use crate::agent::VERSION;
 use crate::agent::operator::overrides::{Override, Overrides};
+use crate::agent::outputs::fingerprint;
 use crate::agent::{AppConfig, Identity, OwnApp};
 use crate::check::AppState;
 use crate::delivery::{self, Delivery};
@@ -64,6 +65,9 @@ pub fn own_meta(
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
         push_if_fits(&mut tags, Name::Publish.with(view::UNSET));
     }
+    // A failure is announced even if its words find no room.
+    let retests = || delivery.failed_retests().map(|(name, words)| (Name::Retest(name).to_string(), words));
+    retests().for_each(|(name, _)| push_if_fits(&mut tags, (name, "?".into())));
     if apps.iter().any(|own| own.app.has_instance()) {
         push_if_fits(&mut tags, Name::Start.with(&format!("{:x}", identity.start)));
     }
@@ -76,14 +80,20 @@ pub fn own_meta(
     let causes: Vec<_> = causes
         .filter_map(|own| Some((Name::Why(&own.app.config().name).to_string(), own.cause(overrides)?)))
         .chain(overrides.list().filter_map(reason))
+        .chain(retests())
         .collect();
     let room = (META_MAX - encode(&tags).unwrap_or_default().len()) / causes.len().max(1);
     for (key, cause) in causes {
         let cause = from_text(cause);
         let cause = shortened(&cause, room.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
         if !cause.is_empty() {
+            tags.retain(|(name, _)| *name != key);
             push_if_fits(&mut tags, (key, cause.into()));
         }
+    }
+    let fingerprint = fingerprint::tag(apps, delivery);
+    if !fingerprint.is_empty() {
+        push_if_fits(&mut tags, Name::Fingerprint.with(&fingerprint));
     }
     OwnMeta { bytes: encode(&tags).unwrap_or_default(), left_out }
 }

@@ -126,18 +126,18 @@ impl Backlog {
         core::mem::take(&mut self.dropped)
     }
 
-    /// Drops the cluster's outages that ended more than `time` ago. The runner has told them, or never saw them.
+    /// Drops what has been over for more than `time`, except local events. The runner has told it, or never saw it.
     pub fn drop_ended(&mut self, turn: &mut Turn<'_>, time: Duration) {
-        let is_shared = |it: &Queued| !it.is_running && !it.event.kind.is_local();
-        while let Some(at) = self
-            .events
-            .iter()
-            .position(|it| is_shared(it) && !it.event.is_alarm() && turn.has_reached(it.seen + time))
-        {
-            let (later, end) = (self.events.split_off(at + 1), self.events.remove(at).event);
-            self.events.retain(|it| !is_shared(it) || !end.replaces(&it.event));
-            self.events.extend(later);
-        }
+        let is_old: Vec<bool> = self.events.iter().map(|it| turn.has_reached(it.seen + time)).collect();
+        let is_over = |(at, it): (usize, &Queued)| {
+            let is_replaced =
+                (at + 1..is_old.len()).any(|later| is_old[later] && self.event(later).replaces(&it.event));
+            !it.is_running
+                && !it.event.kind.is_local()
+                && (is_replaced || (is_old[at] && !it.event.is_alarm()))
+        };
+        let mut is_over = self.events.iter().enumerate().map(is_over).collect::<Vec<_>>().into_iter();
+        self.events.retain(|_| is_over.next() == Some(false));
     }
 
     /// Another node is the runner, and makes its own reminders and corrections.
@@ -181,9 +181,11 @@ impl Backlog {
                 event.is_planned() && known.is_some_and(|it| it.kind == event.kind && !it.is_planned());
             let is_wanted =
                 filter::wants(config, event, before.is_some() || *is_forced) && !is_acknowledgement;
-            let next = self.events[at + 1..]
-                .iter()
-                .find(|it| it.event.replaces(event) && it.event.kind != event.kind);
+            // Maintenance does not end the outage that it interrupts.
+            let ends = |later: &Occurrence| {
+                later.kind != event.kind && !(later.kind == EventKind::AppMaint && event.is_alarm())
+            };
+            let next = self.events[at + 1..].iter().find(|it| it.event.replaces(event) && ends(&it.event));
             let mut event = event.clone();
             // The node that told the alarm may have seen more of the outage.
             if let Some(alarm) =

@@ -149,12 +149,9 @@ impl<'a> Message<'a> {
         for app in self.publication.apps(self.config) {
             let concerns = |it: &&Item| it.event.app.as_ref().is_none_or(|name| *name == app.name);
             for (config, job) in self.publication.jobs_of(&app.name).filter(|_| shown.iter().any(concerns)) {
-                if let Some(said) = job.said().filter(|said| !said.text.is_empty()) {
-                    let how = if said.ok { "said" } else { "failed" };
-                    lines.push(format!(
-                        "{} for {} {how} on {}: {}",
-                        config.name, app.name, said.node, said.text
-                    ));
+                if let Some(said) = job.said().filter(|said| !said.words().is_empty()) {
+                    let how = if said.ok { "said".into() } else { format!("failed on {}", said.node) };
+                    lines.push(format!("{} for {} {how}: {}", config.name, app.name, said.words()));
                 }
             }
         }
@@ -224,6 +221,8 @@ impl<'a> Message<'a> {
             EventKind::Quorum => format!("{node} has a quorum again{after}"),
             EventKind::HandlerRecovered => format!("the handlers on {node} no longer fail{after}"),
             EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
+            EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
+            EventKind::RetestFailing => format!("{node} {is} unable to take over{so_far} ({cause})"),
             EventKind::AppMaint => {
                 let reason = cause.strip_prefix("maintenance: ").map(|reason| format!(" ({reason})"));
                 format!("{node} {is} in maintenance{so_far}{}", reason.unwrap_or_default())
@@ -244,7 +243,7 @@ impl<'a> Message<'a> {
         let what = match event.kind.topic() {
             _ if event.is_planned() => "was in maintenance",
             EventKind::NoQuorum => "was unable to act",
-            EventKind::HandlerFailing | EventKind::WitnessFailing => "had a fault",
+            EventKind::HandlerFailing | EventKind::WitnessFailing | EventKind::RetestFailing => "had a fault",
             EventKind::AppUnreachable => "was unreachable",
             _ => "was down",
         };

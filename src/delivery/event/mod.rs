@@ -78,7 +78,8 @@ pub struct EventQueue {
 
 /// The run that is under way.
 struct Current {
-    words: Vec<Word>,
+    /// Each with whether it still held when the run began.
+    words: Vec<(Word, bool)>,
     /// The record's runs when it began.
     known: Record,
     app: Option<Box<str>>,
@@ -222,7 +223,8 @@ impl EventQueue {
 
     /// Other nodes need not wait for the run of a local event.
     fn update_availability(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) {
-        let is_shared = self.current.iter().flat_map(|it| &it.words).any(|word| !word.event.kind.is_local());
+        let is_shared =
+            self.current.iter().flat_map(|it| &it.words).any(|(word, _)| !word.event.kind.is_local());
         self.state.update_availability(turn, is_shared && !handler.run_is_stuck, handler.hands_over);
     }
 
@@ -443,9 +445,7 @@ impl EventQueue {
         positions: &[usize],
         items: &[Item],
     ) -> (u32, Instant) {
-        self.highest_run_number = self.highest_run_number.saturating_add(1).min(NUMBER_MAX);
-        let (by, run) = (self.replica.me.clone(), RunEntry { number: self.highest_run_number, hash: None });
-        self.replica.record.add_run(&by, run);
+        let (by, run) = (self.replica.me.clone(), self.add_run());
         let word = |Item { event, is_over, is_wanted }: &Item| {
             let is_said = config.group.is_some() && *is_wanted && !is_over;
             let awaits_set = is_said && findings.publication.lags(config, event);
@@ -453,25 +453,50 @@ impl EventQueue {
         };
         let words: Vec<Word> = items.iter().map(word).collect();
         words.iter().for_each(|word| self.told.begin(word.clone()));
+        // After "it was down", people may take the subject for open or closed. Only the next word makes that certain.
+        let is_final = |(word, item): (Word, &Item)| (word, !item.is_over);
+        let words = words.into_iter().zip(items).map(is_final).collect();
         self.current = Some(Current { words, known: self.replica.record.clone(), app: None });
         let first = self.backlog.begin(positions);
         (first.attempts, first.seen)
+    }
+
+    fn add_run(&mut self) -> RunEntry {
+        self.highest_run_number = self.highest_run_number.saturating_add(1).min(NUMBER_MAX);
+        let run = RunEntry { number: self.highest_run_number, hash: None };
+        self.replica.record.add_run(&self.replica.me.clone(), run);
+        run
+    }
+
+    /// Other nodes wait for a run only until its timeout. One that ends later, as on a machine that was suspended, may
+    /// have had the last word after theirs, so it is entered again as a run that they do not know.
+    fn enter_again(&mut self) {
+        let Some(current) = self.current.take() else { return };
+        let run = self.add_run();
+        current.words.iter().for_each(|(word, _)| self.told.begin(Word { run, ..word.clone() }));
+        self.current = Some(current);
     }
 
     /// Ends the run in the record. Returns its app.
     fn finish(&mut self, succeeded: bool) -> Option<Box<str>> {
         let Current { words, known, app } = self.current.take()?;
         self.backlog.end(succeeded);
-        if let Some(last) = words.last().filter(|_| succeeded) {
+        if let Some((last, _)) = words.last().filter(|_| succeeded) {
             let run = RunEntry { hash: Some(hash(&last.event)), ..last.run };
             self.replica.record.add_run(&last.by, run);
-            words.into_iter().for_each(|word| self.told.succeed(Word { run, ..word }, &known));
+            for (word, holds) in words {
+                self.told.succeed(if holds { Word { run, ..word } } else { word }, &known);
+            }
             self.ready_since = None;
         }
         app
     }
 
     pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        let is_late = self.state.last.as_ref().is_some_and(|last| now.since(last.started) > config.timeout);
+        if is_late && result != RunResult::Success {
+            self.enter_again();
+        }
         let app = self.finish(result == RunResult::Success);
         if result == RunResult::Success {
             self.state.report_end(now, config, app.as_deref(), out);

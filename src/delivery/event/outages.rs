@@ -68,6 +68,7 @@ impl Outages {
         };
         for &member in world.members {
             review(self, member, EventKind::NodeFailed, None);
+            review(self, member, EventKind::RetestFailing, None);
             for (app, _) in member.tags().each(Name::App) {
                 review(self, member, EventKind::AppDown, Some(app));
             }
@@ -93,6 +94,9 @@ impl Outages {
             State::Dead => (topic == EventKind::NodeFailed).then_some(topic),
             _ if !member.heard => None,
             _ if topic == EventKind::NodeFailed => Some(EventKind::NodeJoined),
+            _ if topic == EventKind::RetestFailing => {
+                Some(member.tags().each(Name::Retest).next().map_or(EventKind::RetestRecovered, |_| topic))
+            }
             _ if tag == Some(None) => Some(EventKind::AppRemoved),
             _ if topic == EventKind::AppDown => match view::parse_state(tag??)?.0 {
                 AppState::Up => Some(EventKind::AppUp),
@@ -190,6 +194,10 @@ impl Outages {
             (EventKind::NodeFailed, _) => {
                 since = since.saturating_sub(turn.now.since(member.since).as_secs());
                 (plan_of_node(turn, withdrawals, member), NO_ANSWER.into())
+            }
+            (EventKind::RetestFailing, _) => {
+                let (handler, words) = member.tags().each(Name::Retest).next().unwrap_or_default();
+                (None, format!("its dry run of {handler} fails: {}", to_text(words)))
             }
             (EventKind::AppMaint, Some(app)) => (Some(maintenance(cause(world, member, app))), String::new()),
             (EventKind::AppDown, Some(app)) => {

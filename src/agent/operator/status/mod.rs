@@ -3,6 +3,7 @@
 mod problem;
 mod problems;
 mod replies;
+mod servers;
 mod view;
 mod why;
 

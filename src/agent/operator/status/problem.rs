@@ -4,6 +4,7 @@ use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
+use crate::agent::outputs::fingerprint::{Difference, Part};
 use crate::check::AppState;
 use crate::control::{self, target_text};
 use crate::delivery::FirstRunWait;
@@ -72,6 +73,17 @@ pub enum Problem<'a> {
         wait: &'a FirstRunWait,
     },
     Handler(&'a control::Handler, HandlerFault),
+    Retest {
+        node: &'a str,
+        handler: &'a str,
+        words: String,
+    },
+    Differs(Difference<'a>),
+    /// A name in the setting `key` that no member has.
+    NoSuchServer {
+        key: String,
+        name: &'a str,
+    },
     /// A message that the log has as well, such as that about the state file.
     Logged(String),
 }
@@ -149,6 +161,26 @@ impl fmt::Display for Problem<'_> {
                 wait.fmt(f)
             }
             Self::Handler(handler, fault) => of_handler(f, handler, *fault),
+            Self::Retest { node, handler, words } => {
+                write!(f, "the dry run of {handler} fails on {node}: {words}; run `picored doctor` there")
+            }
+            Self::Differs(Difference { part, name, nodes, other }) => {
+                let (kind, what) = match part {
+                    Part::Handler => ("handler", "program, mode or apps"),
+                    Part::DnsNames => ("handler", "DNS_NAME, DNS_ZONE or DNS_TYPES"),
+                    Part::Policy => {
+                        ("app", "min_up, all_down, verify, hold_up, outside, publish_max or prefer")
+                    }
+                };
+                let nodes = first_few(nodes.iter().map(ToString::to_string).collect(), ", ");
+                write!(f, "the file on {nodes} differs from that on {other} in the {kind} {name} ({what})")
+            }
+            Self::NoSuchServer { key, name } => {
+                write!(
+                    f,
+                    "\"{key}\" names {name}, but no server has this name; names must match letter for letter"
+                )
+            }
             Self::Logged(text) => f.write_str(text),
         }
     }
@@ -186,12 +218,13 @@ fn of_override(f: &mut fmt::Formatter<'_>, entry: &control::Override) -> fmt::Re
     let state = if entry.state == AppState::Maint { "in maintenance" } else { "forced up (checks ignored)" };
     write!(f, "{} at {}: {state}", entry.app.as_deref().unwrap_or("all apps"), entry.node)?;
     optional(f, " for another ", entry.for_secs.map(|secs| duration(Duration::from_secs(secs))).as_deref())?;
-    optional(f, ", set by ", Some(&*entry.by).filter(|by| !by.is_empty()))?;
+    optional(f, ", set by ", entry.operator())?;
     optional(f, ": ", Some(&*entry.reason).filter(|reason| !reason.is_empty()))
 }
 
 fn of_handler(f: &mut fmt::Formatter<'_>, handler: &control::Handler, fault: HandlerFault) -> fmt::Result {
-    let exit = handler.last_run.as_ref().and_then(|run| run.exit.as_deref()).unwrap_or("no exit");
+    let exit = handler.last_run.as_ref().and_then(|run| run.exit.as_deref());
+    let exit = handler.said.as_deref().or(exit).unwrap_or("no exit");
     let times = handler.failures_in_a_row;
     write!(f, "handler {}", handler.name)?;
     optional(f, " for ", handler.app.as_deref())?;

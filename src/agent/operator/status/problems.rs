@@ -9,6 +9,7 @@ use super::view::{View, refuses, unreached};
 use crate::agent::OwnApp;
 use crate::agent::inputs::observer::unreachable_text;
 use crate::agent::logging::throttle::Kind;
+use crate::agent::outputs::fingerprint;
 use crate::check::AppState;
 use crate::control;
 use crate::delivery::{AppDecision, Phase, Waiting};
@@ -44,6 +45,11 @@ impl<'a> View<'a> {
             of_instances(app, &self.identity.node, &mut problems);
         }
         status.handlers.iter().for_each(|handler| of_handler(handler, &mut problems));
+        let retests = self.failed_retests().into_iter();
+        problems.extend(retests.map(|(node, handler, words)| Problem::Retest { node, handler, words }));
+        problems
+            .extend(fingerprint::differences(self.membership.members()).into_iter().map(Problem::Differs));
+        self.unknown_names(&mut problems);
         let worded = problems.iter().map(|problem| (problem.severity(), self.explain(problem))).collect();
         summarize(status, worded);
     }
@@ -82,6 +88,22 @@ impl<'a> View<'a> {
         problems.extend(self.store.log_problem().map(Problem::Logged));
         problems
             .extend(self.log_throttle.recent(self.now, Kind::Conflict).map(|it| Problem::Logged(it.into())));
+    }
+
+    /// Until all of `join` are reached, a missing server is already a problem of its own.
+    fn unknown_names(&self, problems: &mut Vec<Problem<'a>>) {
+        let mut names: Vec<(String, &str)> =
+            self.rules.expected.iter().map(|it| ("members".into(), &**it)).collect();
+        for own in self.apps {
+            let prefer = own.policy.backup.iter().flat_map(|backup| &backup.prefer);
+            names.extend(prefer.map(|name| (format!("apps.{}.prefer", own.app.config().name), &**name)));
+        }
+        let is_known =
+            |name| self.membership.member(name).is_some() || self.membership.is_forgotten(self.now, name);
+        names.retain(|(_, name)| {
+            self.rules.is_past_settle() && self.membership.is_joined() && !is_known(name)
+        });
+        problems.extend(names.into_iter().map(|(key, name)| Problem::NoSuchServer { key, name }));
     }
 
     /// Adds the instances that are neither down nor well.

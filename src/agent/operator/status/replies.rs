@@ -60,6 +60,7 @@ impl View<'_> {
             overrides: self.overrides(),
             state_problem: self.store.problem(),
             members: count(&members),
+            servers: self.servers(),
             apps: apps.map(|(own, decision)| self.app(own, decision, verbose)).collect(),
             handlers: self.handlers.iter().map(|handler| self.handler(handler, verbose)).collect(),
             rss_kib: self.operator.rss_kib,
@@ -136,6 +137,7 @@ impl View<'_> {
             failures_in_a_row: handler.failures_in_a_row,
             failing: handler.is_failing,
             gave_up: handler.gave_up,
+            said: handler.words(),
             last_run: handler.last.as_ref().map(|run| self.last_run(run, verbose)),
         }
     }

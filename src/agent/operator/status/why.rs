@@ -212,6 +212,7 @@ impl View<'_> {
             runner: job.runner.as_deref().map(str::to_owned),
             phase: job.phase.into(),
             waits: self.waits_for(job),
+            said: job.words(),
             records: self.membership.members().filter_map(record).collect(),
         }
     }

@@ -1,0 +1,85 @@
+//! The rows of `status` about each server: is it alive, is its app up, is it published, and can it take over.
+
+use super::view::View;
+use crate::check::AppState;
+use crate::control;
+use crate::delivery::tag::{self, Availability, Tag};
+use crate::delivery::{AppDecision, Config};
+use crate::membership::{Member, State};
+use crate::safety::addresses::has_instance;
+use crate::tags::{Name, to_text};
+use crate::view::Fault;
+
+impl<'a> View<'a> {
+    pub fn servers(&self) -> Vec<control::Server> {
+        let is_server = |member: &&Member| member.state != State::Left && member.tags().has(Name::Version);
+        self.membership.members().filter(is_server).map(|member| self.server(member)).collect()
+    }
+
+    fn server(&self, member: &Member) -> control::Server {
+        let is_published = |app: &&AppDecision| {
+            let sets = app.published.as_ref().filter(|_| !app.by_handler.is_empty());
+            sets.zip(app.instance(&member.name)).is_some_and(|(set, instance)| has_instance(set, instance))
+        };
+        let shared = || self.delivery.jobs().filter(|(config, _)| config.place.is_one());
+        let obstacle = shared().find_map(|(config, job)| self.obstacle(member, config, &job.app));
+        control::Server {
+            node: member.name.to_string(),
+            state: member.state.into(),
+            apps: self.decisions.iter().filter_map(|app| self.app_text(member, app)).collect(),
+            published: self.decisions.iter().filter(is_published).map(|app| app.name.to_string()).collect(),
+            takes_over: shared().next().map(|_| obstacle.is_none()),
+            is_retested: shared().all(|(config, _)| config.retest.is_some()),
+            obstacle,
+        }
+    }
+
+    /// Such as `web down: connection refused`.
+    fn app_text(&self, member: &Member, app: &AppDecision) -> Option<String> {
+        let instance = app.instance(&member.name)?;
+        let state = match (instance.effective(), instance.fault) {
+            _ if !member.state.is_running() => "unknown",
+            (AppState::Up, Some(Fault::Silent)) => "silent",
+            (AppState::Up, Some(Fault::Unreachable)) => "unreachable",
+            (AppState::Maint, _) => "in maintenance",
+            (state, _) => state.as_str(),
+        };
+        let cause = self.cause(&member.name, &app.name).filter(|_| member.state.is_running());
+        let cause = if instance.forced { Some("forced".into()) } else { cause };
+        Some(format!("{} {state}{}", app.name, cause.map(|cause| format!(": {cause}")).unwrap_or_default()))
+    }
+
+    /// Why `member` could not run this job.
+    fn obstacle(&self, member: &Member, config: &Config, app: &str) -> Option<String> {
+        let name = &config.name;
+        if !member.state.is_running() {
+            return Some("its picored does not answer".into());
+        }
+        if member.tags().has(Name::Retest(name)) {
+            return Some(format!("its dry run of {name} fails"));
+        }
+        match Tag::of(member, &tag::key(name, Some(app))).map(|tag| tag.state) {
+            None => Some(format!("it has no handler {name} for {app}")),
+            Some(Availability::Paused) => Some(format!("its last runs of {name} failed")),
+            Some(Availability::Unable) => Some(format!("it waits, or {name} gave up there")),
+            Some(Availability::Idle | Availability::Running) => None,
+        }
+    }
+
+    /// The node, the handler and its words, for each dry run that fails.
+    pub fn failed_retests(&self) -> Vec<(&'a str, &'a str, String)> {
+        let others =
+            self.membership.members().filter(|it| it.state.is_running() && it.name != self.identity.node);
+        let mut failed: Vec<_> = self
+            .delivery
+            .failed_retests()
+            .map(|(name, words)| (&*self.identity.node, name, words.into()))
+            .collect();
+        for member in others {
+            failed.extend(
+                member.tags().each(Name::Retest).map(|(name, it)| (&*member.name, name, to_text(it))),
+            );
+        }
+        failed
+    }
+}

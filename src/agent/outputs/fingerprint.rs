@@ -1,0 +1,111 @@
+//! The tag `t.file`: short hashes of the settings that decide what is published, so that nodes notice a file that differs.
+//!
+//! Its words are `h/HANDLER/HASH`, `n/HANDLER/HASH` and `a/APP/HASH`. Other versions compare them, so what goes into a hash
+//! must never change. No secret goes into one.
+
+use core::net::Ipv4Addr;
+
+use crate::agent::OwnApp;
+use crate::delivery::{Config, Delivery};
+use crate::hash::Fnv;
+use crate::membership::Member;
+use crate::names::names;
+use crate::safety::{AllDown, AppPolicy, MinUp};
+use crate::tags::Name;
+
+names! {
+    /// What a hash covers.
+    #[derive(PartialOrd, Ord)]
+    pub enum Part {
+        Handler = "h",
+        DnsNames = "n",
+        Policy = "a",
+    }
+}
+
+/// Nodes whose settings differ from those of most others.
+pub struct Difference<'a> {
+    pub part: Part,
+    /// The handler or the app.
+    pub name: &'a str,
+    pub nodes: Vec<&'a str>,
+    /// One of the others.
+    pub other: &'a str,
+}
+
+/// The value of this node's tag. It is empty if nothing is published for the cluster.
+pub fn tag(apps: &[OwnApp], delivery: &Delivery) -> String {
+    let mut words = Vec::new();
+    let mut add = |part: Part, name: &str, text: String| {
+        let hash = Fnv::start().write(text.as_bytes()).hash();
+        words.push(format!("{part}/{name}/{:x}", (hash ^ (hash >> 16)) & 0xffff));
+    };
+    let shared = || delivery.configs().filter(|config| config.mode.publishes() && config.place.is_one());
+    for config in shared() {
+        let program = config.run.first().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
+        add(Part::Handler, &config.name, format!("{program} {} {}", config.mode, config.apps.join(" ")));
+        dns_names(config).into_iter().for_each(|text| add(Part::DnsNames, &config.name, text));
+    }
+    for own in apps {
+        let name = &own.app.config().name;
+        if own.policy.backup.is_some() || shared().any(|config| config.has_app(name)) {
+            add(Part::Policy, name, policy(&own.policy));
+        }
+    }
+    words.join(" ")
+}
+
+/// `None` if one of the variables is in `env_file`, whose values are secrets.
+fn dns_names(config: &Config) -> Option<String> {
+    let mut text = String::new();
+    for (variable, default) in [("DNS_NAME", ""), ("DNS_ZONE", ""), ("DNS_TYPES", "A AAAA")] {
+        if config.secrets.iter().any(|name| **name == *variable) {
+            return None;
+        }
+        let value = config.env.iter().find(|(name, value)| **name == *variable && !value.is_empty());
+        let value = value.map_or(default, |(_, value)| value).to_ascii_lowercase();
+        let mut words: Vec<&str> = value.split_whitespace().map(|word| word.trim_end_matches('.')).collect();
+        words.sort_unstable();
+        text = text + &words.join(" ") + ";";
+    }
+    Some(text)
+}
+
+fn policy(policy: &AppPolicy) -> String {
+    let min_up = match policy.min_up {
+        MinUp::Count(count) => count.to_string(),
+        MinUp::Percent(percent) => format!("{percent}%"),
+    };
+    let all_down = match &policy.all_down {
+        AllDown::Keep => "keep".into(),
+        AllDown::All => "all".into(),
+        AllDown::Empty => "empty".into(),
+        AllDown::Fallback(addrs) => addrs.iter().map(|addr| format!("{addr} ")).collect::<String>(),
+    };
+    // The path of a request may hold a token.
+    let verify = policy.verify.as_ref().and_then(|it| it.target(Ipv4Addr::UNSPECIFIED.into()).addr());
+    let port = verify.map_or(0, |addr| addr.port());
+    let backup = policy.backup.as_ref().map(|it| format!("{} {}", it.publish_max, it.prefer.join(" ")));
+    let (hold_up, outside) = (policy.hold_up.as_millis() as u64, policy.outside.is_some_and(|it| it.removes));
+    format!("{min_up};{all_down};{port};{hold_up};{outside};{}", backup.unwrap_or_default())
+}
+
+/// Compares the running members. One that lacks a handler, an app or the whole tag is not compared in that.
+pub fn differences<'a>(members: impl Iterator<Item = &'a Member>) -> Vec<Difference<'a>> {
+    let mut all: Vec<[&str; 4]> = Vec::new();
+    for member in members.filter(|member| member.state.is_running() && member.heard) {
+        for word in member.tags().get(Name::Fingerprint).unwrap_or_default().split(' ') {
+            if let [part, name, hash] = word.split('/').collect::<Vec<_>>()[..] {
+                all.push([part, name, hash, &member.name]);
+            }
+        }
+    }
+    all.sort_unstable();
+    let difference = |same: &[[&'a str; 4]]| {
+        let most = same.chunk_by(|a, b| a[2] == b[2]).max_by_key(|group| group.len())?;
+        let [part, name, hash, other] = most[0];
+        let nodes: Vec<&str> = same.iter().filter(|it| it[2] != hash).map(|it| it[3]).collect();
+        Some(Difference { part: Part::parse(part)?, name, nodes, other }).filter(|it| !it.nodes.is_empty())
+    };
+    all.chunk_by(|a, b| a[..2] == b[..2]).filter_map(difference).collect()
+}

@@ -1,0 +1,109 @@
+//! `doctor`: tries everything that a failover needs, and changes nothing. It works with or without a daemon.
+
+mod handlers;
+mod host;
+mod ports;
+mod report;
+
+use core::time::Duration;
+use std::path::Path;
+
+use super::{check_config, exit};
+use crate::config::Config;
+use crate::driver::blocking;
+use crate::driver::files::{self, LoadErrorKind};
+pub use ports::listen;
+use report::Report;
+
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, PartialEq)]
+pub struct Options {
+    /// The user that the daemon will run as. By default it is looked up.
+    pub user: Option<String>,
+    /// For `scripts/deploy`: `FILE.new` stands in for each file of secrets, and all other servers must be listening.
+    pub is_staged: bool,
+}
+
+/// Prints one line for each thing that was tried. Returns the exit code.
+pub fn doctor(path: &Path, options: &Options) -> u8 {
+    let mut report = Report::default();
+    // The supervisor's files may be readable only by root.
+    let Some(user) = host::become_user(&mut report, path, options.user.as_deref()) else {
+        return exit::REFUSED;
+    };
+    if let Some(config) = file(&mut report, path, options.is_staged, &user) {
+        host::rights(&mut report, &config, &user);
+        checks(&mut report, &config);
+        handlers::dry_runs(&mut report, &config);
+        witnesses(&mut report, &config);
+        ports::peers(&mut report, &config, options.is_staged);
+    }
+    report.finish()
+}
+
+fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option<Config> {
+    let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
+    let (mut config, programs) = match loaded.map_err(|error| error.kind) {
+        Ok(loaded) => loaded,
+        Err(kind) => {
+            let texts = match kind {
+                LoadErrorKind::Unreadable(why) => vec![format!("{}: {why}", path.display())],
+                LoadErrorKind::Problems(problems) => problems.iter().map(ToString::to_string).collect(),
+            };
+            let advice =
+                format!("Correct that. picored runs as {user}, who must be able to read each of its files.");
+            texts.iter().for_each(|text| report.fail("file", text.trim(), &advice));
+            return None;
+        }
+    };
+    if let Some(unlisted) = config.unlisted.take() {
+        report.fail("file", &format!("\"nodes\" {}", unlisted.text), "");
+        return None;
+    }
+    report.ok("file", &format!("{}, for the node {}", path.display(), config.agent.membership.node));
+    programs.iter().for_each(|(problem, _)| report.fail("file", problem.to_string().trim(), ""));
+    check_config::add_notes(&mut config);
+    config.notes.iter().for_each(|note| report.note("file", note.to_string().trim()));
+    Some(config)
+}
+
+fn checks(report: &mut Report, config: &Config) {
+    for app in &config.agent.apps {
+        for check in &app.check.checks {
+            let (what, outcome) =
+                (format!("check {}", app.check.name), blocking::attempt(&check.target, check.timeout));
+            let text = format!("{}: {}", check.target, outcome.text());
+            match outcome.passed() {
+                true => report.ok(&what, &text),
+                false => report.fail(
+                    &what,
+                    &text,
+                    "This server would not be published. Start the app, or check a page that answers 2xx without a \
+                     redirect.",
+                ),
+            }
+        }
+    }
+}
+
+/// `witness_min` of them are enough.
+fn witnesses(report: &mut Report, config: &Config) {
+    let safety = &config.agent.safety;
+    let outcomes: Vec<_> =
+        safety.witness.iter().map(|it| (it, blocking::attempt(it, WITNESS_TIMEOUT))).collect();
+    let are_enough = outcomes.iter().filter(|(_, outcome)| outcome.passed()).count() >= safety.witness_min;
+    for (target, outcome) in &outcomes {
+        let text = format!("{target}: {}", outcome.text());
+        match (outcome.passed(), are_enough) {
+            (true, _) => report.ok("witness", &text),
+            (false, true) => report.note("witness", &text),
+            (false, false) => report.fail(
+                "witness",
+                &text,
+                "Left alone, this server could change nothing. Allow the connection, or name another endpoint in \
+                 \"safety.witness\".",
+            ),
+        }
+    }
+}

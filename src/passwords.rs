@@ -1,0 +1,101 @@
+//! Hides the passwords that operators write into URLs, arguments and `env`, before a text is shown or logged.
+
+/// Shown instead of a secret.
+pub const MASK: &str = "********";
+
+/// Whether a variable, an option or a parameter with this name holds a secret. One that names a file does not.
+pub fn is_secret(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let is_word = |word: &str| ["key", "apikey", "pass", "pwd", "pw", "tsig", "auth"].contains(&word);
+    let has_part =
+        ["password", "passwd", "secret", "token", "authorization"].iter().any(|it| name.contains(it));
+    (has_part || name.split(['_', '-']).any(is_word)) && !name.ends_with("file")
+}
+
+/// Hides the password in `scheme://user:password@host`, and the value in `NAME=VALUE` if the name suggests a secret.
+pub fn hidden(text: &str) -> String {
+    text.split_inclusive([' ', '"', '\n']).map(hidden_in_word).collect()
+}
+
+fn hidden_in_word(word: &str) -> String {
+    let (word, end) = word.split_at(word.trim_end_matches([' ', '"', '\n']).len());
+    // A password may itself have an `@` or a `/`, so it ends at the last `@`.
+    let password = word.find("://").and_then(|scheme| {
+        let colon = scheme + 3 + word[scheme + 3..].find([':', '/', '['])?;
+        let at = word.rfind('@').filter(|&at| at > colon && word[colon..].starts_with(':'))?;
+        let is_port = word[colon + 1..at].split_once('/').is_some_and(|(it, _)| it.parse::<u16>().is_ok());
+        (!is_port).then(|| format!("{}{MASK}{}", &word[..=colon], &word[at..]))
+    });
+    let parameter = |part: &str| match part.split_once('=') {
+        Some((name, value)) if is_secret(name) && !value.trim_end_matches('&').is_empty() => {
+            format!("{name}={MASK}{}", if value.ends_with('&') { "&" } else { "" })
+        }
+        _ => part.to_owned(),
+    };
+    password.as_deref().unwrap_or(word).split_inclusive(['?', '&']).map(parameter).collect::<String>() + end
+}
+
+/// A program's arguments with [`hidden`] applied. It also hides what follows an option such as `--password`.
+pub fn hidden_arguments(argv: &[Box<str>]) -> Vec<String> {
+    let mut option = "";
+    let mut shown = Vec::new();
+    for argument in argv {
+        let login = argument.split_once(':').filter(|(name, _)| {
+            ["-u", "-a", "--user", "--proxy-user"].contains(&option)
+                || (option.starts_with('-') && is_secret(name))
+        });
+        shown.push(match login {
+            Some((user, _)) => format!("{user}:{MASK}"),
+            None if option.starts_with('-') && is_secret(option) && !argument.starts_with(['-', '/']) => {
+                MASK.into()
+            }
+            None => hidden(argument),
+        });
+        option = if argument.contains('=') { "" } else { argument };
+    }
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passwords_are_hidden_and_the_rest_stays() {
+        for (text, shown) in [
+            ("see https://me:s3same@shop.test/health now", "see https://me:********@shop.test/health now"),
+            ("\"http://me:p@ss/w@[::1]:80/\" is wrong", "\"http://me:********@[::1]:80/\" is wrong"),
+            ("/health?user=me&api_key=abc&x=1", "/health?user=me&api_key=********&x=1"),
+            ("--password=abc PGPASSWORD=def", "--password=******** PGPASSWORD=********"),
+        ] {
+            assert_eq!(hidden(text), shown);
+        }
+        for text in [
+            "https://shop.test:8443/@me",
+            "http://[::1]/a@b",
+            "me@example.com a=b",
+            "DNS_KEY_FILE=/k",
+            "ü://ü",
+        ] {
+            assert_eq!(hidden(text), text);
+        }
+    }
+
+    #[test]
+    fn an_argument_after_a_telling_option_is_hidden() {
+        let argv = [
+            "curl",
+            "-u",
+            "me:abc",
+            "-H",
+            "Authorization: Basic def",
+            "--password",
+            "ghi",
+            "--key",
+            "/k",
+            "x",
+        ];
+        let shown = hidden_arguments(&argv.map(Into::into)).join(" ");
+        assert_eq!(shown, "curl -u me:******** -H Authorization:******** --password ******** --key /k x");
+    }
+}
