@@ -102,7 +102,6 @@ fn one_file_gives_each_server_its_addresses_and_apps() {
     let nodes = blocks.find(|block| block.starts_with("\"nodes\"")).expect("the page has an example");
     let Some(mut cluster) = Cluster::start(&[]) else { return };
     let config = cluster.config.as_object_mut().expect("an object");
-    config.remove("join");
     config.append(&mut serde_json::from_str(&format!("{{{nodes}}}")).expect("the example is JSON"));
     cluster.config["handlers"]["dns"]["env"].as_object_mut().expect("an object").remove("DNS_TYPES");
     cluster.configure("picored stop && rm /var/lib/picored/state.json*");
@@ -206,7 +205,7 @@ fn nginx_is_restarted_on_the_server_where_it_failed() {
 
     par1.run("rm /var/log/nginx/error.log");
     par1.run(stop);
-    cluster.wait_for_mail("app-down web par1");
+    cluster.wait_for_mail(r"web: par1 \(is\|was\) down");
     wait_for("nginx to run again on par1", || par1.try_run(HEALTH).then_some(()));
     cluster.wait_for_dns(&[FRA1, PAR1]);
     assert_eq!(par1.run("stat -c %a /var/log/nginx/error.log"), "644\n", "nginx started with umask 022");
@@ -230,10 +229,10 @@ fn a_full_disk_sends_mail_and_changes_dns_only_if_the_handler_has_no_apps() {
 
     // The machine's root is a small tmpfs of its own.
     par1.run("fallocate -l $(($(df --output=avail -k / | tail -n 1) * 95 / 100))K /var/tmp/filler");
-    cluster.wait_for_mail("app-down disk par1: .*DISK CRITICAL.*published web: fra1 nyc1 par1");
+    cluster.wait_for_mail("disk: par1 is down (.*DISK CRITICAL");
     assert!(par1.code("picored status").1.contains("DISK CRITICAL"));
     nyc1.run(force_down);
-    cluster.wait_for_mail("app-down disk nyc1");
+    cluster.wait_for_mail("disk: nyc1 is down");
     for server in cluster.servers() {
         wait_for_status(server, 1);
     }
@@ -306,13 +305,15 @@ fn code_blocks(markdown: &str) -> impl Iterator<Item = &str> {
     markdown.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').expect("a block has lines").1)
 }
 
-/// The README's configuration, with shorter waits.
-fn readme_config(key: &str) -> Value {
-    let mut config = code_blocks(include_str!("../../README.md"))
-        .filter_map(|block| serde_json::from_str::<Value>(block).ok())
-        .find(|config| config["handlers"]["dns"].is_object())
-        .expect("the README has a configuration with the handler dns");
-    config["keys"] = json!([key]);
+/// The README's configuration for BIND, with shorter waits and only the witness that the test has.
+fn readme_config(server: &Machine) -> Value {
+    let init = include_str!("../../README.md").split("picored-x86_64 ").nth(1).expect("the README has it");
+    let init = init.split('>').next().unwrap_or_default();
+    let init = init.replace("--dns cloudflare", "--dns nsupdate --dns-server 192.0.2.53");
+    let file = server.run(&format!("picored {init} 2>/dev/null"));
+    let mut config: Value = serde_json::from_str(&file).expect("init prints JSON");
+    config["safety"]["witness"] = json!(["tcp://192.0.2.53:53"]);
+    config["handlers"]["mail"]["group"] = json!("1s");
     config["handlers"]["dns"]["debounce"] = json!("200ms");
     config["handlers"]["dns"]["min_interval"] = json!("1s");
     config
@@ -357,7 +358,7 @@ impl Cluster {
             server.write(TRUSTED, &certificate);
             server.run(&format!("cat /etc/nginx/site.pem >>{TRUSTED} && service nginx start"));
         }
-        let config = readme_config(net.at("fra1").run("picored keygen").trim());
+        let config = readme_config(net.at("fra1"));
         let cluster = Cluster { net, config };
         cluster.configure("picored run --cron");
         cluster.wait_for_dns(&[FRA1, PAR1, NYC1]);
@@ -433,9 +434,10 @@ impl Cluster {
         });
     }
 
-    fn wait_for_mail(&self, subject: &str) {
-        let grep = format!("grep -q '^Subject:.*{subject}' /var/mail/root");
-        wait_for(&format!("a mail about {subject}"), || {
+    /// Reads the text, because a subject that was cut is encoded.
+    fn wait_for_mail(&self, sentence: &str) {
+        let grep = format!("grep -q '^{sentence}' /var/mail/root");
+        wait_for(&format!("a mail that says {sentence}"), || {
             self.servers().into_iter().find(|server| server.try_run(&grep))
         });
     }
@@ -457,7 +459,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for server in self.servers() {
-                eprintln!("--- {}\n{}", server.name, server.code("picored status; picored events -n 20").1);
+                eprintln!("--- {}\n{}", server.name, server.code(STORY).1);
             }
         }
     }
@@ -497,6 +499,8 @@ fn make_certificate(machine: &Machine, names: &str) {
 
 const TRUSTED: &str = "/etc/ssl/certs/ca-certificates.crt";
 const HEALTH: &str = "/etc/picored/checks/https https://www.example.com/health";
+/// What a failed test shows of each server.
+const STORY: &str = "picored status; picored events -n 20; cat /var/mail/root";
 const HTTP_01: &str = "certbot certonly --dry-run --webroot -w /var/www -d www.example.com";
 
 const NGINX: &str = "events { } pid /run/nginx.pid; error_log /var/log/nginx/error.log;
