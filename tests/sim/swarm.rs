@@ -161,7 +161,9 @@ fn story(mut world: World) {
     world.run_for(QUIET_AFTER);
     let since = world.now;
     world.run_for(QUIET_FOR);
-    let runs = world.outside.starts_since(since).count();
+    // A maintenance that goes on is told after 15 minutes and the handler's `group` time, which is just after `since`.
+    let is_due = |start: &&crate::outside::Start| start.told.is_planned && start.at < since + mins(1);
+    let runs = world.outside.starts_since(since).filter(|start| !is_due(start)).count();
     assert_eq!(runs, 0, "{}", world.blame("runs did not stop"));
     assert!(is_right(&world), "{}", world.blame("the records did not stay right"));
     assert!(world.all_see_all(), "{}", world.full_picture());
