@@ -4,7 +4,7 @@ use crate::agent::logging::run_text;
 use crate::agent::logging::throttle::Kind;
 use crate::agent::outputs::tags;
 use crate::agent::{Action, Agent};
-use crate::delivery::{self, MemberEvent};
+use crate::delivery::{self, MemberEvent, ReportKind};
 use crate::membership::Member;
 use crate::text;
 use crate::time::Instant;
@@ -107,6 +107,10 @@ impl Agent {
                     self.actions.push_back(Action::Signal { id, signal });
                 }
                 delivery::Action::Report(report) => {
+                    // After a crash, a run whose success is not in the file would be repeated.
+                    if matches!(report.what, ReportKind::Succeeded { .. }) {
+                        self.persist_changes(now);
+                    }
                     let event = run_text::of_report(now, &report);
                     let output = run_text::output_of(&report, &event);
                     self.emit(event);

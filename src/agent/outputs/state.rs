@@ -236,7 +236,7 @@ impl Agent {
         }
     }
 
-    /// Writes any change at once, as is needed before a run and before the exit.
+    /// Writes any change at once, as is needed before a run, after its success and before the exit.
     pub(crate) fn persist_changes(&mut self, now: Instant) {
         if !self.store.exists {
             return;

@@ -138,6 +138,17 @@ fn the_state_written_before_a_shared_run_marks_it_as_running() {
 }
 
 #[test]
+fn the_success_of_a_run_is_written_at_once() {
+    let mut world = stored(vec![web()], None);
+    while world.runs() == 0 {
+        assert!(world.now < Instant::ZERO + secs(60), "nothing ran");
+        world.run_for(secs(1));
+    }
+    let last = world.last_saved().text();
+    assert!(!last.contains(r#""hash":null"#) && last.contains(r#""running_since":null"#), "{last}");
+}
+
+#[test]
 fn a_restart_waits_for_the_run_answers_and_stores_before_it_begins() {
     let mut world = stored(vec![mail()], None);
     world.run_for(secs(60));
