@@ -81,6 +81,8 @@ pub enum Action {
     Attempt {
         id: AttemptId,
         target: Target,
+        /// The agent aborts the attempt after this time.
+        timeout: Duration,
     },
     /// Close a connection without reporting it. Send TERM to a child's process group and report its exit.
     AttemptAbort {

@@ -1,7 +1,7 @@
 //! The targets and outcomes of a single check attempt.
 
 use core::fmt;
-use core::net::SocketAddr;
+use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::limits::REASON_MAX;
 use crate::passwords;
@@ -12,6 +12,8 @@ use crate::text::{ELLIPSIS, shortened};
 pub enum Target {
     /// Passes if the connection is accepted.
     Tcp(SocketAddr),
+    /// The same for a port of `localhost`.
+    Localhost(u16),
     /// Passes if the connection is accepted.
     Unix(Box<str>),
     Http(Box<HttpTarget>),
@@ -23,9 +25,28 @@ impl Target {
     pub fn addr(&self) -> Option<SocketAddr> {
         match self {
             Self::Tcp(addr) => Some(*addr),
+            Self::Localhost(port) => Some((Ipv4Addr::LOCALHOST, *port).into()),
             Self::Http(http) => Some(http.addr),
             Self::Unix(_) | Self::Exec(_) => None,
         }
+    }
+
+    /// The address to try if [`Target::addr`] refuses the connection. `localhost` is 127.0.0.1, and then ::1.
+    pub fn fallback(&self) -> Option<SocketAddr> {
+        match self {
+            Self::Localhost(port) => Some((Ipv6Addr::LOCALHOST, *port).into()),
+            Self::Http(http) if http.is_localhost => Some((Ipv6Addr::LOCALHOST, http.addr.port()).into()),
+            _ => None,
+        }
+    }
+
+    pub fn is_https(&self) -> bool {
+        matches!(self, Self::Http(http) if http.tls.is_some())
+    }
+
+    /// Whether a child process makes the attempt.
+    pub fn is_child(&self) -> bool {
+        matches!(self, Self::Exec(_)) || self.is_https()
     }
 }
 
@@ -33,6 +54,8 @@ impl Target {
 #[derive(Clone, Debug, PartialEq)]
 pub struct HttpTarget {
     pub addr: SocketAddr,
+    /// `addr` was written as `localhost`. See [`Target::fallback`].
+    pub is_localhost: bool,
     /// The Host header. Defaults to the host in the URL.
     pub host: Box<str>,
     /// Path and query, starting with `/`.
@@ -40,6 +63,47 @@ pub struct HttpTarget {
     /// Status codes that pass; empty: 200 to 299.
     pub status: Vec<u16>,
     pub body: Body,
+    /// Set for HTTPS.
+    pub tls: Option<Box<Tls>>,
+}
+
+impl HttpTarget {
+    /// A request without TLS that any 2xx answer passes.
+    pub fn new(addr: SocketAddr, host: &str, path: &str) -> Self {
+        let (host, path) = (host.into(), path.into());
+        Self { addr, is_localhost: false, host, path, status: Vec::new(), body: Body::Any, tls: None }
+    }
+
+    /// The URL that is requested, with any password hidden.
+    pub fn url(&self) -> String {
+        let path = passwords::hidden(&self.path);
+        match self.tls {
+            Some(_) => format!("https://{}{path}", self.host),
+            None => format!("http://{}{path}", self.place()),
+        }
+    }
+
+    /// The address and port, as the operator would write them.
+    pub fn place(&self) -> String {
+        match self.is_localhost {
+            true => format!("localhost:{}", self.addr.port()),
+            false => self.addr.to_string(),
+        }
+    }
+}
+
+/// The settings that only an HTTPS request has.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Tls {
+    /// Replaces the system's trust store.
+    pub ca_file: Option<Box<str>>,
+    /// A file with a certificate and its key.
+    pub client_cert: Option<Box<str>>,
+    pub any_certificate: bool,
+    /// `user:password` in base64, for basic authentication.
+    pub credentials: Option<Box<str>>,
+    /// The outcome is compared with those of other servers, so it must not say where a redirect leads.
+    pub is_probe: bool,
 }
 
 /// Returns the Host header for an address. Like browsers and curl, it omits port 80.
@@ -79,7 +143,8 @@ pub enum Outcome {
     /// A local problem, such as a missing route, prevented the attempt. This fails a local check, but proves nothing
     /// about a remote server.
     NotTried(Box<str>),
-    /// This machine lacks the processes, memory or descriptors for the attempt. That proves nothing about any server.
+    /// This machine lacks what the attempt needs: processes, memory, descriptors, or a program or file for HTTPS. That
+    /// proves nothing about any server.
     NoResources(Box<str>),
 }
 
@@ -176,7 +241,9 @@ impl fmt::Display for Target {
         match self {
             Self::Tcp(addr) => write!(f, "tcp {addr}"),
             Self::Unix(path) => write!(f, "unix {path}"),
-            Self::Http(http) => write!(f, "http://{}{}", http.addr, passwords::hidden(&http.path)),
+            Self::Localhost(port) => write!(f, "tcp localhost:{port}"),
+            Self::Http(http) if http.tls.is_some() => write!(f, "{} at {}", http.url(), http.place()),
+            Self::Http(http) => f.write_str(&http.url()),
             Self::Exec(exec) => {
                 f.write_str("exec")?;
                 passwords::hidden_arguments(&exec.argv).iter().try_for_each(|word| write!(f, " {word}"))
@@ -244,13 +311,7 @@ mod tests {
     #[test]
     fn targets_are_displayed_with_their_kind() {
         let addr: SocketAddr = ([127, 0, 0, 1], 80).into();
-        let http = HttpTarget {
-            addr,
-            host: "localhost".into(),
-            path: "/health".into(),
-            status: vec![],
-            body: Body::Any,
-        };
+        let http = HttpTarget::new(addr, "localhost", "/health");
         assert_eq!(Target::Tcp(addr).to_string(), "tcp 127.0.0.1:80");
         assert_eq!(Target::Http(Box::new(http)).to_string(), "http://127.0.0.1:80/health");
         assert_eq!(Target::Unix("/run/app.sock".into()).to_string(), "unix /run/app.sock");

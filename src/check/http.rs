@@ -1,11 +1,14 @@
 //! One HTTP/1.1 request and its response, without I/O.
 //!
-//! The outcome is returned as early as possible: after the head if the body does not matter, otherwise at the
-//! first match or difference. Bodies are not stored, and redirects are not followed.
+//! The verdict is known after the head if the body does not matter, and otherwise at the first match or difference. The
+//! rest of the answer is still read, so that the server can finish writing it, but only for [`rest_limit`]. Bodies are
+//! not stored, and redirects are not followed.
 
 mod body;
 
-use super::attempt::{Body, HttpTarget, Outcome};
+use core::time::Duration;
+
+use super::attempt::{Body, HttpTarget, Outcome, clean};
 use crate::limits::HTTP_HEAD_MAX;
 use body::{Framing, Matcher};
 
@@ -15,6 +18,7 @@ pub struct Exchange {
     /// See [`HttpTarget::status`].
     status: Vec<u16>,
     wanted: Body,
+    location: Option<Box<str>>,
     phase: Phase,
 }
 
@@ -27,9 +31,15 @@ enum Phase {
     Body {
         code: u16,
         framing: Framing,
-        matcher: Matcher,
+        verdict: Verdict,
     },
     Done(Outcome),
+}
+
+enum Verdict {
+    Open(Matcher),
+    /// A pass still becomes a failure if the body turns out to be incomplete.
+    Known(Outcome),
 }
 
 /// The part of a response head that counts here.
@@ -37,6 +47,7 @@ struct Head {
     len: usize,
     code: u16,
     framing: Result<Framing, &'static str>,
+    location: Option<Box<str>>,
 }
 
 impl Exchange {
@@ -45,6 +56,7 @@ impl Exchange {
             request: request(target),
             status: target.status.clone(),
             wanted: target.body.clone(),
+            location: None,
             phase: Phase::Head { held: Vec::new(), seen: 0 },
         }
     }
@@ -54,9 +66,17 @@ impl Exchange {
         &self.request
     }
 
-    /// Whether any part of the response has arrived.
-    pub fn is_answered(&self) -> bool {
-        !matches!(&self.phase, Phase::Head { held, seen: 0 } if held.is_empty())
+    /// The outcome so far, while the rest of the body is still arriving. It counts if [`rest_limit`] is reached.
+    pub fn verdict(&self) -> Option<&Outcome> {
+        match &self.phase {
+            Phase::Body { verdict: Verdict::Known(outcome), .. } => Some(outcome),
+            _ => None,
+        }
+    }
+
+    /// Where the answer redirects to.
+    pub fn location(&self) -> Option<&str> {
+        self.location.as_deref()
     }
 
     /// Consumes more of the response. Once this returns an outcome, the connection can be closed.
@@ -64,8 +84,8 @@ impl Exchange {
         if let Phase::Head { .. } = self.phase {
             return self.feed_head(data);
         }
-        if let Phase::Body { code, framing, matcher } = &mut self.phase {
-            self.phase = Phase::Done(read_body(*code, framing, matcher, data)?);
+        if let Phase::Body { code, framing, verdict } = &mut self.phase {
+            self.phase = Phase::Done(read_body(*code, framing, verdict, data)?);
         }
         match &self.phase {
             Phase::Done(outcome) => Some(outcome.clone()),
@@ -75,15 +95,22 @@ impl Exchange {
 
     /// The server closed the connection.
     pub fn end(&mut self) -> Outcome {
-        let outcome = match &mut self.phase {
+        let outcome = match &self.phase {
             Phase::Done(outcome) => outcome.clone(),
             Phase::Head { held, .. } if held.is_empty() => Outcome::Wrong("closed without an answer".into()),
             Phase::Head { .. } => Outcome::Wrong("answer ended within its head".into()),
-            Phase::Body { code, framing: Framing::UntilClose, matcher } => verdict(*code, matcher.end()),
-            Phase::Body { code, .. } => wrong(*code, ", body ended early"),
+            Phase::Body { code, framing: Framing::UntilClose, verdict } => verdict.at_end(*code),
+            Phase::Body { code, verdict, .. } => verdict.broken(*code, ", body ended early"),
         };
         self.phase = Phase::Done(outcome.clone());
         outcome
+    }
+
+    /// The server reset the connection. Before any answer and after the verdict, that counts as an ordinary close,
+    /// because only timing decides between the two. Otherwise this returns `None`, and the reset is the failure.
+    pub fn handle_reset(&mut self) -> Option<Outcome> {
+        let is_unanswered = matches!(&self.phase, Phase::Head { held, seen: 0 } if held.is_empty());
+        (is_unanswered || self.verdict().is_some()).then(|| self.end())
     }
 
     fn feed_head(&mut self, mut data: &[u8]) -> Option<Outcome> {
@@ -104,6 +131,7 @@ impl Exchange {
                 }
                 Ok(Some(head)) => {
                     let body = held.split_off(head.len);
+                    self.location = head.location;
                     self.phase = self.after_head(head.code, head.framing);
                     // Try the empty body first, because it may already decide the outcome.
                     return self.feed(&[]).or_else(|| self.feed(&body)).or_else(|| self.feed(data));
@@ -118,27 +146,53 @@ impl Exchange {
             true => (200..=299).contains(&code),
             false => self.status.contains(&code),
         };
-        match framing {
-            _ if !passes => Phase::Done(wrong(code, "")),
-            _ if self.wanted == Body::Any => Phase::Done(verdict(code, Ok(()))),
-            Err(reason) => Phase::Done(verdict(code, Err(reason.into()))),
-            Ok(framing) => Phase::Body { code, framing, matcher: Matcher::new(&self.wanted) },
+        let verdict = match framing {
+            _ if !passes => Verdict::Known(wrong(code, "")),
+            _ if self.wanted == Body::Any => Verdict::Known(judged(code, Ok(()))),
+            Err(reason) => Verdict::Known(judged(code, Err(reason.into()))),
+            Ok(_) => Verdict::Open(Matcher::new(&self.wanted)),
+        };
+        Phase::Body { code, framing: framing.unwrap_or(Framing::UntilClose), verdict }
+    }
+}
+
+/// How long to read on once the verdict is known. `left` is the time until the attempt's timeout, which must not strike.
+pub fn rest_limit(left: Duration) -> Duration {
+    REST_MAX.min(left / 2)
+}
+
+impl Verdict {
+    /// The outcome of a complete body.
+    fn at_end(&self, code: u16) -> Outcome {
+        match self {
+            Self::Open(matcher) => judged(code, matcher.end()),
+            Self::Known(outcome) => outcome.clone(),
+        }
+    }
+
+    /// The outcome of a body that is cut off or malformed. An earlier failure stays the reason.
+    fn broken(&self, code: u16, detail: &str) -> Outcome {
+        match self {
+            Self::Known(outcome) if !outcome.passed() => outcome.clone(),
+            _ => wrong(code, detail),
         }
     }
 }
 
 /// Returns `None` if more data is needed.
-fn read_body(code: u16, framing: &mut Framing, matcher: &mut Matcher, data: &[u8]) -> Option<Outcome> {
+fn read_body(code: u16, framing: &mut Framing, verdict: &mut Verdict, data: &[u8]) -> Option<Outcome> {
     let mut data = data;
     loop {
         let Ok(part) = framing.take(data) else {
-            return Some(wrong(code, ", bad chunked body"));
+            return Some(verdict.broken(code, ", bad chunked body"));
         };
-        if let Some(result) = matcher.look(part.body) {
-            return Some(verdict(code, result));
+        if let Verdict::Open(matcher) = verdict
+            && let Some(result) = matcher.look(part.body)
+        {
+            *verdict = Verdict::Known(judged(code, result));
         }
         if part.ended {
-            return Some(verdict(code, matcher.end()));
+            return Some(verdict.at_end(code));
         }
         if part.rest.is_empty() {
             return None;
@@ -147,7 +201,7 @@ fn read_body(code: u16, framing: &mut Framing, matcher: &mut Matcher, data: &[u8
     }
 }
 
-fn verdict(code: u16, body: Result<(), String>) -> Outcome {
+fn judged(code: u16, body: Result<(), String>) -> Outcome {
     match body {
         Ok(()) => Outcome::Pass(format!("http {code}").into()),
         Err(reason) => wrong(code, &format!(", {reason}")),
@@ -182,7 +236,9 @@ fn parse_head(bytes: &[u8]) -> Result<Option<Head>, &'static str> {
         Ok(httparse::Status::Partial) => Ok(None),
         Ok(httparse::Status::Complete(len)) => {
             let code = response.code.unwrap_or(0);
-            Ok(Some(Head { len, code, framing: framing(code, response.headers) }))
+            let location = response.headers.iter().find(|it| it.name.eq_ignore_ascii_case("location"));
+            let location = location.filter(|_| code / 100 == 3).map(|it| clean(it.value).into());
+            Ok(Some(Head { len, code, framing: framing(code, response.headers), location }))
         }
         Err(httparse::Error::TooManyHeaders) => Err("answer has too many headers"),
         Err(_) => Err("answer is not http/1"),
@@ -235,12 +291,18 @@ fn request(target: &HttpTarget) -> Vec<u8> {
     }
     out.extend_from_slice(b" HTTP/1.1\r\nHost: ");
     out.extend(target.host.bytes().filter(u8::is_ascii_graphic));
+    if let Some(credentials) = target.tls.as_ref().and_then(|tls| tls.credentials.as_deref()) {
+        out.extend_from_slice(b"\r\nAuthorization: Basic ");
+        out.extend(credentials.bytes().filter(u8::is_ascii_graphic));
+    }
     out.extend_from_slice(b"\r\nUser-Agent: picored/");
     out.extend_from_slice(env!("CARGO_PKG_VERSION").as_bytes());
     out.extend_from_slice(b"\r\nAccept: */*\r\nConnection: close\r\n\r\n");
     out
 }
 
+/// The longest wait for the rest of an answer. An endless page must not hold up its check.
+const REST_MAX: Duration = Duration::from_secs(1);
 /// About ten times the number of headers in a typical response.
 const HEADERS_MAX: usize = 100;
 

@@ -3,6 +3,7 @@
 pub mod attempt;
 mod hold;
 pub mod http;
+pub mod https;
 mod listener;
 pub mod schedule;
 
@@ -79,6 +80,7 @@ pub enum Action {
     Start {
         check: usize,
         target: Target,
+        timeout: Duration,
     },
     /// Close the connection, or send TERM to the process group.
     Abort {
@@ -375,7 +377,7 @@ impl Check {
     fn action(&self, step: Step, target: &Target) -> Action {
         let check = self.number;
         match step {
-            Step::Start => Action::Start { check, target: target.clone() },
+            Step::Start => Action::Start { check, target: target.clone(), timeout: self.schedule.timeout() },
             Step::Abort => Action::Abort { check },
             Step::Kill => Action::Kill { check },
         }

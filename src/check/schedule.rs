@@ -4,7 +4,7 @@
 
 use core::time::Duration;
 
-use super::attempt::{Outcome, Target};
+use super::attempt::Outcome;
 use super::{AppState, CheckConfig};
 use crate::duration;
 use crate::rng::Rng;
@@ -225,6 +225,9 @@ impl Schedule {
     pub fn fall(&self) -> u16 {
         self.timing.fall
     }
+    pub fn timeout(&self) -> Duration {
+        self.timing.timeout
+    }
     /// How the last attempt ended, and when.
     pub fn last(&self) -> Option<(Instant, &Outcome)> {
         self.last.as_ref().map(|(at, outcome)| (*at, outcome))
@@ -281,7 +284,7 @@ impl Timing {
             timeout: config.timeout,
             rise: config.rise.max(1),
             fall: config.fall.max(1),
-            waits_for_end: matches!(config.target, Target::Exec(_)),
+            waits_for_end: config.target.is_child(),
         }
     }
 }
@@ -301,7 +304,7 @@ const INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 #[cfg(test)]
 mod tests {
-    use super::super::attempt::ExecTarget;
+    use super::super::attempt::{ExecTarget, Target};
     use super::*;
 
     const MAX_GAP: Duration = Duration::from_secs(1);

@@ -91,7 +91,7 @@ impl World {
     fn perform(&mut self) {
         while let Some(action) = self.app.poll_action() {
             match action {
-                Action::Start { check, target } => {
+                Action::Start { check, target, .. } => {
                     self.log.push(format!("start {check}"));
                     assert!(!self.running.values().any(|other| *other == target), "runs overlap");
                     match self.answers.get(&target.to_string()).copied().unwrap_or(Some(true)) {

@@ -132,6 +132,7 @@ fn apps(config: &Config, note: Note<'_>) {
             let is_published = handlers.iter().any(|it| it.mode.publishes() && it.has_app(name));
             if let Target::Http(http) = &check.target
                 && is_published
+                && http.tls.is_none()
                 && http.addr.port() == 80
                 && [&*host_of(http.addr), "localhost", "localhost:80", &http.addr.to_string()]
                     .contains(&&*http.host)
@@ -140,16 +141,17 @@ fn apps(config: &Config, note: Note<'_>) {
                      broken; add \"host\": \"www.example.com\"";
                 note(format!("apps.{name}.checks[{index}].http"), text.into());
             }
-            if matches!(&check.target, Target::Http(http) if http.addr.port() == 443) {
-                let text = "uses port 443 without TLS, which web servers refuse; use \"exec\": \
-                     [\"/etc/picored/checks/https\", \"https://…\"]";
+            if matches!(&check.target, Target::Http(http) if http.addr.port() == 443 && http.tls.is_none()) {
+                let text =
+                    "uses port 443 without TLS, which web servers refuse; write { \"https\": \"https://…\" }";
                 note(format!("apps.{name}.checks[{index}].http"), text.into());
             }
         }
         // The default `verify` copies the check, which has had its own warning.
         let asks_as_check =
             |port| app.check.checks.iter().filter_map(|it| it.target.addr()).any(|it| it.port() == port);
-        if matches!(app.policy.verify, Some(Verify::Http { port: 443, .. })) && !asks_as_check(443) {
+        if matches!(app.policy.verify, Some(Verify::Http { port: 443, tls: None, .. })) && !asks_as_check(443)
+        {
             let text = "uses port 443 without TLS, which web servers refuse; use \"tcp://{addr}:443\"";
             note(format!("apps.{name}.verify"), text.into());
         }

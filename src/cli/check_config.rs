@@ -268,7 +268,8 @@ mod tests {
             { "http": "http://[::1]:81/x?y", "host": "h", "status": [204], "body_equals": "" },
             { "http": "http://[::1]:82/", "body_contains": "b" }, { "http": "http://[::1]/", "body_equals": "e" },
             { "tcp": "localhost:1", "interval": "1s", "timeout": "500ms", "rise": 1, "fall": 2 },
-            { "unix": "/s", "fastinter": "2s" },
+            { "unix": "/s", "fastinter": "2s" }, { "https": "https://a.test/", "any_certificate": true },
+            { "https": "https://a.test/", "address": "[::1]:8443", "ca_file": "/ca", "client_cert": "/c" },
             { "exec": ["/bin/true", "a b"], "warn_ok": true } ], "verify": "http://{addr}/v",
             "publish": ["2001:db8::1"] } },
         "handlers": {

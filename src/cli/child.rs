@@ -19,6 +19,7 @@ use rustix::io::Errno;
 use rustix::process::{Gid, Signal, Uid, getgid, getuid};
 
 use crate::check::attempt::EXIT_NO_RESOURCES;
+use crate::check::https;
 use crate::config::keys;
 use crate::driver::children::{EXEC, KEYS, READ, SECRETS, TRY};
 use crate::driver::control::{SOCKET, remove_file};
@@ -97,7 +98,11 @@ fn exec_program(job: &Job) -> Failure {
         return failure(format!("cannot change to /: {error}"));
     }
     reset_signals();
-    let program = find(Path::new(name));
+    let program = match (name == https::PROGRAM).then(files::https_program) {
+        Some(Ok(program)) => program,
+        Some(Err(text)) => return Failure { code: NOT_FOUND, text },
+        None => find(Path::new(name)),
+    };
     if getuid().is_root()
         && program.exists()
         && let Err(text) = files::check_program(&program)

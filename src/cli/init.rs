@@ -104,10 +104,9 @@ fn app(site: &str) -> Result<(String, String), String> {
         |label: &str| !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
     let is_name = name.contains('.') && name.split('.').all(is_label) && name.parse::<IpAddr>().is_err();
     let app = match scheme {
-        "https" if is_name => format!(
-            r#""checks": [{{ "exec": ["/etc/picored/checks/https", {}] }}], "verify": "tcp://{{addr}}:443""#,
-            quote(&format!("https://{name}/{path}"))
-        ),
+        "https" if is_name => {
+            format!(r#""checks": [{{ "https": {} }}]"#, quote(&format!("https://{name}/{path}")))
+        }
         "http" if is_name => {
             format!(
                 r#""checks": [{{ "http": {}, "host": "{name}" }}]"#,

@@ -101,8 +101,8 @@ const TEMPLATE: &str = r#"{
   "apps": {
     "web": {
       "// checks": "All must pass. This one requests the page from the local web server, whatever DNS says. A redirect counts as a failure. Other kinds: {\"tcp\": \"127.0.0.1:5432\"}, {\"unix\": \"/run/app.sock\"}, {\"exec\": [\"/path/program\", \"argument\"]}",
-      "checks": [{ "exec": ["/etc/picored/checks/https", "https://www.example.com/"] }],
-      "// verify": "If picored stops answering on a server, the others test this endpoint. The server stays in DNS as long as it answers.",
+      "checks": [{ "https": "https://www.example.com/" }],
+      "// verify": "If picored stops answering on a server, the others repeat the check at this port. The server stays in DNS as long as it answers.",
       "verify": "tcp://{addr}:443",
       "// without HTTPS": "Remove checks and verify above, and remove the // from the next two lines.",
       "//checks": [{ "http": "http://127.0.0.1:80/", "host": "www.example.com" }],
@@ -179,7 +179,7 @@ mod tests {
     fn init_prints_a_valid_configuration_with_placeholders() {
         let config = parse(&super::init(None, &[], &Nodes::new()).unwrap());
         let [note] = config.notes.as_slice() else { panic!("{:?}", config.notes) };
-        assert_eq!(note.path, "apps.web.checks[0].exec[1]");
+        assert_eq!(note.path, "apps.web.checks[0].https");
         assert!(note.text.contains("example.com, and so do 2 more places: write your own"), "{}", note.text);
         let config = parse(&init(None, &[]));
         assert_eq!(config.agent.membership.node.as_ref(), "host1");

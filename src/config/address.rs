@@ -1,20 +1,17 @@
-//! Parses addresses, networks, names and URLs. The errors are messages for the operator.
+//! Parses addresses, networks and names. The errors are messages for the operator.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::report::quoted;
 use super::units;
-use crate::check;
 use crate::limits::NAME_MAX;
 use crate::membership::{Cidr, Target};
-use crate::safety::Verify;
 pub use crate::view::is_private;
 
 /// memberlist's and Serf's port.
 pub const GOSSIP_PORT: u16 = 7946;
 
-const RESOLVE_ADVICE: &str =
-    "host names are not looked up for checks; write the IP address, or localhost for 127.0.0.1";
+const RESOLVE_ADVICE: &str = "host names are not looked up for checks; write the IP address, or localhost";
 
 /// An IP address or an unresolved name.
 #[derive(Debug, PartialEq, Eq)]
@@ -208,23 +205,31 @@ fn masked(addr: IpAddr, prefix: u8) -> IpAddr {
     }
 }
 
+/// The address of a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Literal {
+    pub addr: SocketAddr,
+    /// It was written as `localhost`.
+    pub is_localhost: bool,
+}
+
 /// Parses the address of a check. Names that need a DNS lookup are rejected.
-fn literal(text: &str, default_port: Option<u16>) -> Result<SocketAddr, String> {
+pub fn literal(text: &str, default_port: Option<u16>) -> Result<Literal, String> {
     let (host, port) = host_port(text)?;
-    let ip = match host {
-        Host::Ip(ip) => ip,
-        Host::Name(name) if name.eq_ignore_ascii_case("localhost") => Ipv4Addr::LOCALHOST.into(),
+    let (ip, is_localhost) = match host {
+        Host::Ip(ip) => (ip, false),
+        Host::Name(name) if name.eq_ignore_ascii_case("localhost") => (Ipv4Addr::LOCALHOST.into(), true),
         Host::Name(name) => return Err(format!("{}: {RESOLVE_ADVICE}", quoted(name))),
     };
     let port = port.or(default_port).ok_or_else(|| match unclear_port(text) {
         Some(how) => format!("{} {how}", quoted(text)),
         None => format!("{} has no port, as in \"127.0.0.1:5432\"", quoted(text)),
     })?;
-    Ok(SocketAddr::new(ip, port))
+    Ok(Literal { addr: SocketAddr::new(ip, port), is_localhost })
 }
 
 /// The target of a tcp check.
-pub fn tcp(text: &str) -> Result<SocketAddr, String> {
+pub fn tcp(text: &str) -> Result<Literal, String> {
     if let Some((scheme, _)) = text.split_once("://") {
         return Err(format!(
             "write it without {}, as in \"127.0.0.1:5432\"",
@@ -232,87 +237,6 @@ pub fn tcp(text: &str) -> Result<SocketAddr, String> {
         ));
     }
     literal(text, None)
-}
-
-/// The parts of an `http://` URL.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Url<'a> {
-    pub addr: SocketAddr,
-    /// The host as written, with its port unless that is 80.
-    pub host: &'a str,
-    /// Path and query, starting with `/`.
-    pub path: String,
-}
-
-/// The URL of an http check.
-pub fn url(text: &str) -> Result<Url<'_>, String> {
-    let (host, path) = split_url(text)?;
-    if host.parse::<Ipv6Addr>().is_ok() {
-        return Err(format!("an IPv6 address in a URL needs brackets: [::1] or [::1]:8080, not {host}"));
-    }
-    // Omit port 80, as browsers and curl do.
-    Ok(Url { addr: literal(host, Some(80))?, host: host.strip_suffix(":80").unwrap_or(host), path })
-}
-
-/// Host (with port) and path.
-fn split_url(text: &str) -> Result<(&str, String), String> {
-    let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
-    match scheme.to_ascii_lowercase().as_str() {
-        "http" => {}
-        "https" => {
-            return Err(
-                "https is not built in; use \"exec\": [\"/etc/picored/checks/https\", \"https://…\"]".into(),
-            );
-        }
-        _ => return Err(format!("{} does not begin with http://", quoted(text))),
-    }
-    if text.bytes().any(|b| !b.is_ascii_graphic()) {
-        return Err("a URL must be ASCII without spaces; percent-encode other characters, as in %20".into());
-    }
-    if rest.contains('#') {
-        return Err("the part after # is never sent to a server; remove it".into());
-    }
-    let end = rest.find(['/', '?']).unwrap_or(rest.len());
-    let (host, path) = rest.split_at_checked(end).unwrap_or((rest, ""));
-    if host.contains('@') {
-        return Err("a user name in the URL is not supported; use \"exec\" and curl".into());
-    }
-    let slash = if path.starts_with('/') { "" } else { "/" };
-    Ok((host, format!("{slash}{path}")))
-}
-
-/// An entry of `witness`: `tcp://ADDRESS:PORT` or `http://ADDRESS[:PORT]/…`. Any HTTP status is an answer.
-pub fn witness(text: &str) -> Result<check::attempt::Target, String> {
-    use check::attempt::{Body, HttpTarget, Target};
-    if let Some(rest) = text.strip_prefix("tcp://") {
-        return literal(rest, None).map(Target::Tcp);
-    }
-    if !text.starts_with("http") {
-        return Err(format!("{} is not like \"tcp://192.0.2.1:443\" or \"http://192.0.2.1/\"", quoted(text)));
-    }
-    let Url { addr, host, path } = url(text)?;
-    let (host, path, status) = (host.into(), path.into(), (100..=599).collect());
-    Ok(Target::Http(Box::new(HttpTarget { addr, host, path, status, body: Body::Any })))
-}
-
-/// Parses `verify`, which has the syntax of a witness with `{addr}` as its address.
-pub fn verify(text: &str) -> Result<Verify, String> {
-    // Only a port or a path may follow. Digits would become part of the address.
-    let follows = text.split_once("://{addr}").map(|(_, rest)| rest);
-    if !follows.is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/', '?'])) {
-        return Err(format!(
-            "{} is neither \"off\" nor like \"tcp://{{addr}}:443\" or \"http://{{addr}}/health\"",
-            quoted(text)
-        ));
-    }
-    Ok(match witness(&text.replacen("{addr}", "192.0.2.1", 1))? {
-        check::attempt::Target::Http(http) => {
-            let (port, path) = (http.addr.port(), http.path);
-            Verify::Http { port, host: None, path, status: Vec::new(), body: check::attempt::Body::Any }
-        }
-        check::attempt::Target::Tcp(addr) => Verify::Tcp { port: addr.port() },
-        _ => return Err(format!("{} cannot be tested from another server", quoted(text))),
-    })
 }
 
 /// A node's name: what Serf allows (letters, digits, dashes, dots; at most 128 bytes).
@@ -428,36 +352,6 @@ mod tests {
     }
 
     #[test]
-    fn check_urls_need_no_look_up() {
-        let good = url("http://localhost/health?x=1").unwrap();
-        assert_eq!(
-            (good.addr, good.host, good.path.as_str()),
-            (at("127.0.0.1:80"), "localhost", "/health?x=1")
-        );
-        let good = url("http://[::1]:8080").unwrap();
-        assert_eq!((good.addr, good.host, good.path.as_str()), (at("[::1]:8080"), "[::1]:8080", "/"));
-        assert_eq!(url("http://127.0.0.1?x").unwrap().path, "/?x");
-        assert!(url("https://127.0.0.1/").unwrap_err().contains("checks/https"));
-        assert!(url("http://example.com/").unwrap_err().contains("not looked up"));
-        for bad in [
-            "",
-            "127.0.0.1",
-            "ftp://127.0.0.1/",
-            "http://",
-            "http://::1/",
-            "http://::1:8080/",
-            "http://a@127.0.0.1/",
-            "http://127.0.0.1/ x",
-            "http://127.0.0.1/#a",
-            "http://127.0.0.1:0/",
-        ] {
-            assert!(url(bad).is_err(), "{bad}");
-        }
-        assert_eq!(tcp("localhost:5432").unwrap(), at("127.0.0.1:5432"));
-        assert!(tcp("127.0.0.1").is_err() && tcp("tcp://127.0.0.1:1").is_err() && tcp("db:1").is_err());
-    }
-
-    #[test]
     fn networks_have_no_bits_beyond_their_prefix() {
         assert_eq!(cidr("203.0.113.0/24").unwrap().prefix, 24);
         assert_eq!(cidr("::1").unwrap().prefix, 128);
@@ -465,20 +359,5 @@ mod tests {
         assert!(!cidr("2001:db8::/32").unwrap().contains("2001:db9::1".parse().unwrap()));
         assert!(cidr("203.0.113.5/24").unwrap_err().contains("\"203.0.113.0/24\""));
         assert!(cidr("203.0.113.0/33").is_err() && cidr("x/8").is_err() && cidr("::/129").is_err());
-    }
-
-    #[test]
-    fn verify_and_witness_are_endpoints() {
-        assert_eq!(verify("tcp://{addr}:443"), Ok(Verify::Tcp { port: 443 }));
-        let body = check::attempt::Body::Any;
-        let http = Verify::Http { port: 81, host: None, path: "/x".into(), status: Vec::new(), body };
-        assert_eq!(verify("http://{addr}:81/x"), Ok(http));
-        assert_eq!(witness("tcp://1.1.1.1:53"), Ok(check::attempt::Target::Tcp(at("1.1.1.1:53"))));
-        let Ok(check::attempt::Target::Http(http)) = witness("http://[::1]/") else { panic!("not http") };
-        assert_eq!((http.addr, http.status.contains(&404)), (at("[::1]:80"), true));
-        for bad in ["tcp://{addr}", "tcp://192.0.2.1:1", "on", "udp://{addr}:1", "http://{addr}81/x"] {
-            assert!(verify(bad).is_err(), "{bad}");
-        }
-        assert!(witness("tcp://{addr}:1").is_err() && witness("https://1.1.1.1/").is_err());
     }
 }

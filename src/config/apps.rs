@@ -4,17 +4,17 @@ use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use super::address::{self, Host};
+use super::address::{self, Host, Literal};
 use super::file::{Kind, Spot};
-use super::report::{Report, quoted};
+use super::report::Report;
 use super::schema::{APP, CHECK};
-use super::section::{Section, path};
-use super::{Programs, Reader, safety, units};
+use super::section::{Section, parsed, path};
+use super::{Programs, Reader, safety, units, verify, web_check};
 use crate::agent::AppConfig;
 use crate::check;
-use crate::check::CheckConfig;
-use crate::check::attempt::{Body, ExecTarget, HttpTarget, Target};
-use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, APPS_MAX, CHECKS_MAX, HTTP_BODY_MAX, MEMBERS_MAX};
+use crate::check::attempt::{ExecTarget, Target};
+use crate::check::{CheckConfig, https};
+use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, APPS_MAX, CHECKS_MAX, MEMBERS_MAX};
 use crate::safety::{AllDown, AppPolicy, MinUp, Verify};
 
 /// The value of `checks` for an app that is up whenever its node runs.
@@ -79,8 +79,8 @@ fn app(
         longer_than_interval(report, &spot, check.timeout, check.interval);
     }
     let has_verify = !always_up || section.is_set("verify");
-    let verify = has_verify.then(|| verify(report, spot, &section, &checks)).flatten();
-    report.show("verify", show_verify(verify.as_ref()));
+    let verify = has_verify.then(|| verify::read(report, spot, &section, &checks)).flatten();
+    report.show("verify", verify::show(verify.as_ref()));
     checks.iter_mut().for_each(|check| check.listener = listener(check, verify.as_ref()));
     let publish = addresses(report, &section, "publish");
     if publish.is_empty() {
@@ -202,8 +202,12 @@ fn longer_than_interval(report: &mut Report, spot: &Spot<'_>, timeout: Duration,
 }
 
 /// The keys that say what is checked, and the keys that go with each.
-const KINDS: [(&str, &[&str]); 4] = [
+const KINDS: [(&str, &[&str]); 5] = [
     ("http", &["host", "status", "body_contains", "body_equals"]),
+    (
+        "https",
+        &["status", "body_contains", "body_equals", "address", "ca_file", "client_cert", "any_certificate"],
+    ),
     ("tcp", &[]),
     ("unix", &[]),
     ("exec", &["warn_ok"]),
@@ -218,7 +222,10 @@ fn target(
     let mut kinds = KINDS.iter().map(|(kind, _)| *kind).filter(|kind| section.is_set(kind));
     let Some(kind) = kinds.next() else {
         if matches!(spot.value.kind, Kind::Object(_)) {
-            report.at(spot, "checks nothing: one of \"http\", \"tcp\", \"unix\" or \"exec\" is needed");
+            report.at(
+                spot,
+                "checks nothing: one of \"http\", \"https\", \"tcp\", \"unix\" or \"exec\" is needed",
+            );
         }
         return None;
     };
@@ -227,18 +234,30 @@ fn target(
             report.at(&spot, format!("this check already has \"{kind}\"; make it a separate check"));
         }
     }
-    for (owner, options) in KINDS.iter().filter(|(owner, _)| *owner != kind) {
-        for spot in options.iter().filter_map(|option| section.spot(option)) {
-            report.at(&spot, format!("applies only to {owner} checks; this one is \"{kind}\""));
+    for key in CHECK {
+        let owners = KINDS.iter().filter(|(_, options)| options.contains(&key.name));
+        let owners: Vec<&str> = owners.map(|(owner, _)| *owner).collect();
+        if let Some(spot) = section.spot(key.name).filter(|_| !owners.is_empty() && !owners.contains(&kind)) {
+            report.at(
+                &spot,
+                format!("applies only to {} checks; this one is \"{kind}\"", owners.join(" and ")),
+            );
         }
     }
     match kind {
-        "http" => http(report, section),
+        "http" => web_check::http(report, section),
+        "https" => {
+            programs.add(&section.spot("https")?, https::PROGRAM);
+            web_check::https(report, section)
+        }
         "tcp" => {
             let text = section.text(report, "tcp")?;
-            parsed(report, section, "tcp", address::tcp(text))
-                .inspect(|addr| report.show("tcp", addr.to_string()))
-                .map(Target::Tcp)
+            let Literal { addr, is_localhost } = parsed(report, section, "tcp", address::tcp(text))?;
+            report.show(
+                "tcp",
+                if is_localhost { format!("localhost:{}", addr.port()) } else { addr.to_string() },
+            );
+            Some(if is_localhost { Target::Localhost(addr.port()) } else { Target::Tcp(addr) })
         }
         "unix" => section.text(report, "unix").map(|path| Target::Unix(path.into())),
         _ => {
@@ -246,93 +265,6 @@ fn target(
             report.show_list("exec", &argv);
             Some(Target::Exec(Box::new(ExecTarget { argv, warn_ok: section.flag(report, "warn_ok") })))
         }
-    }
-}
-
-/// Returns the parsed value, or reports the error at the key `name`.
-pub fn parsed<T>(
-    report: &mut Report,
-    section: &Section<'_>,
-    name: &str,
-    result: Result<T, String>,
-) -> Option<T> {
-    match (result, section.spot(name)) {
-        (Ok(value), _) => Some(value),
-        (Err(why), Some(spot)) => {
-            report.at(&spot, why);
-            None
-        }
-        (Err(_), None) => None,
-    }
-}
-
-fn http(report: &mut Report, section: &Section<'_>) -> Option<Target> {
-    let host = section.text(report, "host");
-    if let (Some(text), Some(spot)) = (host, section.spot("host"))
-        && text.bytes().any(|b| !b.is_ascii_graphic() || b == b'/')
-    {
-        report.at(&spot, format!("{} is not a Host header, as in \"www.example.com\"", quoted(text)));
-    }
-    let status = status(report, section);
-    let body = body(report, section);
-    let url = section.text(report, "http")?;
-    let url = parsed(report, section, "http", address::url(url))?;
-    let host: Box<str> = host.unwrap_or(url.host).into();
-    report.show("http", format!("http://{}{}", url.addr, url.path));
-    report.show("host", &*host);
-    Some(Target::Http(Box::new(HttpTarget { addr: url.addr, host, path: url.path.into(), status, body })))
-}
-
-fn status(report: &mut Report, section: &Section<'_>) -> Vec<u16> {
-    let spots = section.list(report, "status");
-    let mut codes = Vec::new();
-    for spot in &spots {
-        let number = if let Kind::Number(digits) = spot.value.kind { units::whole(digits) } else { None };
-        match number.and_then(|n| u16::try_from(n).ok()).filter(|n| (100..=599).contains(n)) {
-            Some(code) => codes.push(code),
-            None => report.wrong_bare_type(spot, "a status code from 100 to 599"),
-        }
-    }
-    if let Some(spot) = section.spot("status")
-        && matches!(&spot.value.kind, Kind::List(items) if items.is_empty())
-    {
-        report.at(&spot, "no status would pass; leave it out for 200 to 299");
-    }
-    codes.sort_unstable();
-    codes.dedup();
-    if !codes.is_empty() {
-        report.show("status", codes.as_slice());
-    }
-    codes
-}
-
-fn body(report: &mut Report, section: &Section<'_>) -> Body {
-    let mut text = |name| -> Option<Box<str>> {
-        let spot = section.spot(name)?;
-        let Some(text) = spot.value.text() else {
-            report.wrong_type(&spot, "a string in double quotes");
-            return None;
-        };
-        if text.len() > HTTP_BODY_MAX {
-            report.at(&spot, format!("is too long: only the first {HTTP_BODY_MAX} bytes of a body are read"));
-        }
-        report.show(name, text);
-        Some(text.into())
-    };
-    let (contains, equals) = (text("body_contains"), text("body_equals"));
-    if let (true, Some(spot)) = (section.is_set("body_contains"), section.spot("body_equals")) {
-        report.at(&spot, "cannot be combined with \"body_contains\"; use only one of them");
-    }
-    match (contains, equals) {
-        (Some(text), _) if text.is_empty() => {
-            if let Some(spot) = section.spot("body_contains") {
-                report.at(&spot, "must not be empty: every body contains that");
-            }
-            Body::Any
-        }
-        (Some(text), _) => Body::Contains(text),
-        (None, Some(text)) => Body::Equals(text),
-        (None, None) => Body::Any,
     }
 }
 
@@ -418,102 +350,6 @@ fn address_list(report: &mut Report, spots: &[Spot<'_>]) -> Vec<IpAddr> {
     addresses
 }
 
-/// `off`, an endpoint, or by default the port of the first http or tcp check.
-fn verify(
-    report: &mut Report,
-    spot: &Spot<'_>,
-    section: &Section<'_>,
-    checks: &[CheckConfig],
-) -> Option<Verify> {
-    match section.text(report, "verify") {
-        Some("off") => None,
-        Some(text) if text.starts_with("https:") => {
-            let text = "https is not built in; test the connection instead: \"tcp://{addr}:443\"";
-            section.spot("verify").iter().for_each(|spot| report.at(spot, text));
-            None
-        }
-        Some(text) => {
-            let verify = parsed(report, section, "verify", address::verify(text))?;
-            Some(as_checked(verify, checks))
-        }
-        None => default_verify(report, spot, section, checks),
-    }
-}
-
-fn default_verify(
-    report: &mut Report,
-    spot: &Spot<'_>,
-    section: &Section<'_>,
-    checks: &[CheckConfig],
-) -> Option<Verify> {
-    let port = checks.iter().find_map(|check| check.target.addr()).map(|addr| addr.port());
-    if port.is_none() {
-        let text = "is not set and no check here has a port, so a failed node is removed without testing whether \
-             it still serves; set it to something like \"tcp://{addr}:443\", or to \"off\"";
-        report.note(spot.value.at, &section.path_of("verify"), text);
-    }
-    // Behind a proxy, the app's own port is not reachable from other servers.
-    let is_loopback = |check: &CheckConfig| check.target.addr().is_some_and(|addr| addr.ip().is_loopback());
-    if let Some(port) = port.filter(|port| ![80, 443].contains(port) && checks.iter().any(is_loopback)) {
-        let text = format!(
-            "is not set: while picored is down here, this server stays published only if port {port} of \
-             its public address answers; if visitors use another port, set it, for example \
-             \"tcp://{{addr}}:443\""
-        );
-        report.note(spot.value.at, &section.path_of("verify"), text);
-    }
-    port.map(|port| as_checked(Verify::Tcp { port }, checks))
-}
-
-/// Makes `verify` as strict as the app's HTTP check, because a dead server's address may have been
-/// reassigned.
-///
-/// A check with the same port or path supplies the request and the expected response. For any other path only
-/// the Host header is copied, which strict servers require. See also `safety::verify`.
-fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
-    let mut https = checks.iter().filter_map(|check| match &check.target {
-        Target::Http(http) => Some(&**http),
-        _ => None,
-    });
-    let of_check = |port: u16, http: &HttpTarget| Verify::Http {
-        port,
-        host: site(http),
-        path: http.path.clone(),
-        status: http.status.clone(),
-        body: http.body.clone(),
-    };
-    match verify {
-        Verify::Tcp { port } => match https.find(|http| http.addr.port() == port) {
-            Some(http) => of_check(port, http),
-            None => verify,
-        },
-        Verify::Http { port, path, status, body, .. } => {
-            match https.clone().filter(|http| http.path == path).min_by_key(|http| http.addr.port() != port) {
-                Some(http) => of_check(port, http),
-                None => Verify::Http { port, host: https.find_map(site), path, status, body },
-            }
-        }
-    }
-}
-
-/// Returns the check's Host header, unless it is an IP address or `localhost`.
-fn site(http: &HttpTarget) -> Option<Box<str>> {
-    let is_address = match address::host_port(&http.host) {
-        Ok((Host::Ip(_), _)) => true,
-        Ok((Host::Name(name), _)) => name.eq_ignore_ascii_case("localhost"),
-        Err(_) => false,
-    };
-    (!is_address).then(|| http.host.clone())
-}
-
-fn show_verify(verify: Option<&Verify>) -> String {
-    match verify {
-        None => "off".into(),
-        Some(Verify::Tcp { port }) => format!("tcp://{{addr}}:{port}"),
-        Some(Verify::Http { port, path, .. }) => format!("http://{{addr}}:{port}{path}"),
-    }
-}
-
 fn min_up(report: &mut Report, section: &Section<'_>) -> MinUp {
     let min_up =
         section.spot("min_up").and_then(|spot| count_or_share(report, &spot)).unwrap_or(MinUp::Count(1));
@@ -566,46 +402,4 @@ fn all_down(report: &mut Report, section: &Section<'_>) -> AllDown {
     }
     report.wrong_type(&spot, "\"keep\", \"all\", \"empty\" or a list of addresses");
     AllDown::Keep
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::check::attempt::Body;
-    use crate::config::Config;
-    use crate::safety::Verify;
-
-    /// Returns the effective `verify` of an app with these checks and settings.
-    fn verify(checks: &str, more: &str) -> Option<Verify> {
-        let text =
-            format!(r#"{{ "insecure": true, "apps": {{ "web": {{ "checks": [{checks}] {more} }} }} }}"#);
-        let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Err("no file".into()));
-        let config = config.unwrap_or_else(|problems| panic!("{problems:?}"));
-        config.agent.apps[0].policy.verify.clone()
-    }
-
-    #[test]
-    fn verify_copies_the_check_with_the_same_port_or_path() {
-        let http = r#"{ "http": "http://127.0.0.1:8080/health", "host": "www.example.com", "status": [204], "body_contains": "OK" }"#;
-        let as_check = |port| {
-            let (host, body) = (Some("www.example.com".into()), Body::Contains("OK".into()));
-            Some(Verify::Http { port, host, path: "/health".into(), status: vec![204], body })
-        };
-        assert_eq!(verify(http, ""), as_check(8080));
-        assert_eq!(verify(http, r#", "verify": "http://{addr}/health""#), as_check(80));
-        assert_eq!(verify(http, r#", "verify": "tcp://{addr}:8080""#), as_check(8080));
-        assert_eq!(verify(http, r#", "verify": "tcp://{addr}:443""#), Some(Verify::Tcp { port: 443 }));
-        assert_eq!(verify(&format!(r#"{{ "tcp": "127.0.0.1:8080" }}, {http}"#), ""), as_check(8080));
-        // For a different path, only the Host header is copied.
-        let other = Verify::Http {
-            port: 80,
-            host: Some("www.example.com".into()),
-            path: "/".into(),
-            status: vec![],
-            body: Body::Any,
-        };
-        assert_eq!(verify(http, r#", "verify": "http://{addr}/""#), Some(other));
-        let Some(Verify::Http { host: None, .. }) = verify(r#"{ "http": "http://localhost/" }"#, "") else {
-            panic!("an address is no site's name")
-        };
-    }
 }

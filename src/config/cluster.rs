@@ -5,8 +5,8 @@ use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use super::file::{Kind, Spot};
 use super::lists::{limited, node_names};
 use super::report::{Report, quoted};
-use super::section::Section;
-use super::{ReadSecret, Reader, address, apps, keys, profile};
+use super::section::{Section, parsed};
+use super::{ReadSecret, Reader, address, keys, profile};
 use crate::membership::{Cidr, Config, Target};
 use crate::sorted_map::SortedMap;
 
@@ -41,7 +41,7 @@ pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, O
 fn socket(report: &mut Report, root: &Section<'_>, name: &str, default_port: u16) -> Option<SocketAddr> {
     let text = root.text(report, name)?;
     note_unclear(report, &root.spot(name)?, text);
-    apps::parsed(report, root, name, address::socket(text, default_port))
+    parsed(report, root, name, address::socket(text, default_port))
         .inspect(|addr| report.show(name, address::show_addr(addr)))
 }
 

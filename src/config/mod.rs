@@ -24,6 +24,9 @@ mod tags;
 #[cfg(test)]
 mod tests;
 pub mod units;
+mod url;
+mod verify;
+mod web_check;
 
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};

@@ -6,7 +6,7 @@ use super::file::{Kind, Spot};
 use super::report::Report;
 use super::schema::SAFETY;
 use super::section::{Section, duration};
-use super::{address, lists, units};
+use super::{lists, units, url};
 use crate::check::attempt::Target;
 use crate::limits::WITNESSES_MAX;
 use crate::safety::backup::Backup;
@@ -122,7 +122,7 @@ fn witness(report: &mut Report, section: &Section<'_>) -> (Vec<Target>, usize) {
     let mut witnesses = Vec::new();
     for spot in spots.iter().take(WITNESSES_MAX) {
         let Some(text) = spot.text(report, 512) else { continue };
-        match address::witness(text) {
+        match url::witness(text) {
             Ok(target) => witnesses.push(target),
             Err(why) => report.at(spot, why),
         }

@@ -94,9 +94,10 @@ pub const APP: &[Key] = &[
     key("publish", List, ""),
 ];
 
-/// One check. It needs exactly one of `http`, `tcp`, `unix` and `exec`.
+/// One check. It needs exactly one of `http`, `https`, `tcp`, `unix` and `exec`.
 pub const CHECK: &[Key] = &[
     key("http", Text { max: 2_048 }, ""),
+    key("https", Text { max: 2_048 }, ""),
     key("tcp", Text { max: 256 }, ""),
     key("unix", Path { max: SOCKET_PATH_MAX }, ""),
     key("exec", List, ""),
@@ -104,6 +105,10 @@ pub const CHECK: &[Key] = &[
     key("status", List, ""),
     key("body_contains", Other, ""),
     key("body_equals", Other, ""),
+    key("address", Text { max: 64 }, ""),
+    key("ca_file", Path { max: PATH_MAX }, ""),
+    key("client_cert", Path { max: PATH_MAX }, ""),
+    key("any_certificate", Flag, "false"),
     key("warn_ok", Flag, "false"),
     // The defaults of these are the app's.
     key("interval", Duration(100, DAY), ""),

@@ -323,3 +323,20 @@ pub fn path<'v>(report: &mut Report, spot: &Spot<'v>, max: usize) -> Option<&'v 
     }
     Some(text)
 }
+
+/// Returns the parsed value, or reports the error at the key `name`.
+pub fn parsed<T>(
+    report: &mut Report,
+    section: &Section<'_>,
+    name: &str,
+    result: Result<T, String>,
+) -> Option<T> {
+    match (result, section.spot(name)) {
+        (Ok(value), _) => Some(value),
+        (Err(why), Some(spot)) => {
+            report.at(&spot, why);
+            None
+        }
+        (Err(_), None) => None,
+    }
+}

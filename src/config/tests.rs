@@ -134,7 +134,7 @@ fn the_example_is_parsed_as_written() {
     assert_eq!(
         programs,
         [
-            "/etc/picored/checks/https",
+            "picored-https",
             "/usr/local/lib/picored/disk-ok",
             "/etc/picored/handlers/nsupdate",
             "/etc/picored/handlers/mail",
@@ -159,7 +159,7 @@ fn all_problems_are_reported_in_file_order() {
 }"#;
     let want = [
         "3:3 nodde: unknown key; did you mean \"node\"?",
-        "6:29 apps.web.checks[0].http: https is not built in; use \"exec\": [\"/etc/picored/checks/https\", \"https://…\"]",
+        "6:29 apps.web.checks[0].http: this URL is for a check of the kind \"https\"; here it must begin with http://",
         "6:51 apps.web.checks[0].inteval: unknown key; did you mean \"interval\"?",
         "6:80 apps.web.checks[1].tcp: \"db\": host names are not looked up for checks; write the IP address, or localhost for 127.0.0.1",
         "6:99 apps.web.checks[1].rise: must be a whole number from 1 to 1000, not \"0\"",
@@ -307,7 +307,7 @@ fn each_wrong_value_of_an_app_is_one_problem_at_its_place() {
         "\"on",
         ".verify: \"on\" is neither \"off\" nor like \"tcp://{addr}:443\" or \"http://{addr}/health\"",
     );
-    check("", "{}", ": checks nothing: one of \"http\", \"tcp\", \"unix\" or \"exec\" is needed");
+    check("", "{}", ": checks nothing: one of \"http\", \"https\", \"tcp\", \"unix\" or \"exec\" is needed");
     check(r#""tcp": "127.0.0.1""#, "\"127", ".tcp: \"127.0.0.1\" has no port, as in \"127.0.0.1:5432\"");
     check(
         r#""tcp": "127.0.0.1:1", "unix": "/s""#,
@@ -317,7 +317,7 @@ fn each_wrong_value_of_an_app_is_one_problem_at_its_place() {
     check(
         r#""tcp": "127.0.0.1:1", "status": [200]"#,
         "[200",
-        ".status: applies only to http checks; this one is \"tcp\"",
+        ".status: applies only to http and https checks; this one is \"tcp\"",
     );
     check(
         r#""http": "http://127.0.0.1/", "warn_ok": true"#,

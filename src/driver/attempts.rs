@@ -1,18 +1,20 @@
-//! Runs TCP, Unix socket and HTTP checks. The agent enforces their timeouts.
+//! Runs TCP, Unix socket and HTTP checks, and starts a child for the others. The agent enforces their timeouts.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 use std::io::{self, Read, Write};
 use std::path::Path;
 
 use mio::net::{TcpStream, UnixStream};
 use mio::{Interest, Registry, Token};
 
+use super::children::{Job, Purpose, check_outcome, not_started};
 use super::slots::token;
 use super::unsent::write_some;
 use super::{Driver, Slot, net, read_buffer};
 use crate::agent::AttemptId;
-use crate::check::attempt::{HttpTarget, Outcome, Target};
-use crate::check::http::Exchange;
+use crate::check::attempt::{Outcome, Target};
+use crate::check::http::{Exchange, rest_limit};
 use crate::limits::ATTEMPTS_MAX;
 use crate::time::Instant;
 
@@ -24,10 +26,22 @@ pub struct Attempt {
     pub id: AttemptId,
     socket: Socket,
     connected: bool,
+    /// See [`Target::fallback`].
+    fallback: Fallback,
     /// `None` if connecting is the whole check.
     exchange: Option<Box<Exchange>>,
     /// How much of the request was written.
     sent: usize,
+    /// When the agent aborts the attempt.
+    timeout_at: Instant,
+    /// The verdict is known, and the rest of the answer is read until then.
+    pub rest_until: Option<Instant>,
+}
+
+enum Fallback {
+    None,
+    Untried(SocketAddr),
+    Tried,
 }
 
 enum Socket {
@@ -37,18 +51,34 @@ enum Socket {
 
 impl Attempt {
     /// Starts to connect.
-    fn open(id: AttemptId, target: &Target) -> io::Result<Self> {
-        let (socket, exchange) = match target {
-            Target::Tcp(addr) => (Socket::tcp(*addr)?, None),
-            Target::Unix(path) => (Socket::Unix(UnixStream::connect(Path::new(&**path))?), None),
-            Target::Http(http) => (Socket::tcp(http.addr)?, Some(Self::exchange(http))),
-            Target::Exec(_) => return Err(io::ErrorKind::Unsupported.into()), // runs as a child instead
+    fn open(id: AttemptId, target: &Target, timeout_at: Instant) -> io::Result<Self> {
+        let socket = match (target, target.addr()) {
+            (Target::Unix(path), _) => Socket::Unix(UnixStream::connect(Path::new(&**path))?),
+            (_, Some(addr)) => Socket::tcp(addr)?,
+            (_, None) => return Err(io::ErrorKind::Unsupported.into()), // runs as a child instead
         };
-        Ok(Self { id, socket, connected: false, exchange, sent: 0 })
+        let exchange = match target {
+            Target::Http(http) => Some(Box::new(Exchange::new(http))),
+            _ => None,
+        };
+        let fallback = target.fallback().map_or(Fallback::None, Fallback::Untried);
+        Ok(Self { id, socket, connected: false, fallback, exchange, sent: 0, timeout_at, rest_until: None })
     }
 
-    fn exchange(target: &HttpTarget) -> Box<Exchange> {
-        Box::new(Exchange::new(target))
+    /// Returns true once the connection is made. If the fallback fails too, the first refusal is the error.
+    fn finish_connect(&mut self, registry: &Registry, token: Token) -> io::Result<bool> {
+        match (self.socket.finish_connect(), &self.fallback) {
+            (Err(error), &Fallback::Untried(addr)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                (self.socket, self.fallback) = (Socket::tcp(addr).map_err(|_| error)?, Fallback::Tried);
+                self.socket.register(registry, token).map(|()| false)
+            }
+            (Err(_), Fallback::Tried) => Err(rustix::io::Errno::CONNREFUSED.into()),
+            (result, _) => result,
+        }
+    }
+
+    fn verdict(&self) -> Option<&Outcome> {
+        self.exchange.as_ref()?.verdict()
     }
 
     /// Makes progress without blocking. Returns the result once there is one.
@@ -65,7 +95,7 @@ impl Attempt {
         token: Token,
         scratch: &mut [u8],
     ) -> io::Result<Option<Outcome>> {
-        if !self.connected && !self.socket.finish_connect()? {
+        if !self.connected && !self.finish_connect(registry, token)? {
             return Ok(None);
         }
         self.connected = true;
@@ -73,18 +103,17 @@ impl Attempt {
             return Ok(Some(Outcome::Pass("connected".into())));
         };
         let written = write_some(&mut self.socket, exchange.request(), &mut self.sent);
-        // Read even if the write failed, because a server may answer and close without reading the whole request. A
-        // reset before any answer counts as an ordinary close, because only timing decides between the two.
+        // Read even if the write failed, because a server may answer and close without reading the whole request.
         let outcome = match read(&mut self.socket, exchange, registry, token, scratch) {
-            Err(error) if error.kind() == io::ErrorKind::ConnectionReset && !exchange.is_answered() => {
-                Some(exchange.end())
+            Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {
+                Some(exchange.handle_reset().ok_or(error)?)
             }
             read => read?,
         };
         match (outcome, written) {
             (Some(outcome), _) => Ok(Some(outcome)),
-            (None, Err(error)) => Err(error),
-            (None, Ok(_)) => Ok(None),
+            (None, Err(error)) if exchange.verdict().is_none() => Err(error),
+            (None, _) => Ok(None),
         }
     }
 }
@@ -191,23 +220,24 @@ impl Write for Socket {
 }
 
 impl Driver {
-    pub(super) fn start_attempt(&mut self, now: Instant, id: AttemptId, target: Target) {
-        let target = match target {
-            Target::Exec(exec) => return self.start_check(now, id, exec),
-            other => other,
-        };
-        if let Err(error) = self.try_start_attempt(id, &target) {
+    pub(super) fn start_attempt(&mut self, now: Instant, id: AttemptId, target: Target, timeout: Duration) {
+        if let Some(job) = Job::check(&target, timeout) {
+            let purpose = Purpose::Check { id, target: target.clone() };
+            if let Err(error) = self.start_child(job, purpose, None) {
+                self.agent.handle_attempt(now, id, check_outcome(&target, &not_started(&error), &[]));
+            }
+        } else if let Err(error) = self.try_start_attempt(id, &target, now + timeout) {
             self.agent.handle_attempt(now, id, unopened(&error));
         }
     }
 
-    fn try_start_attempt(&mut self, id: AttemptId, target: &Target) -> io::Result<()> {
+    fn try_start_attempt(&mut self, id: AttemptId, target: &Target, timeout_at: Instant) -> io::Result<()> {
         let full = || io::Error::other("too many checks under way");
         if self.slots.count(|slot| matches!(slot, Slot::Attempt(_))) >= ATTEMPTS_MAX {
             return Err(full());
         }
         let index = self.slots.vacant().ok_or_else(full)?;
-        let mut attempt = Attempt::open(id, target)?;
+        let mut attempt = Attempt::open(id, target, timeout_at)?;
         attempt.socket.register(self.poll.registry(), token(index))?;
         self.slots.put(index, Slot::Attempt(attempt));
         Ok(())
@@ -217,24 +247,42 @@ impl Driver {
         let Some(Slot::Attempt(attempt)) = self.slots.get_mut(index) else { return };
         let outcome = attempt.advance(self.poll.registry(), token(index), read_buffer(&mut self.scratch));
         if let Some(outcome) = outcome {
-            let id = attempt.id;
-            self.slots.close(index);
-            self.agent.handle_attempt(now, id, outcome);
-            self.drain(now);
+            self.end_attempt(now, index, outcome);
+        } else if attempt.verdict().is_some() {
+            attempt.rest_until.get_or_insert(now + rest_limit(attempt.timeout_at.since(now)));
         }
+    }
+
+    pub(super) fn attempt_timeout(&mut self, now: Instant, index: usize) {
+        if let Some(Slot::Attempt(attempt)) = self.slots.get_mut(index)
+            && let Some(outcome) = attempt.verdict().cloned()
+        {
+            self.end_attempt(now, index, outcome);
+        }
+    }
+
+    fn end_attempt(&mut self, now: Instant, index: usize, outcome: Outcome) {
+        // Drop the connection first, because the agent may start another at once.
+        let Some(Slot::Attempt(Attempt { id, .. })) = self.slots.close(index) else { return };
+        self.agent.handle_attempt(now, id, outcome);
+        self.drain(now);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::attempt::{Body, ExecTarget};
+    use crate::check::attempt::{ExecTarget, HttpTarget};
     use mio::{Events, Poll};
-    use std::time::{Duration, Instant};
+    use std::time::Instant;
+
+    fn open(target: &Target) -> io::Result<Attempt> {
+        Attempt::open(1, target, crate::time::Instant::ZERO)
+    }
 
     fn outcome_of(target: &Target) -> Outcome {
         let mut poll = Poll::new().unwrap();
-        let mut attempt = match Attempt::open(1, target) {
+        let mut attempt = match open(target) {
             Ok(attempt) => attempt,
             Err(error) => return unopened(&error),
         };
@@ -258,15 +306,30 @@ mod tests {
         assert_eq!(outcome_of(&target), Outcome::Fail("connection refused".into()));
     }
 
+    #[test]
+    fn localhost_means_both_loopback_addresses() {
+        for addr in ["127.0.0.1:0", "[::1]:0"] {
+            let listener = std::net::TcpListener::bind(addr).unwrap();
+            let bound = listener.local_addr().unwrap();
+            assert!(outcome_of(&Target::Localhost(bound.port())).passed(), "{addr}");
+            let ipv4 = Target::Tcp(([127, 0, 0, 1], bound.port()).into());
+            assert_eq!(outcome_of(&ipv4).passed(), bound.is_ipv4());
+            drop(listener);
+            assert_eq!(
+                outcome_of(&Target::Localhost(bound.port())),
+                Outcome::Fail("connection refused".into())
+            );
+        }
+    }
+
     /// A connection that is never accepted looks like a hung server.
     #[test]
     fn a_reset_counts_as_an_answer_and_silence_does_not() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let (addr, status) = (listener.local_addr().unwrap(), Vec::new());
-        let http = HttpTarget { addr, host: "h".into(), path: "/".into(), status, body: Body::Any };
+        let http = HttpTarget::new(listener.local_addr().unwrap(), "h", "/");
         let target = Target::Http(Box::new(http));
         let mut poll = Poll::new().unwrap();
-        let mut attempt = Attempt::open(1, &target).unwrap();
+        let mut attempt = open(&target).unwrap();
         attempt.socket.register(poll.registry(), Token(9)).unwrap();
         while attempt.sent == 0 {
             poll.poll(&mut Events::with_capacity(4), Some(Duration::from_secs(10))).unwrap();

@@ -2,7 +2,6 @@
 
 use core::time::Duration;
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
@@ -12,9 +11,10 @@ use mio::unix::pipe::Receiver;
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::children::{Job, trampoline};
+use super::children::{Job, check_outcome, trampoline};
 use super::net::error_text;
-use crate::check::attempt::{Exit, HttpTarget, Outcome, Target, exec_outcome};
+use super::request::Connection;
+use crate::check::attempt::{Exit, Outcome, Target};
 use crate::check::http::Exchange;
 use crate::text::duration;
 
@@ -23,16 +23,23 @@ const KEPT_MAX: usize = 1 << 20;
 const POLL: Duration = Duration::from_millis(10);
 
 pub fn attempt(target: &Target, timeout: Duration) -> Outcome {
-    let connected = |()| Outcome::Pass("connected".into());
-    let result = match target {
-        Target::Tcp(addr) => TcpStream::connect_timeout(addr, timeout).map(drop).map(connected),
-        Target::Unix(path) => UnixStream::connect(&**path).map(drop).map(connected),
-        Target::Http(http) => request(http, timeout),
-        Target::Exec(exec) => {
-            run(Job::check(exec), timeout).map(|(exit, output)| exec_outcome(exec, &exit, &output))
-        }
+    let result = match Job::check(target, timeout) {
+        Some(job) => run(job, timeout).map(|(exit, output)| check_outcome(target, &exit, &output)),
+        None => connect(target, timeout),
     };
     result.unwrap_or_else(|error| Outcome::Fail(why(&error, timeout).into()))
+}
+
+fn connect(target: &Target, timeout: Duration) -> io::Result<Outcome> {
+    if let Target::Unix(path) = target {
+        UnixStream::connect(&**path)?;
+    } else if let Some(addr) = target.addr() {
+        let connection = Connection::open(addr, target.fallback(), timeout)?;
+        if let Target::Http(http) = target {
+            return connection.exchange(&mut &connection, &mut Exchange::new(http));
+        }
+    }
+    Ok(Outcome::Pass("connected".into()))
 }
 
 /// An error of this module in words.
@@ -42,25 +49,6 @@ pub fn why(error: &io::Error, timeout: Duration) -> String {
             format!("no answer within {}", duration(timeout))
         }
         _ => error_text(error),
-    }
-}
-
-fn request(target: &HttpTarget, timeout: Duration) -> io::Result<Outcome> {
-    let (start, mut exchange) = (Instant::now(), Exchange::new(target));
-    let mut stream = TcpStream::connect_timeout(&target.addr, timeout)?;
-    stream.set_write_timeout(Some(timeout))?;
-    stream.write_all(exchange.request())?;
-    let mut buffer = [0; 4_096];
-    loop {
-        let left = timeout.checked_sub(start.elapsed()).filter(|left| !left.is_zero());
-        stream.set_read_timeout(Some(left.ok_or(io::ErrorKind::TimedOut)?))?;
-        let outcome = match stream.read(&mut buffer)? {
-            0 => Some(exchange.end()),
-            count => exchange.feed(&buffer[..count]),
-        };
-        if let Some(outcome) = outcome {
-            return Ok(outcome);
-        }
     }
 }
 

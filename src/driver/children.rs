@@ -1,4 +1,4 @@
-//! Starts, feeds, reads, signals and reaps a child process: a handler, an exec check, a DNS look-up or file I/O.
+//! Starts, feeds, reads, signals and reaps a child process: a handler, a check, a DNS look-up or file I/O.
 //!
 //! Every child starts as picored itself (the trampoline, `cli/child.rs`). Handlers and checks get their own session
 //! there, so a signal also reaches their descendants. The driver waits for the process to exit, not for the end of its
@@ -21,10 +21,12 @@ use rustix::process::{
     Pid, WaitId, WaitIdOptions, WaitOptions, kill_process, kill_process_group, wait, waitid,
 };
 
+use super::files::PATH;
 use super::statefile::StateFile;
 use super::unsent::Unsent;
 use crate::agent::AttemptId;
-use crate::check::attempt::{ExecTarget, Exit};
+use crate::check::attempt::{Exit, Outcome, Target, exec_outcome};
+use crate::check::https;
 use crate::config::keys;
 use crate::delivery::secrets::Secrets;
 use crate::delivery::{Run, RunId, Signal};
@@ -41,8 +43,6 @@ pub const RESOLVE: &str = "__resolve";
 /// as [`READ`] handle the other files.
 pub const STORE: &str = "__store";
 
-/// The `PATH` of every child, as in root's login shell.
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// How many bytes of a check's output are kept.
 const HEAD_MAX: usize = 1024;
 /// How long the start-up waits for a disk. Starting without the state loses the operator's overrides, but a long wait
@@ -58,7 +58,7 @@ const REST_MAX: usize = 1024 * 1024;
 
 /// Why a child was started.
 pub enum Purpose {
-    Check { id: AttemptId, target: Box<ExecTarget> },
+    Check { id: AttemptId, target: Target },
     Run { id: RunId, filter: OutputFilter },
     Resolve { id: ResolveId },
     Disk(DiskJob),
@@ -117,10 +117,19 @@ impl<'a> Job<'a> {
         command
     }
 
-    pub fn check(target: &'a ExecTarget) -> Self {
-        let mut args = exec_args(None, &target.argv);
+    /// Returns `None` for a target that needs no child.
+    pub fn check(target: &'a Target, timeout: Duration) -> Option<Self> {
+        let (mut args, mut stdin) = (exec_args(None, &[]), Vec::new());
+        match target {
+            Target::Exec(exec) => args = exec_args(None, &exec.argv),
+            Target::Http(http) => {
+                stdin = https::request(http, http.tls.as_deref()?, timeout);
+                args.push(OsStr::new(https::PROGRAM).into());
+            }
+            _ => return None,
+        }
         args.insert(1, OsStr::new("--check").into());
-        Self { args, env: &[], stdin: Vec::new() }
+        Some(Self { args, env: &[], stdin })
     }
 
     pub fn resolve(host: &'a str) -> Self {
@@ -423,6 +432,18 @@ fn exit(status: ExitStatus) -> Exit {
     match (status.code(), status.signal()) {
         (Some(code), _) => Exit::Code(code),
         (None, signal) => Exit::Signal(signal.unwrap_or(0)),
+    }
+}
+
+pub(super) fn not_started(error: &io::Error) -> Exit {
+    Exit::NotStarted(format!("cannot start: {error}").into())
+}
+
+/// Parses the result of [`Job::check`].
+pub fn check_outcome(target: &Target, exit: &Exit, output: &[u8]) -> Outcome {
+    match target {
+        Target::Exec(exec) => exec_outcome(exec, exit, output),
+        _ => https::outcome(exit, output),
     }
 }
 

@@ -12,10 +12,13 @@ use rustix::fs::Access;
 use super::advertise;
 use super::disk::Disk;
 use crate::agent::state::Saved;
+use crate::check::https;
 use crate::config::{Config, Problem, Server};
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 use crate::membership::Target;
 
+/// The `PATH` of every child, as in root's login shell.
+pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Longer scripts are not searched for the files that they source.
 const SCRIPT_MAX: usize = 64 * 1024;
 /// Permission bits for group and others.
@@ -133,11 +136,12 @@ fn load_parts_from(
     config.notes.extend(writable.map(|text| Problem::unplaced("", text)));
     let wrong = |problem: &Problem| {
         // An empty text means that the program is fine.
-        let found = disk.ask(|| match inspect_program(Path::new(&problem.text), root) {
-            Ok(()) => Ok(String::new()),
-            Err(Flaw::Unusable(why)) => Ok(why),
-            Err(Flaw::Unsafe(why)) => Err(why),
-        });
+        let found =
+            disk.ask(|| match locate(Path::new(&problem.text)).and_then(|it| inspect_program(&it, root)) {
+                Ok(()) => Ok(String::new()),
+                Err(Flaw::Unusable(why)) => Ok(why),
+                Err(Flaw::Unsafe(why)) => Err(why),
+            });
         let (why, is_unsafe) = found.map_or_else(|why| (why, true), |why| (why, false));
         (!why.is_empty()).then(|| (Problem { text: why, ..problem.clone() }, is_unsafe))
     };
@@ -266,6 +270,29 @@ enum Flaw {
 pub fn check_program(path: &Path) -> Result<(), String> {
     inspect_program(path, rustix::process::geteuid().is_root()).map_err(|flaw| match flaw {
         Flaw::Unsafe(why) | Flaw::Unusable(why) => why,
+    })
+}
+
+/// A program's path. All are absolute, except for `picored-https`.
+fn locate(program: &Path) -> Result<PathBuf, Flaw> {
+    match program == Path::new(https::PROGRAM) {
+        true => https_program().map_err(Flaw::Unusable),
+        false => Ok(program.into()),
+    }
+}
+
+/// Finds `picored-https` beside the running program, or else in the children's `PATH`. It may have the same ending as this
+/// program's name, as in `picored-https-x86_64`.
+pub fn https_program() -> Result<PathBuf, String> {
+    let own = std::env::current_exe().unwrap_or_default();
+    let (folder, name) =
+        (own.parent().unwrap_or(&own), own.file_name().unwrap_or_default().to_string_lossy());
+    // The kernel adds these words once an upgrade has replaced the file.
+    let ending = name.trim_end_matches(" (deleted)").strip_prefix("picored").unwrap_or_default();
+    let plain = [folder].into_iter().chain(PATH.split(':').map(Path::new)).map(|it| it.join(https::PROGRAM));
+    let mut all = [folder.join([https::PROGRAM, ending].concat())].into_iter().chain(plain);
+    all.find(|path| path.is_file()).ok_or_else(|| {
+        format!("the program picored-https is missing; copy it from picored's build to {}", folder.display())
     })
 }
 

@@ -3,13 +3,13 @@
 use core::time::Duration;
 use std::io;
 
-use super::children::{Child, DiskJob, Job, Purpose, resolved};
+use super::children::{Child, DiskJob, Job, Purpose, check_outcome, not_started, resolved};
 use super::log;
 use super::slots::token;
 use super::{Driver, Slot, read_buffer};
 use crate::agent::AttemptId;
 use crate::agent::LogEvent;
-use crate::check::attempt::{ExecTarget, Exit, Outcome, exec_outcome};
+use crate::check::attempt::Exit;
 use crate::delivery::{Run, RunId, Signal};
 use crate::limits::CHILDREN_MAX;
 use crate::membership::ResolveId;
@@ -26,14 +26,6 @@ impl Driver {
         let filter = self.output_filter(&run.handler);
         if let Err(error) = self.start_child(Job::run(run), Purpose::Run { id, filter }, None) {
             self.agent.handle_exit(now, id, not_started(&error), &[]);
-        }
-    }
-
-    pub(super) fn start_check(&mut self, now: Instant, id: AttemptId, target: Box<ExecTarget>) {
-        let purpose = Purpose::Check { id, target: target.clone() };
-        if let Err(error) = self.start_child(Job::check(&target), purpose, None) {
-            let outcome = exec_outcome(&target, &not_started(&error), &[]);
-            self.agent.handle_attempt(now, id, outcome);
         }
     }
 
@@ -99,8 +91,7 @@ impl Driver {
                 self.agent.handle_exit(now, *id, exit, &filter.output(&output));
             }
             Purpose::Check { id, target } => {
-                let outcome: Outcome = exec_outcome(target, &exit, &output);
-                self.agent.handle_attempt(now, *id, outcome);
+                self.agent.handle_attempt(now, *id, check_outcome(target, &exit, &output));
             }
             Purpose::Resolve { id } => match resolved(&exit, &output) {
                 Ok(addresses) => self.agent.handle_resolved(now, *id, &addresses, "no address"),
@@ -166,8 +157,4 @@ impl Driver {
             _ => None,
         })
     }
-}
-
-fn not_started(error: &io::Error) -> Exit {
-    Exit::NotStarted(format!("cannot start: {error}").into())
 }

@@ -27,6 +27,7 @@ pub mod logwriter;
 pub mod net;
 pub mod notify;
 pub mod program;
+pub mod request;
 mod routes;
 mod secrets;
 mod slots;
@@ -37,7 +38,7 @@ mod streams;
 mod unsent;
 mod usage;
 
-use core::net::IpAddr;
+use core::net::{IpAddr, Ipv6Addr};
 use core::time::Duration;
 use std::io;
 use std::path::PathBuf;
@@ -449,7 +450,10 @@ impl Driver {
 
     fn look_up_listeners(&mut self, now: Instant) {
         while let (Some(listeners), Some(addr)) = (&self.listeners, self.agent.poll_listener(now)) {
-            self.agent.handle_listener(now, addr, listeners.exists(addr));
+            // `localhost` also means ::1. The answer is only a hint, so it need not matter how the address was written.
+            let at_ipv6 =
+                || addr.ip().is_loopback() && listeners.exists((Ipv6Addr::LOCALHOST, addr.port()).into());
+            self.agent.handle_listener(now, addr, listeners.exists(addr) || at_ipv6());
             self.drain(now);
         }
     }
@@ -467,7 +471,7 @@ impl Driver {
         }
     }
 
-    /// Returns the earliest deadline of a closing stream or a child.
+    /// Returns the earliest deadline of a closing stream, an attempt or a child.
     fn next_deadline(&self) -> Option<Instant> {
         earliest(self.slots.iter().map(|(_, slot)| deadline(slot)))
     }
@@ -475,6 +479,7 @@ impl Driver {
     fn slot_timeout(&mut self, now: Instant, index: usize) {
         match self.slots.get_mut(index) {
             Some(Slot::Stream(_)) => drop(self.slots.close(index)),
+            Some(Slot::Attempt(_)) => self.attempt_timeout(now, index),
             Some(Slot::Child(_)) => self.child_timeout(now, index),
             _ => {}
         }
@@ -507,7 +512,7 @@ impl Driver {
             Action::Membership(membership::Action::Resolve { id, host }) => {
                 self.start_resolve(now, id, &host)
             }
-            Action::Attempt { id, target } => self.start_attempt(now, id, target),
+            Action::Attempt { id, target, timeout } => self.start_attempt(now, id, target, timeout),
             Action::AttemptAbort { id } => self.abort_attempt(id, Signal::Term),
             Action::AttemptKill { id } => self.abort_attempt(id, Signal::Kill),
             Action::Run { id, run } => self.prepare_run(now, id, run),
@@ -541,6 +546,7 @@ fn read_buffer(scratch: &mut [u8]) -> &mut [u8] {
 fn deadline(slot: &Slot) -> Option<Instant> {
     match slot {
         Slot::Stream(stream) => stream.deadline(),
+        Slot::Attempt(attempt) => attempt.rest_until,
         Slot::Child(child) => child.deadline,
         _ => None,
     }

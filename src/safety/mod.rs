@@ -24,7 +24,7 @@ pub mod voters;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
-use crate::check::attempt::{Body, HttpTarget, Target, host_of};
+use crate::check::attempt::{Body, HttpTarget, Target, Tls, host_of};
 use crate::time::Instant;
 pub use addresses::{Address, Addresses};
 pub use reason::{Reason, advise};
@@ -109,6 +109,7 @@ pub enum Verify {
         path: Box<str>,
         status: Vec<u16>,
         body: Body,
+        tls: Option<Box<Tls>>,
     },
 }
 
@@ -134,11 +135,11 @@ impl Verify {
     pub fn target(&self, addr: IpAddr) -> Target {
         match self {
             Self::Tcp { port } => Target::Tcp(SocketAddr::new(addr, *port)),
-            Self::Http { port, host, path, status, body } => {
+            Self::Http { port, host, path, status, body, tls } => {
                 let addr = SocketAddr::new(addr, *port);
-                let host = host.clone().unwrap_or_else(|| host_of(addr));
-                let (path, status, body) = (path.clone(), status.clone(), body.clone());
-                Target::Http(Box::new(HttpTarget { addr, host, path, status, body }))
+                let plain = HttpTarget::new(addr, &host.clone().unwrap_or_else(|| host_of(addr)), path);
+                let (status, body, tls) = (status.clone(), body.clone(), tls.clone());
+                Target::Http(Box::new(HttpTarget { status, body, tls, ..plain }))
             }
         }
     }

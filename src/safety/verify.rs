@@ -1,5 +1,8 @@
 //! Schedules the probes that the safety rules need: of witnesses, and of other nodes' public endpoints. Each endpoint is
 //! probed at once and then at its interval.
+//!
+//! An HTTPS request needs a child process, so it is made only after a plain connection has succeeded. That connection
+//! decides if the request cannot be started, or gets no answer from healthy servers either.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -106,7 +109,7 @@ enum Phase {
     Running {
         began: Instant,
         until: Instant,
-        open: Vec<ProbeId>,
+        open: Vec<Connection>,
         comparison: Comparison,
         /// The number of connections that could be started. Some addresses may always be unreachable from here, such as
         /// IPv6 ones. The probe has no result only if this is zero.
@@ -114,6 +117,41 @@ enum Phase {
         /// A run is waiting for this probe.
         counts: bool,
     },
+}
+
+struct Connection {
+    id: ProbeId,
+    stage: Stage,
+}
+
+enum Stage {
+    /// The target is not HTTPS.
+    Plain,
+    /// This request follows if the port accepts the connection.
+    BeforeHttps(Target),
+    Https,
+}
+
+/// The steps for the driver.
+#[derive(Default)]
+struct Steps {
+    queue: VecDeque<Step>,
+    last_id: ProbeId,
+}
+
+impl Steps {
+    fn connect(&mut self, target: &Target) -> Connection {
+        match target.addr().filter(|_| target.is_https()) {
+            Some(addr) => self.start(Target::Tcp(addr), Stage::BeforeHttps(target.clone())),
+            None => self.start(target.clone(), Stage::Plain),
+        }
+    }
+
+    fn start(&mut self, target: Target, stage: Stage) -> Connection {
+        self.last_id = self.last_id.wrapping_add(1);
+        self.queue.push_back(Step::Start { id: self.last_id, target });
+        Connection { id: self.last_id, stage }
+    }
 }
 
 /// Judges an answer that the check would reject.
@@ -144,6 +182,20 @@ impl Comparison {
         false
     }
 
+    /// Like [`Comparison::handle`] for an HTTPS request. `outcome` is `None` if it timed out.
+    fn handle_https(&mut self, outcome: Option<&Outcome>) -> bool {
+        match outcome {
+            Some(outcome) if !outcome.was_tried() => self.asked == 0,
+            // All such failures are alike, because this node's clock, trust store or link may be the cause. A healthy
+            // server that fails so is no proof against any answer.
+            None | Some(Outcome::Fail(_)) => {
+                let silence = Outcome::Wrong("".into());
+                (self.asked == 0 || self.wrong.contains(&silence)) && self.handle(&silence)
+            }
+            Some(answer) => self.handle(answer),
+        }
+    }
+
     /// The result if no answer matched. If no healthy server answered, anything but a 5xx status counts as serving.
     fn serves(&self) -> bool {
         !self.differs && self.wrong.iter().any(|outcome| !matches!(outcome, Outcome::ServerError(_)))
@@ -155,8 +207,7 @@ impl Comparison {
 pub struct EndpointProbes {
     /// Sorted by key.
     entries: Vec<Entry>,
-    steps: VecDeque<Step>,
-    last_id: ProbeId,
+    steps: Steps,
 }
 
 impl EndpointProbes {
@@ -195,7 +246,7 @@ impl EndpointProbes {
         for entry in &mut self.entries {
             if matches!(&entry.wanted.key, Key::Node { app: of, purpose: Purpose::Failed, .. } if **of == *app)
             {
-                self.steps.extend(entry.ask(now, since));
+                self.steps.queue.extend(entry.ask(now, since));
             }
         }
         self.start_due(now);
@@ -203,17 +254,27 @@ impl EndpointProbes {
 
     /// Takes a connection's outcome. Returns true if its probe ended.
     pub fn handle_result(&mut self, now: Instant, id: ProbeId, outcome: &Outcome) -> bool {
-        let is_its =
-            |entry: &Entry| matches!(&entry.phase, Phase::Running { open, .. } if open.contains(&id));
-        let Some(index) = self.entries.iter().position(is_its) else { return false };
+        let place = |(index, entry): (usize, &Entry)| match &entry.phase {
+            Phase::Running { open, .. } => Some((index, open.iter().position(|it| it.id == id)?)),
+            Phase::Waiting { .. } => None,
+        };
+        let Some((index, at)) = self.entries.iter().enumerate().find_map(place) else { return false };
         let Some(entry) = self.entries.get_mut(index) else { return false };
-        let Phase::Running { open, made, comparison, .. } = &mut entry.phase else { return false };
-        open.retain(|&other| other != id);
-        if comparison.asked == 0 && !outcome.was_tried() {
-            *made = made.saturating_sub(1);
-        }
-        let is_over = if comparison.handle(outcome) {
-            self.steps.extend(entry.end(now, true));
+        let Phase::Running { until, open, made, comparison, .. } = &mut entry.phase else { return false };
+        let serves = match open.remove(at).stage {
+            Stage::BeforeHttps(target) if outcome.passed() => {
+                open.push(self.steps.start(target, Stage::Https));
+                *until = now + PROBE_TIMEOUT;
+                return false;
+            }
+            Stage::Https => comparison.handle_https(Some(outcome)),
+            Stage::Plain | Stage::BeforeHttps(_) => {
+                *made = made.saturating_sub(usize::from(comparison.asked == 0 && !outcome.was_tried()));
+                comparison.handle(outcome)
+            }
+        };
+        let is_over = if serves {
+            self.steps.queue.extend(entry.end(now, true));
             true
         } else {
             open.is_empty() && self.advance(now, index)
@@ -240,23 +301,23 @@ impl EndpointProbes {
     fn advance(&mut self, now: Instant, index: usize) -> bool {
         let Some(entry) = self.entries.get_mut(index) else { return false };
         let Phase::Running { until, open, comparison, .. } = &mut entry.phase else { return false };
-        let next = entry.wanted.healthy_peers.get(comparison.asked).filter(|_| !comparison.wrong.is_empty());
-        let Some(target) = next else {
-            let serves = comparison.serves();
-            self.steps.extend(entry.end(now, serves));
+        let is_alike =
+            open.iter().any(|it| matches!(it.stage, Stage::Https)) && comparison.handle_https(None);
+        let next = entry.wanted.healthy_peers.get(comparison.asked);
+        let Some(target) = next.filter(|_| !is_alike && !comparison.wrong.is_empty()) else {
+            let serves = is_alike || comparison.serves();
+            self.steps.queue.extend(entry.end(now, serves));
             return true;
         };
         comparison.asked += 1;
         *until = now + PROBE_TIMEOUT;
-        self.last_id = self.last_id.wrapping_add(1);
-        let before = core::mem::replace(open, vec![self.last_id]);
-        self.steps.extend(before.into_iter().map(|id| Step::Abort { id }));
-        self.steps.push_back(Step::Start { id: self.last_id, target: target.clone() });
+        self.steps.queue.extend(open.drain(..).map(|it| Step::Abort { id: it.id }));
+        open.push(self.steps.connect(target));
         false
     }
 
     pub fn poll_step(&mut self) -> Option<Step> {
-        self.steps.pop_front()
+        self.steps.queue.pop_front()
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
@@ -347,12 +408,7 @@ impl EndpointProbes {
             self.next_waiting().filter(|(at, index)| *at <= now && self.has_room(*index))
         {
             let Some(entry) = self.entries.get_mut(index) else { return };
-            let mut open = Vec::with_capacity(entry.wanted.targets.len());
-            for target in &entry.wanted.targets {
-                self.last_id = self.last_id.wrapping_add(1);
-                open.push(self.last_id);
-                self.steps.push_back(Step::Start { id: self.last_id, target: target.clone() });
-            }
+            let open = entry.wanted.targets.iter().map(|target| self.steps.connect(target)).collect();
             let (made, counts) = (entry.wanted.targets.len(), entry.asked.is_some());
             let (until, comparison) = (now + PROBE_TIMEOUT, Comparison::default());
             entry.phase = Phase::Running { began: now, until, open, comparison, made, counts };
@@ -360,7 +416,7 @@ impl EndpointProbes {
     }
 
     fn abort(&mut self, entry: Entry) {
-        self.steps.extend(entry.phase.aborts());
+        self.steps.queue.extend(entry.phase.aborts());
     }
 }
 
@@ -427,7 +483,7 @@ impl Entry {
 impl Phase {
     fn aborts(self) -> Vec<Step> {
         match self {
-            Self::Running { open, .. } => open.into_iter().map(|id| Step::Abort { id }).collect(),
+            Self::Running { open, .. } => open.into_iter().map(|it| Step::Abort { id: it.id }).collect(),
             Self::Waiting { .. } => Vec::new(),
         }
     }

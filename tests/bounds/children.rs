@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use mio::{Events, Poll, Token};
-use picored::check::attempt::{ExecTarget, Exit};
+use picored::check::attempt::{ExecTarget, Exit, Target};
 use picored::delivery::{Run, Signal};
 use picored::driver::children::{Child, Job, OutputFilter, Purpose, resolved};
 
@@ -264,9 +264,9 @@ fn ten_megabytes_of_output_cost_four_kilobytes_and_no_time() {
 fn a_check_keeps_the_start_of_its_output() {
     let _alone = alone();
     let argv = ["/bin/sh", "-c", "echo DISK CRITICAL; yes | head -c 100000; exit 2"].map(Into::into).to_vec();
-    let target = ExecTarget { argv, warn_ok: false };
-    let purpose = Purpose::Check { id: 1, target: Box::new(target.clone()) };
-    let mut child = Running::start(Job::check(&target), purpose);
+    let target = Target::Exec(Box::new(ExecTarget { argv, warn_ok: false }));
+    let purpose = Purpose::Check { id: 1, target: target.clone() };
+    let mut child = Running::start(Job::check(&target, Duration::MAX).unwrap(), purpose);
     assert_eq!(child.end(), Exit::Code(2));
     assert!(child.output().starts_with("DISK CRITICAL\n") && child.output().len() <= 1024);
 }

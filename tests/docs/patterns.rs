@@ -91,13 +91,26 @@ pub fn url() -> String {
     format!("^[Hh][Tt][Tt][Pp]://{}{PATH}$", url_host())
 }
 
+pub fn https_url() -> String {
+    format!(
+        r#"^[Hh][Tt][Tt][Pp][Ss]://(?:[!"$-.0->@-~]*@)?(?:{}|[A-Za-z0-9_.-]+(?:{})?){PATH}$"#,
+        url_host(),
+        port()
+    )
+}
+
+/// The address of a check, with or without a port.
+pub fn check_address() -> String {
+    format!("^{}$", url_host())
+}
+
 pub fn witness() -> String {
     format!("^(?:tcp://{}|http://{}{PATH})$", endpoint(), url_host())
 }
 
 pub fn verify() -> String {
     let port = port();
-    format!(r"^(?:off|tcp://\{{addr\}}{port}|http://\{{addr\}}(?:{port})?{PATH})$")
+    format!(r"^(?:off|tcp://\{{addr\}}{port}|https?://\{{addr\}}(?:{port})?{PATH})$")
 }
 
 /// Base64 of 16, 24 or 32 bytes.

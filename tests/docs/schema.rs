@@ -122,6 +122,8 @@ fn by_hand(table: &str, key: &Key) -> Option<Members> {
             members([("anyOf", json!([{ "enum": ["keep", "all", "empty"] }, list]))])
         }
         ("check", "http") => text(2_048, p::url()),
+        ("check", "https") => text(2_048, p::https_url()),
+        ("check", "address") => text(64, p::check_address()),
         ("check", "tcp") => text(256, p::tcp()),
         ("check", "exec") | ("handler", "run") => argv(),
         ("check", "host") => text(256, "^[!-.0-~]+$".into()),
@@ -257,11 +259,26 @@ fn together(table: &str) -> Members {
         "check" => members([
             (
                 "oneOf",
-                ["http", "tcp", "unix", "exec"].iter().map(|kind| json!({ "required": [kind] })).collect(),
+                ["http", "https", "tcp", "unix", "exec"]
+                    .iter()
+                    .map(|kind| json!({ "required": [kind] }))
+                    .collect(),
             ),
             (
                 "dependentRequired",
-                json!({ "host": ["http"], "status": ["http"], "body_contains": ["http"], "body_equals": ["http"], "warn_ok": ["exec"] }),
+                json!({
+                    "host": ["http"], "warn_ok": ["exec"],
+                    "address": ["https"], "ca_file": ["https"], "client_cert": ["https"], "any_certificate": ["https"],
+                }),
+            ),
+            (
+                "dependentSchemas",
+                ["status", "body_contains", "body_equals"]
+                    .map(|key| {
+                        (key, json!({ "anyOf": [{ "required": ["http"] }, { "required": ["https"] }] }))
+                    })
+                    .into_iter()
+                    .collect(),
             ),
             ("not", json!({ "required": ["body_contains", "body_equals"] })),
         ]),

@@ -219,7 +219,10 @@ fn with(table: &Table, key: &Key, value: &str) -> String {
     let rest = match (table.name, key.name) {
         ("app", "checks") => "",
         ("app", _) => r#""checks": [{"tcp": "127.0.0.1:1", "interval": "1d", "timeout": "1s"}], "#,
-        ("check", "http" | "tcp" | "unix" | "exec") => "",
+        ("check", "http" | "https" | "tcp" | "unix" | "exec") => "",
+        ("check", "address" | "ca_file" | "client_cert" | "any_certificate") => {
+            r#""https": "https://a.test/", "#
+        }
         ("check", "warn_ok") => r#""exec": ["/x"], "#,
         ("check", "interval") => r#""timeout": "10ms", "http": "http://127.0.0.1/", "#,
         ("check", "timeout") => r#""interval": "1d", "http": "http://127.0.0.1/", "#,
@@ -272,6 +275,8 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
         "all_down" => vec![json!("all"), json!("empty"), json!(["203.0.113.10"])],
         "minority_delay" => vec![json!("5m")],
         "witness" => vec![json!(["http://192.0.2.1:80/x"])],
+        "https" => vec![json!("https://ann:pw@www.a.test:8443/x?y")],
+        "address" => vec![json!("localhost"), json!("[::1]:8443")],
         "http" => vec![json!("http://localhost:8080?x")],
         "outside" => vec![json!("warn"), json!("60s")],
         "checks" => vec![json!("always_up")],

@@ -89,7 +89,7 @@ fn http(bytes: &[u8]) {
         [Body::Any, Body::Contains("OK".into()), Body::Equals("OK".into())][usize::from(how) % 3].clone();
     let status = if how & 0x80 == 0 { vec![] } else { vec![200, 503] };
     let addr = "127.0.0.1:80".parse().expect("an address");
-    let target = HttpTarget { addr, host: "a".into(), path: "/".into(), status, body };
+    let target = HttpTarget { status, body, ..HttpTarget::new(addr, "a", "/") };
     let verdict = |size: usize| {
         let mut exchange = Exchange::new(&target);
         bytes.chunks(size).find_map(|piece| exchange.feed(piece)).unwrap_or_else(|| exchange.end())

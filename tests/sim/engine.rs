@@ -310,7 +310,7 @@ impl World {
                 let addresses: Vec<IpAddr> = known.map(|node| node.addr.ip()).collect();
                 self.later(index, 5, 40, Input::Resolved { id, addresses });
             }
-            Action::Attempt { id, target } => self.start_attempt(index, id, &target),
+            Action::Attempt { id, target, .. } => self.start_attempt(index, id, &target),
             Action::AttemptAbort { id } => {
                 // An aborted connection has no result. An aborted child has one when it exits.
                 match self.nodes[index].attempts.get(&id) {

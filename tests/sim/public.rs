@@ -20,13 +20,8 @@ const SYN_LOSSES_MAX: u32 = 3;
 
 impl World {
     pub fn start_attempt(&mut self, index: usize, id: AttemptId, target: &Target) {
-        let (began, is_child) = (self.now, matches!(target, Target::Exec(_)));
-        let public = match target {
-            Target::Tcp(addr) => Some(*addr),
-            Target::Http(http) => Some(http.addr),
-            Target::Exec(_) | Target::Unix(_) => None,
-        };
-        let public = public.filter(|addr| !addr.ip().is_loopback());
+        let (began, is_child) = (self.now, target.is_child());
+        let public = target.addr().filter(|addr| !addr.ip().is_loopback());
         let fresh = self.nodes[index].attempts.insert(id, Underway { is_child, public, began }).is_none();
         assert!(fresh, "{}", self.blame("an attempt's number was given twice"));
         if let Some(addr) = public {
@@ -124,8 +119,9 @@ impl crate::node::Node {
     fn probe(&self, target: &Target) -> Option<Outcome> {
         match target {
             Target::Exec(_) if self.cannot_fork => Some(Outcome::NoResources("no more processes".into())),
-            Target::Tcp(addr) => self.answer(usize::from(addr.port().checked_sub(APP_PORT)?)),
-            Target::Http(http) => self.answer(usize::from(http.addr.port().checked_sub(APP_PORT)?)),
+            Target::Tcp(_) | Target::Localhost(_) | Target::Http(_) => {
+                self.answer(usize::from(target.addr()?.port().checked_sub(APP_PORT)?))
+            }
             Target::Exec(program) => self.answer(program.argv.last().and_then(|index| index.parse().ok())?),
             Target::Unix(_) => Some(Outcome::Pass("ok".into())),
         }

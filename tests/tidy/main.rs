@@ -1,5 +1,6 @@
-//! Enforces the structure that `src/lib.rs` describes. Modules use only lower layers, only `driver` and `cli` use the
-//! operating system, files stay short, and none use each other in a circle. The scan ignores comments and strings.
+//! Enforces the structure that `src/lib.rs` describes. Modules use only lower layers, only `driver`, `cli` and
+//! `https` use the operating system, files stay short, and none use each other in a circle. The scan ignores comments and
+//! strings.
 
 mod circles;
 mod tokens;
@@ -29,7 +30,7 @@ const FORBIDDEN: [&str; 15] = [
     "getrandom",
 ];
 /// The modules that may use the operating system.
-const IO_MODULES: [&str; 3] = ["driver", "cli", "main"];
+const IO_MODULES: [&str; 4] = ["driver", "cli", "main", "https"];
 const LINES_MAX: usize = 700;
 
 /// Module → number of its layer.
@@ -111,6 +112,9 @@ fn scan(layers: &Layers, file: &Path, text: &str) -> Vec<String> {
             problems.extend(named.map(|word| format!("names {word}")));
         }
     }
+    if module != "https" && paths(&code).iter().any(|path| path[0] == "rustls") {
+        problems.push("names rustls, which only picored-https may link".into());
+    }
     if text.lines().count() > LINES_MAX {
         problems.push(format!("has more than {LINES_MAX} lines"));
     }
@@ -174,6 +178,12 @@ fn io_outside_the_driver_is_found() {
         problems("wire/mod.rs", "use crate::time::Instant; let mios = HashMapped; // HashMap"),
         [""; 0]
     );
+}
+
+#[test]
+fn tls_outside_its_own_program_is_found() {
+    assert_eq!(problems("driver/mod.rs", "use rustls::Stream;").len(), 1);
+    assert_eq!(problems("https/main.rs", "use rustls::Stream; use std::fs;"), [""; 0]);
 }
 
 #[test]

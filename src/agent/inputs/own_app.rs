@@ -7,7 +7,6 @@ use crate::agent::operator::overrides::Overrides;
 use crate::agent::{Action, Agent};
 use crate::check::App;
 use crate::check::attempt::Outcome;
-use crate::check::attempt::Target;
 use crate::check::{self, AppState};
 use crate::delivery::{Delivery, Record};
 use crate::rng::Rng;
@@ -117,10 +116,9 @@ impl Agent {
             let app = own.number;
             while let Some(action) = own.app.poll_action() {
                 match action {
-                    check::Action::Start { check, target } => {
-                        let is_child = matches!(target, Target::Exec(_));
-                        let id = self.attempts.start(Owner::Check { app, check }, is_child);
-                        self.actions.push_back(Action::Attempt { id, target });
+                    check::Action::Start { check, target, timeout } => {
+                        let id = self.attempts.start(Owner::Check { app, check }, target.is_child());
+                        self.actions.push_back(Action::Attempt { id, target, timeout });
                     }
                     check::Action::Abort { check } => {
                         let aborted = self.attempts.abort(Owner::Check { app, check });

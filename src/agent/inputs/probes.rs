@@ -15,7 +15,9 @@ use crate::limits::WATCHES_MAX;
 use crate::membership::State;
 use crate::safety::addresses::has_instance;
 use crate::safety::verify::Step;
-use crate::safety::verify::{HEALTHY_PEERS_MAX, Key, Purpose, UNTRIED_EVERY, VERIFY_EVERY, Wanted};
+use crate::safety::verify::{
+    HEALTHY_PEERS_MAX, Key, PROBE_TIMEOUT, Purpose, UNTRIED_EVERY, VERIFY_EVERY, Wanted,
+};
 use crate::safety::voters::Target;
 use crate::time::Instant;
 use crate::view::Instance;
@@ -43,7 +45,7 @@ impl Agent {
             match step {
                 Step::Start { id, target } => {
                     let id = self.attempts.start(Owner::Probe(id), false);
-                    self.actions.push_back(Action::Attempt { id, target });
+                    self.actions.push_back(Action::Attempt { id, target, timeout: PROBE_TIMEOUT });
                 }
                 Step::Abort { id } => {
                     let aborted = self.attempts.abort(Owner::Probe(id));

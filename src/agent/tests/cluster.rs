@@ -255,7 +255,7 @@ impl Cluster {
             }
             let Some(action) = self.node(node).agent.poll_action() else { return replies };
             match action {
-                Action::Attempt { id, target } => {
+                Action::Attempt { id, target, .. } => {
                     let outcome = self.attempt(node, &target);
                     self.node(node).agent.handle_attempt(now, id, outcome);
                 }

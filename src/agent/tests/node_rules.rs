@@ -45,7 +45,7 @@ impl World {
     /// Answers the pending attempts.
     fn answer_attempts(&mut self, passes: impl Fn(&str) -> bool) {
         let attempt = |action: &Action| match action {
-            Action::Attempt { id, target } => Some((*id, passes(&target.to_string()))),
+            Action::Attempt { id, target, .. } => Some((*id, passes(&target.to_string()))),
             _ => None,
         };
         let open: Vec<(AttemptId, bool)> = self.done.iter().filter_map(attempt).collect();
@@ -59,7 +59,7 @@ impl World {
 
     fn probes_at(&self, to: &str) -> Vec<AttemptId> {
         let probed = |action: &Action| match action {
-            Action::Attempt { id, target } if target.to_string() == format!("tcp {to}") => Some(*id),
+            Action::Attempt { id, target, .. } if target.to_string() == format!("tcp {to}") => Some(*id),
             _ => None,
         };
         self.done.iter().filter_map(probed).collect()

@@ -286,7 +286,7 @@ fn with_apps(apps: Vec<AppConfig>) -> Reload {
 impl World {
     fn attempts(&self) -> Vec<(AttemptId, Target)> {
         let of = |action: &Action| match action {
-            Action::Attempt { id, target } => Some((*id, target.clone())),
+            Action::Attempt { id, target, .. } => Some((*id, target.clone())),
             _ => None,
         };
         self.done.iter().filter_map(of).collect()

@@ -3,13 +3,7 @@ use crate::limits::HTTP_BODY_MAX;
 use proptest::prelude::*;
 
 fn target(body: Body) -> HttpTarget {
-    HttpTarget {
-        addr: ([127, 0, 0, 1], 8080).into(),
-        host: "www.example.org".into(),
-        path: "/health?full=1".into(),
-        status: vec![],
-        body,
-    }
+    HttpTarget { body, ..HttpTarget::new(([127, 0, 0, 1], 8080).into(), "www.example.org", "/health?full=1") }
 }
 
 fn contains(text: &str) -> Body {
@@ -74,7 +68,33 @@ fn path_and_host_cannot_add_lines_to_the_request() {
 fn without_a_wanted_body_the_verdict_comes_with_the_head() {
     let mut exchange = Exchange::new(&target(Body::Any));
     assert_eq!(exchange.feed(b"HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n"), None);
-    assert_eq!(exchange.feed(b"\r\n"), Some(Outcome::Pass("http 200".into())));
+    assert_eq!(exchange.verdict(), None);
+    assert_eq!(exchange.feed(b"\r\n"), None, "the body is still read");
+    assert_eq!(exchange.verdict(), Some(&Outcome::Pass("http 200".into())));
+    assert_eq!(exchange.feed(&[b'x'; 1_000]), Some(Outcome::Pass("http 200".into())));
+}
+
+#[test]
+fn an_answer_that_is_cut_off_fails_whatever_it_had_until_then() {
+    for body in [Body::Any, contains("ok")] {
+        fails(body.clone(), "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok", "http 200, body ended early");
+        fails(body.clone(), &format!("{CHUNKED}2\r\nok\r\n"), "http 200, body ended early");
+        fails(body.clone(), &format!("{CHUNKED}2\r\nok\r\nx"), "http 200, bad chunked body");
+        fails(body, "HTTP/1.1 502 No\r\nContent-Length: 3\r\n\r\nok", "http 502");
+    }
+}
+
+#[test]
+fn a_reset_is_the_failure_only_between_the_first_byte_and_the_verdict() {
+    let after = |response: &str| {
+        let mut exchange = Exchange::new(&target(contains("ok")));
+        assert_eq!(exchange.feed(response.as_bytes()), None);
+        exchange.handle_reset().map(|outcome| outcome.text().to_owned())
+    };
+    assert_eq!(after("").as_deref(), Some("closed without an answer"));
+    assert_eq!(after(&format!("{OK}o")), None);
+    assert_eq!(after(&format!("{OK}ok")).as_deref(), Some("http 200"));
+    assert_eq!(after(&format!("{CHUNKED}2\r\nok")).as_deref(), Some("http 200, body ended early"));
 }
 
 #[test]
@@ -131,10 +151,10 @@ fn a_body_contains_a_text_wherever_it_lies() {
 }
 
 #[test]
-fn a_match_is_reported_before_the_body_ends() {
+fn a_match_is_known_before_the_body_ends() {
     let mut exchange = Exchange::new(&target(contains("ready")));
     assert_eq!(exchange.feed(b"HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\nis rea"), None);
-    assert_eq!(exchange.feed(b"dy"), Some(Outcome::Pass("http 200".into())));
+    assert_eq!((exchange.feed(b"dy"), exchange.verdict()), (None, Some(&Outcome::Pass("http 200".into()))));
 }
 
 #[test]
@@ -165,7 +185,7 @@ const CHUNKED: &str = "HTTP/1.1 200 OK\r\nContent-Length: 1\r\nTransfer-Encoding
 #[test]
 fn chunked_bodies_are_understood() {
     passes(equals("hello world"), &format!("{CHUNKED}5\r\nhello\r\n006;name=x\r\n world\r\n0\r\n\r\n"));
-    passes(contains("lo wo"), &format!("{CHUNKED}5\nhello\nA \r\n world and \r\n"));
+    passes(contains("lo wo"), &format!("{CHUNKED}5\nhello\nB \r\n world and \r\n0\n"));
     passes(equals(""), &format!("{CHUNKED}0\r\nTrailer: x\r\n\r\n"));
 }
 
@@ -184,13 +204,14 @@ fn only_the_beginning_of_a_body_is_looked_at() {
     let mut exchange = Exchange::new(&target(contains("needle")));
     assert_eq!(exchange.feed(OK.as_bytes()), None);
     assert_eq!(exchange.feed(&vec![b'x'; HTTP_BODY_MAX - 5]), None);
-    let outcome = exchange.feed(b"needle").expect("the limit is reached");
-    assert!(!outcome.passed());
+    assert_eq!(exchange.feed(b"needle"), None);
+    assert!(!exchange.verdict().expect("the limit is reached").passed());
 
     let mut exchange = Exchange::new(&target(contains("needle")));
     assert_eq!(exchange.feed(OK.as_bytes()), None);
     assert_eq!(exchange.feed(&vec![b'x'; HTTP_BODY_MAX - 6]), None);
-    assert!(exchange.feed(b"needle").is_some_and(|outcome| outcome.passed()));
+    assert_eq!(exchange.feed(b"needle"), None);
+    assert!(exchange.verdict().is_some_and(Outcome::passed));
 }
 
 #[test]

@@ -251,8 +251,14 @@ fn a_witness_that_could_not_be_asked_is_not_silent() {
 fn an_endpoint_is_the_template_at_the_address() {
     let host = |port, addr: &str| {
         let body = Body::Contains("OK".into());
-        let http =
-            Verify::Http { port, host: None, path: "/health".into(), status: vec![204], body: body.clone() };
+        let http = Verify::Http {
+            port,
+            host: None,
+            path: "/health".into(),
+            status: vec![204],
+            body: body.clone(),
+            tls: None,
+        };
         let Target::Http(target) = http.target(addr.parse().expect("an address")) else { panic!("not http") };
         assert_eq!((&*target.path, &*target.status, target.body), ("/health", &[204][..], body));
         target.host
@@ -310,4 +316,64 @@ fn the_comparison_skips_a_healthy_server_that_times_out() {
     assert_eq!(probes.next_deadline(), Some(at(10)));
     assert!(probes.handle_timeout(at(10)));
     assert_eq!(probes.last(&key("b")), Some(LastProbe { began: at(0), ended: at(10), answered: true }));
+}
+
+/// How a server answers a probe over HTTPS.
+#[derive(Clone, Debug)]
+enum Site {
+    Closed,
+    /// The port is open, and the request times out.
+    Stalls,
+    Says(Outcome),
+}
+
+/// Probes the first site, and compares it with the others. Returns whether it serves, and how many processes that took.
+fn probe_https(sites: &[Site]) -> (bool, usize) {
+    let (host, path, body) = (Some("www.example.com".into()), "/".into(), crate::check::attempt::Body::Any);
+    let verify = Verify::Http { port: 443, host, path, status: vec![], body, tls: Some(Box::default()) };
+    let mut targets: Vec<_> = (0..sites.len() as u8).map(|n| verify.target(ip(n))).collect();
+    let healthy_peers = targets.split_off(1);
+    let (mut probes, mut now, mut processes) = (EndpointProbes::default(), at(0), 0);
+    probes.want(now, vec![Wanted { targets, healthy_peers, ..wanted("b", 0, 1) }]);
+    while probes.last(&key("b")).is_none() {
+        let Step::Start { id, target } = probes.poll_step().expect("the probe goes on") else { continue };
+        let site = (0..sites.len()).find(|&n| target.addr().is_some_and(|addr| addr.ip() == ip(n as u8)));
+        processes += usize::from(target.is_https());
+        match &sites[site.expect("a known address")] {
+            Site::Closed => probes.handle_result(now, id, &silence()),
+            _ if !target.is_https() => probes.handle_result(now, id, &answer()),
+            Site::Says(outcome) => probes.handle_result(now, id, outcome),
+            Site::Stalls => {
+                now = probes.next_deadline().expect("it is running");
+                probes.handle_timeout(now)
+            }
+        };
+    }
+    (probes.last(&key("b")).is_some_and(|last| last.answered), processes)
+}
+
+#[test]
+fn https_removes_a_broken_server_or_a_stranger_but_nobody_for_the_probers_own_trouble() {
+    use Site::{Closed, Says, Stalls};
+    let (good, missing) = (|| Says(answer()), || Says(Outcome::NoResources("it is missing".into())));
+    let tls = |text: &str| Says(Outcome::Fail(text.into()));
+    let (broken, forbidden) = (Outcome::ServerError("http 502".into()), Outcome::Wrong("http 403".into()));
+    for (sites, expected) in [
+        (vec![good(), good()], (true, 1)),
+        (vec![Closed, good()], (false, 0)),
+        (vec![Says(broken.clone()), good()], (false, 2)),
+        (vec![tls("for another name"), good()], (false, 2)),
+        (vec![Stalls, good()], (false, 2)),
+        (vec![Stalls, Closed, good()], (false, 2)),
+        (vec![missing(), good()], (true, 1)),
+        (vec![Closed, missing()], (false, 0)),
+        (vec![tls("expired on Monday"), tls("expired on Friday"), good()], (true, 2)),
+        (vec![Stalls, Stalls, good()], (true, 2)),
+        (vec![Stalls, missing()], (true, 2)),
+        (vec![tls("unknown issuer")], (true, 1)),
+        (vec![Says(forbidden), tls("expired")], (true, 2)),
+        (vec![Says(broken), tls("expired")], (false, 2)),
+    ] {
+        assert_eq!(probe_https(&sites), expected, "{sites:?}");
+    }
 }

@@ -210,7 +210,9 @@ impl Node {
         loop {
             while self.agent.poll_transmit(now, &mut Vec::new()).is_some() {}
             match self.agent.poll_action() {
-                Some(Action::Attempt { id, target }) => self.agent.handle_attempt(now, id, outcome(&target)),
+                Some(Action::Attempt { id, target, .. }) => {
+                    self.agent.handle_attempt(now, id, outcome(&target))
+                }
                 Some(Action::Run { id, run }) => {
                     self.runs.push(*run);
                     self.agent.handle_exit(now, id, Exit::Code(0), b"");

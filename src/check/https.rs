@@ -1,0 +1,146 @@
+//! The messages between the daemon and `picored-https`, which makes HTTPS requests for it.
+//!
+//! The request goes to standard input, so that no password appears in the process list. It is a list of `name=value`,
+//! each followed by a NUL. The reply is one line: a word for the kind of [`Outcome`], and its text. During an upgrade
+//! the two programs have different versions, so names and words may be added but not changed.
+
+use core::time::Duration;
+
+use super::attempt::{Body, Exit, HttpTarget, Outcome, Tls, clean};
+
+/// The name of the program.
+pub const PROGRAM: &str = "picored-https";
+
+type Kind = fn(Box<str>) -> Outcome;
+const WORDS: [(&str, Kind); 5] = [
+    ("pass", Outcome::Pass),
+    ("fail", Outcome::Fail),
+    ("wrong", Outcome::Wrong),
+    ("server-error", Outcome::ServerError),
+    ("untried", Outcome::NoResources),
+];
+
+pub fn request(target: &HttpTarget, tls: &Tls, timeout: Duration) -> Vec<u8> {
+    let mut text = String::new();
+    let mut add = |name: &str, value: Option<&str>| {
+        // Only the text for a body can contain a NUL.
+        let escaped = value.map(|value| value.replace('%', "%25").replace('\0', "%00"));
+        text.extend(escaped.map(|value| format!("{name}={value}\0")));
+    };
+    add("addr", Some(&target.addr.to_string()));
+    add("localhost", target.is_localhost.then_some(""));
+    add("host", Some(&target.host));
+    add("path", Some(&target.path));
+    target.status.iter().for_each(|code| add("status", Some(&code.to_string())));
+    match &target.body {
+        Body::Any => {}
+        Body::Contains(text) => add("body_contains", Some(text)),
+        Body::Equals(text) => add("body_equals", Some(text)),
+    }
+    add("ca_file", tls.ca_file.as_deref());
+    add("client_cert", tls.client_cert.as_deref());
+    add("any_certificate", tls.any_certificate.then_some(""));
+    add("credentials", tls.credentials.as_deref());
+    add("probe", tls.is_probe.then_some(""));
+    // This comes last, so that a request that is cut short is refused.
+    add("timeout_ms", Some(&(timeout.as_millis() as u64).to_string()));
+    text.into_bytes()
+}
+
+/// Returns the target and its timeout, or `None` if the request is incomplete or has an unknown name.
+pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration)> {
+    let (mut target, mut tls) = (HttpTarget::new(([0, 0, 0, 0], 0).into(), "", ""), Tls::default());
+    let mut timeout = None;
+    for entry in text.strip_suffix('\0')?.split('\0') {
+        let (name, value) = entry.split_once('=')?;
+        let value: Box<str> = value.replace("%00", "\0").replace("%25", "%").into();
+        match name {
+            "addr" => target.addr = value.parse().ok()?,
+            "localhost" => target.is_localhost = true,
+            "host" => target.host = value,
+            "path" => target.path = value,
+            "status" => target.status.push(value.parse().ok()?),
+            "body_contains" => target.body = Body::Contains(value),
+            "body_equals" => target.body = Body::Equals(value),
+            "ca_file" => tls.ca_file = Some(value),
+            "client_cert" => tls.client_cert = Some(value),
+            "any_certificate" => tls.any_certificate = true,
+            "credentials" => tls.credentials = Some(value),
+            "probe" => tls.is_probe = true,
+            "timeout_ms" => timeout = Some(Duration::from_millis(value.parse::<u32>().ok()?.into())),
+            _ => return None,
+        }
+    }
+    Some((HttpTarget { tls: Some(Box::new(tls)), ..target }, timeout?))
+}
+
+pub fn reply(outcome: &Outcome) -> String {
+    let text = outcome.text();
+    let word = WORDS.iter().find(|(_, kind)| kind(text.into()) == *outcome).map_or("fail", |(word, _)| word);
+    format!("{word} {text}\n")
+}
+
+/// Reads the reply. A program that is missing, crashes or says something else proves nothing about the server.
+pub fn outcome(exit: &Exit, output: &[u8]) -> Outcome {
+    let said = |(word, kind): (&str, Kind)| {
+        Some(kind(clean(output.strip_prefix(word.as_bytes())?.strip_prefix(b" ")?).into()))
+    };
+    WORDS.into_iter().filter(|_| *exit == Exit::Code(0)).find_map(said).unwrap_or_else(|| {
+        let printed = clean(output);
+        Outcome::NoResources(match printed.strip_prefix("picored: ") {
+            Some(of_trampoline) => of_trampoline.into(),
+            None => clean(format!("{PROGRAM} gave no result ({exit}) {printed}").as_bytes()).into(),
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn target(text: &str, flag: bool) -> HttpTarget {
+        let file = || flag.then(|| text.into());
+        let tls = Tls {
+            ca_file: file(),
+            client_cert: file(),
+            any_certificate: flag,
+            credentials: file(),
+            is_probe: flag,
+        };
+        HttpTarget {
+            is_localhost: flag,
+            status: vec![200, 401],
+            body: if flag { Body::Contains(text.into()) } else { Body::Equals(text.into()) },
+            tls: Some(Box::new(tls)),
+            ..HttpTarget::new("[::1]:8443".parse().unwrap(), "www.example.com:8443", text)
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_request_arrives_unchanged_or_not_at_all(text in "[%025a=é\\x00\n]{0,12}", flag: bool) {
+            let (target, timeout) = (target(&text, flag), Duration::from_millis(1_500));
+            let sent = String::from_utf8(request(&target, target.tls.as_ref().unwrap(), timeout)).unwrap();
+            prop_assert_eq!(parse_request(&sent), Some((target, timeout)));
+            prop_assert!(sent.char_indices().all(|(at, _)| parse_request(&sent[..at]).is_none()));
+            prop_assert_eq!(parse_request(&format!("newer=1\0{sent}")), None);
+        }
+    }
+
+    #[test]
+    fn only_a_reply_in_due_form_says_anything_about_the_server() {
+        for (_, kind) in WORDS {
+            let sent = kind("http 200, fine".into());
+            assert_eq!(outcome(&Exit::Code(0), reply(&sent).as_bytes()), sent);
+        }
+        for (exit, output, text) in [
+            (Exit::Code(0), "", "picored-https gave no result (exit 0)"),
+            (Exit::Code(0), "passing", "picored-https gave no result (exit 0) passing"),
+            (Exit::Signal(9), "fail x", "picored-https gave no result (signal 9) fail x"),
+            (Exit::Code(127), "picored: cannot run it\n", "cannot run it"),
+        ] {
+            assert_eq!(outcome(&exit, output.as_bytes()), Outcome::NoResources(text.into()));
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! An app's `verify` setting, and what it takes from the app's checks.
+
+use super::address::{self, Host};
+use super::file::Spot;
+use super::report::Report;
+use super::section::{Section, parsed};
+use super::url;
+use crate::check::CheckConfig;
+use crate::check::attempt::{HttpTarget, Target, Tls};
+use crate::safety::Verify;
+
+const NO_SITE: &str = "https takes the site's name from an \"https\" check, and this app has none; test the \
+    connection instead: \"tcp://{addr}:443\"";
+
+/// `off`, an endpoint, or by default the port of the first check that has one.
+pub fn read(
+    report: &mut Report,
+    spot: &Spot<'_>,
+    section: &Section<'_>,
+    checks: &[CheckConfig],
+) -> Option<Verify> {
+    match section.text(report, "verify") {
+        Some("off") => None,
+        Some(text) => {
+            let verify = url::verify(text).and_then(|verify| match as_checked(verify, checks) {
+                Verify::Http { host: None, tls: Some(_), .. } => Err(NO_SITE.into()),
+                verify => Ok(verify),
+            });
+            parsed(report, section, "verify", verify)
+        }
+        None => default_verify(report, spot, section, checks),
+    }
+}
+
+fn default_verify(
+    report: &mut Report,
+    spot: &Spot<'_>,
+    section: &Section<'_>,
+    checks: &[CheckConfig],
+) -> Option<Verify> {
+    let port = checks.iter().find_map(|check| public_port(&check.target));
+    if port.is_none() {
+        let text = "is not set and no check here has a port, so a failed node is removed without testing whether \
+             it still serves; set it to something like \"tcp://{addr}:443\", or to \"off\"";
+        report.note(spot.value.at, &section.path_of("verify"), text);
+    }
+    // Behind a proxy, the app's own port is not reachable from other servers.
+    let is_loopback = |check: &CheckConfig| check.target.addr().is_some_and(|addr| addr.ip().is_loopback());
+    if let Some(port) = port.filter(|port| ![80, 443].contains(port) && checks.iter().any(is_loopback)) {
+        let text = format!(
+            "is not set: while picored is down here, this server stays published only if port {port} of \
+             its public address answers; if visitors use another port, set it, for example \
+             \"tcp://{{addr}}:443\""
+        );
+        report.note(spot.value.at, &section.path_of("verify"), text);
+    }
+    port.map(|port| as_checked(Verify::Tcp { port }, checks))
+}
+
+fn public_port(target: &Target) -> Option<u16> {
+    match target {
+        Target::Http(http) if http.tls.is_some() => Some(url::public_port(http)),
+        _ => target.addr().map(|addr| addr.port()),
+    }
+}
+
+/// Makes `verify` as strict as the app's HTTP or HTTPS check, because a dead server's address may have been
+/// reassigned.
+///
+/// A check with the same port or path supplies the request and the expected response. For any other path only
+/// the Host header is copied, which strict servers require. See also `safety::verify`.
+fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
+    let mut requests = checks.iter().filter_map(|check| match &check.target {
+        Target::Http(http) => Some((public_port(&check.target)?, &**http)),
+        _ => None,
+    });
+    let of_check = |port: u16, http: &HttpTarget| Verify::Http {
+        port,
+        host: site(http),
+        path: http.path.clone(),
+        status: http.status.clone(),
+        body: http.body.clone(),
+        tls: http.tls.as_deref().map(of_probe),
+    };
+    match verify {
+        Verify::Tcp { port } => {
+            requests.find(|(its, _)| *its == port).map_or(verify, |(_, http)| of_check(port, http))
+        }
+        Verify::Http { port, path, status, body, tls, .. } => {
+            let alike = requests.clone().filter(|(_, http)| http.tls.is_some() == tls.is_some());
+            if let Some((_, http)) =
+                alike.clone().filter(|it| it.1.path == path).min_by_key(|it| it.0 != port)
+            {
+                return of_check(port, http);
+            }
+            let named = alike.chain(requests).find(|(_, http)| site(http).is_some()).map(|(_, http)| http);
+            let tls = tls.map(|own| of_probe(named.and_then(|http| http.tls.as_deref()).unwrap_or(&own)));
+            Verify::Http { port, host: named.and_then(site), path, status, body, tls }
+        }
+    }
+}
+
+/// A password goes only to a server that has proved who it is. Without it, healthy servers answer 401 too.
+fn of_probe(tls: &Tls) -> Box<Tls> {
+    let credentials = tls.credentials.clone().filter(|_| !tls.any_certificate);
+    Box::new(Tls { credentials, is_probe: true, ..tls.clone() })
+}
+
+/// Returns the check's Host header, unless it is an IP address or `localhost`.
+fn site(http: &HttpTarget) -> Option<Box<str>> {
+    let is_address = match address::host_port(&http.host) {
+        Ok((Host::Ip(_), _)) => true,
+        Ok((Host::Name(name), _)) => name.eq_ignore_ascii_case("localhost"),
+        Err(_) => false,
+    };
+    (!is_address).then(|| http.host.clone())
+}
+
+pub fn show(verify: Option<&Verify>) -> String {
+    match verify {
+        None => "off".into(),
+        Some(Verify::Tcp { port }) => format!("tcp://{{addr}}:{port}"),
+        Some(Verify::Http { port, path, tls, .. }) => {
+            format!("{}://{{addr}}:{port}{path}", if tls.is_some() { "https" } else { "http" })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::check::attempt::{Body, Target};
+    use crate::config::Config;
+    use crate::safety::Verify;
+
+    /// Returns the effective `verify` of an app with these checks and settings.
+    fn verify(checks: &str, more: &str) -> Option<Verify> {
+        let text =
+            format!(r#"{{ "insecure": true, "apps": {{ "web": {{ "checks": [{checks}] {more} }} }} }}"#);
+        let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Err("no file".into()));
+        let config = config.unwrap_or_else(|problems| panic!("{problems:?}"));
+        config.agent.apps[0].policy.verify.clone()
+    }
+
+    #[test]
+    fn verify_copies_the_check_with_the_same_port_or_path() {
+        let http = r#"{ "http": "http://127.0.0.1:8080/health", "host": "www.example.com", "status": [204], "body_contains": "OK" }"#;
+        let as_check = |port| {
+            let (host, body) = (Some("www.example.com".into()), Body::Contains("OK".into()));
+            Some(Verify::Http { port, host, path: "/health".into(), status: vec![204], body, tls: None })
+        };
+        assert_eq!(verify(http, ""), as_check(8080));
+        assert_eq!(verify(http, r#", "verify": "http://{addr}/health""#), as_check(80));
+        assert_eq!(verify(http, r#", "verify": "tcp://{addr}:8080""#), as_check(8080));
+        assert_eq!(verify(http, r#", "verify": "tcp://{addr}:443""#), Some(Verify::Tcp { port: 443 }));
+        assert_eq!(verify(&format!(r#"{{ "tcp": "127.0.0.1:8080" }}, {http}"#), ""), as_check(8080));
+        // For a different path, only the Host header is copied.
+        let other = Verify::Http {
+            port: 80,
+            host: Some("www.example.com".into()),
+            path: "/".into(),
+            status: vec![],
+            body: Body::Any,
+            tls: None,
+        };
+        assert_eq!(verify(http, r#", "verify": "http://{addr}/""#), Some(other));
+        let Some(Verify::Http { host: None, .. }) = verify(r#"{ "http": "http://localhost/" }"#, "") else {
+            panic!("an address is no site's name")
+        };
+    }
+
+    #[test]
+    fn an_https_check_is_repeated_at_the_visitors_port() {
+        let asked = |check: &str, more: &str| {
+            let target = verify(check, more).unwrap().target([192, 0, 2, 1].into());
+            let Target::Http(http) = &target else { return (target.to_string(), false) };
+            (target.to_string(), http.tls.as_ref().is_some_and(|tls| tls.credentials.is_some()))
+        };
+        let check = r#"{ "https": "https://a:b@www.example.com/health", "address": "127.0.0.1:8443" }"#;
+        for (more, shown, has_password) in [
+            ("", "https://www.example.com/health at 192.0.2.1:443", true),
+            (r#", "verify": "tcp://{addr}:443""#, "https://www.example.com/health at 192.0.2.1:443", true),
+            (r#", "verify": "https://{addr}:444/""#, "https://www.example.com/ at 192.0.2.1:444", true),
+            (r#", "verify": "http://{addr}/health""#, "http://192.0.2.1:80/health", false),
+            (r#", "verify": "tcp://{addr}:22""#, "tcp 192.0.2.1:22", false),
+        ] {
+            assert_eq!(asked(check, more), (shown.into(), has_password), "{more}");
+        }
+        let unverified = r#"{ "https": "https://a:b@www.example.com/", "any_certificate": true }"#;
+        assert!(!asked(unverified, "").1, "a stranger would get the password");
+    }
+}

@@ -1,0 +1,88 @@
+//! Makes one HTTP request and waits for its end. This is for `doctor` and `picored-https`; the daemon never blocks.
+
+use core::cell::Cell;
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::TcpStream;
+use std::time::Instant;
+
+use crate::check::attempt::Outcome;
+use crate::check::http::{Exchange, rest_limit};
+
+/// A connection on which every call fails with [`ErrorKind::TimedOut`] after the deadline.
+pub struct Connection {
+    stream: TcpStream,
+    deadline: Cell<Instant>,
+}
+
+impl Connection {
+    /// For `fallback`, see [`crate::check::attempt::Target::fallback`].
+    pub fn open(addr: SocketAddr, fallback: Option<SocketAddr>, timeout: Duration) -> io::Result<Self> {
+        let deadline = Cell::new(Instant::now() + timeout);
+        let stream = match (TcpStream::connect_timeout(&addr, timeout), fallback) {
+            (Err(error), Some(addr)) if error.kind() == ErrorKind::ConnectionRefused => {
+                TcpStream::connect_timeout(&addr, timeout).map_err(|_| error)?
+            }
+            (result, _) => result?,
+        };
+        // Otherwise a request that follows a TLS handshake waits for a delayed ACK.
+        stream.set_nodelay(true)?;
+        Ok(Self { stream, deadline })
+    }
+
+    /// Sends the request and reads the answer. `stream` is this connection, or TLS on top of it.
+    pub fn exchange(&self, stream: &mut (impl Read + Write), exchange: &mut Exchange) -> io::Result<Outcome> {
+        // A server may answer and close without reading the whole request, so only the read reports an error.
+        let _ = stream.write_all(exchange.request());
+        let (mut buffer, mut is_judged) = ([0; 16 * 1024], false);
+        loop {
+            let outcome = match stream.read(&mut buffer) {
+                Ok(0) => Some(exchange.end()),
+                Ok(count) => exchange.feed(&buffer[..count]),
+                Err(error) => Some(match error.kind() {
+                    ErrorKind::Interrupted => continue,
+                    // Many servers close without TLS's close_notify. The framing shows whether anything is missing.
+                    ErrorKind::UnexpectedEof => exchange.end(),
+                    ErrorKind::ConnectionReset => exchange.handle_reset().ok_or(error)?,
+                    ErrorKind::TimedOut => exchange.verdict().cloned().ok_or(error)?,
+                    _ => return Err(error),
+                }),
+            };
+            if let Some(outcome) = outcome {
+                return Ok(outcome);
+            }
+            if exchange.verdict().is_some() && !core::mem::replace(&mut is_judged, true) {
+                self.deadline.set(Instant::now() + rest_limit(self.left().unwrap_or_default()));
+            }
+        }
+    }
+
+    fn left(&self) -> io::Result<Duration> {
+        let left = self.deadline.get().saturating_duration_since(Instant::now());
+        if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
+    }
+}
+
+impl Read for &Connection {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.stream.set_read_timeout(Some(self.left()?))?;
+        (&self.stream).read(buffer).map_err(timed_out)
+    }
+}
+
+impl Write for &Connection {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.stream.set_write_timeout(Some(self.left()?))?;
+        (&self.stream).write(bytes).map_err(timed_out)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A socket's own timeout appears as EAGAIN.
+fn timed_out(error: io::Error) -> io::Error {
+    if error.kind() == ErrorKind::WouldBlock { ErrorKind::TimedOut.into() } else { error }
+}

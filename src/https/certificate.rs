@@ -1,0 +1,101 @@
+//! Reads the names and dates of an X.509 certificate (RFC 5280, 4.1), which rustls does not hand out. It verifies nothing.
+
+/// The DER tag of the optional version.
+const VERSION: u8 = 0xa0;
+const UTC_TIME: u8 = 0x17;
+/// The object identifiers of the attributes that name an issuer best: common name, unit and organisation.
+const NAME_PARTS: [&[u8]; 3] = [&[0x55, 4, 3], &[0x55, 4, 11], &[0x55, 4, 10]];
+
+pub struct Certificate<'a> {
+    pub issuer: &'a [u8],
+    pub subject: &'a [u8],
+    /// In Unix time.
+    pub not_before: u64,
+    pub not_after: u64,
+}
+
+impl<'a> Certificate<'a> {
+    pub fn parse(der: &'a [u8]) -> Option<Self> {
+        let (_, signed) = elements(elements(der).next()?.1).next()?;
+        // The serial number and the signature's algorithm come first.
+        let mut fields =
+            elements(signed).skip_while(|(tag, _)| *tag == VERSION).skip(2).map(|(_, value)| value);
+        let (issuer, mut validity, subject) =
+            (fields.next()?, elements(fields.next()?).map(time), fields.next()?);
+        Some(Self { issuer, subject, not_before: validity.next()??, not_after: validity.next()?? })
+    }
+
+    pub fn is_self_signed(&self) -> bool {
+        self.issuer == self.subject
+    }
+
+    /// The issuer's name for a person.
+    pub fn issuer_name(&self) -> String {
+        let value = |wanted: &[u8]| {
+            elements(self.issuer).find_map(|(_, set)| {
+                let mut attribute = elements(elements(set).next()?.1).map(|(_, value)| value);
+                attribute.next().filter(|id| *id == wanted).and_then(|_| attribute.next())
+            })
+        };
+        String::from_utf8_lossy(NAME_PARTS.into_iter().find_map(value).unwrap_or_default()).into()
+    }
+}
+
+/// Returns the tag and the value of each DER element. It stops at the first malformed one.
+fn elements(mut rest: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+    core::iter::from_fn(move || {
+        let (&[tag, first], after) = rest.split_first_chunk()?;
+        let (length, after) = match first {
+            ..=0x7f => (usize::from(first), after),
+            0x81..=0x83 => {
+                let (digits, after) = after.split_at_checked(usize::from(first - 0x80))?;
+                (digits.iter().fold(0, |length, &digit| length << 8 | usize::from(digit)), after)
+            }
+            _ => return None,
+        };
+        let (value, after) = after.split_at_checked(length)?;
+        rest = after;
+        Some((tag, value))
+    })
+}
+
+/// Converts `YYMMDDHHMMSSZ` or `YYYYMMDDHHMMSSZ` to Unix time. A date before 1970 becomes 0.
+fn time((tag, text): (u8, &[u8])) -> Option<u64> {
+    let pair = |digits: &[u8]| core::str::from_utf8(digits).ok()?.parse::<u8>().ok().map(u64::from);
+    let mut pairs = text.strip_suffix(b"Z")?.chunks(2).map(pair);
+    let mut next = || pairs.next().flatten();
+    let year = match (tag, next()?) {
+        (UTC_TIME, year @ ..50) => 2000 + year,
+        (UTC_TIME, year) => 1900 + year,
+        (_, century) => century * 100 + next()?,
+    };
+    let (month, day, hour, minute, second) = (next()?, next()?, next()?, next()?, next()?);
+    // Years begin in March here, so that the leap day comes last (H. Hinnant, `days_from_civil`).
+    let (year, month) = if month < 3 { (year.checked_sub(1)?, month + 9) } else { (year, month - 3) };
+    let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
+    Some((((days * 24 + hour) * 60 + minute) * 60 + second).saturating_sub(719_469 * 86_400))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use core::time::Duration;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn a_date_is_read_as_it_was_written(secs in 0..8_000_000_000u64) {
+            let text = picored::text::rfc3339(Duration::from_secs(secs))[..19].replace(['-', ':', 'T'], "") + "Z";
+            prop_assert_eq!(time((0x18, text.as_bytes())), Some(secs));
+            if *text < *"2050" {
+                prop_assert_eq!(time((UTC_TIME, &text.as_bytes()[2..])), Some(secs));
+            }
+        }
+
+        #[test]
+        fn elements_stay_within_any_input(bytes in prop::collection::vec(prop_oneof![0..4u8, 0x80..0x85u8], 0..40)) {
+            prop_assert!(elements(&bytes).map(|(_, value)| value.len() + 2).sum::<usize>() <= bytes.len());
+            prop_assert!(Certificate::parse(&bytes).is_none());
+        }
+    }
+}

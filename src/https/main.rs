@@ -1,0 +1,184 @@
+//! `picored-https` makes one HTTPS request for the daemon, which has no TLS of its own. See `check/https.rs` for its
+//! input and output.
+
+mod certificate;
+mod client_cert;
+mod trust;
+
+use core::time::Duration;
+use std::io::{self, ErrorKind, IsTerminal, Read, Write};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use picored::check::attempt::{HttpTarget, Outcome, Target, Tls};
+use picored::check::http::Exchange;
+use picored::check::https::{PROGRAM, parse_request, reply};
+use picored::config::address::{Host, host_port};
+use picored::driver::net::{error_text, lacks_resources};
+use picored::driver::request::Connection;
+use picored::duration;
+use picored::limits::CONFIG_FILE_MAX;
+use picored::passwords::hidden;
+use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{ServerName, UnixTime};
+use rustls::{AlertDescription, ClientConfig, ClientConnection, Error};
+
+use certificate::Certificate;
+use client_cert::ClientCert;
+use trust::Trust;
+
+/// The request ends this much before the daemon's timeout, so that the reply can name the cause.
+const MARGIN_MAX: Duration = Duration::from_millis(250);
+
+const USAGE: &str =
+    "picored runs this program for each check of the kind \"https\". To try a check, run `picored doctor`.";
+
+fn main() -> ExitCode {
+    let (text, code) = match std::env::args_os().nth(1) {
+        None if !io::stdin().is_terminal() => (reply(&run().unwrap_or_else(|failure| failure)), 0),
+        Some(word) if word == "--version" => (format!("{PROGRAM} {}\n", env!("CARGO_PKG_VERSION")), 0),
+        word => (format!("{USAGE}\n"), if word.is_some_and(|word| word == "--help") { 0 } else { 64 }),
+    };
+    let _ = io::stdout().write_all(text.as_bytes());
+    code.into()
+}
+
+/// An error is an outcome that came before any answer.
+fn run() -> Result<Outcome, Outcome> {
+    let mut text = String::new();
+    let _ = io::stdin().take(4 * CONFIG_FILE_MAX as u64).read_to_string(&mut text);
+    let unreadable =
+        || untried(format!("{PROGRAM} cannot read the request; install the version that came with picored"));
+    let (target, timeout) = parse_request(&text).ok_or_else(unreadable)?;
+    let tls = target.tls.as_deref().ok_or_else(unreadable)?;
+    // It is deprecated for lack of post-quantum key exchange. Web servers also offer the classic kinds.
+    #[allow(deprecated)]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let client_cert = Arc::new(ClientCert::load(tls.client_cert.as_deref(), &provider).map_err(untried)?);
+    let mut session = session(&target, tls, provider, client_cert.clone())?;
+    let outcome = request(&mut session, &target, tls, timeout).unwrap_or_else(|failure| failure);
+    let text = outcome.text();
+    Ok(match &outcome {
+        Outcome::Pass(_) if !tls.any_certificate => Outcome::Pass(with_expiry(text, &session).into()),
+        Outcome::Fail(_) | Outcome::Wrong(_) if client_cert.is_missed() && !tls.is_probe => {
+            let text =
+                format!("{text}; the server asks for a client certificate: set \"client_cert\"").into();
+            if matches!(outcome, Outcome::Fail(_)) { Outcome::Fail(text) } else { Outcome::Wrong(text) }
+        }
+        _ => outcome,
+    })
+}
+
+fn session(
+    target: &HttpTarget,
+    tls: &Tls,
+    provider: Arc<CryptoProvider>,
+    client_cert: Arc<ClientCert>,
+) -> Result<ClientConnection, Outcome> {
+    let name = match host_port(&target.host).map_err(untried)? {
+        (Host::Ip(ip), _) => ip.into(),
+        (Host::Name(name), _) => ServerName::try_from(name.trim_end_matches('.').to_owned())
+            .map_err(|_| untried(format!("TLS does not allow the name {name}")))?,
+    };
+    let internal = |error: Error| untried(error.to_string());
+    let trust = Trust::open(tls, provider.signature_verification_algorithms).map_err(untried)?;
+    let mut config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(internal)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(trust))
+        .with_client_cert_resolver(client_cert);
+    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    config.resumption = Resumption::disabled();
+    ClientConnection::new(Arc::new(config), name).map_err(internal)
+}
+
+fn request(
+    session: &mut ClientConnection,
+    target: &HttpTarget,
+    tls: &Tls,
+    timeout: Duration,
+) -> Result<Outcome, Outcome> {
+    let within = duration::exact(timeout);
+    let fallback = Target::Http(Box::new(target.clone())).fallback();
+    let connection = Connection::open(target.addr, fallback, timeout - MARGIN_MAX.min(timeout / 10));
+    let connection = connection.map_err(|error| match error.kind() {
+        _ if lacks_resources(&error) => untried(error_text(&error)),
+        ErrorKind::TimedOut => fail(format!("no answer from {} within {within}", target.place())),
+        _ => fail(format!("{} at {}", error_text(&error), target.place())),
+    })?;
+    let mut socket = &connection;
+    while session.is_handshaking() {
+        session.complete_io(&mut socket).map_err(|error| match error.kind() {
+            ErrorKind::TimedOut => fail(format!("no TLS handshake within {within}")),
+            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
+                fail("the server closed the connection during the TLS handshake".into())
+            }
+            _ => explain(&error, target),
+        })?;
+    }
+    let mut exchange = Exchange::new(target);
+    let outcome = connection.exchange(&mut rustls::Stream::new(session, &mut socket), &mut exchange);
+    session.send_close_notify();
+    let _ = session.write_tls(&mut socket);
+    match (outcome, exchange.location().filter(|_| !tls.is_probe)) {
+        (Ok(Outcome::Wrong(text)), Some(to)) => Ok(Outcome::Wrong(
+            format!("{text}, a redirect to {}; check a page that does not redirect", hidden(to)).into(),
+        )),
+        (Ok(outcome), _) => Ok(outcome),
+        (Err(error), _) if error.kind() == ErrorKind::TimedOut => {
+            Err(fail(format!("no answer within {within}")))
+        }
+        (Err(error), _) => Err(explain(&error, target)),
+    }
+}
+
+/// Says what an error means and what to do about it.
+fn explain(error: &io::Error, target: &HttpTarget) -> Outcome {
+    use AlertDescription::*;
+    let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
+        return fail(error_text(error));
+    };
+    if let Some(refusal) = trust::refusal(error) {
+        return refusal;
+    }
+    fail(match error {
+        Error::InvalidMessage(_) => "this port does not speak TLS; is it the port for plain HTTP?".into(),
+        Error::AlertReceived(UnrecognisedName | InternalError) => {
+            format!("the server refuses the TLS handshake; has it a certificate for {}?", target.host)
+        }
+        Error::AlertReceived(CertificateRequired | BadCertificate | UnknownCA | CertificateExpired) => {
+            format!("the server refuses this client ({error})")
+        }
+        Error::AlertReceived(ProtocolVersion | HandshakeFailure | InsufficientSecurity)
+        | Error::PeerIncompatible(_) => {
+            format!("no TLS connection ({error}); for an old TLS version or cipher, use checks/https")
+        }
+        _ => format!("no TLS connection ({error})"),
+    })
+}
+
+/// Adds to the text of a pass how long the certificate lasts.
+fn with_expiry(text: &str, session: &ClientConnection) -> String {
+    let first = session.peer_certificates().and_then(|chain| chain.first());
+    let Some(certificate) = first.and_then(|der| Certificate::parse(der)) else { return text.into() };
+    let left = certificate.not_after.saturating_sub(UnixTime::now().as_secs());
+    let expiry = match left / 3_600 {
+        hours @ ..48 => format!("the certificate expires in {hours} hours"),
+        hours => format!("the certificate expires in {} days", hours / 24),
+    };
+    // ACME clients renew when a third of the lifetime is left, so by now the renewal has failed.
+    match left * 10 < certificate.not_after.saturating_sub(certificate.not_before) {
+        true => format!("WARNING: {expiry}; check its renewal. {text}"),
+        false => format!("{text}, {expiry}"),
+    }
+}
+
+fn fail(text: String) -> Outcome {
+    Outcome::Fail(text.into())
+}
+
+fn untried(text: String) -> Outcome {
+    Outcome::NoResources(text.into())
+}
