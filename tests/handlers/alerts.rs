@@ -131,6 +131,8 @@ fn old_cluster() -> Option<Cluster> {
     let mut cluster = Cluster::new(3, &["web"], "picored", single);
     cluster.nodes.iter_mut().for_each(|node| node.start_as(Command::new(&old)));
     cluster.wait_for_published(3);
+    // One node is enough to publish. The others must be able to act too before the story begins.
+    wait_for("all to act", SOON, || cluster.nodes.iter().all(|node| node.log().contains("event=settled")));
     Some(cluster)
 }
 
@@ -145,9 +147,17 @@ fn upgrade(node: &mut Daemon) {
 #[test]
 fn an_upgrade_makes_no_mail() {
     let Some(mut cluster) = old_cluster() else { return };
-    let handlers = cluster.nodes[0].status()["handlers"].clone();
-    let mail = handlers.as_array().and_then(|all| all.iter().find(|it| it["name"] == "mail"));
-    let runner = mail.and_then(|mail| mail["runner"].as_str()).expect("a runner");
+    let runner_of = |node: &Daemon| {
+        let status = node.status();
+        let mail = status["handlers"].as_array()?.iter().find(|it| it["name"] == "mail")?;
+        mail["runner"].as_str().map(str::to_owned)
+    };
+    let mut runner = None;
+    wait_for("all to agree on the runner", SOON, || {
+        runner = runner_of(&cluster.nodes[0]);
+        runner.is_some() && cluster.nodes.iter().all(|node| runner_of(node) == runner)
+    });
+    let runner = runner.expect("it was waited for");
     let runner: usize = runner[1..].parse().expect("its number");
     (0..3).for_each(|nth| upgrade(&mut cluster.nodes[(runner + nth) % 3]));
     let mails = cluster.end();
