@@ -1,12 +1,14 @@
 //! The shipped check for HTTPS (`etc/checks/https`) with a real nginx and certificates of its own.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::support::{
-    Daemon, Folder, Server, Shell, code, executable, free_addr, shells, skip, soon, text, wait_for, which,
+    Daemon, Folder, Server, Shell, code, executable, free_addr, run, shells, skip, soon, text, wait_for,
+    which,
 };
 use serde_json::json;
 
@@ -44,7 +46,8 @@ impl Site {
         for (port, name) in ports.iter().zip(["good", "other", "ended", "own", "good"]) {
             let asks = if *port == ports[4] { "on" } else { "off" };
             servers += &format!(
-                "server {{ listen 127.0.0.1:{port} ssl; ssl_client_certificate {home}/ca.pem; ssl_verify_client {asks}; ssl_certificate {name}.pem; ssl_certificate_key key.pem;
+                "server {{ listen 127.0.0.1:{port} ssl http2;
+                 ssl_client_certificate {home}/ca.pem; ssl_verify_client {asks}; ssl_certificate {name}.pem; ssl_certificate_key key.pem;
                  location /health {{ return 200 \"$ssl_server_name $host is well\"; }}
                  location /none {{ return 204; }} location /broken {{ return 502; }} location /cut {{ return 444; }}
                  location /moved {{ return 301 https://example.com/health; }} location /large {{ root {home}; }} }}\n"
@@ -103,7 +106,7 @@ fn the_local_server_is_requested_with_the_name_of_the_site() {
             ["90", "89"].map(|days| (0, format!("HTTP 200, the certificate expires in {days} days\n")));
         let its = site.check(&shell, site.good, &text);
         assert!(said.contains(&its), "{its:?}");
-        // The URL has a port, and the page is longer than the part that the check reads.
+        // The URL has a port, and the page is longer than the part that the check searches.
         let url = format!("https://www.example.com:{}/large", site.good);
         let output = site.command(&shell).args(["--body", "well", &url]).output().expect("the shell starts");
         assert_eq!(code(&output), 0, "{}", crate::support::text(&output));
@@ -230,6 +233,183 @@ fn a_required_client_certificate_is_reported_and_can_be_given() {
         );
         assert_eq!(site.check(&shell, site.asks, &["--cert", &pem, PAGE]).0, 0);
         assert_eq!(site.check(&shell, site.asks, &["--cert", "/does/not/exist", PAGE]).0, 3);
+    }
+}
+
+/// picored keeps only the first 200 bytes of a message.
+#[test]
+fn the_advice_for_a_private_ca_fits_the_message_and_helps() {
+    let Some(site) = Site::start() else { return };
+    let file = |name: &str| site.folder.path.join(name).display().to_string();
+    for shell in shells() {
+        let check = |port: u16, words: &[&str]| {
+            run(shell.command().args([CHECK, "--port", &port.to_string()]).args(words).arg(PAGE))
+        };
+        for (port, ca) in [(site.good, "ca.pem"), (site.own, "own.pem")] {
+            let (exit, said) = check(port, &[]);
+            assert!(exit == 2 && said.len() <= 200, "{exit}: {said}");
+            assert!(said.contains("--ca FILE") && said.contains("--any-certificate"), "{said}");
+            let (exit, said) = check(port, &["--ca", &file(ca)]);
+            assert!(exit == 0 && said.contains("expires in"), "{exit}: {said}");
+        }
+        for port in [site.ended, site.other_name, site.own] {
+            assert_eq!(check(port, &["--ca", &file("ca.pem")]).0, 2, "--ca still verifies");
+        }
+        for wrong in ["absent.pem", "nginx.conf"] {
+            let (exit, said) = check(site.good, &["--ca", &file(wrong)]);
+            assert!(exit == 3 && said.starts_with("--ca: "), "{exit}: {said}");
+        }
+    }
+}
+
+/// A wrapper notes each call of curl. `CURL_CA_BUNDLE` stands for the bundle that curl has built in.
+#[test]
+fn the_bundle_is_loaded_only_if_the_hashed_directory_does_not_do() {
+    let Some(site) = Site::start() else { return };
+    let (home, curl) = (site.folder.path.display(), which("curl").expect("the site needs it"));
+    // The first file of each directory is not the one that signed the certificate.
+    let script = "mkdir empty others hashed; cp own.pem others/00000000.0; cp own.pem hashed/00000000.0
+        cp ca.pem hashed/$(openssl x509 -noout -hash -in ca.pem).0";
+    assert_eq!(run(Command::new("sh").args(["-ec", script]).current_dir(&site.folder.path)).0, 0);
+    for shell in shells() {
+        for (directory, with_capath, expected) in [
+            ("hashed", ":", "directory\n"),
+            ("hashed", "exit 4", "directory\nbundle\n"),
+            ("others", ":", "directory\nbundle\n"),
+            ("empty", ":", "bundle\n"),
+        ] {
+            let bin = Folder::public();
+            let calls = bin.path.join("calls");
+            let wrapper = format!(
+                "#!/bin/sh\nexec 5>>{}\ncase $* in *--cacert*--capath*) echo directory >&5; {with_capath} ;;
+                *) echo bundle >&5; export CURL_CA_BUNDLE={home}/ca.pem ;; esac\nexec {} \"$@\"\n",
+                calls.display(),
+                curl.display()
+            );
+            executable(&bin.path.join("curl"), &wrapper);
+            let mut command = shell.command();
+            command.env("PATH", format!("{}:{}", bin.path.display(), shell.path()));
+            command.env("SSL_CERT_DIR", site.folder.path.join(directory));
+            let (exit, said) = run(command.args([CHECK, "--port", &site.good.to_string(), PAGE]));
+            let calls = fs::read_to_string(calls).expect("curl was called");
+            assert_eq!((exit, calls.as_str()), (0, expected), "{directory}, {with_capath}: {said}");
+        }
+    }
+}
+
+#[test]
+fn a_password_is_in_no_message() {
+    for shell in shells() {
+        for words in [
+            &["http://probe:s3same@www.example.com/"][..],
+            &["probe:s3same@www.example.com/"],
+            &["https://probe:s3same@www.example.com/", "--body", "OK"],
+            &["https://probe:s3same/x@www.example.com/"],
+        ] {
+            let (exit, said) = run(shell.command().arg(CHECK).args(words));
+            assert!(exit == 3 && !said.contains("s3same"), "{words:?}: {exit}: {said}");
+        }
+    }
+}
+
+/// A web server that answers as the path says. It prints its port, and then whether each answer was taken in full.
+const ODD_SERVER: &str = r#"
+import socket, ssl, sys, time
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain("good.pem", "key.pem")
+listener = socket.create_server((sys.argv[1], 0), family=socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET)
+print(listener.getsockname()[1], flush=True)
+OK = b"HTTP/1.1 200 OK\r\n"
+def answer(client, path):
+    if path == "/hints":
+        client.sendall(b"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n")
+        time.sleep(1.5)
+    if path in ("/long", "/short", "/hints"):
+        page = b"well" + b"\0" * 300000 + b"late"
+        client.sendall(OK + b"Content-Length: %d\r\n\r\n" % (len(page) + (path == "/short")) + page)
+        if path != "/short":
+            client.recv(1)
+        return
+    client.sendall(OK + b"\r\nwe")
+    time.sleep(1.5 if path == "/slow" else 0)
+    client.sendall(b"ll")
+    if path == "/silent":
+        client.recv(1)
+    while path in ("/endless", "/drip"):
+        client.sendall(b"x" * (16384 if path == "/endless" else 1))
+        time.sleep(0.01)
+while True:
+    try:
+        with context.wrap_socket(listener.accept()[0], server_side=True) as client:
+            answer(client, client.recv(4096).split()[1].decode())
+        print("taken", flush=True)
+    except (OSError, IndexError):
+        print("broken", flush=True)
+"#;
+
+/// Starts [`ODD_SERVER`]. Returns it with its port and its further lines.
+fn odd_server(site: &Site, address: &str) -> (Server, u16, impl Iterator<Item = String>) {
+    let mut command = Command::new("python3");
+    command.args(["-c", ODD_SERVER, address]).current_dir(&site.folder.path).stdout(Stdio::piped());
+    let mut server = Server(command.spawn().expect("python3 starts"));
+    let mut lines = BufReader::new(server.0.stdout.take().expect("piped")).lines().map_while(Result::ok);
+    let port = lines.next().and_then(|line| line.parse().ok()).expect("the server prints its port");
+    (server, port, lines)
+}
+
+#[test]
+fn a_page_is_read_to_its_end_and_fails_if_it_is_cut_short() {
+    let Some(site) = Site::start() else { return };
+    let (_server, port, mut answers) = odd_server(&site, "127.0.0.1");
+    for shell in shells() {
+        for (options, path, expected, words) in [
+            (&[][..], "long", 0, "HTTP 200"),
+            (&["--body", "well"], "long", 0, "HTTP 200"),
+            (&["--body", "late"], "long", 2, "does not contain the text"),
+            (&["--status", "204"], "long", 2, "HTTP 200"),
+            (&[], "short", 2, "the answer is incomplete"),
+            (&["--body", "well"], "short", 2, "the answer is incomplete"),
+            (&[], "without-length", 0, "HTTP 200"),
+            // The second begins only when the status and the text are there.
+            (&[], "hints", 0, "HTTP 200"),
+            (&["--body", "well"], "slow", 0, "HTTP 200"),
+        ] {
+            let url = format!("https://www.example.com/{path}");
+            let (exit, said) = site.check(&shell, port, &[options, &[&url]].concat());
+            assert!(exit == expected && said.contains(words), "{options:?} {path}: {exit}: {said}");
+            assert_eq!(answers.next().as_deref(), Some("taken"), "{options:?} {path}");
+        }
+    }
+}
+
+/// Without the limit of one second, curl would give up after a minute, and the check would fail.
+#[test]
+fn a_page_that_never_ends_passes() {
+    let Some(site) = Site::start() else { return };
+    let (_server, port, mut answers) = odd_server(&site, "127.0.0.1");
+    for shell in shells() {
+        for path in ["endless", "drip", "silent"] {
+            for options in [&[][..], &["--body", "well"]] {
+                let url = format!("https://www.example.com/{path}");
+                let (exit, said) = site.check(&shell, port, &[options, &[&url]].concat());
+                assert!(exit == 0 && said.lines().count() == 1, "{options:?} {path}: {exit}: {said}");
+                assert!(answers.next().is_some(), "the connection is closed");
+            }
+        }
+    }
+}
+
+#[test]
+fn without_an_address_it_also_tries_the_ipv6_loopback() {
+    let Some(site) = Site::start() else { return };
+    if std::net::TcpListener::bind("[::1]:0").is_err() {
+        return skip("this machine has no ::1");
+    }
+    let (_server, port, _answers) = odd_server(&site, "::1");
+    for shell in shells() {
+        assert_eq!(site.check(&shell, port, &[PAGE]).0, 0);
+        let (exit, said) = site.check(&shell, port, &["--address", "127.0.0.1", PAGE]);
+        assert!(exit == 2 && said.contains("nothing answers at 127.0.0.1"), "{exit}: {said}");
     }
 }
 
