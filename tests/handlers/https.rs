@@ -47,7 +47,8 @@ impl Site {
             let asks = if *port == ports[4] { "on" } else { "off" };
             servers += &format!(
                 "server {{ listen 127.0.0.1:{port} ssl http2;
-                 ssl_client_certificate {home}/ca.pem; ssl_verify_client {asks}; ssl_certificate {name}.pem; ssl_certificate_key key.pem;
+                 ssl_client_certificate {home}/ca.pem; ssl_verify_client {asks};
+                 ssl_certificate {name}.pem; ssl_certificate_key key.pem;
                  location /health {{ return 200 \"$ssl_server_name $host is well\"; }}
                  location /none {{ return 204; }} location /broken {{ return 502; }} location /cut {{ return 444; }}
                  location /moved {{ return 301 https://example.com/health; }} location /large {{ root {home}; }} }}\n"
