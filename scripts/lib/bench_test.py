@@ -3,14 +3,18 @@
 import contextlib
 import fcntl
 import io
+import os
 import pathlib
+import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
 
 import costs
 import figures
+import peak
 import peers
+import readme_costs
 import record
 
 problems: list[str] = []
@@ -102,6 +106,35 @@ def tables() -> None:
             problems.append(f"a table with {what} passes")
 
 
+def targets() -> None:
+    def verdicts(cpu: float, kib: int) -> list[bool]:
+        found = {"picored": {"cpu": cpu, "between": kib}, "memberlist": {"cpu": 70.0}}
+        return ["MISSED" not in line for line in readme_costs.targets(found).splitlines()]
+
+    same("at the limits", verdicts(70.0, 4882), [True, True])
+    same("too much CPU time", verdicts(70.1, 4882), [False, True])
+    same("too much memory", verdicts(70.0, 4883), [True, False])
+
+
+def peaks() -> None:
+    """A child holds 50 MB for a moment, and gives them back before it ends."""
+    # Other users may trace only their descendants.
+    if os.geteuid() != 0:
+        return
+    script = 'echo; read -r _; "$0" -c "len(b\'x\' * 50_000_000)"; echo; read -r _'
+    with subprocess.Popen(["sh", "-c", script, sys.executable], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
+        assert shell.stdin and shell.stdout
+        shell.stdout.readline()
+        watch = peak.Watch([shell.pid])
+        os.write(shell.stdin.fileno(), b"\n")
+        shell.stdout.readline()
+        (found,) = watch.end()
+    same(f"the peak in {found} is the child's and the shell's", 50_000 < found["between"] < 90_000, True)
+    same("the sum has both", found["between"] > found["writer"], True)
+    commands = ["picored\0__exec\0--check\0--\0x\0", "picored\0__exec\0--\0x\0", "picored\0__store\0log\0"]
+    same("roles", [peak.role(command) for command in commands], ["check", "handler", "writer"])
+
+
 def recording() -> None:
     form = "<!-- a -->\n{}\n<!-- /a -->\ntext\n<!-- b -->\n{}\n<!-- /b -->\n"
     with tempfile.TemporaryDirectory() as folder, contextlib.redirect_stderr(io.StringIO()):
@@ -127,7 +160,7 @@ def recording() -> None:
 
 
 def run(paths: list[str]) -> None:
-    for part in (logs, reckoning, tables, recording):
+    for part in (logs, reckoning, tables, targets, peaks, recording):
         part()
     for path in paths:
         problems.extend(f"{path}: {why}" for why in figures.check(record.locate(path).read_text()))

@@ -1,10 +1,14 @@
 """Reads the kernel's counters for a process: memory, CPU time, wake-ups and system calls."""
 
 import collections
+import contextlib
 import os
 import pathlib
 import re
+import signal
 import subprocess
+import tempfile
+import time
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -16,6 +20,54 @@ class Used(NamedTuple):
     user_ms: float
     system_ms: float
     woken: float
+
+
+class Group:
+    """A control group. It counts the CPU time of its processes in microseconds, including those that have ended.
+    /proc counts ended children only in steps of 10 ms."""
+
+    def __init__(self, mount_point: pathlib.Path) -> None:
+        mount_point.mkdir()
+        if subprocess.run(["mount", "-t", "cgroup2", "none", mount_point]).returncode != 0:
+            raise OSError("cannot mount the control groups")
+        parent = mount_point / pathlib.Path("/proc/self/cgroup").read_text().rpartition("0::/")[2].strip()
+        # A benchmark that was killed leaves its groups behind, empty.
+        for old in parent.glob("picored-bench-*"):
+            with contextlib.suppress(OSError):
+                if time.time() - old.stat().st_mtime > 600:
+                    old.rmdir()
+        self.path = pathlib.Path(tempfile.mkdtemp(prefix="picored-bench-", dir=parent))
+        self.members = self.path / "cgroup.procs"
+
+    def add(self, pid: int) -> None:
+        self.members.write_text(str(pid))
+
+    def pids(self) -> list[int]:
+        # A process of another PID namespace would be listed as 0.
+        return [int(word) for word in self.members.read_text().split() if word != "0"]
+
+    def cpu_ms(self) -> float:
+        return int((self.path / "cpu.stat").read_text().partition("usage_usec")[2].split()[0]) / 1000
+
+    def close(self) -> None:
+        """Kills the processes and removes the group."""
+        while pids := self.pids():
+            for pid in pids:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            time.sleep(0.05)
+        with contextlib.suppress(OSError):
+            self.path.rmdir()
+
+
+def own_cpu_ms(pid: int) -> float:
+    """The CPU time of a process with one thread, without its children."""
+    return int(pathlib.Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1e6
+
+
+def peak_kib(pid: int) -> int:
+    """The most resident memory that one process has had."""
+    return int(pathlib.Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0])
 
 
 def stat(pid: int | str) -> list[str]:

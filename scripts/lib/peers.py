@@ -126,6 +126,7 @@ class Picored(Kind):
 
 class Serf(Kind):
     name, title, package = "serf", "Serf", "serf"
+    profile = PROFILE
     handlers = ("event",)
 
     def version(self) -> str:
@@ -143,7 +144,7 @@ class Serf(Kind):
             "agent",
             f"-node={node.name}",
             f"-bind={node.address}:{PORT}",
-            f"-profile={PROFILE}",
+            f"-profile={self.profile}",
             f"-encrypt={KEY}",
             f"-event-handler=member-failed={event}",
             "-rpc-addr=127.0.0.1:7373",
@@ -162,11 +163,12 @@ class Memberlist(Kind):
     """The program of the interop tests: the library and nothing else."""
 
     name, title = "memberlist", "memberlist"
+    source, built = "tests/support/namespaces/memberlist/main.go", "peer"
 
     def find(self) -> str | None:
         if not shutil.which("go"):
             return None
-        program = self.root / "target/bench/peer"
+        program = self.root / "target/bench" / self.built
         program.parent.mkdir(parents=True, exist_ok=True)
         env = dict(
             os.environ,
@@ -175,9 +177,7 @@ class Memberlist(Kind):
             GOFLAGS="",
             GOCACHE=str(self.root / "target/tmp/go-cache"),
         )
-        done = subprocess.run(
-            ["go", "build", "-o", program, self.root / "tests/support/namespaces/memberlist/main.go"], env=env
-        )
+        done = subprocess.run(["go", "build", "-o", program, self.root / self.source], env=env)
         return str(program) if done.returncode == 0 else None
 
     def missing(self) -> str | None:

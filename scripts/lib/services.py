@@ -1,4 +1,4 @@
-"""Writes the files for the nginx and the BIND of scripts/dev/demo and scripts/dev/failover. It starts nothing."""
+"""Writes the files for the nginx and the BIND of the demo and the benchmarks. It starts nothing."""
 
 import base64
 import os
@@ -8,10 +8,15 @@ import shutil
 from origin import ROOT
 
 ZONE = "example.test"
+PATH = f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"
 
 
-def nginx(program: str, folder: pathlib.Path, listen: str) -> list[str]:
-    """Returns the command for a single nginx process that serves `folder`."""
+def find(program: str) -> str:
+    return shutil.which(program, path=PATH) or program
+
+
+def nginx(program: str, folder: pathlib.Path, listen: str, more: str = "") -> list[str]:
+    """Returns the command for a single nginx process that serves `folder`. `more` goes into its server block."""
     temporary = "".join(
         f"{kind}_temp_path {folder}/tmp;\n" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     )
@@ -19,7 +24,7 @@ def nginx(program: str, folder: pathlib.Path, listen: str) -> list[str]:
         f"""{"user root;" if os.geteuid() == 0 else ""} daemon off; master_process off;
         pid {folder}/nginx.pid; error_log stderr warn; events {{ worker_connections 64; }}
         http {{ access_log off; {temporary}
-          server {{ listen {listen}; default_type text/plain; root {folder}; }} }}\n"""
+          server {{ listen {listen}; default_type text/plain; root {folder}; {more} }} }}\n"""
     )
     return [program, "-e", "stderr", "-p", str(folder), "-c", str(folder / "nginx.conf")]
 
