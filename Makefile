@@ -6,13 +6,13 @@ SEEDS ?= 1000
 SECONDS ?= 60
 MINUTES ?= 60
 
-all: ## build target/release/picored
+all: ## build picored and picored-https in target/release
 	@scripts/dev/setup build
 	cargo build --release --locked
 
 demo: ## show a DNS failover on three test servers (EMBEDDED=1: without BIND and nginx)
 	@scripts/dev/setup $(if $(filter-out 0,$(EMBEDDED)),embedded,demo)
-	cargo build --release --locked
+	cargo build --release --locked --no-default-features
 	@scripts/dev/demo
 
 test: ## run all tests (see tests/README.md)
@@ -57,7 +57,7 @@ fuzz: ## run libFuzzer on nine targets (SECONDS=60 for each)
 	@scripts/dev/setup fuzz
 	@SECONDS_EACH=$(SECONDS) scripts/dev/fuzz
 
-static: ## build target/static/picored-ARCH, which runs on any Linux (ARCH=aarch64 needs rustup)
+static: ## build both programs for any Linux, in target/static (ARCH=aarch64 needs rustup)
 	@ARCH="$(ARCH)" scripts/dev/setup static
 	@ARCH="$(ARCH)" scripts/dev/static
 
@@ -80,7 +80,7 @@ scale: ## measure cost and failure detection time in larger clusters
 	@scripts/dev/static
 	@scripts/dev/scale
 
-bench: ## compare picored with Serf, memberlist, keepalived and monit (QUICK=1: a short run)
+bench: ## compare picored with Serf, memberlist, keepalived and monit (QUICK=1: short; KINDS=readme: one part)
 	@scripts/dev/setup bench
 	@scripts/dev/static
 	@scripts/dev/bench

@@ -20,11 +20,36 @@ pub fn program() -> Option<PathBuf> {
     Some(program)
 }
 
+/// The picored-https that was built with this daemon.
+pub fn helper(program: &Path) -> PathBuf {
+    let name = program.file_name().expect("a file").to_string_lossy();
+    program.with_file_name(name.replacen("picored", "picored-https", 1))
+}
+
 #[test]
-fn it_is_static_and_names_no_path_of_the_machine_it_was_built_on() {
+fn both_programs_are_static_and_name_no_path_of_the_machine_they_were_built_on() {
     let Some(program) = program() else { return };
-    let bytes = fs::read(&program).expect("it is there");
-    assert_static_pie(&bytes);
+    for file in [helper(&program), program] {
+        let bytes = fs::read(&file).expect("it is there");
+        assert_static_pie(&bytes);
+        assert_no_local_path(&bytes);
+    }
+}
+
+/// The marks are the source path of rustls and a banner in ring's assembly code.
+#[test]
+fn only_picored_https_contains_tls() {
+    let Some(program) = program() else { return };
+    for (file, expected) in [(helper(&program), true), (program, false)] {
+        let bytes = fs::read(&file).expect("it is there");
+        for mark in ["/crates/rustls-", "CRYPTOGAMS"] {
+            let found = bytes.windows(mark.len()).any(|window| window == mark.as_bytes());
+            assert_eq!(found, expected, "{mark} in {}", file.display());
+        }
+    }
+}
+
+fn assert_no_local_path(bytes: &[u8]) {
     let home =
         std::env::var("CARGO_HOME").or_else(|_| std::env::var("HOME")).expect("whoever builds has a home");
     for path in [env!("CARGO_MANIFEST_DIR"), &format!("{home}/"), "/registry/src/", "/rustlib/src/"] {
@@ -61,12 +86,20 @@ fn the_aarch64_build_runs_or_reports_what_is_missing() {
     assert_static_pie(&bytes);
     // e_machine
     assert_eq!(number(&bytes, 18, 2), 183);
+    let helper = helper(&program);
+    let is_reported = String::from_utf8_lossy(&built.stderr).contains("picored-https was not built");
+    assert_eq!(helper.exists(), !is_reported);
     let Some(mut net) = Net::new(&["qemu-aarch64-static", "ip", "nsenter"]) else { return };
     net.add("arm", "");
     let at = net.at("arm");
     at.show(&program, "/picored");
     let emulated = "qemu-aarch64-static /picored";
     assert!(at.run(&format!("{emulated} --version")).starts_with("picored "));
+    if helper.exists() {
+        assert_static_pie(&fs::read(&helper).expect("it was just built"));
+        at.show(&helper, "/picored-https");
+        assert!(at.run("qemu-aarch64-static /picored-https --version").starts_with("picored-https "));
+    }
     // The node checks its own port. An exec check would start another aarch64 process, which the emulator cannot do.
     let config = json!({
         "node": "arm", "bind": "127.0.0.1:7946", "profile": "local",

@@ -11,20 +11,8 @@ use crate::machines::{Machine, Net, wait_for, wait_up_to};
 
 const HOSTS: &str = "203.0.113.10 fra1\n198.51.100.7 par1\n192.0.2.5 nyc1\n192.0.2.53 dns\n198.18.0.1 desk";
 const SERVERS: [&str; 3] = ["fra1", "par1", "nyc1"];
-const PROGRAMS: [&str; 12] = [
-    "ssh",
-    "sshd",
-    "cron",
-    "named",
-    "tsig-keygen",
-    "dig",
-    "nsupdate",
-    "nginx",
-    "nsenter",
-    "curl",
-    "openssl",
-    "nft",
-];
+const PROGRAMS: [&str; 11] =
+    ["ssh", "sshd", "cron", "named", "tsig-keygen", "dig", "nsupdate", "nginx", "nsenter", "openssl", "nft"];
 
 /// Returns the code blocks of the README's setup section, as (language, text).
 fn blocks() -> Vec<(String, String)> {
@@ -157,6 +145,7 @@ fn the_readme_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched
     let said = desk.run(&format!("cd /srv/picored\n{{ {init}; }} 2>&1"));
     assert!(said.contains("dns.env") && said.contains("DNS_TSIG="), "{said}");
     assert_eq!(desk.run("stat -c %a ~/picored.json"), "600\n");
+    desk.run("grep -q '\"https\": \"https://www.example.com/' ~/picored.json");
     desk.run(&secret_line.replace("SECRET", secret.trim()));
 
     mistakes_with_secrets(&net);
@@ -231,13 +220,16 @@ fn furnished() -> Option<Net> {
     net.at("desk").show(Path::new(env!("CARGO_MANIFEST_DIR")), "/srv/picored");
     let desk = net.at("desk");
     desk.run(CERTIFICATE);
-    let (key, certificate) = (desk.run("cat ~/site.key"), desk.run("cat ~/site.pem"));
+    let [key, certificate, ca] =
+        ["site.key", "site.pem", "ca.pem"].map(|name| desk.run(&format!("cat ~/{name}")));
     for server in SERVERS {
         let at = net.at(server);
         at.write("/etc/nginx/site.key", &key);
         at.write("/etc/nginx/site.pem", &certificate);
-        // The certificate is self-signed, so make the server trust it.
-        at.run("mkdir -p /etc/ssl/certs && cat /etc/nginx/site.pem >>/etc/ssl/certs/ca-certificates.crt");
+        at.write("/etc/nginx/ca.pem", &ca);
+        at.run("mkdir -p /etc/ssl/certs && cat /etc/nginx/ca.pem >>/etc/ssl/certs/ca-certificates.crt");
+        // With BIND, nothing needs curl.
+        at.run("! curl=$(command -v curl) || mount --bind /dev/null $curl");
         at.write("/etc/nginx/nginx.conf", NGINX);
         at.write("/usr/local/sbin/sendmail", SENDMAIL);
         at.run("chmod 755 /usr/local/sbin/sendmail; mkdir -p /var/log/nginx /var/lib/nginx && nginx");
@@ -257,8 +249,11 @@ http { access_log off; ssl_certificate site.pem; ssl_certificate_key site.key;
     server { listen 80; return 301 https://www.example.com$request_uri; }
     server { listen 443 ssl; server_name www.example.com; location / { return 200 OK; } } }\n";
 
-const CERTIFICATE: &str = "openssl req -x509 -newkey rsa:2048 -nodes -keyout ~/site.key -out ~/site.pem -days 90 \
-    -subj /CN=www.example.com -addext subjectAltName=DNS:www.example.com 2>&1";
+/// A CA, which stands in for a public one, and the site's certificate from it.
+const CERTIFICATE: &str = "cd; new='openssl req -x509 -newkey rsa:2048 -nodes -days 90'
+    $new -keyout ca.key -out ca.pem -subj /CN=authority &&
+    $new -keyout site.key -out site.pem -subj /CN=www.example.com -CA ca.pem -CAkey ca.key \
+        -addext subjectAltName=DNS:www.example.com -addext basicConstraints=CA:FALSE";
 
 /// A sendmail that writes to a file.
 const SENDMAIL: &str = "#!/bin/sh

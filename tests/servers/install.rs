@@ -27,10 +27,12 @@ fn net(names: &[&str]) -> Option<Net> {
     Some(net)
 }
 
-/// Two programs, of which the second is an upgrade of the first.
+/// Two daemons, of which the second is an upgrade of the first, and picored-https beside them.
 fn furnish(desk: &Machine) {
     desk.show(Path::new(env!("CARGO_MANIFEST_DIR")), HOME);
-    desk.show(Path::new(env!("CARGO_BIN_EXE_picored")), "/srv/program");
+    let program = Path::new(env!("CARGO_BIN_EXE_picored"));
+    desk.show(program, "/srv/program");
+    desk.show(&program.with_file_name("picored-https"), "/usr/local/picored-https");
     desk.run(
         "cp /srv/program /usr/local/first && cp /srv/program /usr/local/second && echo >>/usr/local/second",
     );
@@ -95,11 +97,12 @@ fn make_install_gives_the_same_files_with_and_without_destdir() {
     let server = net.at("n1");
     server
         .run("mkdir -p /srv/source/target/release && ln -s /srv/program /srv/source/target/release/picored");
+    server.run("ln -s /usr/local/picored-https /srv/source/target/release");
     server.write(
         "/srv/source/etc/docs/sample.md",
         "[a](etc/docs/dns.md#x) [b](../../README.md) [c](../picored.json) [d](https://example.org/tests/d.md)\n\
          [two\nlines](../../tests/README.md) [e](tests/FIGURES.md#x) [f](../handlers/mail)\n\
-         PATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /usr/local/bin/picored\n",
+         PATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /usr/local/bin/picored-https /usr/local/bin/picored\n",
     );
     server.run("chown -R nobody /srv/source");
     server.run("cd /srv/source && setpriv --reuid=nobody make install DESTDIR='my root' PREFIX=/opt");
@@ -109,9 +112,10 @@ fn make_install_gives_the_same_files_with_and_without_destdir() {
     assert_eq!(
         server.run("cat /opt/share/doc/picored/sample.md"),
         "[a](dns.md#x) [b](README.md) [c](picored.json) [d](https://example.org/tests/d.md)\n\
-         two\nlines e f\nPATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /opt/bin/picored\n"
+         two\nlines e f\nPATH=/usr/local/bin:/bin /usr/local/bin/picored-mine /opt/bin/picored-https /opt/bin/picored\n"
     );
     assert_documentation(server, "/opt");
+    server.run("cmp /usr/local/picored-https /opt/bin/picored-https && /opt/bin/picored-https --version");
     server.run("sh /srv/source/scripts/lib/uninstall-here");
     assert_eq!(server.run("find /opt -type f -o -name picored"), "");
 }
@@ -121,6 +125,7 @@ fn install_handlers_completes_a_program_from_cargo() {
     let Some(net) = server_with_sources() else { return };
     let server = net.at("n1");
     server.run("mv /usr/local/first /usr/local/bin/picored; umask 077; picored init >/root/first.json");
+    server.run("cp /usr/local/picored-https /usr/local/bin");
     let check = "picored -c /root/first.json check-config";
     let (code, said) = server.code(check);
     assert!(code == 78 && said.contains("run scripts/install-handlers"), "{said}");
@@ -302,6 +307,52 @@ fn an_upgrade_that_cannot_run_changes_nothing() {
     // No server listens, or the login is refused.
     let (code, said) = desk.code(&format!("cd {HOME} && scripts/install -p 23 n1"));
     assert!(code == 1 && said.contains("n1: ssh failed"), "{said}");
+}
+
+#[test]
+fn picored_https_comes_and_goes_with_the_daemon_and_its_absence_is_reported() {
+    let Some(net) = net(&["n1"]) else { return };
+    let (desk, server) = (net.at("desk"), net.at("n1"));
+    let install =
+        || desk.code(&format!("cd {HOME} && scripts/install --program /usr/local/build/picored-arch n1"));
+    let sum = |machine: &Machine, path: &str| machine.run(&format!("sha256sum <{path}"));
+    let installed =
+        || ["picored", "picored-https"].map(|name| sum(server, &format!("/usr/local/bin/{name}")));
+    let check = "umask 077; picored init >/root/first.json; picored -c /root/first.json check-config";
+
+    desk.run("cd /usr/local && mkdir build && cp first build/picored-arch");
+    let (code, said) = install();
+    assert!(code == 0 && said.contains("no picored-https, which \"https\" checks need"), "{said}");
+    assert_eq!(server.run("ls /usr/local/bin"), "picored\n");
+    assert!(server.code(check).1.contains("picored-https"));
+
+    // The one with the daemon's ending is preferred.
+    desk.run("cd /usr/local/build && cp ../picored-https picored-https-arch && echo other >picored-https");
+    let (code, said) = install();
+    assert!(code == 0 && !said.contains("picored-https"), "{said}");
+    let first = installed();
+    assert_eq!(first[1], sum(desk, "/usr/local/picored-https"));
+    server.run(check);
+
+    // If it does not run, the daemon is not replaced either.
+    desk.run("cd /usr/local/build && cp ../second picored-arch && truncate -s 1000 picored-https-arch");
+    let (code, said) = install();
+    assert!(code == 1 && said.contains("picored-https does not run"), "{said}");
+    assert_eq!(installed(), first);
+    assert_eq!(server.run("ls /usr/local/bin"), "picored\npicored-https\n");
+
+    desk.run("cd /usr/local/build && { cat ../picored-https; echo; } >picored-https-arch");
+    assert_eq!(install().0, 0);
+    let second = ["picored", "picored-https"].map(|name| sum(desk, &format!("/usr/local/build/{name}-arch")));
+    assert_eq!(installed(), second);
+
+    desk.run("rm /usr/local/build/picored-https*");
+    let (code, said) = install();
+    assert!(code == 0 && said.contains("picored-https is from an earlier installation"), "{said}");
+    assert_eq!(installed(), second);
+
+    desk.run(&format!("cd {HOME} && scripts/uninstall n1"));
+    assert_eq!(server.run("ls /usr/local/bin"), "");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::bare;
 use crate::install::assert_documentation;
 use crate::machines::{Machine, Net, wait_for};
 use crate::support::Folder;
@@ -28,6 +29,11 @@ fn program() -> PathBuf {
     if built.is_file() { built } else { env!("CARGO_BIN_EXE_picored").into() }
 }
 
+/// The picored-https that belongs to [`program`].
+fn helper() -> PathBuf {
+    bare::helper(&program())
+}
+
 /// Packages `program` as version 1.0.`n`. `habits` is shell code that varies the builder's environment.
 fn dist(out: &Path, program: &Path, n: u8, habits: &str) {
     let script =
@@ -48,6 +54,9 @@ fn the_package_installs_upgrades_and_uninstalls() {
     let mut upgraded = fs::OpenOptions::new().append(true).open(&next).expect("own folder");
     upgraded.write_all(b"\n").expect("own folder");
     drop(upgraded);
+    let mut next_helper = fs::read(helper()).expect("it is built");
+    next_helper.push(b'\n');
+    fs::write(folder.path.join("picored-https"), next_helper).expect("own folder");
     dist(&first, &program(), 1, "022");
     dist(&second, &next, 2, "077");
     at.show(&folder.path, "/packages");
@@ -66,6 +75,7 @@ fn the_package_installs_upgrades_and_uninstalls() {
     wait_for("it to answer", || [0, 1, 2].contains(&at.code("picored status").0).then_some(()));
     let before = at.daemon();
     assert_status_page(at, "/usr");
+    assert!(at.run("/usr/bin/picored-https --version").starts_with("picored-https "));
     at.run("echo '# mine' >>/etc/picored/handlers/hosts");
 
     at.run(&format!("{dpkg} -i /packages/second/*.deb"));
@@ -73,6 +83,7 @@ fn the_package_installs_upgrades_and_uninstalls() {
     wait_for("the new program", || {
         at.try_run(&format!("cmp /proc/{}/exe /packages/picored", at.daemon())).then_some(())
     });
+    at.run("cmp /usr/bin/picored-https /packages/picored-https");
     assert_eq!(at.run("cat /etc/picored.json"), CONFIG);
     assert_eq!(at.run("tail -n 1 /etc/picored/handlers/hosts"), "# mine\n");
 
@@ -105,7 +116,8 @@ fn the_archive_installs_itself_and_is_the_same_each_time() {
     at.run("mkdir -p /srv && cd /srv && tar -xzf /packages/picored-1.0.1-linux-x86_64.tar.gz");
     let home = "/srv/picored-1.0.1-linux-x86_64";
     at.run(&format!("cd {home} && sha256sum -c SHA256SUMS"));
-    at.run(&format!("{home}/install"));
+    at.run(&format!("grep -q ' picored-https$' {home}/SHA256SUMS && {home}/install"));
+    assert!(at.run("/usr/local/bin/picored-https --version").starts_with("picored-https "));
     assert_documentation(at, "/usr/local");
     assert_licences(&at.run("cat /usr/local/share/doc/picored/LICENSE-THIRD-PARTY"));
     at.write("/etc/picored.json", CONFIG);
@@ -116,6 +128,23 @@ fn the_archive_installs_itself_and_is_the_same_each_time() {
     assert_eq!(at.daemon(), "");
     assert!(at.try_run("test -e /etc/picored.json && ! test -e /usr/local/bin/picored"));
     assert_eq!(at.run("find /usr/local -type f -o -name picored"), "");
+}
+
+#[test]
+fn a_package_without_picored_https_installs_and_says_so() {
+    let Some((net, folder)) = machine("alone") else { return };
+    let at = net.at("alone");
+    let alone = folder.path.join("picored");
+    fs::copy(program(), &alone).expect("it is built");
+    dist(&folder.path, &alone, 1, "022");
+    at.show(&folder.path, "/packages");
+    at.run("mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates && : >/var/lib/dpkg/status");
+    let (code, said) =
+        at.code("rm -rf /etc/dpkg/dpkg.cfg.d && /bin/dpkg --force-bad-path -i /packages/*.deb");
+    assert!(code == 0 && said.contains("built without picored-https"), "{said}");
+    at.run("picored --version && ! test -e /usr/bin/picored-https");
+    let notices = at.run("cat /usr/share/doc/picored/copyright");
+    assert!(notices.contains("===== mio ") && !notices.contains("===== ring "));
 }
 
 /// Checks that the page is installed, and that its script finds the running picored without the help of PATH.
@@ -138,7 +167,18 @@ fn assert_licences(text: &str) {
         assert!(section(name).is_some_and(|text| text.contains("Permission is hereby granted")), "{name}");
     }
     assert!(section("mio").is_some_and(|text| text.contains("Carl Lerche")), "each crate has its own notice");
-    for name in ["proptest", "serde_derive", "windows-sys"] {
+    for (name, words) in [
+        ("ring", "Brian Smith"),
+        ("ring", "The OpenSSL Project Authors"),
+        ("ring", "Apache License"),
+        ("ring", "Permission to use, copy, modify"),
+        ("rustls-webpki", "Permission to use, copy, modify"),
+        ("untrusted", "Permission to use, copy, modify"),
+        ("subtle", "Redistribution and use"),
+    ] {
+        assert!(section(name).is_some_and(|text| text.contains(words)), "{name}: {words}");
+    }
+    for name in ["cc", "proptest", "serde_derive", "windows-sys"] {
         assert_eq!(section(name), None);
     }
     assert!(!text.contains(env!("CARGO_MANIFEST_DIR")) && !text.contains("/registry/"));
@@ -155,7 +195,10 @@ fn the_package_documents_its_own_paths_licences_and_supervisor() {
     at.run("rm -rf /etc/dpkg/dpkg.cfg.d && /bin/dpkg --force-bad-path -i /packages/*.deb");
     assert_licences(&at.run("cat /usr/share/doc/picored/copyright"));
 
-    assert_eq!(at.run("/bin/dpkg-deb -f /packages/*.deb Recommends"), "cron | cron-daemon, curl\n");
+    assert_eq!(
+        at.run("/bin/dpkg-deb -f /packages/*.deb Recommends"),
+        "cron | cron-daemon, ca-certificates, curl\n"
+    );
     assert_eq!(
         at.run("find /etc /usr/lib/systemd -name picored.service"),
         "/usr/lib/systemd/system/picored.service\n"
