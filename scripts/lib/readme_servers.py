@@ -171,7 +171,7 @@ class Site:
         return found
 
     def handler_runs(self) -> int:
-        return sum(server.logged().count("event=handler-done handler=dns") for server in self.servers)
+        return sum(len(re.findall(r"event=handler-done .*handler=dns\b", server.logged())) for server in self.servers)
 
     def is_published(self) -> bool:
         with self.wire.within(1):
