@@ -300,8 +300,7 @@ mod tests {
 
     #[test]
     fn show_leaves_out_no_key() {
-        let (shown, code) = check_config(&File::new("whole", ALL).0, true);
-        assert_eq!(code, DONE, "{shown}");
+        let shown = show("whole", ALL);
         for text in [ALL, &shown] {
             let root: Value = serde_json::from_str(text).unwrap();
             for (table, hidden, objects) in objects(&root) {
@@ -317,11 +316,13 @@ mod tests {
 
     #[test]
     fn the_output_of_show_is_an_equivalent_configuration() {
-        let file = File::new("show", ALL);
-        let (shown, code) = check_config(&file.0, true);
-        assert_eq!(code, DONE, "{shown}");
-        let again = File::new("again", &shown);
-        assert_eq!(check_config(&again.0, true), (shown, DONE));
+        let shown = show("show", ALL);
+        assert_eq!(show("again", &shown), shown);
+    }
+
+    /// What `--show` prints. It does not look for the programs: `picored-https` is not beside this test's program.
+    fn show(name: &str, text: &str) -> String {
+        effective(&File::new(name, text).0, "fra1").expect("the file is valid")
     }
 
     #[test]

@@ -95,7 +95,9 @@ fn the_example_shows_the_defaults() {
         (&small.control, &small.state, 1 << 20)
     );
     let (a, b) = (&config.agent.apps[0], &small.agent.apps[0]);
-    assert_eq!((a.check.grace, a.check.hold_up, &a.policy), (b.check.grace, b.check.hold_up, &b.policy));
+    // The default of `verify` depends on the first check.
+    let policy = crate::safety::AppPolicy { verify: b.policy.verify.clone(), ..a.policy.clone() };
+    assert_eq!((a.check.grace, a.check.hold_up, &policy), (b.check.grace, b.check.hold_up, &b.policy));
     let (a, b) = (&a.check.checks[2], &b.check.checks[0]);
     assert_eq!((a.interval, a.timeout, a.rise, a.fall), (b.interval, b.timeout, b.rise, b.fall));
     let (a, b) = (&config.agent.handlers[1], &small.agent.handlers[0]);
@@ -161,7 +163,7 @@ fn all_problems_are_reported_in_file_order() {
         "3:3 nodde: unknown key; did you mean \"node\"?",
         "6:29 apps.web.checks[0].http: this URL is for a check of the kind \"https\"; here it must begin with http://",
         "6:51 apps.web.checks[0].inteval: unknown key; did you mean \"interval\"?",
-        "6:80 apps.web.checks[1].tcp: \"db\": host names are not looked up for checks; write the IP address, or localhost for 127.0.0.1",
+        "6:80 apps.web.checks[1].tcp: \"db\": host names are not looked up for checks; write the IP address, or localhost",
         "6:99 apps.web.checks[1].rise: must be a whole number from 1 to 1000, not \"0\"",
         "7:7 apps.web.checks: appears twice; remove one",
         "10:34 handlers.dns.run[0]: \"nsupdate\" is not an absolute path of a file; it must start with /",

@@ -225,7 +225,7 @@ fn every_key_has_its_type_range_and_default_and_there_is_no_other() {
 
 /// The four kinds of check and `$schema` need no default.
 fn is_optional_kind(name: &str) -> bool {
-    ["http", "tcp", "unix", "exec", "$schema"].contains(&name)
+    ["http", "https", "tcp", "unix", "exec", "$schema"].contains(&name)
 }
 
 /// `3s, lan and local 1s, wan 5s`: the value of the profile picored, and of those that differ from it.

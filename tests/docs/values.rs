@@ -276,6 +276,7 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
         "minority_delay" => vec![json!("5m")],
         "witness" => vec![json!(["http://192.0.2.1:80/x"])],
         "https" => vec![json!("https://ann:pw@www.a.test:8443/x?y")],
+        "ca_file" | "client_cert" => vec![json!("/etc/picored/a.pem")],
         "address" => vec![json!("localhost"), json!("[::1]:8443")],
         "http" => vec![json!("http://localhost:8080?x")],
         "outside" => vec![json!("warn"), json!("60s")],

@@ -1,0 +1,110 @@
+//! Daemons with `http` and `https` checks, and their probes of each other.
+
+use std::fs;
+use std::process::Command;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::servers::{App, certificates, serve};
+use crate::support::{Daemon, Folder, code, free_addr, free_port, picored, text, wait_for};
+
+const SOON: Duration = Duration::from_secs(90);
+
+#[test]
+fn a_check_lets_the_application_finish_its_answer_but_does_not_wait_for_ever() {
+    let server = App::start();
+    let app = |path: &str| {
+        let checks = json!([{ "http": format!("http://localhost:{}/{path}", server.port) }]);
+        // The timeout is shorter than the usual wait for the rest of an answer.
+        json!({ "checks": checks, "interval": "1s", "timeout": "900ms", "grace": "0s", "hold_up": "0s", "fall": 1 })
+    };
+    let apps = json!({ "pieces": app("pieces"), "endless": app("endless"), "cut": app("cut") });
+    let mut node = Daemon::new("n1", json!({ "apps": apps }));
+    node.start();
+    wait_for("the verdicts", SOON, || {
+        ["pieces", "endless", "cut"].map(|app| node.tag("n1", &format!("a.{app}"))) == ["up", "up", "down"]
+            && node.tag("n1", "w.cut").contains("body ended early")
+    });
+    let [whole, failed] = server.written.each_ref().map(|count| count.load(Ordering::SeqCst));
+    assert!(whole > failed, "{whole} answers were written, and {failed} failed");
+}
+
+/// n3's picored dies, and its site goes on to fail in each way. The others have an `https` check and no `verify`.
+#[test]
+fn a_server_without_its_picored_stays_only_while_a_visitor_gets_the_site() {
+    let Some(folder) = certificates("nginx") else { return };
+    let (home, port) = (folder.path.display(), free_port());
+    let site = |n: usize| {
+        format!(
+            "server {{ listen 127.0.0.{n}:{port} ssl; ssl_certificate {home}/n{n}.$pem; ssl_certificate_key {home}/ec.key;
+             if (-f {home}/n{n}.broken) {{ return 502; }} return 200; }}"
+        )
+    };
+    // A certificate whose name has a variable is read for each connection.
+    let sites = format!("map $pid $pem {{ default pem; }} {}", [1, 2, 3].map(site).concat());
+    let install = |n: usize, name: &str| folder.write(&format!("n{n}.pem"), &folder.read(name));
+    (1..=3).for_each(|n| drop(install(n, "ec.pem")));
+    let _nginx = serve("nginx", &folder, &sites);
+    let bin = Programs::new();
+    let script = folder.script("dns", "#!/bin/sh\necho \"$PICORED_UP_NODES\" >\"$1\"\n");
+    let addrs = [(); 3].map(|()| free_addr());
+    let mut nodes = [1, 2, 3].map(|n| {
+        let check = json!({
+            "https": format!("https://www.example.com:{port}/"),
+            "address": format!("127.0.0.{n}"),
+            "ca_file": folder.file("ca.crt"),
+        });
+        let config = json!({
+            "join": addrs, "publish": [format!("127.0.0.{n}")],
+            "apps": { "web": { "checks": [check], "interval": "1s", "fall": 5, "hold_up": "0s" } },
+            "handlers": { "dns": { "run": [script, folder.file("published")], "debounce": "0s", "min_interval": "1s" } },
+        });
+        Daemon::at(&format!("n{n}"), addrs[n - 1], config)
+    });
+    let published = |nodes: &str| wait_for(nodes, SOON, || folder.read("published").trim() == nodes);
+    nodes.iter_mut().for_each(|node| node.start_as(Command::new(bin.0.file("picored"))));
+    published("n1 n2 n3");
+    let stranger = || drop(install(3, "other.pem"));
+    let broken = || drop(folder.write("n3.broken", ""));
+    for fault in [&stranger as &dyn Fn(), &broken] {
+        nodes[2].kill();
+        fault();
+        published("n1 n2");
+        install(3, "ec.pem");
+        drop(fs::remove_file(folder.file("n3.broken")));
+        nodes[2].start_as(Command::new(bin.0.file("picored")));
+        published("n1 n2 n3");
+    }
+    // Without picored-https, nobody can tell a stranger from the site. The open port keeps it.
+    fs::remove_file(bin.0.file("picored-https")).expect("own file");
+    nodes[2].kill();
+    stranger();
+    let why = || text(&nodes[0].run(&["why", "web"]));
+    wait_for("n3 to be kept", SOON, || nodes[0].member_state("n3") == "failed" && why().contains("still"));
+    assert_eq!(folder.read("published").trim(), "n1 n2 n3", "{}", why());
+    let said = Command::new(bin.0.file("picored"))
+        .arg("-c")
+        .arg(nodes[0].config_path())
+        .arg("check-config")
+        .output();
+    let said = said.expect("it was copied");
+    assert!(code(&said) == 78 && text(&said).contains("picored-https is missing"), "{}", text(&said));
+}
+
+/// Both programs in a folder of their own.
+struct Programs(Folder);
+
+impl Programs {
+    fn new() -> Self {
+        let folder = Folder::new();
+        for (from, name) in
+            [(picored().into(), "picored"), (env!("CARGO_BIN_EXE_picored-https").into(), "picored-https")]
+        {
+            let from: std::path::PathBuf = from;
+            fs::hard_link(from, folder.file(name)).expect("both are in the build's folder");
+        }
+        Self(folder)
+    }
+}
