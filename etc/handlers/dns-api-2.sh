@@ -5,7 +5,7 @@
 # Needs: curl and ca-certificates. It parses JSON with awk, so jq is not needed.
 #
 # Settings:
-#   DNS_ZONE         Zone to update. Required.
+#   DNS_ZONE         Zone to update. This file requires it; the shipped handlers can find it themselves.
 #   DNS_NAME         One or more full names in that zone, separated by spaces. Required.
 #   DNS_TTL          TTL in seconds. Default: 60, unless the handler says otherwise.
 #   DNS_TYPES        Record types to manage. Other types are never changed. Default: "A AAAA".
@@ -382,6 +382,7 @@ END
     )
     code=$?
     what="$1 ${2%%\?*}"
+    if [ "$code:$status:${finds_zones-}" = 0:429:1 ] && wait_for_limit; then request "$@"; return; fi
     # shellcheck disable=SC2254 # the last argument is a pattern
     case $code:$status in
     0:2??)
@@ -393,6 +394,18 @@ END
     0:*) refused ;;
     *) failed "${4-}" ;;
     esac
+}
+
+# Many zones can reach a rate limit in every run, so a retry of the whole run would never end well. This waits as long
+# as the API asks, or returns 1 if that is too long.
+wait_for_limit() {
+    retry_after
+    number_is_within "$after" 1 9999999 || after=3
+    [ $(($(now) + after + 1)) -lt "$deadline" ] && sleep "$after"
+}
+retry_after() {
+    after=$(awk 'tolower($1) == "retry-after:" { sub(/^[^:]*: */, ""); sub(/\r$/, ""); print; exit }' \
+        "$scratch/head") || broken
 }
 
 refused() {
@@ -415,8 +428,8 @@ pass_over() {
 # shellcheck disable=SC2154 # the handler sets $advice
 judge() {
     json <"$scratch/body" >"$scratch/flat" || : >"$scratch/flat"
-    after=$(awk 'tolower($1) == "retry-after:" { sub(/^[^:]*: */, ""); sub(/\r$/, ""); print; exit }' "$scratch/head") &&
-        why=$(reasons) || broken
+    retry_after
+    why=$(reasons) || broken
     case $why in *"$secret"*) why=": (hidden because it contains the key)" ;; esac
     end=1 is_key='' kind=$status
     [ -z "$after" ] || kind=429
@@ -470,13 +483,14 @@ was() { # NAME TYPE
 # to a description for messages. Sets $aliases to the names that cannot have addresses, and $apart to the reasons. With
 # the argument "ttl", a TTL other than DNS_TTL also counts as a difference.
 compare() { # [ttl]
-    changes='' summary='' aliases='' apart=''
+    changes='' summary='' aliases='' apart='' elsewhere="set DNS_ZONE to it, or leave DNS_ZONE out"
+    [ -z "${finds_zones-}" ] || elsewhere="the key does not reach that zone, so the name needs a handler of its own"
     for name in $names; do
         was "$name" CNAME
         why=${was:+"there is a CNAME at $name; a name with a CNAME cannot have A or AAAA records"} owner=$name
         while [ -z "$why" ] && [ "$owner" != "$zone" ]; do
             was "$owner" NS
-            why=${was:+"$name is not in the zone $zone but in $owner, a separate zone: set DNS_ZONE to it"}
+            why=${was:+"$name is not in the zone $zone but in $owner, a separate zone: $elsewhere"}
             owner=${owner#*.}
         done
         [ -z "$why" ] || { aliases="$aliases $name" apart="$apart${apart:+; }$why"; continue; }
