@@ -116,6 +116,19 @@ fn a_refusal_exits_with_1_and_says_what_was_refused() {
     });
 }
 
+#[test]
+fn without_a_zone_each_name_finds_its_own() {
+    with_knot(|knot, shell| {
+        let mut handler = knot.handler(shell, "192.0.2.1");
+        let names = "www.example.org example.test www.example.test www.to.example.test";
+        let (exit, said) = run(handler.env_remove("DNS_ZONE").env("DNS_NAME", names));
+        assert!(exit == 1 && said.contains("handler: www.example.org: "), "{said}");
+        for name in names.split(' ').skip(1) {
+            assert_eq!(knot.ask(name, "A", "+short").trim(), "192.0.2.1", "{name}: {said}");
+        }
+    });
+}
+
 /// A bad key must be found even if the records need no change yet.
 #[test]
 fn a_dry_run_tries_the_key_and_changes_nothing() {

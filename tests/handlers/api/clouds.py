@@ -48,6 +48,7 @@ plan.json, all optional:
   bare      Cloudflare: the answer to DELETE has its result alone
   polls     Hetzner: so often an action is said to be still running, the answer to the write included
   action    "error": Hetzner's actions fail
+  locks     Hetzner: a write is refused with this code, "locked" or "conflict", while an action runs
   no_empty_list  Gandi: a name without records gets 404
   minimum_ttl  deSEC: the domain's lowest TTL, 3600 unless given
   writable  deSEC: the only subnames that the token's policies allow
@@ -297,7 +298,7 @@ def hz_step(number):
 
 def hz_records(kind, records):
     values = [address(kind, r["value"]) for r in records]
-    if not values or len(set(values)) != len(values):
+    if not 1 <= len(values) <= 50 or len(set(values)) != len(values):
         raise ValueError
     return [{"value": v, "comment": r.get("comment", "")} for v, r in zip(values, records, strict=False)]
 
@@ -309,6 +310,9 @@ def hetzner(method, parts, query, body):
         return hz_error(404, "not_found", "zone not found")
     if method != "GET" and WORLD.plan.get("readonly"):
         return hz_error(403, "token_readonly", "token is readonly")
+    code = WORLD.plan.get("locks")
+    if method != "GET" and code and any(action["status"] == "running" for *_, action in WORLD.actions.values()):
+        return hz_error(423 if code == "locked" else 409, code, "there is already an action running")
     try:
         if len(parts) == 3 and method == "GET":
             kinds, name = query.get("type"), asked_for("name", query)
@@ -470,7 +474,9 @@ def desec_page(items, query):
 def desec_errors(item):
     """What is wrong with one set of a write. PermissionError if the token may not write it."""
     lowest, subname = WORLD.plan.get("minimum_ttl", 3600), item["subname"]
-    if item["ttl"] < lowest:
+    if "ttl" not in item and item["records"] and (subname or "@", item["type"]) not in WORLD.sets["desec"]:
+        return {"ttl": ["This field is required."]}
+    if item.get("ttl", lowest) < lowest:
         return {"ttl": [f"Ensure this value is greater than or equal to {lowest}."]}
     if not re.fullmatch(r"(\*|(\*\.)?([a-z0-9_-]+\.)*[a-z0-9_-]+)?", subname):
         return {"subname": ["Subname can only use (lowercase) a-z, 0-9, ., -, and _, may start with a '*.'."]}
@@ -499,7 +505,8 @@ def desec(method, parts, query, body):
         return 400, errors
     keys = [(item["subname"] or "@", item["type"]) for item in body]
     for key, item in zip(keys, body, strict=True):
-        sets[key] = {"name": key[0], "type": key[1], "ttl": item["ttl"], "values": item["records"]}
+        ttl = item.get("ttl") or sets.get(key, {}).get("ttl")
+        sets[key] = {"name": key[0], "type": key[1], "ttl": ttl, "values": item["records"]}
         if not item["records"]:
             del sets[key]
     return 200, [desec_set(sets[key]) for key in keys if key in sets]

@@ -1,4 +1,4 @@
-//! Tests the handlers of all clouds against the mock API, and what only `cloudflare` and `hetzner` do.
+//! Tests the handlers of all clouds against the mock API, and what only `cloudflare` does.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -59,9 +59,9 @@ pub struct Mock {
 #[derive(Debug)]
 pub struct Seen {
     pub method: String,
-    path: String,
+    pub path: String,
     pub status: u64,
-    body: Value,
+    pub body: Value,
     pub published: BTreeSet<String>,
 }
 
@@ -85,7 +85,7 @@ pub fn with_all(seed: &Value, test: impl Fn(&Mock, &Shell) + Sync) {
     });
 }
 
-fn with_shells(shells: &[Shell], clouds: &[Cloud], seed: &Value, test: impl Fn(&Mock, &Shell) + Sync) {
+pub fn with_shells(shells: &[Shell], clouds: &[Cloud], seed: &Value, test: impl Fn(&Mock, &Shell) + Sync) {
     if which("curl").and(which("python3")).is_none() {
         return skip("python3 or curl is not installed; scripts/dev/setup does it");
     }
@@ -129,9 +129,10 @@ impl Mock {
     fn start_once(cloud: Cloud, seed: &Value) -> Option<Mock> {
         let (folder, port) = (Folder::public(), free_port());
         folder.write("seed.json", &seed.to_string());
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/handlers/api/clouds.py");
+        let script = if seed["zones"].is_array() { "zones.py" } else { "clouds.py" };
+        let script = format!("{}/tests/handlers/api/{script}", env!("CARGO_MANIFEST_DIR"));
         let mut command = Command::new("python3");
-        command.args(["-B", script, &port.to_string()]).arg(&folder.path).stdin(Stdio::null());
+        command.args(["-B", &script, &port.to_string()]).arg(&folder.path).stdin(Stdio::null());
         let mut server = Server(command.spawn().expect("python3 starts"));
         let up = || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok();
         if !soon(|| up() || server.0.try_wait().is_ok_and(|end| end.is_some())) || !up() {
@@ -165,6 +166,12 @@ impl Mock {
         text.lines().map(|line| self.seen(&serde_json::from_str(line).expect("JSON in the log"))).collect()
     }
 
+    /// Counts the requests that `log` would return, and can be called during a run.
+    pub fn count(&self, method: &str) -> usize {
+        let text = fs::read_to_string(self.folder.path.join("log.jsonl")).unwrap_or_default();
+        text.matches(&format!("{{\"method\": \"{method}\"")).count()
+    }
+
     fn seen(&self, line: &Value) -> Seen {
         let word = |key: &str| line[key].as_str().unwrap_or_default().to_owned();
         Seen {
@@ -176,7 +183,7 @@ impl Mock {
         }
     }
 
-    fn of_name(&self, published: &Value, name: &str) -> BTreeSet<String> {
+    pub fn of_name(&self, published: &Value, name: &str) -> BTreeSet<String> {
         let all = published[format!("{} {name}", self.cloud.name)].as_array().cloned().unwrap_or_default();
         all.iter().map(|one| one.as_str().expect("a record").to_owned()).collect()
     }
@@ -192,7 +199,7 @@ impl Mock {
     }
 
     /// The one record or set of records that `is` picks.
-    fn item(&self, is: impl Fn(&Value) -> bool) -> Value {
+    pub fn item(&self, is: impl Fn(&Value) -> bool) -> Value {
         let state = self.state();
         let items = state[self.cloud.name].as_array().expect("a list");
         items.iter().find(|item| is(item)).cloned().unwrap_or_default()
@@ -647,68 +654,5 @@ fn cloudflare_tolerates_concurrent_changes() {
         mock.plan(&fault("write", 1, &json!({"do": "refuse"})));
         mock.run(shell, "192.0.2.4").ends_with(1).says("DNS Validation Error").says("1004");
         assert_eq!(mock.published(), set(&["A 192.0.2.2", "A 192.0.2.3"]));
-    });
-}
-
-// --- Hetzner ---------------------------------------------------------------------------------------
-
-fn hetzner_set(kind: &str, ttl: Value, records: Value) -> Value {
-    json!({"id": format!("www/{kind}"), "name": "www", "type": kind, "ttl": ttl, "labels": {"a": "b"},
-        "protection": {"change": false}, "records": records, "zone": 42})
-}
-
-#[test]
-fn hetzner_keeps_comments_and_labels_and_sets_the_ttl() {
-    let comment = "},{\"value\":\"192.0.2.77\" \\ \u{e9}\t";
-    let records = json!([{"value": "192.0.2.1", "comment": comment}, {"value": "192.0.2.2", "comment": ""}]);
-    let seed = json!({"hetzner": [
-        hetzner_set("TXT", 60.into(), json!([{"value": "\"192.0.2.66\"", "comment": ""}])),
-        hetzner_set("A", Value::Null, records),
-    ]});
-    with(&[HETZNER], &seed, |mock, shell| {
-        mock.plan(&json!({"page": 1, "style": "weird"}));
-        let a = || mock.item(|item| item["type"] == "A");
-        // The A records use the zone's default TTL, so the handler sets DNS_TTL on them.
-        mock.run(shell, "192.0.2.1 192.0.2.2").ends_with(0).says("TTL");
-        assert_eq!(a()["ttl"], 60);
-        let writes = mock.writes();
-        assert_eq!(writes.len(), 1, "{writes:?}");
-        assert_eq!(writes[0].body, json!({"ttl": 60}));
-
-        mock.run(shell, "192.0.2.3 192.0.2.1").env("DNS_TTL", "300").ends_with(0);
-        let now = a();
-        assert_eq!(
-            now["records"],
-            json!([{"value": "192.0.2.1", "comment": comment}, {"value": "192.0.2.3", "comment": ""}])
-        );
-        assert_eq!((&now["ttl"], &now["labels"]), (&300.into(), &json!({"a": "b"})));
-        assert_eq!(mock.writes().len(), 2);
-        assert_eq!(mock.published(), set(&["A 192.0.2.1", "A 192.0.2.3", "TXT \"192.0.2.66\""]));
-    });
-}
-
-#[test]
-fn hetzner_waits_for_its_actions() {
-    with(&[HETZNER], &json!({}), |mock, shell| {
-        mock.plan(&json!({"polls": 2}));
-        mock.run(shell, "192.0.2.1").ends_with(0);
-        let polls = mock.log().iter().filter(|seen| seen.path.contains("/actions/")).count();
-        assert_eq!(polls, 2);
-        mock.plan(&json!({"polls": 100}));
-        let ended = mock.run(shell, "192.0.2.2").env("DNS_TIMEOUT", "2").ends_with(75);
-        assert!(ended.took < Duration::from_secs(10), "took {:?}", ended.took);
-        mock.plan(&json!({"polls": 1, "action": "error"}));
-        mock.run(shell, "192.0.2.2").ends_with(1).says("action_failed");
-        assert_eq!(mock.published(), set(&["A 192.0.2.1"]));
-    });
-}
-
-#[test]
-fn hetzner_says_that_a_set_is_protected() {
-    let mut protected = hetzner_set("A", 60.into(), json!([{"value": "192.0.2.1", "comment": ""}]));
-    protected["protection"]["change"] = true.into();
-    with(&[HETZNER], &json!({"hetzner": [protected]}), |mock, shell| {
-        mock.run(shell, "192.0.2.1").ends_with(0).says("unchanged");
-        mock.run(shell, "192.0.2.2").ends_with(1).says("protected");
     });
 }

@@ -6,8 +6,10 @@
 
 mod answers;
 mod clouds;
+mod hetzner;
 mod json;
 mod powerdns;
 mod providers;
 mod settings;
 mod stage;
+mod zones;

@@ -423,3 +423,19 @@ fn dynamic_updates_work_and_a_dry_run_of_them_changes_nothing() {
         assert_eq!((pdns.serial(), pdns.records("A")), (before, vec!["192.0.2.1".to_owned()]));
     });
 }
+
+#[test]
+fn without_a_zone_each_name_is_written_to_its_own() {
+    with_pdns(|pdns, shell| {
+        for (name, kind) in [("eu.example.test.", "Native"), ("lan.", "Native"), ("copy.test.", "Slave")] {
+            let zone = json!({"name": name, "kind": kind, "nameservers": []});
+            assert_eq!(pdns.call("POST", "zones", Some(zone))["name"], name);
+        }
+        let names = "www.copy.test www.gone.test www.example.test *.eu.example.test www.lan";
+        let ended = pdns.run(shell, "192.0.2.1").without_zone(names).ends_with(1);
+        ended.says("www.gone.test: the server has no zone").says("copy.test is a Slave zone");
+        for name in [NAME, "any.eu.example.test", "www.lan"] {
+            assert_eq!(pdns.dig(name, "A", "+short"), ["192.0.2.1"], "{name}: {}", ended.output);
+        }
+    });
+}

@@ -138,6 +138,22 @@ fn desec_tests_a_restricted_token_on_the_real_names() {
     });
 }
 
+/// deSEC's dynDNS service gives a set a TTL below the domain's minimum, which the API would refuse.
+#[test]
+fn desec_keeps_a_lower_ttl_unless_dns_ttl_says_otherwise() {
+    let seed = with_sets(json!({}), &[("www", "A", 60, &["192.0.2.1", "192.0.2.9"])]);
+    with(&[DESEC], &seed, |mock, shell| {
+        let ttl = |kind: &str| mock.item(|item| item["type"] == kind)["ttl"].clone();
+        mock.run(shell, "192.0.2.1 192.0.2.9").ends_with(0).says("unchanged");
+        for dry in ["1", "0"] {
+            mock.run(shell, "192.0.2.1").env("DNS_TTL", "60").env("PICORED_DRY_RUN", dry).ends_with(0);
+        }
+        mock.run(shell, "192.0.2.2 2001:db8::2").ends_with(0).keeps_quiet_about("TTL");
+        assert_eq!([ttl("A"), ttl("AAAA")], [60, 3600]);
+        mock.run(shell, "192.0.2.2").env("DNS_TTL", "3600").ends_with(0).says("TTL 60 -> 3600");
+    });
+}
+
 /// The mock's records (DigitalOcean) or sets (Gandi and deSEC).
 fn items(mock: &Mock) -> Vec<Value> {
     mock.state()[mock.cloud.name].as_array().expect("a list").clone()

@@ -65,6 +65,12 @@ impl Run {
         self
     }
 
+    /// Sets `DNS_NAME` and leaves `DNS_ZONE` out.
+    pub fn without_zone(mut self, names: &str) -> Run {
+        self.command.env_remove("DNS_ZONE");
+        self.env("DNS_NAME", names)
+    }
+
     /// Runs the handler and checks that it left no files behind.
     pub fn ends(mut self) -> Ended {
         let began = Instant::now();

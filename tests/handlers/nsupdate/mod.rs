@@ -1,6 +1,7 @@
 //! Tests the `nsupdate` handler with a real BIND and a TSIG key.
 
 mod answers;
+mod zones;
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -462,14 +463,17 @@ impl Bind {
              *.to CNAME ns\n*.at A 192.0.2.1\n*.at AAAA 2001:db8::1\nv4 A 0.0.0.0\n\
              far NS ns.far\nns.far A 192.0.2.53\n",
         );
-        folder.write("near", "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 127.0.0.1\n");
+        for file in ["near", "eu"] {
+            folder.write(file, "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 127.0.0.1\n");
+        }
         let zones = format!(
             "include \"{path}/picored.key\";
                  zone \"{ZONE}\" {{ type primary; file \"{path}/zone\"; update-policy {{
                    grant picored name {NAME} A AAAA; grant picored name {ZONE} A AAAA;
                    grant picored name alias.{ZONE} A AAAA; grant picored name v4.{ZONE} A;
                    grant picored name www.to.{ZONE} A AAAA; grant picored name www.at.{ZONE} A AAAA; }}; }};
-                 zone \"near.{ZONE}\" {{ type primary; file \"{path}/near\"; }};\n"
+                 zone \"near.{ZONE}\" {{ type primary; file \"{path}/near\"; }};
+                 zone \"eu.{ZONE}\" {{ type primary; file \"{path}/eu\"; allow-update {{ key picored; }}; }};\n"
         );
         let log = fs::File::create(folder.path.join("named.log")).expect("a log");
         let mut command = bind::command(&folder, ([127, 0, 0, 1], port).into(), &zones);
