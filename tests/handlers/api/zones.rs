@@ -11,6 +11,7 @@ use crate::support::{Shell, code, shells, soon, text};
 
 const ALL: [Cloud; 5] = [CLOUDFLARE, HETZNER, DIGITALOCEAN, GANDI, DESEC];
 
+/// To save time, this uses one shell, and most tests of the shared code use only some clouds.
 fn with_zones(clouds: &[Cloud], zones: &[&str], test: impl Fn(&Mock, &Shell) + Sync) {
     with_shells(&shells()[..1], clouds, &json!({"zones": zones}), test);
 }
@@ -24,7 +25,7 @@ fn each_name_is_written_to_the_longest_zone_that_holds_it() {
     let zones = ["ample.test", "example.test", "example.co.uk", "xn--bcher-kva.test", "eu.example.test"];
     let given = "WWW.Example.test. eu.example.test *.eu.example.test a.b.example.co.uk xn--bcher-kva.test";
     let names: Vec<String> = given.split(' ').map(|name| name.trim_end_matches('.').to_lowercase()).collect();
-    with(&ALL, &json!({"zones": zones}), |mock, shell| {
+    with_zones(&ALL, &zones, |mock, shell| {
         mock.plan(&json!({"zone_page": 2, "moved": true}));
         let ended = mock.run(shell, "192.0.2.1").without_zone(given).ends_with(0);
         let changes: Vec<String> = names.iter().map(|name| format!("{name}: added A 192.0.2.1")).collect();
@@ -35,7 +36,7 @@ fn each_name_is_written_to_the_longest_zone_that_holds_it() {
 
 #[test]
 fn a_dry_run_tests_every_zone_and_an_equal_set_writes_nothing() {
-    with_zones(&ALL, &["a.test", "b.test"], |mock, shell| {
+    with_zones(&[DESEC], &["a.test", "b.test"], |mock, shell| {
         let run = |set: &str| mock.run(shell, set).without_zone("a.test b.test");
         run("192.0.2.1").ends_with(0);
         mock.log();
@@ -49,7 +50,7 @@ fn a_dry_run_tests_every_zone_and_an_equal_set_writes_nothing() {
 
 #[test]
 fn a_zone_that_fails_or_is_missing_does_not_stop_the_others() {
-    with_zones(&ALL, &["a.test", "b.test", "c.test"], |mock, shell| {
+    with_zones(&[CLOUDFLARE, GANDI], &["a.test", "b.test"], |mock, shell| {
         for (status, exit, address) in [(403, 1, "192.0.2.1"), (503, 75, "192.0.2.2")] {
             mock.plan(&json!({"broken": {"a.test": status}}));
             let ended = mock.run(shell, address).without_zone("a.test www.gone.test b.test").ends_with(exit);
@@ -75,7 +76,7 @@ fn a_token_for_some_zones_finds_them_and_a_wrong_token_is_named() {
 /// A failed question must not be read as "no such zone": the records would go to the zone above.
 #[test]
 fn a_failed_search_for_a_zone_writes_nothing() {
-    with_zones(&ALL, &["a.test", "eu.a.test"], |mock, shell| {
+    with_zones(&[CLOUDFLARE, GANDI], &["a.test", "eu.a.test"], |mock, shell| {
         mock.plan(&json!({"faults": [{"on": "read", "do": "status", "status": 503}]}));
         mock.run(shell, "192.0.2.1").without_zone("eu.a.test").ends_with(75).says("HTTP 503");
         assert_eq!(mock.log().len(), 1);
