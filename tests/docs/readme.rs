@@ -28,7 +28,12 @@ fn files_in(directory: &str) -> Vec<PathBuf> {
 
 #[test]
 fn every_shipped_handler_has_an_example() {
-    let pages = [include_str!("../../etc/docs/dns.md"), include_str!("../../etc/docs/handlers.md")].concat();
+    let pages = [
+        include_str!("../../etc/docs/dns.md"),
+        include_str!("../../etc/docs/handlers.md"),
+        include_str!("../../etc/docs/lexicon.md"),
+    ]
+    .concat();
     for handler in files_in("etc/handlers").iter().filter(|file| file.extension().is_none()) {
         let name = handler.file_name().unwrap().display();
         assert!(pages.contains(&format!("\"/etc/picored/handlers/{name}\"")), "{name}");

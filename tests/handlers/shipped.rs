@@ -3,21 +3,34 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
+use std::process::Command;
 
-use crate::support::{Folder, code, executable, inode, run, shells, text};
+use crate::support::{Folder, code, executable, inode, run, shells, skip, text, which};
 
 #[test]
-fn every_handler_is_executable_and_parses_in_every_shell() {
+fn every_handler_is_executable_and_parses_in_every_shell_or_in_python() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
     for file in fs::read_dir(&folder).expect("etc/handlers") {
         let path = file.expect("an entry").path();
         let mode = fs::metadata(&path).expect("metadata").permissions().mode();
         assert_eq!(mode & 0o111, 0o111, "{} is not executable", path.display());
+        if fs::read_to_string(&path).expect("a script").starts_with("#!/usr/bin/env python3\n") {
+            parses_in_python(&path);
+            continue;
+        }
         for shell in shells() {
             let output = shell.command().arg("-n").arg(&path).output().expect("the shell starts");
             assert!(output.status.success(), "{}: {}", shell.name, text(&output));
         }
     }
+}
+
+fn parses_in_python(path: &Path) {
+    let Some(python) = which("python3") else {
+        return skip("python3 is not installed; scripts/dev/setup does it");
+    };
+    let (exit, said) = run(Command::new(python).args(["-m", "ast"]).arg(path));
+    assert_eq!(exit, 0, "{said}");
 }
 
 #[test]
