@@ -11,6 +11,7 @@ mod files_change;
 mod haproxy;
 mod https;
 mod knot;
+mod lexicon;
 mod mail;
 mod nsupdate;
 mod outages;

@@ -7,7 +7,7 @@
 mod answers;
 mod clouds;
 mod json;
-mod powerdns;
+pub mod powerdns;
 mod providers;
 mod settings;
-mod stage;
+pub mod stage;

@@ -13,7 +13,7 @@ use crate::support::{Folder, Server, Shell, free_port, shells, skip, soon, which
 const ZONE: &str = "example.test";
 const NAME: &str = "www.example.test";
 /// Contains characters that must be escaped for curl.
-const KEY: &str = r#"key\"of-the-tests"#;
+pub const KEY: &str = r#"key\"of-the-tests"#;
 const SCHEMAS: [&str; 2] = [
     "/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql",
     "/usr/share/doc/pdns-backend-sqlite3/schema.sqlite3.sql",
@@ -24,10 +24,10 @@ const NO_SEARCH: &str = "gsqlite3-search-records-query=SELECT content,ttl,prio,t
     FROM records WHERE 0 AND name = :value AND content = :value2 LIMIT :limit\n";
 
 /// A private PowerDNS with one zone, on high ports of 127.0.0.1.
-struct Pdns {
+pub struct Pdns {
     folder: Folder,
     dns: u16,
-    api: u16,
+    pub api: u16,
     server: Server,
 }
 
@@ -48,7 +48,7 @@ fn with_settings(settings: &str, test: impl Fn(&Pdns, &Shell)) {
 }
 
 impl Pdns {
-    fn start(settings: &str) -> Option<Pdns> {
+    pub fn start(settings: &str) -> Option<Pdns> {
         let program = which("pdns_server")?;
         which("dig").and(which("curl")).and(which("sqlite3"))?;
         let schema = SCHEMAS.into_iter().find(|path| Path::new(path).is_file())?;
@@ -90,7 +90,7 @@ impl Pdns {
     }
 
     /// Calls the API directly. Returns null if it does not answer.
-    fn call(&self, method: &str, path: &str, body: Option<Value>) -> Value {
+    pub fn call(&self, method: &str, path: &str, body: Option<Value>) -> Value {
         let mut curl = Command::new("curl");
         curl.args(["-q", "-s", "-X", method, "-H", &format!("X-API-Key: {KEY}")]);
         if let Some(body) = body {
@@ -116,7 +116,7 @@ impl Pdns {
         run.env("POWERDNS_URL", &format!("http://127.0.0.1:{}/", self.api))
     }
 
-    fn dig(&self, name: &str, kind: &str, how: &str) -> Vec<String> {
+    pub fn dig(&self, name: &str, kind: &str, how: &str) -> Vec<String> {
         let mut dig = Command::new("dig");
         dig.args(["-r", "-p", &self.dns.to_string(), "+norecurse", "+time=2", "+tries=2", how, "+answer"]);
         let output = dig.args(["@127.0.0.1", name, kind]).output().expect("dig starts");
@@ -130,7 +130,7 @@ impl Pdns {
         self.dig(NAME, kind, "+short")
     }
 
-    fn serial(&self) -> u32 {
+    pub fn serial(&self) -> u32 {
         let soa = self.dig(ZONE, "SOA", "+short").concat();
         soa.split(' ').nth(2).and_then(|serial| serial.parse().ok()).expect("a serial in the SOA")
     }

@@ -1,0 +1,221 @@
+"""A stand-in for the APIs of OVH, Porkbun, Vultr, INWX, netcup and GoDaddy: providers.py PORT FOLDER
+
+It answers the requests that the library's source makes, and is no proof of what the services do. All APIs share the
+zones example.test and other.test. Every request reads FOLDER/state.json and writes it back:
+
+    records  [name, type, content] of each record
+    writes   the records after each write
+    served   the records at OVH's last refresh
+    fault    what goes wrong; see the uses of `fault` below
+"""
+
+import json
+import sys
+import threading
+import xmlrpc.client
+import zlib
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from urllib.parse import parse_qsl, unquote, urlsplit
+
+ZONES = ["example.test", "other.test"]
+STATE = Path(sys.argv[2], "state.json")
+LOCK = threading.Lock()
+
+
+class Refusal(Exception):
+    """Has an HTTP status and a text."""
+
+
+class Zone:
+    def __init__(self, state, name, apex):
+        if name not in ZONES:
+            raise Refusal(404, "no such zone")
+        self.state, self.name, self.apex, self.fault = state, name, apex, state.get("fault")
+
+    def full(self, host):
+        if host == self.apex:
+            return self.name
+        if host in ("", "@", None):
+            raise Refusal(400, "invalid host name")
+        return f"{host}.{self.name}"
+
+    def rows(self):
+        """Yields id, host, type and content. The TTL is always 3600."""
+        for name, kind, content in self.state["records"]:
+            if name.endswith(self.name):
+                host = name.removesuffix(self.name).rstrip(".") or self.apex
+                yield zlib.crc32(f"{name} {kind} {content}".encode()), host, kind, content
+
+    def add(self, host, kind, content, ttl=None, ttl_min=0):
+        if ttl is not None and ttl < ttl_min:
+            raise Refusal(400, "the TTL is too low")
+        if self.fault == "refuses additions":
+            raise Refusal(400, "the zone is full")
+        records, new = self.state["records"], [self.full(host), kind, content]
+        if self.fault == "an addition replaces the set":
+            records = [record for record in records if record[:2] != new[:2]]
+        self.write(records if self.fault == "ignores additions" else [*records, new])
+
+    def remove(self, identifier):
+        (old,) = [[self.full(host), *rest] for its, host, *rest in self.rows() if its == int(identifier)]
+        width = 2 if self.fault == "a removal takes the set" else 3
+        self.write([record for record in self.state["records"] if record[:width] != old[:width]])
+
+    def write(self, records):
+        self.state["records"] = sorted(records)
+        self.state["writes"].append(sorted(records))
+
+
+def vultr(state, method, path, query, body):
+    if len(path) == 2:
+        return {"domains": [{"domain": name} for name in ZONES], "meta": {"links": {"next": ""}}}
+    zone = Zone(state, path[2], "")
+    if method == "POST":
+        return zone.add(body["name"], body["type"], body["data"]) or {"record": {"id": 0}}
+    if method == "DELETE":
+        return zone.remove(path[4])
+    rows = [dict(zip(("id", "name", "type", "data"), row, strict=True), ttl=3600) for row in zone.rows()]
+    start = int(query.get("cursor", 0))
+    return {"records": rows[start:][:3], "meta": {"links": {"next": str(start + 3) if rows[start + 3 :] else ""}}}
+
+
+def ovh(state, method, path, query, body):
+    if len(path) == 3:
+        return ZONES if path[1] == "domain" else 1_800_000_000
+    zone = Zone(state, path[3], "")
+    if path[4] == "status":
+        return {"isDeployed": True}
+    if path[4] == "refresh":
+        if zone.fault == "does not refresh":
+            raise Refusal(500, "try again")
+        return state.update(served=state["records"])
+    if method == "POST":
+        return zone.add(body["subDomain"], body["fieldType"], body["target"]) or {"id": 0}
+    if method == "DELETE":
+        return zone.remove(path[5])
+    rows = [dict(zip(("id", "subDomain", "fieldType", "target"), row, strict=True), ttl=3600) for row in zone.rows()]
+    if len(path) == 6:
+        return next(row for row in rows if row["id"] == int(path[5]))
+    # The worst case: a search matches parts of a name, so the empty name of the zone itself matches all.
+    return [
+        row["id"] for row in rows if row["fieldType"] == query["fieldType"] and query["subDomain"] in row["subDomain"]
+    ]
+
+
+def porkbun(state, method, path, query, body):
+    answer = {"status": "SUCCESS"}
+    if path[3] == "ping":
+        return answer
+    zone = Zone(state, path[5], "")
+    if path[4] == "create":
+        zone.add(body["name"], body["type"], body["content"], body["ttl"], 600)
+    elif path[4] == "delete":
+        zone.remove(path[6])
+    rows = [(str(its), zone.full(host), *rest) for its, host, *rest in zone.rows()]
+    return answer | {
+        "records": [dict(zip(("id", "name", "type", "content"), row, strict=True), ttl="3600") for row in rows]
+    }
+
+
+def godaddy(state, method, path, query, body):
+    zone = Zone(state, path[2], "@")
+    rows = [{"name": host, "type": kind, "data": content, "ttl": 3600} for _, host, kind, content in zone.rows()]
+    chosen = [row for row in rows if [row["type"], row["name"]][: len(path[4:])] == path[4:]]
+    if method != "GET":
+        foreign = [record for record in state["records"] if not record[0].endswith(zone.name)]
+        rows = [row for row in rows if row not in chosen] + (body or [])
+        zone.write(foreign + [[zone.full(row["name"]), row["type"], row["data"]] for row in rows])
+    return chosen if path[3:] else {"domainId": 1}
+
+
+def netcup(state, method, path, query, body):
+    answer, options = {"apisessionid": "session", "ttl": "3600"}, body["param"]
+    try:
+        if body["action"] != "login":
+            zone = Zone(state, options["domainname"], "@")
+            for record in options.get("dnsrecordset", {}).get("dnsrecords", []):
+                if record.get("deleterecord"):
+                    zone.remove(record["id"])
+                else:
+                    zone.add(record.get("hostname"), record["type"], record["destination"])
+            keys = "id", "hostname", "type", "destination"
+            answer["dnsrecords"] = [dict(zip(keys, row, strict=True), priority="0") for row in zone.rows()]
+    except Refusal as refusal:
+        return {"status": "error", "longmessage": refusal.args[1], "statuscode": 4013}
+    return {"status": "success", "responsedata": answer}
+
+
+def inwx(state, method, options):
+    try:
+        zone = Zone(state, options.get("domain", ZONES[0]), "")
+        if method == "nameserver.createRecord":
+            host = options["name"].removesuffix(zone.name).rstrip(".")
+            zone.add(host, options["type"], options["content"], options["ttl"], 300)
+        elif method == "nameserver.deleteRecord":
+            zone.remove(options["id"])
+    except Refusal as refusal:
+        return {"code": 2303, "msg": refusal.args[1]}
+    rows = [
+        {"id": str(its), "name": zone.full(host), "type": t, "content": c, "ttl": 3600}
+        for its, host, t, c in zone.rows()
+    ]
+    # The worst case: a search for 192.0.2.1 also finds 192.0.2.10.
+    rows = [row for row in rows if options.get("content", "") in row["content"]]
+    rows = [row for row in rows if all(row[key] == options.get(key) for key in ("name", "type"))]
+    return {"code": 1000, "resData": {"record": rows}}
+
+
+APIS = {
+    "api.vultr.com": vultr,
+    "eu.api.ovh.com": ovh,
+    "api.porkbun.com": porkbun,
+    "api.godaddy.com": godaddy,
+    "ccp.netcup.net": netcup,
+}
+
+
+class Api(BaseHTTPRequestHandler):
+    def answer(self):
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        with LOCK:
+            state = json.loads(STATE.read_text())
+            try:
+                status, text = 200, self.respond(state, body)
+            except Refusal as refusal:
+                status, text = refusal.args
+            STATE.with_suffix(".new").write_text(json.dumps(state))
+            STATE.with_suffix(".new").rename(STATE)
+        if status is None:
+            self.rfile.read()  # until the client has gone
+            return
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+    def respond(self, state, body):
+        url, fault = urlsplit(self.path), state.get("fault")
+        host, *path = unquote(url.path).strip("/").split("/")
+        if fault == "other.test hangs" and "other.test" in path:
+            raise Refusal(None, "")
+        if fault == "www.example.test is busy" and "www.example.test" in path:
+            raise Refusal(429, "slow down")
+        if fault == "echoes the request":
+            raise Refusal(401, f"who is {self.headers['Authorization']}? {body.decode()}")
+        if fault == "shows a login page":
+            return "<html>"
+        if host == "inwx":
+            (options,), method = xmlrpc.client.loads(body)
+            return xmlrpc.client.dumps((inwx(state, method, options),), methodresponse=True)
+        if host not in APIS:
+            raise Refusal(403, "no API here")
+        query = dict(parse_qsl(url.query, keep_blank_values=True))
+        return json.dumps(APIS[host](state, self.command, path, query, json.loads(body or "null")))
+
+    do_GET = do_POST = do_PUT = do_DELETE = answer
+
+    def log_message(self, *_):
+        pass
+
+
+ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Api).serve_forever()

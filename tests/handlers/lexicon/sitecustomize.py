@@ -1,0 +1,25 @@
+"""Sends the library's requests to the test's server on 127.0.0.1:$TEST_PORT. Python loads this through PYTHONPATH.
+
+Most providers have no setting for their address, and neither has Debian's boto.
+"""
+
+import os
+import re
+
+LOCAL = f"http://127.0.0.1:{os.environ['TEST_PORT']}"
+
+if os.environ["LEXICON_PROVIDER"] == "route53":
+    import boto3
+
+    client = boto3.client
+    # boto needs a region when it is given an address.
+    boto3.client = lambda *args, **options: client(*args, endpoint_url=LOCAL, region_name="us-east-1", **options)
+else:
+    import requests
+
+    request = requests.Session.request
+
+    def redirected(session, method, url, **options):
+        return request(session, method, re.sub("^https:/", LOCAL, url), **options)
+
+    requests.Session.request = redirected
