@@ -12,6 +12,7 @@ mod files_change;
 mod haproxy;
 mod https;
 mod knot;
+mod lexicon;
 mod mail;
 mod nsupdate;
 mod outages;
