@@ -12,10 +12,11 @@ import ctypes
 import json
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 LIBC.ptrace.argtypes = [ctypes.c_long] * 4
@@ -26,8 +27,11 @@ OPTIONS = sum(1 << bit for bit in (0, FORK, VFORK, CLONE, EXEC, EXIT))
 THREADS_TOO = 0x40000000
 # munmap, brk, mremap, madvise and execve.
 RELEASING = {"x86_64": {11, 12, 25, 28, 59}, "aarch64": {215, 214, 216, 233, 221}}
+# One mapping in smaps: its offset, device and inode, and its size, resident pages and anonymous pages.
+MAPPING = re.compile(r"^\w+-\w+ \S+ (\w+ \S+ \d+).*?^Size: +(\d+).*?^Rss: +(\d+).*?^Anonymous: +(\d+)", re.M | re.S)
 
-# KiB. "between" and "during" are all processes, between and during runs of handlers. The other keys are roles.
+# KiB. "between" and "during" are all processes, between and during runs of handlers. With "_each", shared pages
+# count once for each process. The other keys are roles.
 Peaks = dict[str, int]
 
 
@@ -36,11 +40,21 @@ def role(command: str) -> str:
     return "check" if "\0--check\0" in command else "handler" if "\0__exec\0" in command else "writer"
 
 
-def resident(pid: int) -> int:
-    """Counts the pages, in KiB. The counters in /proc/PID/status lag behind."""
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError, IndexError):
-        return int(pathlib.Path(f"/proc/{pid}/smaps_rollup").read_text().partition("\nRss:")[2].split()[0])
-    return 0
+def resident(pids: Iterable[int]) -> tuple[int, int]:
+    """Returns the resident memory in KiB: with shared pages counted once, and once for each process.
+
+    The first is an upper bound. It takes the pages that two processes have of one file to differ, as far as they can.
+    """
+    anonymous = 0
+    # The size and the resident pages of each mapped part of a file.
+    parts: dict[str, tuple[int, int]] = {}
+    for pid in pids:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            for part, *sizes in MAPPING.findall(pathlib.Path(f"/proc/{pid}/smaps").read_text(errors="replace")):
+                size, pages, own = map(int, sizes)
+                anonymous += own
+                parts[f"{part} {size}"] = size, parts.get(f"{part} {size}", (0, 0))[1] + pages - own
+    return anonymous + sum(min(both) for both in parts.values()), anonymous + sum(pages for _, pages in parts.values())
 
 
 class Family:
@@ -52,10 +66,10 @@ class Family:
         self.peaks: Peaks = {}
 
     def measure(self) -> None:
-        sums: Peaks = {}
-        for pid, name in self.roles.items():
-            sums[name] = sums.get(name, 0) + resident(pid)
-        sums["during" if "handler" in sums else "between"] = sum(sums.values())
+        names = set(self.roles.values())
+        sums = {name: resident(pid for pid, its in self.roles.items() if its == name)[0] for name in names}
+        phase = "during" if "handler" in names else "between"
+        sums[phase], sums[f"{phase}_each"] = resident(self.roles)
         for name, size in sums.items():
             self.peaks[name] = max(size, self.peaks.get(name, 0))
 

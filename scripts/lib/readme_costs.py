@@ -35,6 +35,7 @@ ROWS = [
     ("cpu_cron", "of that, the cron line", 1),
     ("cpu_resync", "of that, its share of the DNS handler's regular runs", 1),
     ("between", "**Peak resident memory between runs of handlers, KiB**", 0),
+    ("between_each", "the same, if a page that they share counts once for each process", 0),
     ("daemon", "the daemon at its own peak", 0),
     ("check", "a check at its own peak", 0),
     ("writer", "the writers of log and state at their own peak", 0),
@@ -155,7 +156,7 @@ def add_peaks(figures: Figures, sites: Mapping[str, Site]) -> None:
     time.sleep(max(0, end - time.monotonic()))
     for name, watch in watches.items():
         peaks = watch.end()
-        for key in ("between", "daemon", "check", "writer", "during"):
+        for key in ("between", "between_each", "daemon", "check", "writer", "during"):
             figures[name][key] = max(each.get(key, 0) for each in peaks)
             if not figures[name][key]:
                 raise OSError(f'{TITLES[name]}: no memory was seen for "{key}"')
