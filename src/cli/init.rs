@@ -21,6 +21,15 @@ const PROVIDERS: [(&str, &str, &str); 7] = [
     ("nsupdate", "DNS_TSIG=hmac-sha256:picored:SECRET", "the secret of a key from `tsig-keygen picored`"),
     ("powerdns", "POWERDNS_API_KEY=KEY", "the api-key from pdns.conf"),
 ];
+/// The credentials of the most common providers of dns-lexicon. For any other, the handler's dry run lists them.
+const LEXICON: [(&str, &str); 6] = [
+    ("inwx", "USERNAME PASSWORD"),
+    ("netcup", "CUSTOMER_ID API_KEY API_PASSWORD"),
+    ("ovh", "ENTRYPOINT APPLICATION_KEY APPLICATION_SECRET CONSUMER_KEY"),
+    ("porkbun", "KEY SECRET"),
+    ("route53", "ACCESS_KEY ACCESS_SECRET"),
+    ("vultr", "TOKEN"),
+];
 /// Below a country's domain, these are mostly suffixes and not zones, as in `co.uk`.
 const SUFFIXES: [&str; 7] = ["co", "com", "org", "net", "ac", "gov", "edu"];
 
@@ -37,22 +46,65 @@ pub struct Site {
     pub nodes: Nodes,
 }
 
+/// What `--dns` names.
+struct Provider<'a> {
+    handler: &'a str,
+    /// The name that dns-lexicon has for it.
+    lexicon: Option<&'a str>,
+    /// The lines for `dns.env`.
+    secrets: String,
+    source: String,
+}
+
+impl<'a> Provider<'a> {
+    fn named(dns: &'a str) -> Result<Self, String> {
+        let lexicon = dns.strip_prefix("lexicon:");
+        let own = PROVIDERS.into_iter().find(|(name, ..)| *name == lexicon.unwrap_or(dns));
+        let is_name = |name: &&str| {
+            !name.is_empty() && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit())
+        };
+        match (own, lexicon.filter(is_name)) {
+            (Some((handler, secret, source)), None) => {
+                Ok(Self { handler, lexicon: None, secrets: secret.into(), source: source.into() })
+            }
+            // The library reaches PowerDNS too, but needs more settings for that.
+            (Some((own, ..)), Some(_)) => {
+                Err(format!("picored has its own handler for that: write --dns {own}"))
+            }
+            (None, Some(name)) => Ok(Self::of_lexicon(name)),
+            (None, None) => Err(format!(
+                "--dns must be one of {} (for BIND and Knot: nsupdate), or lexicon:NAME for another provider, such as \
+                 lexicon:route53",
+                PROVIDERS.map(|(name, ..)| name).join(", ")
+            )),
+        }
+    }
+
+    fn of_lexicon(name: &'a str) -> Self {
+        let known = LEXICON.into_iter().find(|(known, _)| *known == name).map(|(_, words)| words);
+        let line = |word| format!("LEXICON_{}_AUTH_{word}=…", name.to_ascii_uppercase());
+        let lines: Vec<_> = known.unwrap_or("…").split(' ').map(line).collect();
+        let more = if name == "route53" { " and python3-boto3" } else { "" };
+        let hint = if known.is_none() { "; the test before the install lists their names" } else { "" };
+        let source = format!("your credentials (each server needs python3-lexicon{more}{hint})");
+        Self { handler: "lexicon", lexicon: Some(name), secrets: lines.join("\n  "), source }
+    }
+}
+
 /// Returns the file, and the text that says what is left to do.
 pub fn init(site: &Site) -> Result<(String, String), String> {
-    let names = PROVIDERS.map(|(name, ..)| name).join(", ");
-    let provider = PROVIDERS.into_iter().find(|(name, ..)| Some(*name) == site.dns.as_deref());
-    let (provider, secret, source) =
-        provider.ok_or(format!("--dns must be one of {names} (for BIND and Knot: nsupdate)"))?;
+    let provider = Provider::named(site.dns.as_deref().unwrap_or_default())?;
+    let Provider { handler, secrets, source, .. } = &provider;
     if site.nodes.is_empty() {
         return Err("--nodes must list the servers, as in --nodes fra1=203.0.113.10,par1=198.51.100.7".into());
     }
     let (name, app) = app(&site.site)?;
     let mut handlers = vec![format!(
         r#""dns": {{
-      "run": ["/etc/picored/handlers/{provider}"], "apps": ["web"], "retest": "1d", "env_file": "/etc/picored/dns.env",
+      "run": ["/etc/picored/handlers/{handler}"], "apps": ["web"], "retest": "1d", "env_file": "/etc/picored/dns.env",
       "env": {{ {} }}
     }}"#,
-        env(site, provider, &name)?
+        env(site, &provider, &name)?
     )];
     let is_of_address = |c: char| c.is_ascii_alphanumeric() || "@._+=-".contains(c);
     if let Some(wrong) = site.mail.iter().find(|it| it.starts_with('-') || !it.chars().all(is_of_address)) {
@@ -86,10 +138,10 @@ pub fn init(site: &Site) -> Result<(String, String), String> {
         super::starter::entries(&site.nodes),
         keygen(None)?,
         handlers.join(",\n    "),
-        own_witness(site, provider).map(|addr| format!("\"tcp://{addr}\", ")).unwrap_or_default(),
+        own_witness(site, handler).map(|addr| format!("\"tcp://{addr}\", ")).unwrap_or_default(),
     );
     let next = format!(
-        "Save this as picored.json. Beside it, write the file dns.env with {source}:\n  {secret}\n\
+        "Save this as picored.json. Beside it, write the file dns.env with {source}:\n  {secrets}\n\
          Then run: scripts/deploy picored.json\nIt copies dns.env to /etc/picored/dns.env on each server.\n"
     );
     Ok((valid(text)?, next))
@@ -123,7 +175,7 @@ fn app(site: &str) -> Result<(String, String), String> {
     Ok((name, app))
 }
 
-fn env(site: &Site, provider: &str, name: &str) -> Result<String, String> {
+fn env(site: &Site, provider: &Provider<'_>, name: &str) -> Result<String, String> {
     let labels: Vec<&str> = name.split('.').collect();
     let has_suffix =
         matches!(labels[..], [_, .., second, last] if last.len() == 2 && SUFFIXES.contains(&second));
@@ -132,15 +184,17 @@ fn env(site: &Site, provider: &str, name: &str) -> Result<String, String> {
     if name != zone && !name.ends_with(&format!(".{zone}")) {
         return Err(format!("--zone {}: {name} is not in this zone", typed(&zone)));
     }
-    let server = match (provider, site.dns_server.as_deref()) {
+    let server = match (provider.handler, site.dns_server.as_deref()) {
         ("nsupdate", None) => {
             return Err("--dns nsupdate needs --dns-server, the address of the primary name server".into());
         }
         ("powerdns", None) => return Err("--dns powerdns needs --dns-server, the URL of its API".into()),
         ("nsupdate", Some(server)) => format!("\"DNS_SERVER\": {}, ", quote(server)),
         ("powerdns", Some(url)) => format!("\"POWERDNS_URL\": {}, ", quote(url)),
-        (_, Some(_)) => return Err(format!("--dns {provider} takes no --dns-server")),
-        (_, None) => String::new(),
+        (_, Some(_)) => return Err(format!("--dns {} takes no --dns-server", provider.handler)),
+        (_, None) => {
+            provider.lexicon.map(|name| format!("\"LEXICON_PROVIDER\": \"{name}\", ")).unwrap_or_default()
+        }
     };
     // A type for which no server has an address is left alone. Otherwise its records would be deleted.
     let has =
@@ -211,6 +265,23 @@ mod tests {
         for (provider, secret, _) in PROVIDERS {
             let script = std::fs::read_to_string(format!("etc/handlers/{provider}")).unwrap();
             assert!(script.contains(secret.split('=').next().unwrap()), "{provider}");
+        }
+    }
+
+    #[test]
+    fn any_provider_of_lexicon_can_be_named() {
+        let with = |dns: &str| Site { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
+        assert!(variables(&with("lexicon:route53")).contains("LEXICON_PROVIDER=route53 "));
+        let (text, next) = init(&with("lexicon:porkbun")).unwrap();
+        assert!(
+            text.contains("/handlers/lexicon") && next.contains("\n  LEXICON_PORKBUN_AUTH_SECRET="),
+            "{next}"
+        );
+        assert!(init(&with("lexicon:njalla")).unwrap().1.contains("lists their names"));
+        for (dns, said) in
+            [("lexicon", "lexicon:NAME"), ("lexicon:a\"", "lexicon:NAME"), ("lexicon:gandi", "--dns gandi")]
+        {
+            assert!(init(&with(dns)).unwrap_err().contains(said), "{dns}");
         }
     }
 

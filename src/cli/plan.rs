@@ -100,8 +100,11 @@ pub fn is_shipped(handler: &delivery::Config) -> bool {
     let Some(program) = handler.run.first().and_then(|path| fs::canonicalize(&**path).ok()) else {
         return false;
     };
-    let head = format!("#!/bin/sh\n# {}: picored ", program.file_name().unwrap_or_default().display());
-    bytes(&program).starts_with(head.as_bytes()) && supports_dry_run(&program)
+    let comment = format!("# {}: picored ", program.file_name().unwrap_or_default().display());
+    let text = bytes(&program);
+    // The first line names the interpreter.
+    let second = text.splitn(2, |&byte| byte == b'\n').nth(1).unwrap_or_default();
+    second.starts_with(comment.as_bytes()) && supports_dry_run(&program)
 }
 
 /// Returns nothing unless `path` is a readable file.
@@ -127,7 +130,7 @@ mod tests {
     fn dry_run_support_is_detected_in_the_shipped_handlers() {
         let handlers = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
         let dns = ["nsupdate", "cloudflare", "desec", "digitalocean", "gandi", "hetzner", "powerdns"];
-        for name in dns.into_iter().chain(["haproxy", "hosts", "records-file"]) {
+        for name in dns.into_iter().chain(["lexicon", "haproxy", "hosts", "records-file"]) {
             assert!(supports_dry_run(&handlers.join(name)), "{name}");
         }
         for other in ["/bin/sh", "/nonexistent", "/", "/dev/null"] {

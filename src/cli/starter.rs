@@ -124,7 +124,7 @@ const TEMPLATE: &str = r#"{
   "// handlers": "If /etc/picored/handlers is missing: @INSTALL@.",
   "handlers": {
     "dns": {
-      "// run": "One node runs this with the addresses to publish whenever they change. Also shipped: cloudflare, desec, digitalocean, gandi, hetzner, powerdns.",
+      "// run": "One node runs this with the addresses to publish whenever they change. Also shipped: cloudflare, desec, digitalocean, gandi, hetzner, powerdns, and lexicon for others.",
       "run": ["/etc/picored/handlers/nsupdate"],
       "mode": "sync",
       "apps": ["web"],

@@ -31,7 +31,8 @@ Exit codes: 0 stopped, 71 system error, 75 already running, 78 configuration.",
         text: "SITE is your site's name, or the URL of a page that shows whether it works.
 
   --dns PROVIDER         cloudflare, desec, digitalocean, gandi, hetzner,
-                         powerdns, or nsupdate for BIND and Knot
+                         powerdns, nsupdate for BIND and Knot, or
+                         lexicon:NAME for others, such as lexicon:route53
   --dns-server SERVER    nsupdate: the primary's address; powerdns: its URL
   --zone ZONE            the DNS zone (default: the site's domain)
   --mail ADDRESS,...     who gets the alerts
@@ -190,7 +191,7 @@ Exit codes: 0 done, 1 refused, 64 usage, 69 no daemon, 71 system error.",
         arguments: "on|off [--app A] [--node N] [--for T] [...]",
         summary: "take a server out for maintenance, or put it back",
         text: "`maint on` withdraws the server's addresses without an app-down alert, and waits
-up to 20 s until they are gone. It is refused if too few other servers are up.
+up to 30 s until they are gone. It is refused if too few other servers are up.
 It lasts until it expires, or until you run `maint off` where you started it.
 
   --app A        only this app (default: all)

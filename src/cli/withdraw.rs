@@ -16,8 +16,8 @@ use crate::membership::State;
 use crate::tags::Name;
 use crate::text::{duration, visible};
 
-/// Allows for gossip, the handler's debounce and one run.
-const WAIT_MAX: Duration = Duration::from_secs(20);
+/// Allows for gossip, the handler's debounce and one run. A write at Hetzner can take 17 s.
+const WAIT_MAX: Duration = Duration::from_secs(30);
 /// The time for a simultaneous command on another node to become known here.
 const GOSSIP_DELAY: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(50);

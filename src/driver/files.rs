@@ -523,7 +523,7 @@ mod tests {
         let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers/hetzner");
         assert_eq!(
             sourced(&shipped),
-            ["dns-api-2.sh", "addresses-1.sh"].map(|name| shipped.with_file_name(name))
+            ["dns-api-2.sh", "dns-zones-1.sh", "addresses-1.sh"].map(|name| shipped.with_file_name(name))
         );
         // An edited handler of version 0.2 names only the first, and a link has none beside it.
         let edited = folder.file("edited", "#!/bin/sh\n. outer.sh\n", 0o755);
@@ -532,7 +532,10 @@ mod tests {
         assert_eq!(sourced(&edited), parts);
         std::os::unix::fs::symlink(shipped.with_file_name("nsupdate"), edited.with_file_name("link"))
             .unwrap();
-        assert_eq!(sourced(&edited.with_file_name("link")), [shipped.with_file_name("addresses-1.sh")]);
+        assert_eq!(
+            sourced(&edited.with_file_name("link")),
+            ["addresses-1.sh", "dns-zones-1.sh"].map(|name| shipped.with_file_name(name))
+        );
     }
 
     #[test]

@@ -74,7 +74,8 @@ fn problems(text: &str) -> Vec<String> {
 
 /// Errors that the schema cannot detect. They involve several keys, overlong patterns, files, or JSON
 /// notation such as 1.0 and duplicate keys.
-const BEYOND_A_SCHEMA: [&str; 22] = [
+const BEYOND_A_SCHEMA: [&str; 23] = [
+    "takes the site's name from",
     "needs an endpoint to try",
     "appears twice",
     "again; remove it",

@@ -1,6 +1,7 @@
 //! Daemons with `http` and `https` checks, and their probes of each other.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -48,7 +49,7 @@ fn a_server_without_its_picored_stays_only_while_a_visitor_gets_the_site() {
     (1..=3).for_each(|n| drop(install(n, "ec.pem")));
     let _nginx = serve("nginx", &folder, &sites);
     let bin = Programs::new();
-    let script = folder.script("dns", "#!/bin/sh\necho \"$PICORED_UP_NODES\" >\"$1\"\n");
+    let script = bin.0.script("dns", "#!/bin/sh\necho \"$PICORED_UP_NODES\" >\"$1\"\n");
     let addrs = [(); 3].map(|()| free_addr());
     let mut nodes = [1, 2, 3].map(|n| {
         let check = json!({
@@ -82,7 +83,9 @@ fn a_server_without_its_picored_stays_only_while_a_visitor_gets_the_site() {
     nodes[2].kill();
     stranger();
     let why = || text(&nodes[0].run(&["why", "web"]));
-    wait_for("n3 to be kept", SOON, || nodes[0].member_state("n3") == "failed" && why().contains("still"));
+    wait_for("n3 to be kept", SOON, || {
+        nodes[0].member_state("n3") == "failed" && why().contains("n3 failed but still serves")
+    });
     assert_eq!(folder.read("published").trim(), "n1 n2 n3", "{}", why());
     let said = Command::new(bin.0.file("picored"))
         .arg("-c")
@@ -99,10 +102,8 @@ struct Programs(Folder);
 impl Programs {
     fn new() -> Self {
         let folder = Folder::new();
-        for (from, name) in
-            [(picored().into(), "picored"), (env!("CARGO_BIN_EXE_picored-https").into(), "picored-https")]
-        {
-            let from: std::path::PathBuf = from;
+        let https = PathBuf::from(env!("CARGO_BIN_EXE_picored-https"));
+        for (from, name) in [(PathBuf::from(picored()), "picored"), (https, "picored-https")] {
             fs::hard_link(from, folder.file(name)).expect("both are in the build's folder");
         }
         Self(folder)
