@@ -1,8 +1,9 @@
 //! The messages between the daemon and `picored-https`, which makes HTTPS requests for it.
 //!
 //! The request goes to standard input, so that no password appears in the process list. It is a list of `name=value`,
-//! each followed by a NUL. The reply is one line: a word for the kind of [`Outcome`], and its text. During an upgrade
-//! the two programs have different versions, so names and words may be added but not changed.
+//! each followed by a NUL. The reply's first line is a word for the kind of [`Outcome`], and its text. A second line
+//! is for [`Trusted`]. During an upgrade the two programs have different versions, so names and words may be added but
+//! not changed.
 
 use core::time::Duration;
 
@@ -20,7 +21,26 @@ const WORDS: [(&str, Kind); 5] = [
     ("untried", Outcome::NoResources),
 ];
 
-pub fn request(target: &HttpTarget, tls: &Tls, timeout: Duration) -> Vec<u8> {
+/// Hashes of the chains of certificates that the program has verified, newest first. Verifying costs half of a check, so
+/// the daemon hands them back. A hash also covers the trust store's file and whether each certificate is still in date.
+#[derive(Debug, Default, PartialEq)]
+pub struct Trusted(pub Vec<Box<str>>);
+
+impl Trusted {
+    /// Takes the hash from a reply, if it has one.
+    pub fn note(&mut self, output: &[u8]) {
+        let text = String::from_utf8_lossy(output);
+        if let Some(hash) = text.lines().find_map(|line| line.strip_prefix("trusted ")) {
+            self.0.truncate(TRUSTED_MAX - 1);
+            self.0.insert(0, hash.into());
+        }
+    }
+}
+
+/// With more sites than this, some are verified at every check.
+const TRUSTED_MAX: usize = 32;
+
+pub fn request(target: &HttpTarget, tls: &Tls, timeout: Duration, trusted: &Trusted) -> Vec<u8> {
     let mut text = String::new();
     let mut add = |name: &str, value: Option<&str>| {
         // Only the text for a body can contain a NUL.
@@ -42,15 +62,16 @@ pub fn request(target: &HttpTarget, tls: &Tls, timeout: Duration) -> Vec<u8> {
     add("any_certificate", tls.any_certificate.then_some(""));
     add("credentials", tls.credentials.as_deref());
     add("probe", tls.is_probe.then_some(""));
+    trusted.0.iter().for_each(|hash| add("trusted", Some(hash)));
     // This comes last, so that a request that is cut short is refused.
     add("timeout_ms", Some(&(timeout.as_millis() as u64).to_string()));
     text.into_bytes()
 }
 
-/// Returns the target and its timeout, or `None` if the request is incomplete or has an unknown name.
-pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration)> {
+/// Returns `None` if the request is incomplete or has an unknown name.
+pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration, Trusted)> {
     let (mut target, mut tls) = (HttpTarget::new(([0, 0, 0, 0], 0).into(), "", ""), Tls::default());
-    let mut timeout = None;
+    let (mut timeout, mut trusted) = (None, Trusted::default());
     for entry in text.strip_suffix('\0')?.split('\0') {
         let (name, value) = entry.split_once('=')?;
         let value: Box<str> = value.replace("%00", "\0").replace("%25", "%").into();
@@ -67,23 +88,30 @@ pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration)> {
             "any_certificate" => tls.any_certificate = true,
             "credentials" => tls.credentials = Some(value),
             "probe" => tls.is_probe = true,
+            "trusted" => trusted.0.push(value),
             "timeout_ms" => timeout = Some(Duration::from_millis(value.parse::<u32>().ok()?.into())),
             _ => return None,
         }
     }
-    Some((HttpTarget { tls: Some(Box::new(tls)), ..target }, timeout?))
+    Some((HttpTarget { tls: Some(Box::new(tls)), ..target }, timeout?, trusted))
 }
 
-pub fn reply(outcome: &Outcome) -> String {
+/// `trusted` is the hash of a chain that was verified for the first time.
+pub fn reply(outcome: &Outcome, trusted: Option<&str>) -> String {
     let text = outcome.text();
     let word = WORDS.iter().find(|(_, kind)| kind(text.into()) == *outcome).map_or("fail", |(word, _)| word);
-    format!("{word} {text}\n")
+    format!(
+        "{word} {}\n{}",
+        clean(text.as_bytes()),
+        trusted.map(|hash| format!("trusted {hash}\n")).unwrap_or_default()
+    )
 }
 
 /// Reads the reply. A program that is missing, crashes or says something else proves nothing about the server.
 pub fn outcome(exit: &Exit, output: &[u8]) -> Outcome {
+    let line = output.split(|&byte| byte == b'\n').next().unwrap_or_default();
     let said = |(word, kind): (&str, Kind)| {
-        Some(kind(clean(output.strip_prefix(word.as_bytes())?.strip_prefix(b" ")?).into()))
+        Some(kind(clean(line.strip_prefix(word.as_bytes())?.strip_prefix(b" ")?).into()))
     };
     WORDS.into_iter().filter(|_| *exit == Exit::Code(0)).find_map(said).unwrap_or_else(|| {
         let printed = clean(output);
@@ -121,8 +149,9 @@ mod tests {
         #[test]
         fn a_request_arrives_unchanged_or_not_at_all(text in "[%025a=é\\x00\n]{0,12}", flag: bool) {
             let (target, timeout) = (target(&text, flag), Duration::from_millis(1_500));
-            let sent = String::from_utf8(request(&target, target.tls.as_ref().unwrap(), timeout)).unwrap();
-            prop_assert_eq!(parse_request(&sent), Some((target, timeout)));
+            let trusted = Trusted(vec![text.into()]);
+            let sent = String::from_utf8(request(&target, target.tls.as_ref().unwrap(), timeout, &trusted)).unwrap();
+            prop_assert_eq!(parse_request(&sent), Some((target, timeout, trusted)));
             prop_assert!(sent.char_indices().all(|(at, _)| parse_request(&sent[..at]).is_none()));
             prop_assert_eq!(parse_request(&format!("newer=1\0{sent}")), None);
         }
@@ -132,7 +161,7 @@ mod tests {
     fn only_a_reply_in_due_form_says_anything_about_the_server() {
         for (_, kind) in WORDS {
             let sent = kind("http 200, fine".into());
-            assert_eq!(outcome(&Exit::Code(0), reply(&sent).as_bytes()), sent);
+            assert_eq!(outcome(&Exit::Code(0), reply(&sent, Some("abc")).as_bytes()), sent);
         }
         for (exit, output, text) in [
             (Exit::Code(0), "", "picored-https gave no result (exit 0)"),

@@ -221,7 +221,7 @@ impl Write for Socket {
 
 impl Driver {
     pub(super) fn start_attempt(&mut self, now: Instant, id: AttemptId, target: Target, timeout: Duration) {
-        if let Some(job) = Job::check(&target, timeout) {
+        if let Some(job) = Job::check(&target, timeout, &self.trusted) {
             let purpose = Purpose::Check { id, target: target.clone() };
             if let Err(error) = self.start_child(job, purpose, None) {
                 self.agent.handle_attempt(now, id, check_outcome(&target, &not_started(&error), &[]));

@@ -23,7 +23,7 @@ const KEPT_MAX: usize = 1 << 20;
 const POLL: Duration = Duration::from_millis(10);
 
 pub fn attempt(target: &Target, timeout: Duration) -> Outcome {
-    let result = match Job::check(target, timeout) {
+    let result = match Job::check(target, timeout, &Default::default()) {
         Some(job) => run(job, timeout).map(|(exit, output)| check_outcome(target, &exit, &output)),
         None => connect(target, timeout),
     };

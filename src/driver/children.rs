@@ -118,12 +118,12 @@ impl<'a> Job<'a> {
     }
 
     /// Returns `None` for a target that needs no child.
-    pub fn check(target: &'a Target, timeout: Duration) -> Option<Self> {
+    pub fn check(target: &'a Target, timeout: Duration, trusted: &https::Trusted) -> Option<Self> {
         let (mut args, mut stdin) = (exec_args(None, &[]), Vec::new());
         match target {
             Target::Exec(exec) => args = exec_args(None, &exec.argv),
             Target::Http(http) => {
-                stdin = https::request(http, http.tls.as_deref()?, timeout);
+                stdin = https::request(http, http.tls.as_deref()?, timeout, trusted);
                 args.push(OsStr::new(https::PROGRAM).into());
             }
             _ => return None,

@@ -91,6 +91,9 @@ impl Driver {
                 self.agent.handle_exit(now, *id, exit, &filter.output(&output));
             }
             Purpose::Check { id, target } => {
+                if target.is_https() {
+                    self.trusted.note(&output);
+                }
                 self.agent.handle_attempt(now, *id, check_outcome(target, &exit, &output));
             }
             Purpose::Resolve { id } => match resolved(&exit, &output) {

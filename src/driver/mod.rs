@@ -51,6 +51,7 @@ use signal_hook_mio::v1_0::Signals;
 use crate::agent::LogEvent;
 use crate::agent::reload::Reload;
 use crate::agent::{Action, Agent, ClientId};
+use crate::check::https::Trusted;
 use crate::delivery::Signal;
 use crate::limits::{PACKET_IN_MAX, PACKET_OUT_MAX, PACKETS_PER_TURN};
 use crate::membership;
@@ -109,6 +110,7 @@ pub struct Driver {
     reader: Reader,
     loading: Loading,
     preparing: Preparing,
+    trusted: Trusted,
     /// The buffer for all reads. It holds the largest datagram.
     scratch: Box<[u8]>,
     packet: Vec<u8>,
@@ -179,6 +181,7 @@ impl Driver {
             reader,
             loading: Loading::default(),
             preparing: Preparing::default(),
+            trusted: Trusted::default(),
             scratch: vec![0; PACKET_IN_MAX].into_boxed_slice(),
             packet: Vec::with_capacity(PACKET_OUT_MAX),
             udp_ready: true,

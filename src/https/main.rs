@@ -36,7 +36,7 @@ const USAGE: &str =
 
 fn main() -> ExitCode {
     let (text, code) = match std::env::args_os().nth(1) {
-        None if !io::stdin().is_terminal() => (reply(&run().unwrap_or_else(|failure| failure)), 0),
+        None if !io::stdin().is_terminal() => (run().unwrap_or_else(|failure| reply(&failure, None)), 0),
         Some(word) if word == "--version" => (format!("{PROGRAM} {}\n", env!("CARGO_PKG_VERSION")), 0),
         word => (format!("{USAGE}\n"), if word.is_some_and(|word| word == "--help") { 0 } else { 64 }),
     };
@@ -44,22 +44,24 @@ fn main() -> ExitCode {
     code.into()
 }
 
-/// An error is an outcome that came before any answer.
-fn run() -> Result<Outcome, Outcome> {
+/// Returns the reply. An error means that the request was not begun.
+fn run() -> Result<String, Outcome> {
     let mut text = String::new();
     let _ = io::stdin().take(4 * CONFIG_FILE_MAX as u64).read_to_string(&mut text);
     let unreadable =
         || untried(format!("{PROGRAM} cannot read the request; install the version that came with picored"));
-    let (target, timeout) = parse_request(&text).ok_or_else(unreadable)?;
+    let (target, timeout, trusted) = parse_request(&text).ok_or_else(unreadable)?;
     let tls = target.tls.as_deref().ok_or_else(unreadable)?;
     // It is deprecated for lack of post-quantum key exchange. Web servers also offer the classic kinds.
     #[allow(deprecated)]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let client_cert = Arc::new(ClientCert::load(tls.client_cert.as_deref(), &provider).map_err(untried)?);
-    let mut session = session(&target, tls, provider, client_cert.clone())?;
+    let trust =
+        Arc::new(Trust::open(tls, trusted, provider.signature_verification_algorithms).map_err(untried)?);
+    let mut session = session(&target, provider, trust.clone(), client_cert.clone())?;
     let outcome = request(&mut session, &target, tls, timeout).unwrap_or_else(|failure| failure);
     let text = outcome.text();
-    Ok(match &outcome {
+    let outcome = match &outcome {
         Outcome::Pass(_) if !tls.any_certificate => Outcome::Pass(with_expiry(text, &session).into()),
         Outcome::Fail(_) | Outcome::Wrong(_) if client_cert.is_missed() && !tls.is_probe => {
             let text =
@@ -67,13 +69,14 @@ fn run() -> Result<Outcome, Outcome> {
             if matches!(outcome, Outcome::Fail(_)) { Outcome::Fail(text) } else { Outcome::Wrong(text) }
         }
         _ => outcome,
-    })
+    };
+    Ok(reply(&outcome, trust.newly_trusted()))
 }
 
 fn session(
     target: &HttpTarget,
-    tls: &Tls,
     provider: Arc<CryptoProvider>,
+    trust: Arc<Trust>,
     client_cert: Arc<ClientCert>,
 ) -> Result<ClientConnection, Outcome> {
     let name = match host_port(&target.host).map_err(untried)? {
@@ -82,12 +85,11 @@ fn session(
             .map_err(|_| untried(format!("TLS does not allow the name {name}")))?,
     };
     let internal = |error: Error| untried(error.to_string());
-    let trust = Trust::open(tls, provider.signature_verification_algorithms).map_err(untried)?;
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(internal)?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(trust))
+        .with_custom_certificate_verifier(trust)
         .with_client_cert_resolver(client_cert);
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     config.resumption = Resumption::disabled();

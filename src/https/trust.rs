@@ -6,11 +6,15 @@
 use core::fmt;
 use core::time::Duration;
 use std::fs::File;
-use std::sync::Arc;
+use std::os::unix::fs::MetadataExt;
+use std::sync::{Arc, OnceLock};
 
 use picored::check::attempt::{Outcome, Tls};
+use picored::check::https::Trusted;
 use picored::driver::net::error_text;
 use picored::text::{rfc3339, shortened};
+use picored::wire::base64;
+use ring::digest;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
@@ -37,6 +41,8 @@ pub struct Trust {
     /// `None` accepts any certificate.
     store: Option<Store>,
     algorithms: WebPkiSupportedAlgorithms,
+    trusted: Trusted,
+    newly_trusted: OnceLock<String>,
 }
 
 #[derive(Debug)]
@@ -47,7 +53,7 @@ struct Store {
 }
 
 impl Trust {
-    pub fn open(tls: &Tls, algorithms: WebPkiSupportedAlgorithms) -> Result<Self, String> {
+    pub fn open(tls: &Tls, trusted: Trusted, algorithms: WebPkiSupportedAlgorithms) -> Result<Self, String> {
         let open =
             |path: &str, is_system| File::open(path).map(|file| Store { file, path: path.into(), is_system });
         let store = match tls.ca_file.as_deref() {
@@ -60,7 +66,12 @@ impl Trust {
                     .ok_or("this machine has no trust store; install ca-certificates, or set \"ca_file\"")?,
             ),
         };
-        Ok(Self { store, algorithms })
+        Ok(Self { store, algorithms, trusted, newly_trusted: OnceLock::new() })
+    }
+
+    /// The hash of the server's chain, if it is valid and was not known to be.
+    pub fn newly_trusted(&self) -> Option<&str> {
+        self.newly_trusted.get().map(String::as_str)
     }
 
     fn verify(
@@ -75,21 +86,41 @@ impl Trust {
         let chain: Vec<_> =
             [own].into_iter().chain(others).map_while(|der| Certificate::parse(der)).collect();
         let first = chain.first().ok_or_else(|| refuse("it is malformed".into()))?;
-        let (roots, is_listed) =
-            store.roots_for(own, &chain).map_err(|why| Outcome::NoResources(why.into()))?;
         check_dates(first, now.as_secs()).map_err(refuse)?;
-        let explain = |error| refuse(store.explain(error, &chain, roots.is_empty()));
-        let parsed = ParsedCertificate::try_from(own).map_err(explain)?;
-        // A self-signed certificate mostly claims to be a CA. rustls does not allow that for a server's own.
-        if !is_listed {
-            verify_server_cert_signed_by_trust_anchor(&parsed, &roots, others, now, self.algorithms.all)
-                .map_err(explain)?;
+        let parsed = ParsedCertificate::try_from(own).map_err(|error| refuse(error.to_string()))?;
+        let hash = store.hash(own, others, now.as_secs());
+        if !self.trusted.0.iter().any(|known| Some(&**known) == hash.as_deref()) {
+            let (roots, is_listed) =
+                store.roots_for(own, &chain).map_err(|why| Outcome::NoResources(why.into()))?;
+            // A self-signed certificate mostly claims to be a CA. rustls does not allow that for a server's own.
+            if !is_listed {
+                verify_server_cert_signed_by_trust_anchor(&parsed, &roots, others, now, self.algorithms.all)
+                    .map_err(|error| refuse(store.explain(error, &chain, roots.is_empty())))?;
+            }
+            if let Some(hash) = hash {
+                self.newly_trusted.get_or_init(|| hash);
+            }
         }
         verify_server_name(&parsed, name).map_err(|error| refuse(wrong_name(&error, name)))
     }
 }
 
 impl Store {
+    /// Sums up all that the verification of a chain depends on.
+    fn hash(&self, own: &CertificateDer<'_>, others: &[CertificateDer<'_>], now: u64) -> Option<String> {
+        let (file, mut hash) = (self.file.metadata().ok()?, digest::Context::new(&digest::SHA256));
+        hash.update(
+            format!("{} {} {} {} {}", file.dev(), file.ino(), file.len(), file.ctime(), file.ctime_nsec())
+                .as_bytes(),
+        );
+        for der in [own].into_iter().chain(others) {
+            let is_in_date = check_dates(&Certificate::parse(der)?, now).is_ok();
+            hash.update(format!(" {is_in_date} {}:", der.len()).as_bytes());
+            hash.update(der);
+        }
+        Some(base64::encode(hash.finish().as_ref()))
+    }
+
     /// Returns the roots that may have signed a part of the chain, and whether the store has `own` itself.
     fn roots_for(
         &self,

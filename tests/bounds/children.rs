@@ -266,7 +266,7 @@ fn a_check_keeps_the_start_of_its_output() {
     let argv = ["/bin/sh", "-c", "echo DISK CRITICAL; yes | head -c 100000; exit 2"].map(Into::into).to_vec();
     let target = Target::Exec(Box::new(ExecTarget { argv, warn_ok: false }));
     let purpose = Purpose::Check { id: 1, target: target.clone() };
-    let mut child = Running::start(Job::check(&target, Duration::MAX).unwrap(), purpose);
+    let mut child = Running::start(Job::check(&target, Duration::MAX, &Default::default()).unwrap(), purpose);
     assert_eq!(child.end(), Exit::Code(2));
     assert!(child.output().starts_with("DISK CRITICAL\n") && child.output().len() <= 1024);
 }

@@ -3,12 +3,13 @@
 mod daemons;
 mod servers;
 
+use std::cell::RefCell;
 use std::io::Write;
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 use picored::check::attempt::{Exit, Outcome, Target};
-use picored::check::https;
+use picored::check::https::{self, Trusted};
 use picored::config::Config;
 use serde_json::{Value, json};
 
@@ -16,19 +17,28 @@ use servers::Site;
 
 /// Makes the check with these settings as the daemon would. Returns the reply without its newline.
 fn reply(settings: &Value) -> String {
+    // All checks of a test share what is trusted, as those of a daemon do.
+    TRUSTED.with_borrow_mut(|trusted| reply_with(settings, trusted))
+}
+
+thread_local!(static TRUSTED: RefCell<Trusted> = RefCell::default());
+
+fn reply_with(settings: &Value, trusted: &mut Trusted) -> String {
     let text = json!({ "insecure": true, "apps": { "web": { "checks": [settings] } } }).to_string();
     let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Err("no file".into())).expect("a valid file");
     let check = &config.agent.apps[0].check.checks[0];
     let Target::Http(target) = &check.target else { panic!("{text}") };
     let mut program = Command::new(env!("CARGO_BIN_EXE_picored-https"));
     let mut child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it was built");
-    let request = https::request(target, target.tls.as_ref().expect("an https check"), check.timeout);
+    let request =
+        https::request(target, target.tls.as_ref().expect("an https check"), check.timeout, trusted);
     child.stdin.take().expect("a pipe").write_all(&request).expect("it reads its input");
     let output = child.wait_with_output().expect("it was started");
     let outcome: Outcome =
         https::outcome(&Exit::Code(output.status.code().expect("no signal")), &output.stdout);
     assert!(!outcome.text().ends_with('…'), "the advice is cut off: {outcome:?}");
-    https::reply(&outcome).trim_end().into()
+    trusted.note(&output.stdout);
+    https::reply(&outcome, None).trim_end().into()
 }
 
 impl Site {
@@ -122,6 +132,23 @@ fn caddy_is_judged_as_a_visitor_would() {
 #[test]
 fn haproxy_is_judged_as_a_visitor_would() {
     checks_with("haproxy");
+}
+
+#[test]
+fn a_chain_is_verified_once_and_again_when_the_trust_store_changes() {
+    let Some(site) = Site::start("nginx") else { return };
+    for _ in 0..2 {
+        site.expect("ec 1.3", "/health", json!({}), GOOD);
+        assert_eq!(TRUSTED.with_borrow(|trusted| trusted.0.len()), 1);
+    }
+    site.expect(
+        "ec 1.3",
+        "/",
+        json!({ "https": "https://a.example.com/" }),
+        "fail certificate: it is for www",
+    );
+    site.folder.write("ca.crt", &site.folder.read("own.crt"));
+    site.expect("ec 1.3", "/health", json!({}), "fail certificate: its issuer \"root\" is not in");
 }
 
 #[test]
