@@ -26,6 +26,8 @@ PEAK_BYTES_MAX = 5_000_000
 WATCH_SECS = 21
 # The first checks and the safety rules take about half a minute.
 START_SECS_MAX = 90
+# The handlers' daily dry runs first come within 15 s of the start. They and the gossip about the start must be over.
+REST_SECS = 25
 TITLES = {"picored": "picored", "script": "picored with `checks/https`", "memberlist": "memberlist", "serf": "Serf"}
 # (key, label, decimal places), in table order.
 ROWS = [
@@ -187,8 +189,7 @@ def measure(folder: pathlib.Path, listener: peers.Listener, seconds: float) -> t
             return all(site.is_published() and all(s.is_well() for s in site.servers) for site in sites.values())
 
         expect("all servers are in DNS", all_is_well)
-        # Let the gossip about the start end.
-        time.sleep(5)
+        time.sleep(REST_SECS)
         logs = [[server.logged() for server in site.servers] for site in sites.values()]
         figures = idle(sites, groups, seconds)
         for site, old in zip(sites.values(), logs, strict=True):
