@@ -46,7 +46,8 @@ fn every_json_example_is_valid_configuration() {
 
 #[test]
 fn the_other_examples_use_scripts_and_settings_that_exist() {
-    for example in blocks(HANDLERS, "json") {
+    // The `https` check needs no script.
+    for example in blocks(HANDLERS, "json").into_iter().filter(|it| !it.contains("\"https\":")) {
         let mut strings = example.split('"');
         let path = strings.find_map(|word| word.strip_prefix("/etc/picored/")).expect("a script");
         let script = fs::read_to_string(format!("{ROOT}/etc/{path}")).expect(path);
