@@ -90,7 +90,7 @@ impl Scripts {
     /// Wraps a copy of the shipped handler. As root, picored would refuse the original in a user's checkout.
     pub fn picored(&self) -> PathBuf {
         let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
-        for name in ["nsupdate", "addresses-1.sh"] {
+        for name in ["nsupdate", "addresses-1.sh", "dns-zones-1.sh"] {
             self.folder.script(name, &fs::read_to_string(shipped.join(name)).expect("it is shipped"));
         }
         let (folder, key) = (self.folder.path.display(), self.key.display());
