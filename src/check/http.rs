@@ -156,7 +156,7 @@ impl Exchange {
     }
 }
 
-/// How long to read on once the verdict is known. `left` is the time until the attempt's timeout, which must not strike.
+/// How long to read on once the verdict is known. `left` is the time until the attempt's timeout.
 pub fn rest_limit(left: Duration) -> Duration {
     REST_MAX.min(left / 2)
 }

@@ -21,8 +21,8 @@ const WORDS: [(&str, Kind); 5] = [
     ("untried", Outcome::NoResources),
 ];
 
-/// Hashes of the chains of certificates that the program has verified, newest first. Verifying costs half of a check, so
-/// the daemon hands them back. A hash also covers the trust store's file and whether each certificate is still in date.
+/// Hashes of the chains of certificates that the program has verified, newest first. Verifying costs half of a check,
+/// so the daemon hands them back. A hash also covers the trust store's file and whether each certificate is in date.
 #[derive(Debug, Default, PartialEq)]
 pub struct Trusted(pub Vec<Box<str>>);
 

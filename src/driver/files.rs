@@ -281,8 +281,8 @@ fn locate(program: &Path) -> Result<PathBuf, Flaw> {
     }
 }
 
-/// Finds `picored-https` beside the running program, or else in the children's `PATH`. It may have the same ending as this
-/// program's name, as in `picored-https-x86_64`.
+/// Finds `picored-https` beside the running program, or else in the children's `PATH`. It may have the same ending as
+/// this program's name, as in `picored-https-x86_64`.
 pub fn https_program() -> Result<PathBuf, String> {
     let own = std::env::current_exe().unwrap_or_default();
     let (folder, name) =

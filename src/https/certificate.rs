@@ -1,4 +1,4 @@
-//! Reads the names and dates of an X.509 certificate (RFC 5280, 4.1), which rustls does not hand out. It verifies nothing.
+//! Reads the names and dates of an X.509 certificate (RFC 5280, 4.1), which rustls does not hand out.
 
 /// The DER tag of the optional version.
 const VERSION: u8 = 0xa0;

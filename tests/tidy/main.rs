@@ -1,6 +1,6 @@
 //! Enforces the structure that `src/lib.rs` describes. Modules use only lower layers, only `driver`, `cli` and
-//! `https` use the operating system, files stay short, and none use each other in a circle. The scan ignores comments and
-//! strings.
+//! `https` use the operating system, files stay short, and none use each other in a circle. The scan ignores comments
+//! and strings.
 
 mod circles;
 mod tokens;
