@@ -90,7 +90,7 @@ impl Daemon {
             .stdout(log.try_clone().expect("a file descriptor"))
             .stderr(log)
             .spawn()
-            .expect("the binary was built");
+            .unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
         self.child = Some(child);
     }
 

@@ -17,5 +17,7 @@ pub fn released(version: &str) -> Option<PathBuf> {
         return None;
     }
     assert!(output.status.success(), "scripts/dev/released failed:\n{error}");
-    Some(String::from_utf8_lossy(&output.stdout).trim().into())
+    let program = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
+    assert!(program.is_file(), "scripts/dev/released printed {program:?}:\n{error}");
+    Some(program)
 }
