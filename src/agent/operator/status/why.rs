@@ -145,7 +145,7 @@ impl View<'_> {
         }
         match (implied_by_state(instance), publish) {
             _ if !instance.member.is_running() && is_others() => {
-                format!("{state}; a running node self.now has this address, so its checks decide")
+                format!("{state}; a running node now has this address, so its checks decide")
             }
             (Some(wanted), Some(publish)) if wanted != publish => match &decision.overall.guard {
                 Some(guard) => format!("{state}, but {}", self.explain(guard)),
