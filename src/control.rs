@@ -12,7 +12,7 @@ mod word;
 use serde::Serialize;
 
 use crate::check::AppState;
-use crate::delivery::{Mode, Phase, Where};
+use crate::delivery::{Door, Mode, Phase, Where};
 use crate::json::objects;
 use crate::membership::State;
 use crate::names::names;
@@ -454,6 +454,9 @@ objects! {
         pub last_run: Option<LastRun>,
         /// What the handler last said it changed, on whichever node, or why it fails.
         pub said: Option<String>,
+        /// Only a `fence` handler has one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub door: Option<Word<Door>>,
     }
 
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

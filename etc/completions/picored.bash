@@ -58,7 +58,7 @@ _picored() {
     if [[ -z $option && $cur == -* ]]; then
         case ${words[0]-} in
         run) all="--cron $global" ;;
-        init) all="--node --join --nodes --dns --dns-server --zone --mail $global" ;;
+        init) all="--node --join --nodes --dns --dns-server --zone --mail --refuse $global" ;;
         doctor) all="--user --staged --listen $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --prometheus --json $global" ;;

@@ -102,6 +102,12 @@ impl Agent {
                     self.drain_membership(now); // it may have failed at once
                 }
                 delivery::Action::FetchTags { node } => self.membership.request_table(now, &node),
+                delivery::Action::Confirm { app, peer } => {
+                    if let Some(own) = self.apps.iter_mut().find(|own| own.app.config().name == app) {
+                        own.app.repeat_wrong_checks(now);
+                    }
+                    self.membership.request_sync(now, peer);
+                }
                 delivery::Action::Verify { app, since } => self.rules.refresh(now, &app, since),
                 delivery::Action::Signal { id, signal } => {
                     self.actions.push_back(Action::Signal { id, signal });

@@ -140,6 +140,8 @@ pub enum Outcome {
     Wrong(Box<str>),
     /// Like [`Outcome::Wrong`], with a status from 500 to 599.
     ServerError(Box<str>),
+    /// Like [`Outcome::Wrong`], without a status: the server hung up or does not speak HTTP.
+    NoStatus(Box<str>),
     /// A local problem, such as a missing route, prevented the attempt. This fails a local check, but proves nothing
     /// about a remote server.
     NotTried(Box<str>),
@@ -158,6 +160,7 @@ impl Outcome {
             | Self::Fail(text)
             | Self::Wrong(text)
             | Self::ServerError(text)
+            | Self::NoStatus(text)
             | Self::NotTried(text)
             | Self::NoResources(text) => text,
         }

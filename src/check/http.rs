@@ -97,8 +97,10 @@ impl Exchange {
     pub fn end(&mut self) -> Outcome {
         let outcome = match &self.phase {
             Phase::Done(outcome) => outcome.clone(),
-            Phase::Head { held, .. } if held.is_empty() => Outcome::Wrong("closed without an answer".into()),
-            Phase::Head { .. } => Outcome::Wrong("answer ended within its head".into()),
+            Phase::Head { held, .. } if held.is_empty() => {
+                Outcome::NoStatus("closed without an answer".into())
+            }
+            Phase::Head { .. } => Outcome::NoStatus("answer ended within its head".into()),
             Phase::Body { code, framing: Framing::UntilClose, verdict } => verdict.at_end(*code),
             Phase::Body { code, verdict, .. } => verdict.broken(*code, ", body ended early"),
         };
@@ -214,7 +216,7 @@ fn wrong(code: u16, detail: &str) -> Outcome {
 }
 
 fn fail(reason: &str) -> Phase {
-    Phase::Done(Outcome::Wrong(reason.into()))
+    Phase::Done(Outcome::NoStatus(reason.into()))
 }
 
 /// 101 is final (RFC 9110, 15.2.2): nothing in HTTP follows it.

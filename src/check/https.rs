@@ -13,11 +13,12 @@ use super::attempt::{Body, Exit, HttpTarget, Outcome, Tls, clean};
 pub const PROGRAM: &str = "picored-https";
 
 type Kind = fn(Box<str>) -> Outcome;
-const WORDS: [(&str, Kind); 5] = [
+const WORDS: [(&str, Kind); 6] = [
     ("pass", Outcome::Pass),
     ("fail", Outcome::Fail),
     ("wrong", Outcome::Wrong),
     ("server-error", Outcome::ServerError),
+    ("no-status", Outcome::NoStatus),
     ("untried", Outcome::NoResources),
 ];
 

@@ -245,6 +245,18 @@ impl App {
         self.hold.shown() == AppState::Up
     }
 
+    /// Whether a check is down because of the status or the body that it gets. Its first pass ends that.
+    pub fn answers_wrongly(&self) -> bool {
+        self.checks.iter().any(|check| check.schedule.answers_wrongly())
+    }
+
+    /// Runs those checks now, so that a repair does not have to wait for their interval.
+    pub fn repeat_wrong_checks(&mut self, now: Instant) {
+        for check in self.checks.iter_mut().filter(|check| check.schedule.answers_wrongly()) {
+            check.schedule.run_early(now, true);
+        }
+    }
+
     /// Whether the state is unknown because a check cannot be started. Other nodes then test the app
     /// (`safety::decide`).
     pub fn is_untried(&self) -> bool {

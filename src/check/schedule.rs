@@ -209,6 +209,11 @@ impl Schedule {
     pub fn is_untried(&self) -> bool {
         self.untried_since.is_some()
     }
+    /// Whether the last `fall` runs have failed, and the last of them by its status or body.
+    pub fn answers_wrongly(&self) -> bool {
+        self.fails >= self.timing.fall
+            && matches!(self.last, Some((_, Outcome::Wrong(_) | Outcome::ServerError(_))))
+    }
     /// Passes in a row.
     pub fn passes(&self) -> u16 {
         self.passes

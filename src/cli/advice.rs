@@ -32,6 +32,9 @@ pub fn notes(config: &Config) -> Vec<Problem> {
                 "is not set, so a wrong key on a standby shows only when it has to take over; set \"1d\"";
             note(format!("handlers.{}.retest", handler.name), text.into());
         }
+        if let Some(why) = never_closes(config, handler) {
+            note(format!("handlers.{}", handler.name), format!("never closes the door: {why}"));
+        }
         variables(handler, &mut note);
     }
     if let Some(why) = config.log.file.as_deref().and_then(|file| no_log(Path::new(file))) {
@@ -41,6 +44,19 @@ pub fn notes(config: &Config) -> Vec<Problem> {
 }
 
 type Note<'a> = &'a mut dyn FnMut(String, String);
+
+fn never_closes(config: &Config, fence: &delivery::Config) -> Option<&'static str> {
+    let mut apps = config.agent.apps.iter().map(|app| &app.check);
+    let app =
+        apps.find(|app| fence.mode == delivery::Mode::Fence && fence.has_app(&app.name) && app.is_served())?;
+    let is_shared = |it: &delivery::Config| it.mode.publishes() && it.place.is_one() && it.has_app(&app.name);
+    if !app.checks.iter().any(|check| matches!(check.target, Target::Http(_))) {
+        return Some("only an \"http\" or \"https\" check can tell a wrong answer; add one to its app");
+    }
+    (!config.agent.handlers.iter().any(is_shared)).then_some(
+        "no handler with \"where\": \"one\" publishes its app, so no other server is known to be in DNS",
+    )
+}
 
 fn cluster(config: &Config, note: Note<'_>) {
     let (agent, member) = (&config.agent, &config.agent.membership);

@@ -43,6 +43,7 @@ pub struct Site {
     pub dns_server: Option<String>,
     pub zone: Option<String>,
     pub mail: Vec<String>,
+    pub refuse: bool,
     pub nodes: Nodes,
 }
 
@@ -106,6 +107,12 @@ pub fn init(site: &Site) -> Result<(String, String), String> {
     }}"#,
         env(site, &provider, &name)?
     )];
+    handlers.extend(site.refuse.then(|| {
+        let port = if site.site.starts_with("http://") { 80 } else { 443 };
+        format!(
+            r#""door": {{ "run": ["/etc/picored/handlers/refuse", "{port}"], "mode": "fence", "apps": ["web"], "retest": "1d" }}"#
+        )
+    }));
     let is_of_address = |c: char| c.is_ascii_alphanumeric() || "@._+=-".contains(c);
     if let Some(wrong) = site.mail.iter().find(|it| it.starts_with('-') || !it.chars().all(is_of_address)) {
         return Err(format!("--mail {}: not a mail address", typed(wrong)));
@@ -265,6 +272,17 @@ mod tests {
         for (provider, secret, _) in PROVIDERS {
             let script = std::fs::read_to_string(format!("etc/handlers/{provider}")).unwrap();
             assert!(script.contains(secret.split('=').next().unwrap()), "{provider}");
+        }
+    }
+
+    #[test]
+    fn the_door_comes_only_by_its_flag_and_has_the_sites_port() {
+        for (name, port) in [("www.shop.test", "443"), ("http://www.shop.test/", "80")] {
+            let plain = site(name, "fra1=203.0.113.10,par1=198.51.100.7");
+            assert!(!init(&plain).unwrap().0.contains("fence"));
+            let fenced = Site { refuse: true, ..plain };
+            assert!(variables(&fenced).contains("DNS_NAME"));
+            assert!(init(&fenced).unwrap().0.contains(&format!(r#"/refuse", "{port}"], "mode": "fence""#)));
         }
     }
 

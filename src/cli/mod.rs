@@ -303,7 +303,7 @@ impl RawArgs {
 
 /// The options of each command: command, long name, short name, and whether it takes a value. Tests compare
 /// the manual and the completions with this table.
-pub const OPTIONS: [(&str, &str, Option<char>, bool); 29] = [
+pub const OPTIONS: [(&str, &str, Option<char>, bool); 30] = [
     ("run", "cron", None, false),
     ("init", "node", None, true),
     ("init", "join", None, true),
@@ -312,6 +312,7 @@ pub const OPTIONS: [(&str, &str, Option<char>, bool); 29] = [
     ("init", "dns-server", None, true),
     ("init", "zone", None, true),
     ("init", "mail", None, true),
+    ("init", "refuse", None, false),
     ("check-config", "show", None, false),
     ("doctor", "user", None, true),
     ("doctor", "staged", None, false),
@@ -436,7 +437,8 @@ fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
             return Ok(Command::Holds { app: app.clone() });
         }
         "init"
-            if !words.is_empty() || ["dns", "dns-server", "zone", "mail"].iter().any(|it| args.has(it)) =>
+            if !words.is_empty()
+                || ["dns", "dns-server", "zone", "mail", "refuse"].iter().any(|it| args.has(it)) =>
         {
             return init_site(words, args);
         }
@@ -492,6 +494,7 @@ fn init_site(words: &[String], args: &RawArgs) -> Result<Command, String> {
         dns_server: args.value("dns-server"),
         zone: args.value("zone"),
         mail: args.list("mail"),
+        refuse: args.has("refuse"),
         nodes: starter::nodes(&args.list("nodes"))?,
     }))
 }

@@ -130,7 +130,7 @@ mod tests {
     fn dry_run_support_is_detected_in_the_shipped_handlers() {
         let handlers = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
         let dns = ["nsupdate", "cloudflare", "desec", "digitalocean", "gandi", "hetzner", "powerdns"];
-        for name in dns.into_iter().chain(["lexicon", "haproxy", "hosts", "records-file"]) {
+        for name in dns.into_iter().chain(["lexicon", "haproxy", "hosts", "records-file", "refuse"]) {
             assert!(supports_dry_run(&handlers.join(name)), "{name}");
         }
         for other in ["/bin/sh", "/nonexistent", "/", "/dev/null"] {

@@ -36,6 +36,8 @@ Exit codes: 0 stopped, 71 system error, 75 already running, 78 configuration.",
   --dns-server SERVER    nsupdate: the primary's address; powerdns: its URL
   --zone ZONE            the DNS zone (default: the site's domain)
   --mail ADDRESS,...     who gets the alerts
+  --refuse               a server that answers with errors closes the site's
+                         port, for all its sites; needs nftables
   --nodes NAME=ADDR,...  the host names and public addresses of all servers;
                          repeat a name to add its IPv6 address
 

@@ -74,7 +74,13 @@ fn handler(
         place,
         events,
         member_events,
-        timeout: section.duration(report, "timeout"),
+        timeout: match mode {
+            // A slower run would leave the door open between renewals.
+            Mode::Fence if !section.is_set("timeout") => {
+                section.duration_or(report, "timeout", Duration::from_secs(5))
+            }
+            _ => section.duration(report, "timeout"),
+        },
         debounce,
         removal_debounce: if section.is_set("debounce") { debounce } else { Duration::ZERO },
         min_interval: match mode {
@@ -96,6 +102,10 @@ fn handler(
         secrets: Vec::new(),
         user: user(report, section),
     };
+    if mode == Mode::Fence && config.apps.len() != 1 {
+        let text = "must name exactly one app for mode \"fence\"; give each app a handler with its own ports";
+        report.problem(section.at, &section.path_of("apps"), text);
+    }
     config.set_secrets(&secrets);
     show(report, &config);
     ignore_unused_keys(report, section, mode);
@@ -124,6 +134,7 @@ fn ignore_unused_keys(report: &mut Report, section: &Section<'_>, mode: Mode) {
         Mode::Picored1 => &["resync", "remind", "group", "after"],
         // A queued event does not change, so there is nothing to debounce.
         Mode::Event => &["resync", "debounce"],
+        Mode::Fence => &["resync", "debounce", "min_interval", "remind", "group", "after"],
         Mode::Serf => &["apps", "resync", "debounce", "min_interval", "remind", "group", "after", "retest"],
     };
     for spot in ignored.iter().filter_map(|name| section.spot(name)) {
@@ -141,10 +152,10 @@ fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
     let place = read_where(report, section, mode);
     let is_off = section.word(report, "quorum") == "off";
     match section.spot("quorum") {
-        Some(spot) if mode.publishes() => {
+        Some(spot) if !matches!(mode, Mode::Event | Mode::Serf) => {
             report.at(
                 &spot,
-                "applies only to \"mode\": \"event\" or \"serf\"; handlers that change records follow \
+                "applies only to \"mode\": \"event\" or \"serf\"; other handlers follow \
                  \"safety.quorum\"",
             );
         }
@@ -161,6 +172,17 @@ fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
 /// The default depends on the mode.
 fn read_where(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
     match (Where::parse(section.word(report, "where")), mode) {
+        (written, Mode::Fence) => {
+            if let Some(spot) =
+                section.spot("where").filter(|_| matches!(written, Some(Where::One | Where::All)))
+            {
+                report.at(
+                    &spot,
+                    "must be \"self\" for mode \"fence\", because each server closes its own door; remove it",
+                );
+            }
+            Place::SelfOnly
+        }
         (Some(Where::One), _) => Place::One,
         (Some(Where::All), _) => Place::All,
         (Some(Where::SelfOnly), Mode::Sync) => {
@@ -241,7 +263,7 @@ fn events(report: &mut Report, section: &Section<'_>, mode: Mode) -> (Vec<EventK
     match mode {
         Mode::Serf => (Vec::new(), chosen(report, &spot, MemberEvent::NAMES)),
         Mode::Event => (chosen(report, &spot, EventKind::NAMES), Vec::new()),
-        Mode::Sync | Mode::Picored1 => {
+        Mode::Sync | Mode::Picored1 | Mode::Fence => {
             report.at(&spot, "applies only to handlers with \"mode\": \"event\" or \"serf\"");
             none
         }
@@ -310,6 +332,21 @@ mod tests {
         for mode in ["sync", "picored1"] {
             let (read, _) = read_one(&format!(r#""mode": "{mode}", "quorum": "off""#));
             assert!(read.is_err_and(|problem| problem.contains("follow \"safety.quorum\"")), "{mode}");
+        }
+    }
+
+    #[test]
+    fn a_fence_runs_on_its_own_node_for_one_app_and_needs_the_quorum() {
+        assert_eq!(read_one(r#""mode": "fence""#), (Ok(Place::SelfOnly), Vec::new()));
+        for (more, said) in [
+            (r#""where": "one""#, "its own door"),
+            (r#""apps": []"#, "exactly one app"),
+            (r#""quorum": "off""#, "safety.quorum"),
+        ] {
+            assert!(
+                read_one(&format!(r#""mode": "fence", {more}"#)).0.is_err_and(|it| it.contains(said)),
+                "{more}"
+            );
         }
     }
 

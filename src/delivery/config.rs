@@ -60,6 +60,7 @@ impl Config {
             (Mode::Picored1, Place::SelfOnly) => "picored1 self",
             (Mode::Serf, Place::One | Place::OnePerSide) => "serf one",
             (Mode::Serf, _) => "serf all",
+            (Mode::Fence, _) => "fence self",
         }
     }
 
@@ -105,11 +106,12 @@ names! {
         Event = "event",
         Picored1 = "picored1",
         Serf = "serf",
+        Fence = "fence",
     }
 }
 
 impl Mode {
-    /// Whether handlers of this mode publish addresses. The others receive events.
+    /// Whether handlers of this mode publish addresses.
     pub fn publishes(self) -> bool {
         matches!(self, Self::Sync | Self::Picored1)
     }

@@ -8,6 +8,7 @@ use super::coalesce::Flushed;
 use super::config::{Config, Mode, Place};
 use super::context::{HandlerContext, Outbox, Turn};
 use super::event::{EventQueue, Findings};
+use super::fence::{self, Fence};
 use super::fetch::SharedRecord;
 use super::job::Job;
 use super::output::{HandlerStatus, Phase, RunId};
@@ -47,6 +48,7 @@ pub enum Work {
     Jobs(Vec<Job>),
     Events(Box<EventQueue>),
     Serf(Box<SerfQueue>),
+    Fence(Box<Fence>),
 }
 
 #[derive(Clone, Copy)]
@@ -72,6 +74,7 @@ impl Handler {
             }
             Mode::Event => Work::Events(Box::new(EventQueue::new(me, config, all, now))),
             Mode::Serf => Work::Serf(Box::new(SerfQueue::new(config))),
+            Mode::Fence => Work::Fence(Box::new(Fence::new(config, now))),
         };
         let blocked = Some(Blocked { since: now, hand_over_at: now });
         Self {
@@ -93,7 +96,7 @@ impl Handler {
                 jobs.iter_mut().for_each(|job| job.read_tags(turn, &self.config, &self.peer_runs))
             }
             Work::Events(queue) => queue.read_tags(turn),
-            Work::Serf(_) => {}
+            Work::Serf(_) | Work::Fence(_) => {}
         }
     }
 
@@ -181,6 +184,10 @@ impl Handler {
                 queue.update(turn, &context, findings).map(|run| (queue.current_app(), run))
             }
             Work::Serf(queue) => queue.update(turn, &context, members).map(|run| (None, run)),
+            Work::Fence(fence) => {
+                let run = fence.update(turn, &context, lifecycle != Lifecycle::Running);
+                run.map(|run| (fence::app(&self.config).map(Into::into), run))
+            }
         };
         if let Some((app, run)) = started {
             self.retest.give_way(turn.out);
@@ -211,6 +218,10 @@ impl Handler {
                 queue.state.last = Some(last);
                 queue.handle_exit(now, &self.config, result, out);
             }
+            Work::Fence(fence) => {
+                fence.state.last = Some(last);
+                fence.handle_exit(now, &self.config, result, out);
+            }
             Work::Serf(queue) => {
                 queue.state.last = Some(last);
                 queue.handle_exit(now, &self.config, result, out);
@@ -230,14 +241,16 @@ impl Handler {
                 jobs.iter_mut().for_each(|job| job.state.retry.resume());
             }
             Work::Events(queue) => queue.reconfigure(config, all),
+            Work::Fence(fence) => fence.state.retry.resume(),
             Work::Serf(_) => {}
         }
         self.config = config.clone();
     }
 
-    /// Like a Serf agent, a leaving node still reports its own leave to its `serf` handlers.
+    /// Like a Serf agent, a leaving node still reports its own leave to its `serf` handlers. A fence still opens.
     pub fn starts_runs(&self, lifecycle: Lifecycle) -> bool {
         match lifecycle {
+            _ if self.config.mode == Mode::Fence => true,
             Lifecycle::Running => true,
             Lifecycle::Leaving => self.config.mode == Mode::Serf && !self.config.place.is_one(),
             Lifecycle::Stopping => false,
@@ -258,6 +271,7 @@ impl Handler {
             Work::Jobs(jobs) => jobs.iter().map(|job| (&job.state, job.tag())).collect(),
             Work::Events(queue) => vec![(&queue.state, queue.tag())],
             Work::Serf(queue) => vec![(&queue.state, queue.tag())],
+            Work::Fence(_) => Vec::new(),
         }
     }
 
@@ -266,6 +280,7 @@ impl Handler {
             Work::Jobs(jobs) => jobs.iter().map(|job| job.status(&self.config, world)).collect(),
             Work::Events(queue) => vec![queue.status(&self.config, world)],
             Work::Serf(queue) => vec![queue.status(&self.config, world)],
+            Work::Fence(fence) => vec![fence.status(&self.config, world)],
         };
         for status in list.iter_mut().filter(|status| status.phase == Phase::Running && !self.is_running()) {
             status.phase = Phase::Stuck;
@@ -306,7 +321,7 @@ impl Work {
         match self {
             Self::Jobs(jobs) => jobs.iter_mut().map(|job| (&*job.state.key, &mut job.replica)).collect(),
             Self::Events(queue) => vec![(&queue.state.key, &mut queue.replica)],
-            Self::Serf(_) => Vec::new(),
+            Self::Serf(_) | Self::Fence(_) => Vec::new(),
         }
     }
 

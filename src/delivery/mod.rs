@@ -12,6 +12,7 @@ mod context;
 pub mod env_file;
 mod event;
 mod event_kind;
+pub mod fence;
 mod fetch;
 mod first_run;
 pub mod format1;
@@ -40,6 +41,7 @@ mod verify;
 mod waiting;
 mod world;
 
+use core::net::SocketAddr;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
@@ -60,7 +62,7 @@ use handler::{Handler, Lifecycle, Work};
 pub use job::Job;
 pub use occurrence::Occurrence;
 use occurrence::SavedEvent;
-pub use output::{Action, HandlerStatus, LastRun, Phase, Report, ReportKind, RunId, Signal};
+pub use output::{Action, Door, HandlerStatus, LastRun, Phase, Report, ReportKind, RunId, Signal};
 pub use record::{Change, Record};
 pub use run::Run;
 pub use saved::Saved;
@@ -185,6 +187,15 @@ impl Delivery {
         }
     }
 
+    /// A push/pull that this node started has succeeded.
+    pub fn handle_sync(&mut self, peer: SocketAddr) {
+        for handler in &mut self.handlers {
+            if let Work::Fence(fence) = &mut handler.work {
+                fence.handle_sync(peer);
+            }
+        }
+    }
+
     /// The machine has booted since the state file was written, so what a `sync` handler made here may be gone. A
     /// shared handler writes elsewhere, unless this node `is_alone`.
     pub fn handle_reboot(&mut self, is_alone: bool) {
@@ -248,7 +259,7 @@ impl Delivery {
         named.flat_map(|handler| handler.work.jobs_mut()).for_each(|job| job.sync(now, force));
     }
 
-    /// Starts no more runs.
+    /// Starts no more runs, except to open a door.
     pub fn stop(&mut self) {
         self.lifecycle = Lifecycle::Stopping;
     }
@@ -352,6 +363,7 @@ impl Delivery {
                 |app, tag: Tag| tags.push(Name::Handler(&tag::key(&config.name, app)).with(&tag.to_string()));
             match config.mode {
                 Mode::Sync | Mode::Picored1 => config.apps.iter().for_each(|app| add(Some(&**app), longest)),
+                Mode::Fence => {}
                 Mode::Event => add(None, longest),
                 Mode::Serf => add(None, Tag { number: 0, hash: Hash::Nothing, ..longest }),
             }

@@ -1,6 +1,6 @@
 //! The output of `delivery`: actions for the agent, reports for the log, and the status of handlers.
 
-use core::net::IpAddr;
+use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::rc::Rc;
 
@@ -26,6 +26,8 @@ pub enum Action {
     FetchRecords { node: Rc<str> },
     /// Ask the member for its current tags.
     FetchTags { node: Rc<str> },
+    /// Repeat the app's checks that get wrong answers. Start a push/pull, and call `handle_sync` if it succeeds.
+    Confirm { app: Box<str>, peer: SocketAddr },
     /// Log it.
     Report(Report),
 }
@@ -91,7 +93,7 @@ pub enum ReportKind {
 #[derive(Clone, Debug)]
 pub struct HandlerStatus<'a> {
     pub config: &'a Config,
-    /// `None` for `event` and `serf` handlers.
+    /// `None` unless the handler publishes addresses.
     pub app: Option<&'a str>,
     /// `None` if no node can run it, or if every node does (`all`, `self`).
     pub runner: Option<Box<str>>,
@@ -107,6 +109,15 @@ pub struct HandlerStatus<'a> {
     pub gave_up: bool,
     /// It has failed three times in a row, and its work is still undone.
     pub is_failing: bool,
+    pub door: Option<Door>,
+}
+
+names! {
+    /// What a `fence` handler has confirmed.
+    pub enum Door {
+        Open = "open",
+        Closed = "closed",
+    }
 }
 
 names! {

@@ -30,6 +30,11 @@ pub struct Run {
 }
 
 impl Run {
+    pub(super) fn set(&mut self, name: &str, value: Box<str>) {
+        self.env.retain(|(known, _)| **known != *name);
+        self.env.push((name.into(), value));
+    }
+
     /// Takes the changes of `env_file` from `config`. `before` are the names that the file had when the run was built.
     pub fn update_secrets(&mut self, before: &[Box<str>], config: &Config) {
         let secrets = env_file::set(&mut config.secrets.iter().map(|name| &**name));
@@ -225,7 +230,7 @@ fn nodes(set: &[Address]) -> Vec<&str> {
     nodes
 }
 
-fn join(items: impl IntoIterator<Item = impl core::fmt::Display>) -> Box<str> {
+pub(super) fn join(items: impl IntoIterator<Item = impl core::fmt::Display>) -> Box<str> {
     let mut text = String::new();
     for item in items {
         if !text.is_empty() {

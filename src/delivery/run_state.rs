@@ -176,6 +176,7 @@ impl RunState {
             config_mismatch_since: None,
             gave_up: self.retry.gave_up,
             is_failing: self.retry.is_failing(),
+            door: None,
         }
     }
 }

@@ -16,7 +16,7 @@ use super::output::RunId;
 use super::retry::RunResult;
 use super::run::{Run, RunInput};
 use super::world::{AppDecision, World};
-use super::{Delivery, serf};
+use super::{Delivery, fence, serf};
 use crate::check::attempt::Exit;
 use crate::json;
 use crate::membership::Member;
@@ -102,6 +102,9 @@ impl Delivery {
         if test.event.is_some() && config.mode == Mode::Sync {
             return Err(format!("{} handles addresses, not events; leave out --event", config.name));
         }
+        if test.event.is_some() && config.mode == Mode::Fence {
+            return Err(format!("{} is a fence, and gets no events; leave out --event", config.name));
+        }
         if test.sends && (config.mode != Mode::Event || test.event.is_some()) {
             return Err(
                 "--send is only for a handler in mode \"event\", and without --event: any other run \
@@ -112,6 +115,9 @@ impl Delivery {
         let node = test.node.unwrap_or(world.node);
         let mut run = if config.mode == Mode::Serf {
             serf_run(config, world, world.member(node), test.event)
+        } else if config.mode == Mode::Fence {
+            app_of(config, test.app)?;
+            fence::Call::TEST.run(config, now, world)
         } else {
             let app = app_of(config, test.app)?.and_then(|name| world.app(name));
             let about = occurrence(test.event.unwrap_or(EventKind::AppUp), app, node, world.member(node));
@@ -216,6 +222,7 @@ fn consequence(mode: Mode, place: Place, exit: &Exit, timed_out: bool) -> (bool,
         (RunResult::Success, Mode::Event) => "success: the event would count as delivered",
         (RunResult::Success, Mode::Picored1) => "success: the address would count as updated",
         (RunResult::Success, Mode::Serf) => "success: the event would count as delivered",
+        (RunResult::Success, Mode::Fence) => "success: the door would count as closed",
         // As Serf does it.
         (_, Mode::Serf) if timed_out => "timed out: would not be retried",
         (_, Mode::Serf) => "failed: would not be retried",

@@ -183,9 +183,7 @@ impl Scene {
             by_handler: vec![],
             why: Some(("n3".into(), "http 502, 3/3 failed".into())),
             verified: self.verified.clone(),
-            cause: None,
-            sites: vec![],
-            has_backups: false,
+            ..AppDecision::default()
         };
         let members: Vec<&Member> = self.members.iter().collect();
         let apps: Vec<AppDecision> = self.apps.iter().map(|name| app(name)).collect();

@@ -55,6 +55,10 @@ pub struct AppDecision {
     pub sites: Vec<(Rc<str>, bool)>,
     /// `publish_max` is set.
     pub has_backups: bool,
+    /// The result of the fence rule. The door stays open if this is empty.
+    pub substitutes: Vec<Address>,
+    /// Its ports on this node, unless it answers wrongly there.
+    pub serving_ports: Vec<u16>,
 }
 
 /// The last probe of a failed member's public endpoint.

@@ -339,7 +339,7 @@ mod tests {
         drop(listener.accept().unwrap());
         poll.poll(&mut Events::with_capacity(4), Some(Duration::from_secs(10))).unwrap();
         let outcome = attempt.advance(poll.registry(), Token(9), &mut [0; 1024]);
-        assert!(matches!(outcome, Some(Outcome::Wrong(_))), "{outcome:?}");
+        assert!(matches!(outcome, Some(Outcome::NoStatus(_))), "{outcome:?}");
     }
 
     #[test]

@@ -63,10 +63,11 @@ fn run() -> Result<String, Outcome> {
     let text = outcome.text();
     let outcome = match &outcome {
         Outcome::Pass(_) if !tls.any_certificate => Outcome::Pass(with_expiry(text, &session).into()),
-        Outcome::Fail(_) | Outcome::Wrong(_) if client_cert.is_missed() && !tls.is_probe => {
-            let text =
-                format!("{text}; the server asks for a client certificate: set \"client_cert\"").into();
-            if matches!(outcome, Outcome::Fail(_)) { Outcome::Fail(text) } else { Outcome::Wrong(text) }
+        Outcome::Fail(_) | Outcome::Wrong(_) | Outcome::NoStatus(_)
+            if client_cert.is_missed() && !tls.is_probe =>
+        {
+            let kind = if matches!(outcome, Outcome::Wrong(_)) { Outcome::Wrong } else { Outcome::Fail };
+            kind(format!("{text}; the server asks for a client certificate: set \"client_cert\"").into())
         }
         _ => outcome,
     };

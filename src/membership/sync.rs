@@ -36,6 +36,13 @@ impl SyncSchedule {
 }
 
 impl Membership {
+    /// Starts a push/pull with `peer`, unless one is under way.
+    pub fn request_sync(&mut self, now: Instant, peer: SocketAddr) {
+        self.begin_input(now);
+        self.sync_with(now, peer);
+        self.finish_input(now);
+    }
+
     /// Starts a push/pull with a random member and schedules the next one.
     pub(super) fn periodic_push_pull(&mut self, now: Instant) {
         let interval = push_pull_scale(self.config.timing.push_pull_interval, self.estimated_members(now));

@@ -4,12 +4,14 @@
 //! - Which addresses are desired: [`publish`] calls [`decide`] (verify, hold and min_up), then [`backup`], [`stranger`]
 //!   and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
+//! - Whether this server refuses its visitors: [`fence`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
 
 pub mod addresses;
 pub mod backup;
 pub mod deadtime;
 pub mod decide;
+pub mod fence;
 pub mod max_remove;
 pub mod outside;
 pub mod publish;

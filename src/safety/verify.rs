@@ -173,11 +173,13 @@ impl Comparison {
     /// Returns true as soon as the probed node is known to serve.
     fn handle(&mut self, outcome: &Outcome) -> bool {
         match (outcome, self.asked) {
-            (Outcome::Pass(_), 0) => return true,
-            (Outcome::Wrong(_) | Outcome::ServerError(_), 0) => self.wrong.push(outcome.clone()),
-            (Outcome::Wrong(_) | Outcome::ServerError(_), _) if self.wrong.contains(outcome) => return true,
-            (Outcome::Pass(_) | Outcome::Wrong(_) | Outcome::ServerError(_), _) => self.differs = true,
             (Outcome::Fail(_) | Outcome::NotTried(_) | Outcome::NoResources(_), _) => {}
+            (Outcome::Pass(_), 0) => return true,
+            (Outcome::Wrong(_) | Outcome::ServerError(_) | Outcome::NoStatus(_), 0) => {
+                self.wrong.push(outcome.clone())
+            }
+            _ if self.wrong.contains(outcome) => return true,
+            _ => self.differs = true,
         }
         false
     }

@@ -16,6 +16,7 @@ mod world;
 
 mod churn;
 mod cuts;
+mod doors;
 mod early;
 mod lost;
 mod outages;

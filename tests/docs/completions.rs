@@ -73,6 +73,7 @@ fn description(command: &str, long: &str) -> &'static str {
         ("init", "dns-server") => "name the server of nsupdate or powerdns",
         ("init", "zone") => "name the DNS zone",
         ("init", "mail") => "list who gets the alerts",
+        ("init", "refuse") => "close the port of a server that answers with errors",
         ("doctor", "user") => "test as this user",
         ("doctor", "staged") => "test the files that scripts/deploy has brought",
         ("doctor", "listen") => "only answer at the gossip port",

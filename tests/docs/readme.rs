@@ -32,6 +32,7 @@ fn every_shipped_handler_has_an_example() {
         include_str!("../../etc/docs/dns.md"),
         include_str!("../../etc/docs/handlers.md"),
         include_str!("../../etc/docs/lexicon.md"),
+        include_str!("../../etc/docs/refuse.md"),
     ]
     .concat();
     for handler in files_in("etc/handlers").iter().filter(|file| file.extension().is_none()) {

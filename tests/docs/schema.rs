@@ -294,6 +294,7 @@ fn together(table: &str) -> Members {
                         { "if": mode(json!({ "const": "event" })), "then": events(words(EventKind::ALL.map(EventKind::as_str))) },
                         { "if": mode(json!({ "const": "serf" })), "then": events(words(MemberEvent::ALL.map(MemberEvent::as_str))) },
                         { "if": or_none(json!({ "enum": ["sync", "picored1"] })), "then": { "properties": { "events": false, "quorum": false, "apps": { "minItems": 1 } } } },
+                        { "if": mode(json!({ "const": "fence" })), "then": { "properties": { "events": false, "quorum": false, "where": { "const": "self" }, "apps": { "minItems": 1, "maxItems": 1 } } } },
                         { "if": or_none(json!({ "const": "sync" })), "then": { "properties": { "where": { "enum": ["one", "all"] } } } },
                     ]),
                 ),

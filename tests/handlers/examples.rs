@@ -28,7 +28,7 @@ const ZONE: &str = "$ORIGIN example.test.\n$TTL 3600\n@ SOA ns hostmaster 1 3600
 
 #[test]
 fn every_json_example_is_valid_configuration() {
-    for page in [DNS, HANDLERS] {
+    for page in [DNS, HANDLERS, include_str!("../../etc/docs/refuse.md")] {
         assert!(!blocks(page, "json").is_empty());
         for section in page.split("\n## ") {
             for example in blocks(section, "json") {

@@ -17,6 +17,7 @@ mod mail;
 mod nsupdate;
 mod outages;
 mod pager;
+mod refuse;
 mod shipped;
 mod status_page;
 #[path = "../support/mod.rs"]

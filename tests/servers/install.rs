@@ -116,7 +116,11 @@ fn make_install_gives_the_same_files_with_and_without_destdir() {
     );
     assert_documentation(server, "/opt");
     server.run("cmp /usr/local/picored-https /opt/bin/picored-https && /opt/bin/picored-https --version");
+    server.run(
+        "nft add table inet own && PICORED_MODE=fence PICORED_LAPSE=99 /etc/picored/handlers/refuse 443",
+    );
     server.run("sh /srv/source/scripts/lib/uninstall-here");
+    assert_eq!(server.run("nft list tables").trim(), "table inet own");
     assert_eq!(server.run("find /opt -type f -o -name picored"), "");
 }
 

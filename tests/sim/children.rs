@@ -27,6 +27,8 @@ impl World {
         let name = node.name.clone();
         if told.is_dry {
             self.outside.dry_runs.push((now, name));
+        } else if told.mode == "fence" {
+            node.door.handle_run(now, run, behaviour);
         } else {
             self.outside.started(now, &name, &told);
             self.to_judge.push((index, told));
@@ -84,7 +86,7 @@ impl World {
         let works = exit == Exit::Code(0)
             || matches!((running.behaviour, &exit), (Behaviour::FailAfter(_), Exit::Code(_)));
         let (told, name) = (&running.told, self.nodes[index].name.clone());
-        let is_local = told.mode == "picored1" || self.is_for_all(&told.handler);
+        let is_local = matches!(&*told.mode, "picored1" | "fence") || self.is_for_all(&told.handler);
         let no_uplink = self.nodes[index].no_uplink;
         let sends = is_local || !(no_uplink || self.net.is_cut(index, INTERNET));
         let hears = is_local || !(no_uplink || self.net.is_cut(INTERNET, index));

@@ -15,7 +15,7 @@ use picored::time::Instant;
 use crate::net::Segment;
 use crate::node::{Input, SOCKET_BUFFER};
 use crate::world::World;
-use crate::{invariants, millis, rules, secs, visitors};
+use crate::{doors, invariants, millis, rules, secs, visitors};
 
 /// A probe of a public address counts as failed if it is aborted after at least this time.
 pub const TRY_TIMEOUT: std::time::Duration = secs(5);
@@ -117,6 +117,7 @@ impl World {
             invariants::inspect(self);
         }
         if self.now >= self.visitors.next_look {
+            doors::look(self);
             visitors::look(self);
         }
         true

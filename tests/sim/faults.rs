@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use picored::delivery::Mode;
+
 use crate::disk::Memory;
 use crate::net::INTERNET;
 use crate::node::{Behaviour, Health};
@@ -51,6 +53,9 @@ impl Faults {
 
     fn of(world: &mut World, classes: &[(u32, Step)]) -> Self {
         let mut steps = Vec::new();
+        if world.settings.handlers.iter().any(|handler| handler.mode == Mode::Fence) {
+            steps.extend([change_answers as Step; 6]);
+        }
         for &(weight, step) in classes {
             if world.rng.chance(0.4) {
                 steps.extend((0..weight).map(|_| step));
@@ -175,6 +180,15 @@ fn change_health(world: &mut World) {
     let health = [Health::Up, Health::Down, Health::Hang][world.rng.below(3)];
     if let Some(own) = world.nodes[index].health.get_mut(app) {
         *own = health;
+    }
+}
+
+/// A deployment breaks or repairs the first app, on one server or on all at once.
+fn change_answers(world: &mut World) {
+    let health = if world.rng.chance(0.6) { Health::Wrong } else { Health::Up };
+    let (index, is_for_all) = (any(world), world.rng.chance(0.2));
+    for node in world.nodes.iter_mut().filter(|node| is_for_all || node.index == index) {
+        node.health.iter_mut().take(1).for_each(|own| *own = health);
     }
 }
 

@@ -11,6 +11,7 @@ use picored::membership::{ResolveId, Timing};
 use picored::time::Instant;
 
 use crate::disk::{Disk, Memory};
+use crate::doors::Door;
 use crate::electorate::{Changes, Shadow};
 use crate::engine::Entry;
 use crate::observe::Seen;
@@ -23,6 +24,8 @@ use crate::told::Told;
 pub enum Health {
     Up,
     Down,
+    /// Answers with 502.
+    Wrong,
     /// Never answers, so the check times out.
     Hang,
 }
@@ -161,6 +164,7 @@ pub struct Node {
     pub lacks_ipv6_route: bool,
     /// It has reached its limit of processes, so checks and handlers cannot be started.
     pub cannot_fork: bool,
+    pub door: Door,
     /// It never comes back.
     pub gone_for_good: bool,
     pub disk: Disk,
@@ -257,6 +261,7 @@ impl Node {
             refuses_ipv6: false,
             lacks_ipv6_route: false,
             cannot_fork: false,
+            door: Door::default(),
             gone_for_good: false,
             disk: Disk::default(),
             clock_off: 0,
@@ -369,6 +374,7 @@ impl Node {
         self.orphans.clear();
         self.stalled.clear();
         self.powered = false;
+        self.door.flush();
     }
 
     /// Records a log line such as `event=node-failed node=n3 …`.

@@ -69,6 +69,9 @@ impl World {
             return Some((delay, Outcome::Fail("connection refused".into())));
         }
         let app = usize::from(addr.port().checked_sub(APP_PORT)?);
+        if app == 0 && from != there && node.door.refuses(self.now, addr.ip()) {
+            return Some((delay, Outcome::Fail("connection refused".into())));
+        }
         node.answer(app).map(|outcome| (delay, outcome))
     }
 
@@ -131,6 +134,7 @@ impl crate::node::Node {
     fn answer(&self, app: usize) -> Option<Outcome> {
         match self.health.get(app) {
             Some(Health::Up) => Some(Outcome::Pass("connected".into())),
+            Some(Health::Wrong) => Some(Outcome::ServerError("http 502".into())),
             Some(Health::Hang) => None,
             Some(Health::Down) | None => Some(Outcome::Fail("connection refused".into())),
         }

@@ -13,7 +13,7 @@ use crate::disk::Memory;
 use crate::faults::{Faults, play, stop_faults};
 use crate::settings::Joins;
 use crate::world::{Down, World};
-use crate::{for_seeds, mailbox, mins, secs};
+use crate::{doors, for_seeds, mailbox, mins, secs};
 
 /// The longest time that the configuration can delay the last correction. It covers a `hold_up` that has
 /// doubled to 10 min, a failing node's pause of 10 min, a backoff of 5 min and a `resync`.
@@ -23,10 +23,10 @@ pub const QUIET_AFTER: Duration = mins(15);
 pub const QUIET_FOR: Duration = mins(5);
 
 pub fn cluster(seed: u64) -> World {
-    cluster_with(seed, None)
+    cluster_with(seed, None, false)
 }
 
-fn cluster_with(seed: u64, backup: Option<Backup>) -> World {
+fn cluster_with(seed: u64, backup: Option<Backup>, has_doors: bool) -> World {
     let mut world = World::new(seed).with(|settings| settings.backup = backup);
     let nodes = 2 + world.rng.below(6);
     let apps = 1 + world.rng.below(2);
@@ -64,6 +64,7 @@ fn cluster_with(seed: u64, backup: Option<Backup>) -> World {
         world.settings.handlers.push(Config { name: "hosts".into(), place: Place::All, ..base });
     }
     world.settings.handlers.push(mailbox::handler(&world, seed));
+    world.settings.handlers.extend(has_doors.then(|| doors::handler(&world.settings)));
     // For half of the seeds, the faults begin while the cluster is still forming.
     if world.rng.chance(0.5) { world.settled() } else { world.started() }
 }
@@ -189,7 +190,15 @@ fn histories_that_once_left_a_false_word() {
 fn swarm_with_backups() {
     for_seeds(40, |seed| {
         let prefer = ["n2", "n1"].into_iter().take(seed as usize % 3).map(Into::into).collect();
-        story(cluster_with(seed, Some(Backup { publish_max: 1 + seed as usize % 2, prefer })));
+        story(cluster_with(seed, Some(Backup { publish_max: 1 + seed as usize % 2, prefer }), false));
+    });
+}
+
+#[test]
+fn swarm_with_doors() {
+    for_seeds(40, |seed| {
+        let backup = (seed % 5 == 0).then(|| Backup { publish_max: 1, prefer: Vec::new() });
+        story(cluster_with(seed, backup, true));
     });
 }
 

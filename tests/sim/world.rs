@@ -42,6 +42,8 @@ pub struct World {
     pub net: Net,
     pub outside: Outside,
     pub visitors: Visitors,
+    /// Since when doors keep visitors from every server that has power.
+    pub all_closed_since: Option<Instant>,
     /// By (time, sequence).
     pub queue: BinaryHeap<Entry>,
     /// Wake-up times by node. Entries that differ from [`Node::wake`] are stale.
@@ -86,6 +88,7 @@ impl World {
             net,
             outside: Outside::default(),
             visitors: Visitors::default(),
+            all_closed_since: None,
             queue: BinaryHeap::new(),
             timers: BinaryHeap::new(),
             sequence: 0,

@@ -3,9 +3,10 @@
 use crate::agent::inputs::evidence::Evidence;
 use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
+use crate::check::AppState;
 use crate::delivery::{self, AppDecision, Delivery, Place, Record};
-use crate::safety::Reason;
 use crate::safety::publish::{self, Histories, Scope};
+use crate::safety::{Reason, fence};
 use crate::time::{Instant, earliest};
 use crate::view::{self, Instance};
 
@@ -39,7 +40,18 @@ impl Agent {
         let by_handler = app.decide_jobs(&jobs, histories);
         let overall = app.overall(&by_handler);
         drop(app);
+        let answers_wrongly = own.app.answers_wrongly();
+        let fence = fence::App {
+            me: &self.identity.node,
+            may_act: self.rules.may_act.is_ok(),
+            answers_wrongly,
+            instances: &instances,
+            published: own.shared_record(&self.delivery).map_or(&[], Record::addresses),
+        };
+        let is_broken = answers_wrongly && own.app.state() == AppState::Down;
         AppDecision {
+            substitutes: fence.substitutes(),
+            serving_ports: if is_broken { Vec::new() } else { fence::ports(own.app.config(), &own.policy) },
             name: name.clone(),
             awaits_checks: own.awaits_checks().then(|| Reason::NoLocalResult { app: name.clone() }),
             overall,

@@ -20,7 +20,8 @@ impl Agent {
                 self.delivery.handle_member(now, kind, node, self.membership.member(node));
             }
             self.log_member_event(now, &event);
-            if let membership::Event::Synced { error: None, .. } = &event {
+            if let membership::Event::Synced { error: None, addr, .. } = &event {
+                self.delivery.handle_sync(*addr);
                 self.rules.synced();
             }
             self.handle_member_event(now, event);

@@ -95,6 +95,7 @@ struct Announced {
     is_held: bool,
     is_healthy: bool,
     is_untried: bool,
+    answers_wrongly: bool,
 }
 
 impl Announced {
@@ -105,6 +106,7 @@ impl Announced {
             is_held: app.is_held(),
             is_healthy: app.is_healthy(),
             is_untried: app.is_untried(),
+            answers_wrongly: app.answers_wrongly(),
         }
     }
 }

@@ -156,6 +156,7 @@ impl Agent {
             other => other.clients().map(core::mem::take).unwrap_or_default(),
         };
         self.delivery.stop();
+        self.dirty = true;
         self.shutdown = Shutdown::Stopping { restart: false, until: None, clients };
         self.stop_joins();
         self.emit(event_text::stopping(now, self.delivery.is_running()));
@@ -177,6 +178,7 @@ impl Agent {
             return Err(problem);
         }
         self.delivery.stop();
+        self.dirty = true;
         self.shutdown = Shutdown::Stopping { restart: true, until: None, clients: Vec::new() };
         self.stop_joins();
         self.emit(event_text::restarting(now, self.delivery.is_running()));

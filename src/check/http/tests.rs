@@ -40,7 +40,11 @@ fn passes(body: Body, response: &str) {
 
 #[track_caller]
 fn fails(body: Body, response: &str, reason: &str) {
-    let outcome = if reason.starts_with("http 5") { Outcome::ServerError } else { Outcome::Wrong };
+    let outcome = match reason.strip_prefix("http ") {
+        Some(status) if status.starts_with('5') => Outcome::ServerError,
+        Some(_) => Outcome::Wrong,
+        None => Outcome::NoStatus,
+    };
     assert_eq!(answer(body, response.as_bytes()), outcome(reason.into()));
 }
 
@@ -129,7 +133,7 @@ fn interim_responses_are_skipped() {
 #[test]
 fn a_non_http_response_fails_at_once() {
     let mut exchange = Exchange::new(&target(Body::Any));
-    assert_eq!(exchange.feed(b"SSH-2.0-Op"), Some(Outcome::Wrong("answer is not http/1".into())));
+    assert_eq!(exchange.feed(b"SSH-2.0-Op"), Some(Outcome::NoStatus("answer is not http/1".into())));
     fails(Body::Any, "", "closed without an answer");
     fails(Body::Any, "HTTP/1.1 200 OK\r\nServer", "answer ended within its head");
 }

@@ -13,6 +13,7 @@ use crate::delivery::{self, Mode, test_run};
 use crate::driver::blocking;
 use crate::driver::children::Job;
 use crate::membership::Target;
+use crate::safety;
 use crate::safety::addresses::{self, Address};
 
 pub fn dry_runs(report: &mut Report, config: &Config) {
@@ -27,7 +28,11 @@ pub fn dry_runs(report: &mut Report, config: &Config) {
             );
             continue;
         }
-        let apps = if handler.mode.publishes() { &handler.apps[..] } else { &["".into()] };
+        let apps = if handler.mode.publishes() || handler.mode == Mode::Fence {
+            &handler.apps[..]
+        } else {
+            &["".into()]
+        };
         for app in apps {
             match wanted(config, status.as_ref(), app) {
                 set if set.is_empty() && handler.mode.publishes() => {
@@ -47,7 +52,13 @@ pub fn dry_runs(report: &mut Report, config: &Config) {
 fn dry_run(report: &mut Report, config: &Config, handler: &delivery::Config, app: &str, set: &[Address]) {
     let (what, own) = (format!("handler {}", handler.name), &config.agent.membership);
     let mut run = test_run::without_daemon(handler, &own.node, &own.cluster, app, set);
+    if handler.mode == Mode::Fence {
+        let others = config.agent.apps.iter().filter(|it| *it.check.name != *app);
+        let ports = others.flat_map(|it| safety::fence::ports(&it.check, &it.policy)).collect();
+        delivery::fence::set_ports(&mut run, config.bind.first().map_or(0, |addr| addr.port()), ports);
+    }
     let advice = match handler.mode {
+        Mode::Fence => "This server could not close its door. Correct that, or remove the handler.",
         Mode::Event => {
             "This server could send no alert. Correct that, and try `picored test-handler NAME --send`."
         }

@@ -73,6 +73,7 @@ pub enum Problem<'a> {
         wait: &'a FirstRunWait,
     },
     Handler(&'a control::Handler, HandlerFault),
+    DoorClosed(&'a control::Handler),
     Retest {
         node: &'a str,
         handler: &'a str,
@@ -161,6 +162,11 @@ impl fmt::Display for Problem<'_> {
                 wait.fmt(f)
             }
             Self::Handler(handler, fault) => of_handler(f, handler, *fault),
+            Self::DoorClosed(handler) => write!(
+                f,
+                "this server's door is closed by the handler {}, so visitors go to the other servers",
+                handler.name
+            ),
             Self::Retest { node, handler, words } => {
                 write!(f, "the dry run of {handler} fails on {node}: {words}; run `picored doctor` there")
             }

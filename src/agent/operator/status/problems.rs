@@ -12,7 +12,7 @@ use crate::agent::logging::throttle::Kind;
 use crate::agent::outputs::fingerprint;
 use crate::check::AppState;
 use crate::control;
-use crate::delivery::{AppDecision, Phase, Waiting};
+use crate::delivery::{AppDecision, Door, Phase, Waiting};
 use crate::membership::State;
 use crate::safety::Reason;
 use crate::safety::addresses::has_instance;
@@ -175,6 +175,9 @@ fn of_instances<'a>(app: &'a control::App, me: &str, problems: &mut Vec<Problem<
 }
 
 fn of_handler<'a>(handler: &'a control::Handler, problems: &mut Vec<Problem<'a>>) {
+    if handler.door == Some(Door::Closed.into()) {
+        problems.push(Problem::DoorClosed(handler));
+    }
     let worst = match () {
         () if handler.gave_up => Some(HandlerFault::GaveUp),
         () if handler.failing => Some(HandlerFault::Failing),

@@ -138,6 +138,7 @@ impl View<'_> {
             failing: handler.is_failing,
             gave_up: handler.gave_up,
             said: handler.words(),
+            door: handler.door.map(Into::into),
             last_run: handler.last.as_ref().map(|run| self.last_run(run, verbose)),
         }
     }

@@ -9,7 +9,7 @@ use crate::agent::logging::event_text::SILENT;
 use crate::agent::operator::rolling::turn_ends;
 use crate::check::AppState;
 use crate::control::{Why, WhyAddress, WhyApp, WhyJob, reply_line};
-use crate::delivery::{AppDecision, Config, HandlerStatus, Job, Place, Verified, tag};
+use crate::delivery::{AppDecision, Config, Door, HandlerStatus, Job, Place, Verified, tag};
 use crate::limits::REPLY_MAX;
 use crate::membership::{Member, State};
 use crate::safety::addresses::{self, Address, contains, difference, union};
@@ -108,6 +108,9 @@ impl View<'_> {
             {
                 why.push_str(&format!("; {text}"));
             }
+            if entry.node == self.identity.node {
+                why.push_str(self.door_text(own, decision, entry));
+            }
             let late = by_handler.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
             let late: Vec<&str> = late.map(|(name, _)| *name).collect();
             if !late.is_empty() {
@@ -117,6 +120,25 @@ impl View<'_> {
             WhyAddress { address, node, publish, shown, why }
         };
         known.iter().map(why).collect()
+    }
+
+    /// What the app's fence does at an address of this node, while the app is down.
+    fn door_text(&self, own: &OwnApp, app: &AppDecision, entry: &Address) -> &'static str {
+        let fences = || self.handlers.iter().filter(|it| it.door.is_some() && it.config.has_app(&app.name));
+        let has_substitute = app.substitutes.iter().any(|it| it.addr.is_ipv4() == entry.addr.is_ipv4());
+        let is_down =
+            app.instance(&entry.node).is_some_and(|it| it.effective() == AppState::Down && !it.forced);
+        match fences().any(|it| it.door == Some(Door::Closed)) {
+            true if has_substitute || app.substitutes.is_empty() => "; its door is closed",
+            _ if !is_down || fences().next().is_none() => "",
+            _ if !own.app.answers_wrongly() => "; its door is open: only a wrong status or body closes it",
+            _ if self.rules.may_act.is_err() => "; its door is open: this node may not act",
+            _ if !has_substitute => {
+                "; its door is open: no other server of this address family is up and published"
+            }
+            _ if fences().any(|it| it.failures_in_a_row > 0) => "; its door is open: the handler fails",
+            _ => "; its door is open: no other server has confirmed yet that it is up",
+        }
     }
 
     fn why_address(
