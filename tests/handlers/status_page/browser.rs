@@ -52,6 +52,7 @@ impl Browser {
         let attach = json!({ "targetId": tab["targetId"], "flatten": true });
         browser.session = Some(browser.call("Target.attachToTarget", attach)["sessionId"].take());
         browser.call("Network.enable", json!({}));
+        browser.call("Emulation.setTimezoneOverride", json!({ "timezoneId": "UTC" }));
         let phone = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": true });
         browser.call("Emulation.setDeviceMetricsOverride", phone);
         browser

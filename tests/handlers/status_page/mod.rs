@@ -1,7 +1,9 @@
 //! Tests the status page and its script (`etc/status`) with real daemons, nginx and Chromium.
 
 mod browser;
+mod history;
 mod site;
+mod story;
 
 use std::fs;
 use std::io::{Read, Write};
@@ -14,44 +16,31 @@ use crate::support::{Server, executable, inode, picored, shells, text, wait_for}
 use serde_json::{Value, json};
 use site::{Cluster, SOON, Site, row};
 
-const HOUR: u64 = 3600;
-
 fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).expect("it is after 1970").as_secs()
 }
 
-/// Runs the script, and waits for the next second, so that the sampled state has a width in the bar.
+fn wait_for_next_second() {
+    let began = now();
+    wait_for("the next second", SOON, || now() > began);
+}
+
+/// Runs the script in two different seconds, so that the present state has a width in the bar.
 fn sample(cluster: &Cluster) {
+    wait_for("the node to settle", SOON, || cluster.nodes[0].status()["waiting"].is_null());
     cluster.write_status();
-    let written = now();
-    wait_for("the next second", SOON, || now() > written);
-}
-
-/// Puts `records` before the history in status.json.
-fn prepend(cluster: &Cluster, records: &[String]) {
-    cluster.edit("\"history\":[\n", &format!("\"history\":[\n{},\n", records.join(",\n")));
-}
-
-fn sample_of_fra1(at: u64, state: &str) -> String {
-    let member =
-        json!({ "name": "fra1", "state": "alive", "apps": [{ "name": "web", "state": state }], "maint": [] });
-    format!(r#"{{"at":{at},"members":[{member}],"unreachable":[]}}"#)
-}
-
-fn gaps(cluster: &Cluster) -> usize {
-    let written = cluster.written();
-    written["history"].as_array().expect("a list").iter().filter(|record| record["gap"] == true).count()
+    wait_for_next_second();
+    cluster.write_status();
 }
 
 #[test]
 fn outages_are_drawn_as_bars_and_survive_a_restart() {
     let mut cluster = Cluster::start(3);
-    let Some(mut site) = Site::start(&cluster) else { return };
+    let Some(mut site) = Site::start(&cluster.folder) else { return };
     sample(&cluster);
     assert_eq!(site.open(), "All is well");
     assert_eq!(site.browser.text("h1"), "picored, as seen from fra1");
-    assert_eq!(site.browser.text(&row(1, ".address p")), "192.0.2.2 published");
-    assert_eq!(site.bar(1), ["unknown", "up"]);
+    assert_eq!(site.bar(1), ["up"]);
 
     // The script does not run during this outage, so only the events show it.
     cluster.fail_check(1, "");
@@ -63,19 +52,19 @@ fn outages_are_drawn_as_bars_and_survive_a_restart() {
     assert!(site.browser.text("#banner").contains("par1 failed"));
     assert_eq!(site.browser.text(".app .state"), "up|up|failed");
     assert_eq!(site.browser.text("#servers .state"), "alive|alive|failed");
-    assert_eq!(site.bar(0), ["unknown", "up"]);
-    assert_eq!(site.bar(1), ["unknown", "up", "outage", "up"]);
-    assert_eq!(site.browser.each(&row(1, ".outage"), "it.offsetWidth"), json!([4]), "it can be seen");
+    assert_eq!(site.bar(0), ["up"]);
+    assert_eq!(site.bar(1), ["up", "outage", "up"]);
     assert!(site.browser.text(&row(1, ".outages")).contains(": down for "));
     assert!(site.browser.text(&row(2, ".outages")).starts_with("failed since "));
 
     // The script does not see this restart either.
     cluster.nodes[0].kill();
+    wait_for_next_second();
     cluster.nodes[0].start();
     cluster.wait_for_why(1, "up");
     sample(&cluster);
     site.open();
-    assert_eq!(site.bar(1), ["unknown", "up", "outage", "up", "unknown", "up"]);
+    assert_eq!(site.bar(1), ["up", "outage", "up", "unknown", "up"]);
 }
 
 #[test]
@@ -86,7 +75,7 @@ fn maintenance_is_no_outage_and_the_page_shows_what_the_handler_has_applied() {
             json!({ "run": ["/bin/true"], "apps": ["web"], "debounce": "300ms", "min_interval": "10m" });
         config["handlers"] = json!({ "dns": handler });
     });
-    let Some(mut site) = Site::start(&cluster) else { return };
+    let Some(mut site) = Site::start(&cluster.folder) else { return };
     cluster.wait_until_well();
     crate::support::wait_for_quiet(&cluster.nodes);
     // The command waits for the handler, so it runs in the background.
@@ -96,8 +85,8 @@ fn maintenance_is_no_outage_and_the_page_shows_what_the_handler_has_applied() {
     cluster.wait_for_why(1, "in maintenance");
     sample(&cluster);
     site.open();
-    assert_eq!(site.browser.text(".app .state"), "up|maintenance");
-    assert_eq!(site.bar(1), ["unknown", "planned"]);
+    assert_eq!(site.browser.text(".app .row .state"), "up|maintenance");
+    assert_eq!(site.bar(1), ["planned"]);
     assert_eq!(
         site.browser.text(&row(1, ".address p")),
         "192.0.2.2 published|in maintenance, set on fra1; not yet applied by dns"
@@ -105,15 +94,27 @@ fn maintenance_is_no_outage_and_the_page_shows_what_the_handler_has_applied() {
 }
 
 #[test]
-fn a_server_that_is_up_but_not_published_has_no_outage() {
-    let cluster = Cluster::start(1);
-    let Some(mut site) = Site::start(&cluster) else { return };
+fn the_site_comes_before_a_cron_job_and_a_backup_has_no_outage() {
+    let cluster = Cluster::start_with(2, |_, config| {
+        config["apps"]["nightly"] = json!({ "checks": "always_up", "publish_max": 1, "prefer": ["fra1"] });
+        config["apps"]["web"]["publish_max"] = json!(1);
+        config["apps"]["web"]["prefer"] = json!(["fra1"]);
+        config["handlers"] = json!({ "dns": { "run": ["/bin/true"], "apps": ["web"] } });
+    });
+    let Some(mut site) = Site::start(&cluster.folder) else { return };
+    let backup = "up; backup: fra1 comes first";
+    wait_for("nyc1 to be the backup of both apps", SOON, || {
+        let why = cluster.nodes[0].ask("why").expect("the daemon answers");
+        why["waiting"].is_null() && (0..2).all(|app| why["apps"][app]["addresses"][1]["why"] == backup)
+    });
     sample(&cluster);
-    let backup = r#""publish":false,"shown":null,"why":"up: backup: par1 comes first""#;
-    cluster.edit(r#""publish":true,"shown":null,"why":"up""#, backup);
-    assert_eq!(site.open(), "All is well");
-    assert_eq!(site.browser.text(".address p"), "192.0.2.1 not published|up: backup: par1 comes first");
-    assert_eq!(site.bar(0), ["unknown", "up"]);
+    site.open();
+    assert_eq!(site.browser.text(".uptime h2, .app h2"), "Uptime of web|web|nightly");
+    assert_eq!(
+        site.browser.text(".address p"),
+        format!("192.0.2.1 published|192.0.2.2 not published|{backup}|chosen|{backup}")
+    );
+    assert_eq!(site.table()[..2], ["100 %|100 %|100 %"; 2]);
 }
 
 #[test]
@@ -127,49 +128,12 @@ fn an_app_that_the_others_cannot_reach_is_not_shown_as_up() {
         config["apps"]["web"]["verify"] = json!(format!("tcp://{{addr}}:{port}"));
         config["apps"]["web"]["outside"] = json!("3s");
     });
-    let Some(mut site) = Site::start(&cluster) else { return };
+    let Some(mut site) = Site::start(&cluster.folder) else { return };
     cluster.wait_for_why(2, "the others cannot reach");
     sample(&cluster);
     site.open();
     assert_eq!(site.browser.text(".app .state"), "up|up|unreachable");
-    assert_eq!(site.bar(2), ["unknown", "outage"]);
-}
-
-#[test]
-fn the_bar_is_a_day_wide_and_each_state_has_its_own_look() {
-    let cluster = Cluster::start(1);
-    let Some(mut site) = Site::start(&cluster) else { return };
-    cluster.write_status();
-    let ago = |hours: u64| now() - hours * HOUR;
-    let expired = sample_of_fra1(ago(26), "down");
-    let day = [(25, "up"), (18, "down"), (15, "maint"), (12, "up")];
-    let mut records = vec![expired.clone()];
-    records.extend(day.map(|(hours, state)| sample_of_fra1(ago(hours), state)));
-    records.push(format!(r#"{{"at":{},"gap":true}}"#, ago(6)));
-    prepend(&cluster, &records);
-    sample(&cluster);
-    assert!(!cluster.folder.read("picored/status.json").contains(&expired));
-
-    site.open();
-    assert_eq!(site.bar(0), ["up", "outage", "planned", "up", "unknown", "up"]);
-    let hours = "Math.round(24 * it.offsetLeft / it.parentNode.offsetWidth)";
-    assert_eq!(site.browser.each(".bar i", hours), json!([0, 6, 9, 12, 18, 24]));
-    let list = site.browser.text(".outages");
-    for line in ["down for 3 h", "maintenance for 3 h", "unknown for 6 h"] {
-        assert!(list.contains(line), "{list}");
-    }
-    let shape = "it.offsetHeight + getComputedStyle(it).backgroundImage.split('(')[0]";
-    let mut shapes: Vec<String> = serde_json::from_value(site.browser.each(".bar i", shape)).expect("texts");
-    shapes.sort();
-    shapes.dedup();
-    assert_eq!(shapes.len(), 4, "{shapes:?}");
-
-    let papers = ["light", "dark"].map(|scheme| {
-        let features = json!({ "features": [{ "name": "prefers-color-scheme", "value": scheme }] });
-        site.browser.call("Emulation.setEmulatedMedia", features);
-        site.browser.eval("getComputedStyle(document.body).backgroundColor")
-    });
-    assert_ne!(papers[0], papers[1]);
+    assert_eq!(site.bar(2), ["outage"]);
 }
 
 #[test]
@@ -177,7 +141,7 @@ fn markup_in_check_output_and_node_names_stays_text() {
     let output = format!(r#"<img src=/x onerror=alert(1)>"code":0,\{}"#, "w".repeat(80));
     let name = format!(r#"<img src=/y>"}}],\{}"#, "n".repeat(80));
     let cluster = Cluster::start(1);
-    let Some(mut site) = Site::start(&cluster) else { return };
+    let Some(mut site) = Site::start(&cluster.folder) else { return };
     cluster.fail_check(0, &output);
     // picored refuses such a name for itself, but a Serf agent can have it. So rename the node in the replies.
     let renaming = cluster.folder.file("renaming");
@@ -198,13 +162,14 @@ fn markup_in_check_output_and_node_names_stays_text() {
 #[test]
 fn the_page_says_why_it_has_no_current_data() {
     let mut cluster = Cluster::start(1);
-    let Some(mut site) = Site::start(&cluster) else { return };
+    let Some(mut site) = Site::start(&cluster.folder) else { return };
     assert_eq!(site.open(), "status.json is missing");
     for broken in ["", "{\"written\":1", "{}", "null"] {
         fs::write(cluster.status_path(), broken).expect("own folder");
         assert_eq!(site.open(), "status.json is broken", "{broken}");
     }
-    sample(&cluster);
+    fs::remove_file(cluster.status_path()).expect("own file");
+    cluster.write_status();
     assert_eq!(site.open(), "All is well");
 
     cluster.nodes[0].kill();
@@ -217,50 +182,31 @@ fn the_page_says_why_it_has_no_current_data() {
     assert!(!done.status.success() && text(&done).contains("/missing/picored"), "{}", text(&done));
     assert_eq!(site.open(), "Cannot ask picored");
 
+    let mut visitor = TcpStream::connect(site.addr).expect("nginx listens");
+    visitor.write_all(b"GET /picored/status.json HTTP/1.0\r\n\r\n").expect("nginx reads");
+    let mut reply = String::new();
+    visitor.read_to_string(&mut reply).expect("nginx answers");
+    assert!(reply.starts_with("HTTP/1.1 401 "), "the manual's example asks for a password: {reply}");
+
     // Nobody reloads the page here.
     site.nginx = None;
     wait_for("the page to refresh", SOON, || site.browser.text("#banner h2") == "Cannot load status.json");
 }
 
 #[test]
-fn time_without_cron_is_unknown() {
-    let cluster = Cluster::start(1);
-    let Some(mut site) = Site::start(&cluster) else { return };
-    cluster.write_status();
-    // Pretend that the last run was six hours ago, and the first one six hours before that.
-    let written = cluster.written()["written"].to_string();
-    cluster.edit(&format!("\"written\":{written}"), &format!("\"written\":{}", now() - 6 * HOUR));
-    cluster.edit(&format!("\"at\":{written}"), &format!("\"at\":{}", now() - 12 * HOUR));
-    assert_eq!(site.open(), "Out of date");
-    assert!(site.browser.text("#banner").contains("6 h old"));
-    assert_eq!(site.browser.text(".state, .address p"), "unknown");
-    assert_eq!(site.bar(0), ["unknown", "up", "unknown"]);
-
-    cluster.write_status();
-    assert_eq!(site.open(), "All is well");
-    assert_eq!(site.bar(0), ["unknown", "up", "unknown", "up"]);
-    assert!(site.browser.text(".outages").contains("unknown for 18 h"));
-
-    let mut visitor = TcpStream::connect(site.addr).expect("nginx listens");
-    visitor.write_all(b"GET /picored/status.json HTTP/1.0\r\n\r\n").expect("nginx reads");
-    let mut reply = String::new();
-    visitor.read_to_string(&mut reply).expect("nginx answers");
-    assert!(reply.starts_with("HTTP/1.1 401 "), "the manual's example asks for a password: {reply}");
-}
-
-#[test]
 fn lost_events_leave_a_gap_in_the_history() {
     let cluster = Cluster::start(1);
     cluster.write_status();
-    let mut gaps_after = [200, 256].into_iter().map(|events| {
+    let is_recorded = [200, 256].map(|events| {
+        let before = cluster.written()["rows"].take();
         for _ in 0..events {
             assert!(cluster.nodes[0].run(&["log-level", "info"]).status.success());
         }
+        wait_for_next_second();
         cluster.write_status();
-        gaps(&cluster)
+        cluster.written()["rows"] != before
     });
-    assert_eq!(gaps_after.next(), Some(1), "only the gap before the first run");
-    assert_eq!(gaps_after.next(), Some(2));
+    assert_eq!(is_recorded, [true, false]);
 }
 
 #[test]
@@ -270,16 +216,15 @@ fn the_file_is_replaced_whole_and_holds_only_what_the_page_needs() {
         cluster.write_status();
         let before = inode(&cluster.status_path());
         let mut strict = shell.command();
-        strict.args(["-c", "umask 077; script=$1; shift; . \"$script\"", "sh"]);
+        strict.args(["-c", "umask 077; . \"$0\""]);
         let done = cluster.run_script(strict, picored());
         assert_eq!((done.status.code(), text(&done).as_str()), (Some(0), ""), "{}", shell.name);
         assert_ne!(inode(&cluster.status_path()), before);
         assert_eq!(fs::metadata(cluster.status_path()).expect("a file").permissions().mode() & 0o777, 0o644);
-        assert_eq!(fs::read_dir(cluster.folder.file("picored")).expect("a folder").count(), 1);
+        assert_eq!(fs::read_dir(cluster.folder.file("picored")).expect("a folder").count(), 2);
     }
     let file = cluster.folder.read("picored/status.json");
     assert!(!file.contains(&cluster.nodes[0].addr.to_string()) && !file.contains("\"message\""), "{file}");
-    // A field that changes by itself would make each sample a new record.
     let written = cluster.written();
     let member =
         json!({ "name": "fra1", "state": "alive", "apps": [{ "name": "web", "state": "up" }], "maint": [] });
@@ -287,5 +232,5 @@ fn the_file_is_replaced_whole_and_holds_only_what_the_page_needs() {
         written["history"].as_array().and_then(|all| all.last()).expect("a sample")["members"],
         json!([member])
     );
-    assert!(file.matches("\"members\"").count() <= 2, "one sample for each hour is enough: {file}");
+    assert_eq!(file.matches("\"members\"").count(), 1, "{file}");
 }

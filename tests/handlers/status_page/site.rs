@@ -101,13 +101,6 @@ impl Cluster {
         let text = self.folder.read("picored/status.json");
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
     }
-
-    /// Replaces text in status.json.
-    pub fn edit(&self, from: &str, to: &str) {
-        let text = self.folder.read("picored/status.json");
-        assert!(text.contains(from), "{from} is not in {text}");
-        fs::write(self.status_path(), text.replace(from, to)).expect("own file");
-    }
 }
 
 fn path(folder: &Folder, name: &str) -> String {
@@ -118,16 +111,17 @@ pub struct Site {
     pub browser: Browser,
     pub addr: SocketAddr,
     pub nginx: Option<Server>,
+    clock_script: Option<Value>,
 }
 
 impl Site {
     /// Returns `None` if a program is missing. The test is then skipped, or fails in CI.
-    pub fn start(cluster: &Cluster) -> Option<Self> {
+    pub fn start(folder: &Folder) -> Option<Self> {
         let (Some(nginx), Some(_)) = (which("nginx"), which("chromium")) else {
             skip("nginx or chromium is not installed; scripts/dev/setup does it");
             return None;
         };
-        let (folder, addr) = (&cluster.folder, free_addr());
+        let addr = free_addr();
         let home = folder.path.display().to_string();
         symlink(PAGE, folder.file("picored/index.html")).expect("own folder");
         fs::write(folder.file("picored.passwd"), "admin:{PLAIN}secret\n").expect("own folder");
@@ -145,7 +139,7 @@ impl Site {
         command.arg("-c").arg(folder.file("nginx.conf")).stdin(Stdio::null()).stderr(Stdio::null());
         let nginx = Server(command.spawn().expect("nginx starts"));
         wait_for("nginx to listen", SOON, || TcpStream::connect(addr).is_ok());
-        Some(Self { browser: Browser::start(), addr, nginx: Some(nginx) })
+        Some(Self { browser: Browser::start(), addr, nginx: Some(nginx), clock_script: None })
     }
 
     /// Loads the page and returns its headline. Every page must fit the phone and stay in its folder.
@@ -160,9 +154,29 @@ impl Site {
         self.browser.text("#banner h2")
     }
 
+    /// Fakes the web server's `Date` header for the pages opened from now on. It is the only header that the page reads.
+    pub fn set_clock(&mut self, unix: i64) {
+        let source = format!("Headers.prototype.get = () => new Date({unix}000).toUTCString()");
+        self.browser.call("Page.enable", json!({}));
+        if let Some(earlier) = self.clock_script.take() {
+            self.browser.call("Page.removeScriptToEvaluateOnNewDocument", earlier);
+        }
+        self.clock_script =
+            Some(self.browser.call("Page.addScriptToEvaluateOnNewDocument", json!({ "source": source })));
+    }
+
+    pub fn wait_for_text(&mut self, selector: &str, wanted: &str) {
+        wait_for(wanted, SOON, || self.browser.text(selector) == wanted);
+    }
+
+    /// Returns the rows of the uptime table: site, average server, site down and not seen.
+    pub fn table(&mut self) -> [String; 4] {
+        [2, 3, 4, 5].map(|line| self.browser.text(&format!(".uptime tr:nth-child({line}) td")))
+    }
+
     /// Returns the patterns in the bar of node `index`, oldest first.
     pub fn bar(&mut self, index: usize) -> Vec<String> {
-        serde_json::from_value(self.browser.each(&row(index, ".bar i"), "it.className")).expect("texts")
+        serde_json::from_value(self.browser.each(&row(index, ".bar i"), "it.classList[0]")).expect("texts")
     }
 }
 
