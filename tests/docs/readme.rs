@@ -50,6 +50,7 @@ fn anchor(heading: &str) -> String {
 #[test]
 fn every_link_leads_to_a_file_and_a_heading() {
     let mut pages = files_in("etc/docs");
+    pages.retain(|page| page.extension().is_some_and(|it| it == "md"));
     pages.extend(["README.md", "tests/README.md", "tests/FIGURES.md"].map(PathBuf::from));
     for page in pages {
         let text = fs::read_to_string(&page).unwrap();
@@ -57,7 +58,8 @@ fn every_link_leads_to_a_file_and_a_heading() {
         for link in links.filter(|link| !link.contains("://")) {
             let (file, wanted) = link.split_once('#').unwrap_or((link, ""));
             let file = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
-            let target = fs::read_to_string(file).unwrap_or_else(|error| panic!("{page:?}: {link}: {error}"));
+            let target = fs::read(file).unwrap_or_else(|error| panic!("{page:?}: {link}: {error}"));
+            let target = String::from_utf8_lossy(&target);
             let mut anchors = target.lines().filter(|line| line.starts_with('#')).map(anchor);
             assert!(wanted.is_empty() || anchors.any(|found| found == wanted), "{page:?}: {link}");
         }

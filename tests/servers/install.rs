@@ -68,7 +68,10 @@ pub fn assert_documentation(server: &Machine, prefix: &str) {
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     let guides = fs::read_dir(source.join("etc/docs")).expect("the guides");
     let directory = format!("{prefix}/share/doc/picored");
-    for page in guides.map(|entry| entry.expect("a guide").path()).chain([source.join("README.md")]) {
+    let files = guides.map(|entry| entry.expect("a guide").path());
+    for page in
+        files.filter(|file| file.extension().is_some_and(|it| it == "md")).chain([source.join("README.md")])
+    {
         let name = page.file_name().expect("a file").display();
         let installed = server.run(&format!("cat {directory}/{name}"));
         let original = fs::read_to_string(&page).expect("text");
