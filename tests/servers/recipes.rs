@@ -500,7 +500,7 @@ fn make_certificate(machine: &Machine, names: &str) {
 }
 
 const TRUSTED: &str = "/etc/ssl/certs/ca-certificates.crt";
-const HEALTH: &str = "/etc/picored/checks/https https://www.example.com/health";
+const HEALTH: &str = "/etc/picored/checks/https https://www.example.com/";
 /// What a failed test shows of each server.
 const STORY: &str = "picored status; picored events -n 20; cat /var/mail/root";
 const HTTP_01: &str = "certbot certonly --dry-run --webroot -w /var/www -d www.example.com";
@@ -509,7 +509,7 @@ const NGINX: &str = "events { } pid /run/nginx.pid; error_log /var/log/nginx/err
 http { access_log off;
     server { listen 80; root /var/www; }
     server { listen 443 ssl; include certificate.conf;
-        location /health { return 200 OK; }
+        location = / { return 200 OK; }
         location /ping/ { access_log /var/log/pings; return 200; } } }\n";
 
 const NAMED: &str = r#"options { directory "/var/bind"; listen-on { 192.0.2.53; }; listen-on-v6 { none; };
