@@ -194,6 +194,12 @@ fn swarm_with_backups() {
     });
 }
 
+/// A server left and came back with its app down. One message then both opened and closed that alarm.
+#[test]
+fn a_message_has_one_word_about_each_subject() {
+    story(cluster_with(289, Some(Backup { publish_max: 2, prefer: vec!["n2".into()] }), false));
+}
+
 #[test]
 fn swarm_with_doors() {
     for_seeds(40, |seed| {

@@ -82,8 +82,8 @@ impl<'a> Message<'a> {
 
     /// One line for each subject whose state the message sets, so that a pager can keep one incident for each.
     fn subjects(&self) -> String {
-        let mut lines = String::new();
-        for item in self.latest() {
+        let (mut lines, latest) = (String::new(), self.latest());
+        for item in &latest {
             let event = &item.event;
             let state = match event.is_alarm() {
                 _ if event.is_planned() && event.is_alarm() => "planned",
@@ -94,7 +94,13 @@ impl<'a> Message<'a> {
             };
             let mut closed = vec![event];
             for alarm in self.told.open(event).map(|word| &word.event) {
-                closed.extend(closed.iter().all(|it| !it.has_subject_of(alarm)).then_some(alarm));
+                // A server that has left may be back, with an alarm that has its own line.
+                let has_line = latest
+                    .iter()
+                    .map(|it| &it.event)
+                    .chain(closed.iter().copied())
+                    .any(|it| it.has_subject_of(alarm));
+                closed.extend((!has_line).then_some(alarm));
             }
             let sentence = self.config.group.map(|_| self.sentences(item).join("; ")).unwrap_or_default();
             for (index, it) in closed.iter().enumerate() {
