@@ -161,7 +161,6 @@ Exit codes: 0 forgotten, 1 refused, 64 usage, 69 no daemon, 71 system error.",
   safety     a safety rule that holds back a change
   holds      the answer of `picored holds` on this server
   handler    the node that runs the handler, and what it is waiting for
-  runs       each node's last run, as state:number:hash of the addresses
 
   --json  print one line of JSON
 
