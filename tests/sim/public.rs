@@ -72,7 +72,8 @@ impl World {
         if app == 0 && from != there && node.door.refuses(self.now, addr.ip()) {
             return Some((delay, Outcome::Fail("connection refused".into())));
         }
-        node.answer(app).map(|outcome| (delay, outcome))
+        // These probes are plain connections, which have no status to compare with that of other servers.
+        node.answer(app).map(|it| (delay, if it.passed() { it } else { Outcome::Fail(it.text().into()) }))
     }
 
     /// How long a handshake takes; `None`: a cut, or too much loss.
