@@ -277,12 +277,26 @@ impl EndpointProbes {
         };
         let is_over = if serves {
             self.steps.queue.extend(entry.end(now, true));
+            self.share_answer(index);
             true
         } else {
             open.is_empty() && self.advance(now, index)
         };
         self.start_due(now);
         is_over
+    }
+
+    /// An answer to the probe for an alarm replaces an older result of the one that the safety rules read.
+    fn share_answer(&mut self, index: usize) {
+        let Entry { wanted, last: Some(answer), .. } = &self.entries[index] else { return };
+        let Key::Node { app, node, purpose: Purpose::Alarm } = &wanted.key else { return };
+        let (key, answer) = (Key::node(app, node, Purpose::Failed), *answer);
+        let entry = self.entries.iter_mut().find(|entry| entry.wanted.key == key);
+        if let Some(last) =
+            entry.and_then(|entry| entry.last.as_mut()).filter(|last| last.began < answer.began)
+        {
+            *last = answer;
+        }
     }
 
     /// Times out connections and starts due probes. Returns true if a probe ended.

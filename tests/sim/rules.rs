@@ -69,7 +69,11 @@ pub fn judge(world: &mut World, index: usize, told: &Told) {
     let allowed = has_quorum || withdraws;
     let stored = world.nodes[index].disk.text().and_then(|text| Some(&text[text.find("\"safety\"")?..]));
     let shadow = format!("{:?}\n  stored: {}", world.nodes[index].shadow, stored.unwrap_or_default());
-    let what = format!("{} runs without quorum: {told:?}\n  {shadow}", case.name(world));
+    let what = format!(
+        "{} runs without quorum: {told:?}\n  {shadow}\n  probes: {:?}",
+        case.name(world),
+        world.nodes[index].tried
+    );
     assert!(allowed, "{}", world.blame(&what));
     let is_full = case.fills_publish_max(world);
     if !is_full {

@@ -201,6 +201,11 @@ fn a_message_has_one_word_about_each_subject() {
 }
 
 #[test]
+fn a_half_does_not_act_when_the_probe_for_an_alarm_has_reached_the_other_half() {
+    story(cluster(704));
+}
+
+#[test]
 fn swarm_with_doors() {
     for_seeds(40, |seed| {
         let backup = (seed % 5 == 0).then(|| Backup { publish_max: 1, prefer: Vec::new() });
