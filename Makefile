@@ -90,6 +90,11 @@ failover: ## measure how soon addresses leave DNS, and count false removals (QUI
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/failover
 
+visitors: ## measure which requests of real clients fail (QUICK=1: short; PARTS=recipe, table or hour)
+	@scripts/dev/setup visitors
+	@$(if $(PICORED),,scripts/dev/static)
+	@scripts/dev/visitors $(PARTS)
+
 install: ## install on this machine (DESTDIR=, PREFIX=/usr/local); scripts/install HOST... uses ssh
 	@scripts/install-local "$(DESTDIR)" "$(PREFIX)"
 
@@ -97,4 +102,4 @@ help: ## print this list
 	@sed -n 's/^\([a-z]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
-.PHONY: all demo test quick interop acceptance soak supervision check sim fuzz static dist rss hot scale bench failover install help
+.PHONY: all demo test quick interop acceptance soak supervision check sim fuzz static dist rss hot scale bench failover visitors install help

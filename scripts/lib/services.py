@@ -17,14 +17,18 @@ def find(program: str) -> str:
 
 def nginx(program: str, folder: pathlib.Path, listen: str, more: str = "") -> list[str]:
     """Returns the command for a single nginx process that serves `folder`. `more` goes into its server block."""
+    return nginx_with(program, folder, f"server {{ listen {listen}; default_type text/plain; root {folder}; {more} }}")
+
+
+def nginx_with(program: str, folder: pathlib.Path, http: str, connections: int = 64) -> list[str]:
+    """Returns the command for a single nginx process with this text in its http block."""
     temporary = "".join(
         f"{kind}_temp_path {folder}/tmp;\n" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     )
     (folder / "nginx.conf").write_text(
         f"""{"user root;" if os.geteuid() == 0 else ""} daemon off; master_process off;
-        pid {folder}/nginx.pid; error_log stderr warn; events {{ worker_connections 64; }}
-        http {{ access_log off; {temporary}
-          server {{ listen {listen}; default_type text/plain; root {folder}; {more} }} }}\n"""
+        pid {folder}/nginx.pid; error_log stderr warn; events {{ worker_connections {connections}; }}
+        http {{ access_log off; {temporary} {http} }}\n"""
     )
     return [program, "-e", "stderr", "-p", str(folder), "-c", str(folder / "nginx.conf")]
 

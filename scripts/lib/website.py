@@ -1,0 +1,224 @@
+"""A site of scripts/dev/visitors: two or three servers with one kind of failover, and their faults."""
+
+import enum
+import json
+import pathlib
+import re
+import subprocess
+import time
+from typing import Literal, NamedTuple
+
+import application
+import peers
+import services
+import sites
+from daemon import Daemon
+from internet import GDNSD_PLACE, GDNSD_ZONE, Internet, shell
+from origin import ROOT
+from sites import Trouble
+
+RECIPE = (ROOT / "etc/docs/fallback.md").read_text()
+RECIPE_OTHERS = ("198.51.100.7", "192.0.2.5")
+RECIPE_CERTIFICATES = "/etc/letsencrypt/live/www.example.com"
+# Port 80 is for gdnsd, whose check has no TLS.
+PLAIN_NGINX = f"""server {{
+    listen 80; listen 443 ssl http2;
+    ssl_certificate {RECIPE_CERTIFICATES}/fullchain.pem; ssl_certificate_key {RECIPE_CERTIFICATES}/privkey.pem;
+    location / {{ proxy_pass http://127.0.0.1:{application.PORT}; }}
+}}"""
+# Outgoing packets are dropped too. Otherwise the kernel would close the connections of the killed programs.
+SILENCE = """table ip dead {
+    chain in { type filter hook prerouting priority -500; policy drop; }
+    chain out { type filter hook output priority -500; policy drop; }
+}"""
+
+
+class Setup(NamedTuple):
+    title: str
+    failover: Literal["picored", "gdnsd", None] = "picored"
+    ttl: int = 60
+    refuse: bool = False
+    recipe: Literal["nginx", "caddy", None] = None
+
+
+class Fault(enum.Enum):
+    APPLICATION = "502"
+    WEB_SERVER = "Web server stops"
+    DEATH = "Server dies"
+
+
+class Website:
+    """Starts and stops as a context manager. All its programs write to one log."""
+
+    def __init__(self, internet: Internet, label: str, setup: Setup, size: int) -> None:
+        self.internet, self.setup, self.servers = internet, setup, range(1, size + 1)
+        self.label = re.sub(r"\W+", "-", f"{label} {setup.title}").strip("-").lower()
+        self.folder = internet.folder / self.label
+        self.log_file = (internet.logs / f"{self.label}.log").open("a", buffering=1)
+        self.processes: dict[tuple[str, int], subprocess.Popen[bytes]] = {}
+
+    def __enter__(self) -> "Website":
+        has_gdnsd = self.setup.failover == "gdnsd"
+        # One site at a time, so that the starts do not delay the sites that are being measured.
+        with self.internet.starting:
+            self.wire = self.internet.network(GDNSD_PLACE if has_gdnsd else len(self.servers))
+            self.name = f"s{self.wire.number}.{GDNSD_ZONE if has_gdnsd else services.ZONE}"
+            self.addresses = [self.wire.address(i) for i in self.servers]
+            self.key = self.make_key("fallback")
+            for i in self.servers:
+                self.start(i)
+            time.sleep(0.5)
+            if has_gdnsd:
+                self.spawn("gdnsd", GDNSD_PLACE, self._gdnsd())
+            else:
+                self.internet.publish(self.name, self.setup.ttl, self.addresses)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for program, i in list(self.processes):
+            self._kill(program, i)
+        self.wire.close()
+        self.log_file.close()
+
+    def make_key(self, name: str) -> pathlib.Path:
+        """Runs the recipe's commands, and returns the directory that stands for /etc/fallback."""
+        self.folder.mkdir(exist_ok=True)
+        shell(recipe("sh").replace("/etc/fallback", name), self.folder)
+        return self.folder / name
+
+    def settle(self) -> None:
+        time.sleep(sites.GRACE)
+        self.check_running()
+        if self.setup.failover == "picored":
+            code, text = self._daemon(1).ask("status")
+            if code != 0:
+                raise Trouble(f"{self.label}: picored is not well after its start: {text}")
+
+    def check_running(self) -> None:
+        for (program, i), process in self.processes.items():
+            if process.poll() is not None:
+                raise Trouble(f"{self.label}: {program} on n{i} has ended")
+
+    def is_published(self, i: int) -> bool:
+        server = self.wire.address(GDNSD_PLACE) if self.setup.failover == "gdnsd" else sites.DNS
+        return self.wire.address(i) in shell(f"dig +short @{server} {self.name}", self.folder).split()
+
+    def received(self) -> list[application.Received]:
+        return [one for i in self.servers for one in application.received(self.folder / f"n{i}/application")]
+
+    def start(self, i: int) -> None:
+        """Starts the programs of server `i` that are not running."""
+        if ("application", i) not in self.processes:
+            self.spawn("application", i, application.command(self.folder / f"n{i}/application", i))
+        if ("web", i) not in self.processes:
+            self.spawn("web", i, self._caddy(i) if self.setup.recipe == "caddy" else self._nginx(i))
+        if self.setup.failover == "picored" and ("picored", i) not in self.processes:
+            self.spawn("picored", i, self._picored(i))
+
+    def fail(self, i: int, fault: Fault) -> float:
+        """Returns the time just before the fault."""
+        began = time.monotonic()
+        self.log(f"FAULT on n{i}: {fault.value}")
+        if fault == Fault.DEATH:
+            self._nft(i, SILENCE)
+            self._kill("picored", i)
+        self._kill("application" if fault == Fault.APPLICATION else "web", i)
+        return began
+
+    def repair(self, i: int) -> None:
+        self.log(f"REPAIR of n{i}")
+        self._nft(i, "add table ip dead; delete table ip dead")
+        self.start(i)
+
+    def log(self, text: str) -> None:
+        self.log_file.write(f"{time.strftime('%T')} {text}\n")
+
+    def log_why(self, i: int) -> None:
+        if ("picored", i) in self.processes:
+            self.log(self._daemon(i).ask("why")[1])
+
+    def _daemon(self, i: int) -> Daemon:
+        return Daemon(self.internet.program, f"{self.folder}/n{i}/picored.json")
+
+    def _nft(self, i: int, rules: str) -> None:
+        with self.wire.within(i):
+            subprocess.run(["nft", "-f", "-"], input=rules + "\n", text=True, check=True)
+
+    def spawn(self, program: str, i: int, argv: list[str]) -> None:
+        with self.wire.within(i):
+            self.processes[program, i] = subprocess.Popen(argv, stdout=self.log_file, stderr=self.log_file)
+
+    def _kill(self, program: str, i: int) -> None:
+        if process := self.processes.pop((program, i), None):
+            process.kill()
+            process.wait()
+
+    # --- Each of these writes a program's configuration and returns its command. ---
+
+    def _nginx(self, i: int) -> list[str]:
+        text = self._localize(recipe("nginx") if self.setup.recipe else PLAIN_NGINX, i)
+        http = f"ssl_protocols TLSv1.2 TLSv1.3; add_header Client-Port $remote_port;\n{text}"
+        return services.nginx_with(services.find("nginx"), self.folder / f"n{i}", http, connections=512)
+
+    def _caddy(self, i: int) -> list[str]:
+        path = self.folder / f"n{i}/Caddyfile"
+        path.write_text(self._localize(recipe("caddyfile"), i))
+        return ["caddy", "run", "--config", str(path)]
+
+    def _picored(self, i: int) -> list[str]:
+        folder = self.folder / f"n{i}"
+        web = json.loads("{" + self._localize(recipe("json"), i) + "}")
+        web["checks"][0]["ca_file"] = self.internet.ca
+        env = dict(self.internet.env, DNS_NAME=self.name, DNS_TTL=str(self.setup.ttl))
+        handlers: dict[str, object] = {"dns": {"run": [self.internet.handler], "mode": "sync", "env": env}}
+        if self.setup.refuse:
+            handlers["door"] = {"run": [self.internet.refuse, "443"], "mode": "fence", "apps": ["web"]}
+        config = {
+            "node": f"n{i}",
+            "bind": f"{self.wire.address(i)}:{peers.PORT}",
+            "join": self.addresses,
+            "keys": [peers.KEY],
+            "apps": {"web": web},
+            "handlers": handlers,
+            "safety": {"witness": [f"tcp://{sites.DNS}:53"]},
+            "state": f"{folder}/state.json",
+            "control": f"{folder}/sock",
+        }
+        path = folder / "picored.json"
+        path.touch(0o600)
+        path.write_text(json.dumps(config))
+        return [self.internet.program, "-c", str(path), "run"]
+
+    def _gdnsd(self) -> list[str]:
+        """Two seconds is gdnsd's shortest interval, because the timeout must be a smaller whole number."""
+        folder, address = self.folder / "gdnsd", self.wire.address(GDNSD_PLACE)
+        (folder / "zones").mkdir(parents=True)
+        (folder / "zones" / self.name).write_text(
+            f"@ SOA ns root 1 3600 600 86400 60\n@ NS ns\nns A {address}\n@ {self.setup.ttl} DYNA multifo!web\n"
+        )
+        (folder / "config").write_text(f"""
+            options => {{ listen => {address}, run_dir => {folder}/run, state_dir => {folder}/state }}
+            service_types => {{ health => {{ plugin => http_status, url_path => /health,
+                interval => 2, timeout => 1, down_thresh => 2, ok_thresh => 2, up_thresh => 3 }} }}
+            plugins => {{ multifo => {{ service_types => health, up_thresh => 0.1,
+                web => [ {", ".join(self.addresses)} ] }} }}
+        """)
+        return ["gdnsd", "-c", str(folder), "start"]
+
+    def _localize(self, text: str, i: int) -> str:
+        """Replaces the recipe's paths, name and addresses. A pair loses the line of the third server."""
+        others = [self.wire.address(j) for j in self.servers if j != i]
+        for old, new in (
+            (f"{RECIPE_CERTIFICATES}/fullchain.pem", f"{self.internet.folder}/site.pem"),
+            (f"{RECIPE_CERTIFICATES}/privkey.pem", f"{self.internet.folder}/site.key"),
+            ("/etc/fallback", str(self.key)),
+            ("www.example.com", self.name),
+            *zip(RECIPE_OTHERS, others, strict=False),
+        ):
+            text = text.replace(old, new)
+        return "".join(line for line in text.splitlines(keepends=True) if RECIPE_OTHERS[1] not in line)
+
+
+def recipe(language: str) -> str:
+    """The recipe's first code block in this language."""
+    return RECIPE.split(f"```{language}\n")[1].split("```")[0]
