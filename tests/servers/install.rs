@@ -68,7 +68,10 @@ pub fn assert_documentation(server: &Machine, prefix: &str) {
     let source = Path::new(env!("CARGO_MANIFEST_DIR"));
     let guides = fs::read_dir(source.join("etc/docs")).expect("the guides");
     let directory = format!("{prefix}/share/doc/picored");
-    for page in guides.map(|entry| entry.expect("a guide").path()).chain([source.join("README.md")]) {
+    let files = guides.map(|entry| entry.expect("a guide").path());
+    for page in
+        files.filter(|file| file.extension().is_some_and(|it| it == "md")).chain([source.join("README.md")])
+    {
         let name = page.file_name().expect("a file").display();
         let installed = server.run(&format!("cat {directory}/{name}"));
         let original = fs::read_to_string(&page).expect("text");
@@ -116,7 +119,11 @@ fn make_install_gives_the_same_files_with_and_without_destdir() {
     );
     assert_documentation(server, "/opt");
     server.run("cmp /usr/local/picored-https /opt/bin/picored-https && /opt/bin/picored-https --version");
+    server.run(
+        "nft add table inet own && PICORED_MODE=fence PICORED_LAPSE=99 /etc/picored/handlers/refuse 443",
+    );
     server.run("sh /srv/source/scripts/lib/uninstall-here");
+    assert_eq!(server.run("nft list tables").trim(), "table inet own");
     assert_eq!(server.run("find /opt -type f -o -name picored"), "");
 }
 
