@@ -358,7 +358,7 @@ fn each_wrong_value_of_a_handler_is_one_problem_at_its_place() {
     handler(
         r#""run": ["/x"], "mode": "evnet""#,
         "\"evnet",
-        ".mode: \"evnet\" is not one of \"sync\", \"event\", \"picored1\", \"serf\"; did you mean \"event\"?",
+        ".mode: \"evnet\" is not one of \"sync\", \"event\", \"picored1\", \"serf\", \"fence\"; did you mean \"event\"?",
     );
     handler(
         r#""run": ["/x"], "events": ["app-up"]"#,
