@@ -13,6 +13,7 @@ use picored::check::https::{self, Trusted};
 use picored::config::Config;
 use serde_json::{Value, json};
 
+use crate::support::free_port;
 use servers::Site;
 
 /// Makes the check with these settings as the daemon would. Returns the reply without its newline.
@@ -153,10 +154,12 @@ fn a_chain_is_verified_once_and_again_when_the_trust_store_changes() {
 
 #[test]
 fn a_port_that_is_closed_stalls_or_speaks_no_tls_is_named() {
-    let listener = TcpListener::bind("[::1]:0").expect("a port");
-    let port = listener.local_addr().expect("an address").port();
+    let port = free_port();
     let url = format!("https://www.example.com:{port}/");
     let check = || reply(&json!({ "https": url, "any_certificate": true, "timeout": "2s" }));
+    // This comes first: a closed listener lives on in a child that another test is forking.
+    assert_eq!(check(), format!("fail connection refused at localhost:{port}"));
+    let listener = TcpListener::bind(("::1", port)).expect("a free port");
     // The kernel accepts the connection, and nobody reads from it.
     assert_eq!(check(), "fail no TLS handshake within 2s");
     drop(listener.accept());
@@ -167,5 +170,4 @@ fn a_port_that_is_closed_stalls_or_speaks_no_tls_is_named() {
     });
     assert_eq!(check(), "fail this port does not speak TLS; is it the port for plain HTTP?");
     drop(plain.join());
-    assert_eq!(check(), format!("fail connection refused at localhost:{port}"));
 }
