@@ -302,8 +302,13 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let target = Target::Tcp(listener.local_addr().unwrap());
         assert!(outcome_of(&target).passed());
-        drop(listener);
+        stop_listening(&listener);
         assert_eq!(outcome_of(&target), Outcome::Fail("connection refused".into()));
+    }
+
+    /// Closing is not enough, because a child that another test is forking has a copy of the socket.
+    fn stop_listening(listener: &std::net::TcpListener) {
+        rustix::net::shutdown(listener, rustix::net::Shutdown::Read).unwrap();
     }
 
     #[test]
@@ -314,7 +319,7 @@ mod tests {
             assert!(outcome_of(&Target::Localhost(bound.port())).passed(), "{addr}");
             let ipv4 = Target::Tcp(([127, 0, 0, 1], bound.port()).into());
             assert_eq!(outcome_of(&ipv4).passed(), bound.is_ipv4());
-            drop(listener);
+            stop_listening(&listener);
             assert_eq!(
                 outcome_of(&Target::Localhost(bound.port())),
                 Outcome::Fail("connection refused".into())
