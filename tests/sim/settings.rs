@@ -148,7 +148,7 @@ pub fn witness_at(addr: SocketAddr) -> Option<usize> {
 
 impl Settings {
     /// The addresses in the `join` of the node with this index, its own left out.
-    fn join_of(&self, index: usize, advertise: SocketAddr, nodes: usize) -> Vec<SocketAddr> {
+    pub fn join_of(&self, index: usize, advertise: SocketAddr, nodes: usize) -> Vec<SocketAddr> {
         let named: Vec<usize> = match self.joins {
             Joins::First(count) => (0..count.min(nodes)).collect(),
             Joins::Chain => index.checked_sub(1).into_iter().collect(),

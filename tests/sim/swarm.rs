@@ -136,8 +136,11 @@ fn restarts_change_nothing(world: &mut World) {
     world.expect_within(mins(2), "no run is under way", is_at_rest);
     let since = world.now;
     world.crash_index(index, Down::Process);
-    // The node is back before its peers declare it failed.
-    let away = secs(1) + world.rng.duration_below(secs(8));
+    // The node is back before its peers declare it failed, which takes them 15 s. If it knows nobody, they must also
+    // find it in that time, and the probes of a cluster of three can be 9 s apart.
+    let join = world.settings.join_of(index, world.nodes[index].addr, world.nodes.len());
+    let knows_nobody = memory == Memory::Lost && join.is_empty();
+    let away = secs(1) + world.rng.duration_below(secs(if knows_nobody { 5 } else { 8 }));
     world.run_for(away);
     world.start_index_with(index, memory);
     world.run_for(mins(2));
