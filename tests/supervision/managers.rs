@@ -160,6 +160,35 @@ fn under_systemd() {
 }
 
 #[test]
+fn under_systemd_refuse_works_only_with_the_drop_in_of_its_page() {
+    if !can_test(&["systemctl", "nft"]) {
+        return;
+    }
+    let config = config(json!({
+        "apps": { "web": { "checks": [{ "http": "http://127.0.0.1/" }] } },
+        "handlers": { "door": { "run": ["/etc/refuse", "80"], "mode": "fence", "apps": ["web"] } },
+    }));
+    let files = [
+        ("etc/picored.json", config.as_str()),
+        ("etc/systemd/system/picored.service", &shipped("etc/systemd/picored.service")),
+        ("etc/refuse", &shipped("etc/handlers/refuse")),
+    ];
+    let room = Room::with_systemd(&files, "picored.service");
+    let (first, _) = room.wait_for_daemon(None, SOON);
+    let said = room.must("! picored test-handler door 2>&1");
+    assert!(said.contains("CAP_NET_ADMIN"), "{said}");
+
+    room.must("mkdir /etc/systemd/system/picored.service.d");
+    let page = shipped("etc/docs/refuse.md");
+    let drop_in = page.split("```").find_map(|block| block.strip_prefix("ini\n")).expect("a drop-in");
+    room.write("etc/systemd/system/picored.service.d/override.conf", drop_in);
+    room.must("systemctl daemon-reload && systemctl restart picored");
+    room.wait_for_daemon(Some(first), SOON);
+    let said = room.must("picored test-handler door");
+    assert!(said.contains("can refuse port 80"), "{said}");
+}
+
+#[test]
 fn systemd_finds_nothing_wrong_with_the_unit() {
     if !can_test(&["systemd-analyze"]) {
         return;
