@@ -14,7 +14,8 @@ const STABLE: Duration = secs(60);
 const GROWN: Duration = secs(30);
 /// Tolerance for the sampling interval and for the agent's own delay.
 const SLACK: Duration = secs(25);
-const CANDIDATES_MAX: usize = 8;
+/// Beyond this many voter sets, those that the agent no longer has are forgotten.
+const PAST_MAX: usize = 8;
 
 type Names = BTreeSet<String>;
 
@@ -113,8 +114,11 @@ impl Shadow {
                 self.past.push(candidate.clone());
             }
         }
-        let over = self.past.len().saturating_sub(CANDIDATES_MAX);
-        self.past.drain(..over);
+        while self.past.len() > PAST_MAX
+            && let Some(at) = self.past.iter().position(|names| !self.candidates.contains(names))
+        {
+            self.past.remove(at);
+        }
     }
 
     /// Takes a sample of the node's view. `changes` covers the time between samples. `has_none` means that the state
@@ -259,6 +263,14 @@ mod tests {
         };
         let shares = shadow.shares(&names(&["n1", "n2", "n3"]), &names(&["n1", "n2"]));
         assert_eq!(shares, [Share::Half(vec!["n4".into(), "n5".into()]), Share::Minority]);
+    }
+
+    #[test]
+    fn a_restart_with_a_damaged_file_loses_no_candidate() {
+        let candidates: Vec<Names> = (0..=PAST_MAX).map(|i| names(&["n1", &format!("m{i}")])).collect();
+        let mut shadow = Shadow { candidates: candidates.clone(), ..Shadow::default() };
+        shadow.start(Instant::ZERO, "n1", Names::new(), true, false);
+        assert_eq!(shadow.candidates, candidates);
     }
 
     #[test]
