@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
+from unittest import mock
 
 import costs
 import figures
@@ -116,6 +117,18 @@ def targets() -> None:
     same("too much memory", verdicts(70.0, 4883), [True, False])
 
 
+def ended_children() -> None:
+    """Two children end after they were listed, and only one of them is reaped."""
+    with subprocess.Popen(["true"]) as reaped, subprocess.Popen(["true"]) as zombie:
+        reaped.wait()
+        os.waitid(os.P_PID, zombie.pid, os.WEXITED | os.WNOWAIT)
+        with mock.patch.object(costs, "family", lambda pid: [reaped.pid, zombie.pid, pid]):
+            for read in (costs.memory, costs.used):
+                same(f"{read.__name__} beside ended children", read(os.getpid())[0] > 0, True)
+                with contextlib.suppress(FileNotFoundError):
+                    problems.append(f"{read.__name__} of an ended process is {read(reaped.pid)}")
+
+
 def peaks() -> None:
     """A child holds 50 MB for a moment, and gives them back before it ends."""
     # Other users may trace only their descendants.
@@ -160,7 +173,7 @@ def recording() -> None:
 
 
 def run(paths: list[str]) -> None:
-    for part in (logs, reckoning, tables, targets, peaks, recording):
+    for part in (logs, reckoning, tables, targets, ended_children, peaks, recording):
         part()
     for path in paths:
         problems.extend(f"{path}: {why}" for why in figures.check(record.locate(path).read_text()))

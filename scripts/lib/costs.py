@@ -13,6 +13,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 TICKS = os.sysconf("SC_CLK_TCK")
+# What /proc raises for a process or thread that has ended.
+ENDED = (FileNotFoundError, ProcessLookupError)
 
 
 class Used(NamedTuple):
@@ -79,22 +81,26 @@ def family(pid: int) -> list[int]:
     """The process and its descendants."""
     parents = collections.defaultdict(list)
     for entry in filter(str.isdigit, os.listdir("/proc")):
-        try:
+        with contextlib.suppress(*ENDED):
             parents[int(stat(entry)[1])].append(int(entry))
-        except (FileNotFoundError, ProcessLookupError):
-            pass
     found = [pid]
     for one in found:
         found.extend(parents[one])
     return found
 
 
+def skip_if_ended(one: int, measured: int) -> contextlib.AbstractContextManager[None]:
+    """Children and threads may end while they are read. The end of the measured process stays an error."""
+    return contextlib.nullcontext() if one == measured else contextlib.suppress(*ENDED)
+
+
 def memory(pid: int) -> tuple[int, int, int]:
     """Returns (resident, proportional, anonymous) memory in KiB for a process and its descendants."""
     sums: collections.Counter[str] = collections.Counter()
     for one in family(pid):
-        for line in pathlib.Path(f"/proc/{one}/smaps_rollup").read_text().splitlines()[1:]:
-            sums[line.split(":")[0]] += int(line.split()[1])
+        with skip_if_ended(one, pid):
+            for line in pathlib.Path(f"/proc/{one}/smaps_rollup").read_text().splitlines()[1:]:
+                sums[line.split(":")[0]] += int(line.split()[1])
     return sums["Rss"], sums["Pss"], sums["Anonymous"]
 
 
@@ -103,14 +109,16 @@ def used(pid: int) -> Used:
     kernel samples the split into user and system time."""
     cpu = user = system = woken = 0.0
     for one in family(pid):
-        fields = stat(one)
-        user += int(fields[11]) + int(fields[13])
-        system += int(fields[12]) + int(fields[14])
-        cpu += (int(fields[13]) + int(fields[14])) * 1000 / TICKS
-        for task in pathlib.Path(f"/proc/{one}/task").iterdir():
-            cpu += int((task / "schedstat").read_text().split()[0]) / 1e6
-            text = (task / "status").read_text()
-            woken += int(re.findall(r"^voluntary_ctxt_switches:\s*(\d+)", text, re.MULTILINE)[0])
+        with skip_if_ended(one, pid):
+            fields = stat(one)
+            user += int(fields[11]) + int(fields[13])
+            system += int(fields[12]) + int(fields[14])
+            cpu += (int(fields[13]) + int(fields[14])) * 1000 / TICKS
+            for task in pathlib.Path(f"/proc/{one}/task").iterdir():
+                with skip_if_ended(int(task.name), pid):
+                    cpu += int((task / "schedstat").read_text().split()[0]) / 1e6
+                    text = (task / "status").read_text()
+                    woken += int(re.findall(r"^voluntary_ctxt_switches:\s*(\d+)", text, re.MULTILINE)[0])
     return Used(cpu, user * 1000 / TICKS, system * 1000 / TICKS, woken)
 
 
