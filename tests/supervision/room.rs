@@ -65,7 +65,7 @@ impl Room {
         let start = format!(
             "{start}\n# Reaps what has no parent left, as the first process does, until the test ends.\ncat\nexit\n"
         );
-        Self::open(files, &start, None)
+        Self::open(files, &start, false)
     }
 
     /// Creates a room in which systemd runs `unit`.
@@ -74,11 +74,14 @@ impl Room {
         let mut all = files.to_vec();
         all.push(("etc/systemd/system/room.target", &target));
         all.push(("etc/machine-id", "0123456789abcdef0123456789abcdef\n"));
-        Self::open(&all, SYSTEMD, Some(format!("picored-room-{}", std::process::id())))
+        Self::open(&all, SYSTEMD, true)
     }
 
-    fn open(files: &[(&str, &str)], start: &str, cgroup: Option<String>) -> Self {
+    fn open(files: &[(&str, &str)], start: &str, has_cgroup: bool) -> Self {
         let folder = Folder::new();
+        // Tests run at the same time, so the group takes the unique name of the folder.
+        let cgroup =
+            has_cgroup.then(|| folder.path.file_name().expect("a name").to_string_lossy().into_owned());
         let (root, own) = (folder.file("root"), folder.file("files"));
         fs::create_dir_all(&root).expect("own folder");
         for (path, text) in files.iter().chain(&[("start", start)]) {
@@ -225,7 +228,9 @@ impl Room {
 impl Drop for Room {
     fn drop(&mut self) {
         if thread::panicking() {
-            eprintln!("mails: {:?}\nend of the log:\n{}", self.mails(), self.read("var/log/picored.log"));
+            // The room may never have started, and a second panic would abort all tests.
+            let mails = self.path("var/mail").exists().then(|| self.mails());
+            eprintln!("mails: {mails:?}\nend of the log:\n{}", self.read("var/log/picored.log"));
             eprintln!("it said: {}", self.folder.read("out"));
         }
         drop(self.holder.stdin.take());
