@@ -1,11 +1,11 @@
-//! A stopped process is suspected. If it resumes in time, it never fails. Otherwise it fails, and is alive again
+//! A stopped process is suspected. If it resumes in time, it refutes that. Otherwise it fails, and is alive again
 //! everywhere once it resumes.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cell;
-use crate::cell::{Cluster, EVENTUALLY, SOON, Setting, seconds};
+use crate::cell::{Cluster, EVENTUALLY, SOON, Setting, mostly, seconds};
 use crate::support::namespaces::peer::Kind::{self, Memberlist, Picored, Serf};
 use crate::support::wait_for;
 
@@ -22,40 +22,47 @@ const EACH: [(Kind, usize); 3] = [(Picored, 4), (Serf, 3), (Memberlist, 2)];
 cell!(short, "stopped until suspected, and then refuted after", super::shortly);
 fn shortly(setting: &Setting) -> String {
     let mut cluster = Cluster::start(&MIXED, &setting.options());
-    let mut figures = Vec::new();
-    for (kind, who) in EACH {
-        cluster.wait_for_agreement(EVENTUALLY);
-        let name = cluster.peers[who].name().to_owned();
-        let marks: Vec<u64> = cluster.peers.iter().map(|peer| peer.mark()).collect();
-        cluster.peers[who].stop();
-        // Only n1 reports suspects.
-        let suspected = Instant::now();
-        wait_for("the stopped one to be suspected", SOON, || cluster.peers[0].state(&name) == "suspect");
-        let suspected = suspected.elapsed();
-        // This stays within the shortest suspicion, whichever member raised it first.
-        thread::sleep(SUSPICION_MIN / 4);
-        cluster.peers[who].cont();
-        // A member that missed the refutation repeats its suspicion in its next probe.
-        let refuted = cluster.wait_for_agreement(SUSPICION_MAX);
-        // A suspicion that somebody still has would end by now.
-        let until = Instant::now() + SUSPICION_MIN + Duration::from_secs(2);
-        while Instant::now() < until {
-            for (peer, &mark) in cluster.peers.iter().zip(&marks) {
-                let all = cluster.peers.iter().find(|other| peer.said_failed(other.name(), mark));
-                let log = || peer.process().log_from(mark);
-                assert!(
-                    all.is_none(),
-                    "{} said that {} failed:\n{}",
-                    peer.name(),
-                    all.unwrap().name(),
-                    log()
-                );
-            }
-            thread::sleep(Duration::from_millis(250));
+    EACH.map(|(_, who)| mostly(|| stop_until_suspected(&mut cluster, who))).join(", ")
+}
+
+/// Returns the figures, and whether no member failed.
+///
+/// Serf and memberlist refute only once. If that gossip misses another of them, it declares the suspect failed. picored
+/// repeats its own refutation and fetches that of a suspect, so any other failure panics.
+fn stop_until_suspected(cluster: &mut Cluster, who: usize) -> (String, bool) {
+    cluster.wait_for_agreement(EVENTUALLY);
+    let (kind, name) = (cluster.peers[who].kind(), cluster.peers[who].name().to_owned());
+    let marks: Vec<u64> = cluster.peers.iter().map(|peer| peer.mark()).collect();
+    cluster.peers[who].stop();
+    // Only n1 reports suspects.
+    let suspected = Instant::now();
+    wait_for("the stopped one to be suspected", SOON, || cluster.peers[0].state(&name) == "suspect");
+    let suspected = suspected.elapsed();
+    // This stays within the shortest suspicion, whichever member raised it first.
+    thread::sleep(SUSPICION_MIN / 4);
+    cluster.peers[who].cont();
+    let refuted = cluster.wait_for_agreement(SUSPICION_MAX);
+    // Any suspicion that a member still has ends within this time.
+    thread::sleep(SUSPICION_MAX);
+
+    let marked = || cluster.peers.iter().zip(marks.iter().copied());
+    let timeout = format!("memberlist: Marking {name} as failed, suspect timeout reached");
+    let missed =
+        kind != Picored && marked().any(|(peer, mark)| peer.process().log_from(mark).contains(&timeout));
+    for (peer, mark) in marked() {
+        for other in cluster.peers.iter().map(|other| other.name()) {
+            assert!(
+                !peer.said_failed(other, mark) || missed && other == name,
+                "{} said that {other} failed:\n{}",
+                peer.name(),
+                peer.process().log_from(mark)
+            );
         }
-        figures.push(format!("{kind} {} and {}", seconds(suspected), seconds(refuted)));
     }
-    figures.join(", ")
+    match missed {
+        true => (format!("a peer missed the refutation of {kind}"), false),
+        false => (format!("{kind} {} and {}", seconds(suspected), seconds(refuted)), true),
+    }
 }
 
 cell!(long, "stopped until failed, and then alive again after", super::long_enough);
