@@ -3,16 +3,10 @@
 //! The modules are in layers. Each may use only those of earlier layers, which `tests/tidy/` checks.
 
 // layer 1
-pub mod duration;
-pub mod flap;
-pub mod hash;
-pub mod json;
+pub mod collections;
+pub mod encoding;
 pub mod limits;
-pub mod names;
-pub mod passwords;
-pub mod queue;
 pub mod rng;
-pub mod sorted_map;
 pub mod time;
 // layer 2
 pub mod text;

@@ -18,13 +18,14 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::check::attempt::{Exit, Outcome, Target};
+use crate::collections::queue;
 use crate::delivery::{AppDecision, Delivery, HandlerStatus, MemberEvent, Run, RunId, Signal, World};
 use crate::membership::{Member, Membership, QueryId, ResolveId, SendError, StreamEvent, StreamId, stamp};
 use crate::rng::{Rng, Seed};
 use crate::text::escape_controls;
 use crate::time::{Date, Instant, earliest};
 use crate::wire::crypt::KeyRing;
-use crate::{check, delivery, membership, queue, safety};
+use crate::{check, delivery, membership, safety};
 use decisions::rule_state::NodeRules;
 use inputs::attempts::Attempts;
 use inputs::evidence::Evidence;

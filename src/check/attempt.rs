@@ -4,7 +4,7 @@ use core::fmt;
 use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::limits::REASON_MAX;
-use crate::passwords;
+use crate::text::passwords;
 use crate::text::{ELLIPSIS, shortened};
 
 /// The thing to check.

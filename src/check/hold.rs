@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use super::AppState;
-use crate::flap;
 use crate::time::Instant;
+use crate::time::flap;
 
 /// The combined check result with `hold_up` applied.
 #[derive(Debug)]

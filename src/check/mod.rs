@@ -11,10 +11,10 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use crate::duration;
+use crate::encoding::names::names;
 use crate::limits::CHECKS_MAX;
-use crate::names::names;
 use crate::rng::Rng;
+use crate::time::duration;
 use crate::time::{Instant, earliest};
 use attempt::{Outcome, Target};
 use hold::Hold;

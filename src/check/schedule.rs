@@ -6,9 +6,9 @@ use core::time::Duration;
 
 use super::attempt::Outcome;
 use super::{AppState, CheckConfig};
-use crate::duration;
 use crate::rng::Rng;
 use crate::time::Instant;
+use crate::time::duration;
 
 /// `rise` passes in a row make a check up, `fall` failures in a row make it down (the terms are
 /// HAProxy's); anything less changes nothing, so one slow reply never reaches a handler.

@@ -8,7 +8,8 @@ use crate::check::attempt::Target;
 use crate::check::attempt::host_of;
 use crate::config::{Config, Problem, units};
 use crate::delivery;
-use crate::driver::{advertise, files};
+use crate::driver::disk::files;
+use crate::driver::net::advertise;
 use crate::membership;
 use crate::safety::{MinUp, Verify};
 

@@ -14,14 +14,15 @@ use crate::check::CheckConfig;
 use crate::config::address::{show_addr, show_target};
 use crate::config::schema::FASTINTER_DEFAULT;
 use crate::config::{self, Config, Problem, units};
-use crate::driver::advertise;
 use crate::driver::children::trampoline;
-use crate::driver::files::{self, LoadError, LoadErrorKind};
-use crate::driver::statefile::StateFile;
+use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
+use crate::driver::disk::statefile::StateFile;
+use crate::driver::net::advertise;
+use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::safety::backup::Backup;
+use crate::text::passwords;
 use crate::text::typed;
-use crate::{json, passwords};
 
 /// Validates the file, its permissions and its programs. Returns the output and the exit code.
 ///

@@ -22,13 +22,14 @@ use crate::check::attempt::EXIT_NO_RESOURCES;
 use crate::check::https;
 use crate::config::keys;
 use crate::driver::children::{EXEC, KEYS, READ, SECRETS, TRY};
-use crate::driver::control::{SOCKET, remove_file};
 use crate::driver::disk::Disk;
-use crate::driver::logfile::{LogFile, is_pipe};
-use crate::driver::logwriter::{self, LOG};
+use crate::driver::disk::statefile::StateFile;
+use crate::driver::disk::{files, keyfile, lock};
+use crate::driver::log;
+use crate::driver::log::logfile::{LogFile, is_pipe};
+use crate::driver::log::logwriter::{self, LOG};
 use crate::driver::net::lacks_resources;
-use crate::driver::statefile::StateFile;
-use crate::driver::{files, keyfile, lock, log};
+use crate::driver::tasks::control::{SOCKET, remove_file};
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 
 /// `EX_TEMPFAIL`: try again later.

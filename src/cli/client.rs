@@ -13,8 +13,8 @@ use serde_json::Value;
 use crate::cli::exit;
 use crate::config::schema::{CONTROL_DEFAULT, STATE_DEFAULT};
 use crate::control::Request;
-use crate::driver::control::connect;
-use crate::json;
+use crate::driver::tasks::control::connect;
+use crate::encoding::json;
 use crate::limits::{CLIENT_BACKLOG_MAX, CONFIG_FILE_MAX, REQUEST_MAX};
 use crate::text::{typed, visible};
 

@@ -173,7 +173,7 @@ fn app(site: &str) -> Result<(String, String), String> {
             )
         }
         _ => {
-            let site = typed(&crate::passwords::hidden(site));
+            let site = typed(&crate::text::passwords::hidden(site));
             return Err(format!(
                 "{site}: write the site's name in ASCII, or a URL such as https://www.example.com/health"
             ));

@@ -14,8 +14,8 @@ use crate::cli::client::{Failure, reply_to};
 use crate::cli::{has_colour, print, render};
 use crate::control::{Request, SyncJob, Synced, TestResult};
 use crate::delivery;
-use crate::driver::files::read_bounded;
-use crate::json;
+use crate::driver::disk::files::read_bounded;
+use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::text::escape_controls;
 

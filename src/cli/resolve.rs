@@ -5,8 +5,8 @@ use std::net::ToSocketAddrs;
 use std::process::{Command, Stdio};
 
 use super::child::print;
-use crate::driver::advertise::is_own;
-use crate::driver::files::host_name;
+use crate::driver::disk::files::host_name;
+use crate::driver::net::advertise::is_own;
 use crate::limits::MEMBERS_MAX;
 use crate::membership::{THIS_MACHINE, Target};
 

@@ -20,14 +20,16 @@ use crate::cli::stuck_daemon::{answers, ask, end_hanging, hanging, silent, still
 use crate::cli::{complain, exit};
 use crate::config::address::is_private;
 use crate::config::{self, Config};
-use crate::driver::control::connect;
-use crate::driver::files;
-use crate::driver::lock::{self, Lock, StateLock};
+use crate::driver::disk::files;
+use crate::driver::disk::keyfile;
+use crate::driver::disk::lock::{self, Lock, StateLock};
+use crate::driver::disk::statefile::{Found, StateFile};
 use crate::driver::log::Level;
-use crate::driver::statefile::{Found, StateFile};
+use crate::driver::log::logwriter;
+use crate::driver::os::{clock, notify};
+use crate::driver::tasks::control::connect;
 use crate::driver::{
-    Driver, End, Failure, Opened, Poller, Reader, Reloader, Sources, children, clock, keyfile, log,
-    logwriter, notify, program,
+    Driver, End, Failure, Opened, Poller, Reader, Reloader, Sources, children, log, program,
 };
 use crate::membership::Target;
 use crate::rng::Seed;

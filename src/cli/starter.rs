@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 
 use crate::config::{Config, address};
-use crate::driver::files::INSTALL_HANDLERS;
+use crate::driver::disk::files::INSTALL_HANDLERS;
 use crate::text::typed;
 use crate::wire::base64;
 

@@ -13,8 +13,8 @@ use rustix::process::{Pid, Signal};
 
 use crate::cli::client::DaemonPaths;
 use crate::cli::{complain, exit, print};
-use crate::driver::control::connect;
-use crate::driver::lock::{self, Lock};
+use crate::driver::disk::lock::{self, Lock};
+use crate::driver::tasks::control::connect;
 
 /// A daemon is stuck if it misses this timeout `ANSWER_TRIES` times in a row.
 const ANSWER_MAX: Duration = Duration::from_secs(10);

@@ -3,8 +3,8 @@
 use crate::check::AppState;
 use crate::control::{Level, Word};
 use crate::delivery::Phase;
+use crate::encoding::names::Named;
 use crate::membership::State;
-use crate::names::Named;
 use crate::text::{columns, visible, width};
 
 /// The width of the screen in columns.

@@ -11,7 +11,7 @@ use crate::check::AppState;
 use crate::cli::client::{Failure, reply_to};
 use crate::cli::{exit, print, render};
 use crate::control::{Instance, Members, Request, Status, Switch, Why, WhyAddress, WhyJob};
-use crate::delivery::tag::{self, Hash, Tag};
+use crate::delivery::inputs::tag::{self, Hash, Tag};
 use crate::membership::State;
 use crate::tags::Name;
 use crate::text::{duration, visible};

@@ -7,8 +7,8 @@ use super::lists::{limited, node_names};
 use super::report::{Report, quoted};
 use super::section::{Section, parsed};
 use super::{ReadSecret, Reader, address, keys, profile};
+use crate::collections::sorted_map::SortedMap;
 use crate::membership::{Cidr, Config, Target};
-use crate::sorted_map::SortedMap;
 
 pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, Option<SocketAddr>) {
     let any = |ip: IpAddr| SocketAddr::new(ip, address::GOSSIP_PORT);

@@ -3,7 +3,7 @@
 use super::ReadSecret;
 use super::report::Report;
 use super::section::Section;
-use crate::delivery::env_file::{self, Variables, check_name};
+use crate::delivery::inputs::env_file::{self, Variables, check_name};
 
 /// Reads `env`.
 pub fn variables(report: &mut Report, section: &Section<'_>) -> Variables {

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::json;
+use crate::encoding::json;
 
 /// The nesting limit. A configuration needs six levels.
 const DEPTH_MAX: usize = 10;

@@ -12,8 +12,8 @@ use super::section::{Section, word};
 use super::{Programs, ReadSecret};
 use crate::agent::AppConfig;
 use crate::delivery::{Config, EventKind, MemberEvent, Mode, Place, Where};
+use crate::encoding::names::Named;
 use crate::limits::HANDLERS_MAX;
-use crate::names::Named;
 
 /// All handlers, sorted by name.
 pub fn read(

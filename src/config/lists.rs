@@ -4,9 +4,9 @@ use super::address;
 use super::file::Spot;
 use super::report::{Report, quoted};
 use super::section::Section;
+use crate::collections::sorted_map::SortedMap;
 use crate::limits::MEMBERS_MAX;
 use crate::membership::Target;
-use crate::sorted_map::SortedMap;
 
 /// Reads a list of node names.
 pub fn node_names(report: &mut Report, section: &Section<'_>, key: &str) -> Vec<Box<str>> {

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::Problem;
 use super::file::{self, Kind, Spot};
 use super::units;
-use crate::passwords;
+use crate::text::passwords;
 
 /// Further problems are only counted, to keep the output readable.
 const PROBLEMS_MAX: usize = 100;

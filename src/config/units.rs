@@ -3,8 +3,8 @@
 const SIZE_UNITS: [(&str, u64); 6] =
     [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("kB", 1_000), ("MB", 1_000_000), ("B", 1)];
 
-pub use crate::duration::exact as show_duration;
 pub use crate::text::{nearest, parse_duration as duration};
+pub use crate::time::duration::exact as show_duration;
 
 /// `1MiB`, `64KiB`, or bytes.
 pub fn size(text: &str) -> Option<u64> {

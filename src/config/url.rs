@@ -5,8 +5,8 @@ use core::net::{Ipv4Addr, Ipv6Addr};
 use super::address::{Host, Literal, host_port, literal};
 use super::report::quoted;
 use crate::check::attempt::{Body, HttpTarget, Target, Tls};
-use crate::passwords::hidden;
 use crate::safety::Verify;
+use crate::text::passwords::hidden;
 use crate::wire::base64;
 
 /// The URL of an http check.

@@ -6,7 +6,7 @@ use super::section::{Section, parsed};
 use super::{address, units, url};
 use crate::check::attempt::{Body, HttpTarget, Target};
 use crate::limits::HTTP_BODY_MAX;
-use crate::passwords::hidden;
+use crate::text::passwords::hidden;
 
 pub fn http(report: &mut Report, section: &Section<'_>) -> Option<Target> {
     let host = section.text(report, "host");

@@ -5,10 +5,10 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, IntoDeserializer};
 
 use crate::delivery::EventKind;
-use crate::json::{self, objects};
+use crate::encoding::json::{self, objects};
+use crate::encoding::names::names;
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::membership::Target;
-use crate::names::names;
 use crate::text;
 
 /// One JSON object, such as `{"cmd":"why","app":"web"}`. Unknown fields are ignored.

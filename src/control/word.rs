@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::names::Named;
+use crate::encoding::names::Named;
 
 /// The name of a `T`. A daemon of another version may send one that is unknown here, which is shown as it came and
 /// equals no `T`.
@@ -71,8 +71,8 @@ mod tests {
 
     #[test]
     fn the_word_of_a_later_version_is_kept_and_equals_no_state() {
-        let [failed, later] =
-            [r#""failed""#, r#""draining""#].map(|text| crate::json::read::<Word<State>>(text).unwrap());
+        let [failed, later] = [r#""failed""#, r#""draining""#]
+            .map(|text| crate::encoding::json::read::<Word<State>>(text).unwrap());
         assert_eq!((failed.known(), failed == State::Dead), (Some(State::Dead), true));
         assert_eq!((later.known(), &*later), (None, "draining"));
         assert!(State::ALL.into_iter().all(|state| later != state));

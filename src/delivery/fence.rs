@@ -7,15 +7,15 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use super::config::Config;
-use super::context::{HandlerContext, Outbox, Turn};
-use super::output::{Action, Door, HandlerStatus};
-use super::retry::RunResult;
-use super::run::{Run, RunInput, join};
-use super::run_state::RunState;
-use super::tag::{Availability, Hash, Tag};
-use super::world::World;
-use crate::names::names;
+use super::inputs::config::Config;
+use super::inputs::tag::{Availability, Hash, Tag};
+use super::inputs::world::World;
+use super::runs::context::{HandlerContext, Outbox, Turn};
+use super::runs::output::{Action, Door, HandlerStatus};
+use super::runs::retry::RunResult;
+use super::runs::run::{Run, RunInput, join};
+use super::runs::run_state::RunState;
+use crate::encoding::names::names;
 use crate::safety::Address;
 use crate::time::Instant;
 

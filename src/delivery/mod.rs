@@ -3,72 +3,48 @@
 //! It does not decide which addresses to publish; that comes from `safety` through [`World`]. `src/README.md` lists the
 //! rules by name. Each pass calls [`Delivery::read_tags`], computes the decisions, and calls [`Delivery::update`].
 
-mod calls;
-mod child;
-mod coalesce;
-mod config;
-mod config_mismatch;
-mod context;
-pub mod env_file;
 mod event;
-mod event_kind;
 pub mod fence;
-mod fetch;
-mod first_run;
-pub mod format1;
 mod handler;
+pub mod inputs;
 mod job;
-mod occurrence;
-mod output;
-mod overdue;
-mod peer_runs;
-mod record;
-mod replica;
-mod resync;
-mod retest;
-mod retry;
-pub mod run;
-mod run_state;
-mod saved;
-pub mod secrets;
+mod peers;
+mod records;
+pub mod runs;
+pub mod saved;
 mod serf;
-pub mod tag;
 pub mod test_run;
 #[cfg(test)]
 mod tests;
-mod told;
-mod verify;
-mod waiting;
-mod world;
 
 use core::net::SocketAddr;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::check::attempt::Exit;
-use crate::json;
+use crate::collections::queue;
+use crate::encoding::json;
 use crate::membership::{Member, State};
-use crate::queue;
 use crate::rng::Rng;
 use crate::tags::{Entry, Name};
 use crate::time::{Instant, earliest};
-use coalesce::Coalescer;
-pub use config::{Config, Mode, Place, Where};
-use context::{Outbox, Turn};
 use event::{Findings, Outages, Publication};
-pub use event_kind::{EventKind, MemberEvent, Role};
-use fetch::{Fetcher, SharedRecord};
 use handler::{Handler, Lifecycle, Work};
+pub use inputs::config::{Config, Mode, Place, Where};
+pub use inputs::event_kind::{EventKind, MemberEvent, Role};
+pub use inputs::occurrence::Occurrence;
+use inputs::occurrence::SavedEvent;
+use inputs::tag::{self, Availability, Hash, NUMBER_MAX, Tag};
+pub use inputs::world::{AppDecision, Verified, World};
 pub use job::Job;
-pub use occurrence::Occurrence;
-use occurrence::SavedEvent;
-pub use output::{Action, Door, HandlerStatus, LastRun, Phase, Report, ReportKind, RunId, Signal};
-pub use record::{Change, Record};
-pub use run::Run;
+use peers::fetch::{Fetcher, SharedRecord};
+pub use records::record::{Change, Record};
+use runs::context::{Outbox, Turn};
+pub use runs::output::{Action, Door, HandlerStatus, LastRun, Phase, Report, ReportKind, RunId, Signal};
+pub use runs::run::Run;
+pub use runs::waiting::{FirstRunWait, Waiting};
 pub use saved::Saved;
-use tag::{Availability, Hash, NUMBER_MAX, Tag};
-pub use waiting::{FirstRunWait, Waiting};
-pub use world::{AppDecision, Verified, World};
+use serf::coalesce::Coalescer;
 
 /// All handlers of this node. After any `handle_*` call or command, the agent makes a pass.
 pub struct Delivery {

@@ -4,21 +4,21 @@
 
 use serde_json::Value;
 
-use super::child::Child;
-use super::coalesce::{Batch, Line};
-use super::config::{Config, Mode, Place};
-use super::context::Turn;
 use super::event::{self, Findings, Publication};
-use super::event_kind::{EventKind, MemberEvent};
 use super::handler::{Handler, Lifecycle};
-use super::occurrence::{Occurrence, Outage};
-use super::output::RunId;
-use super::retry::RunResult;
-use super::run::{Run, RunInput};
-use super::world::{AppDecision, World};
+use super::inputs::config::{Config, Mode, Place};
+use super::inputs::event_kind::{EventKind, MemberEvent};
+use super::inputs::occurrence::{Occurrence, Outage};
+use super::inputs::world::{AppDecision, World};
+use super::runs::child::Child;
+use super::runs::context::Turn;
+use super::runs::output::RunId;
+use super::runs::retry::RunResult;
+use super::runs::run::{Run, RunInput};
+use super::serf::coalesce::{Batch, Line};
 use super::{Delivery, fence, serf};
 use crate::check::attempt::Exit;
-use crate::json;
+use crate::encoding::json;
 use crate::membership::Member;
 use crate::safety::{Address, Decision};
 use crate::tags::{self, Name};

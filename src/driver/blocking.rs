@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::children::{Job, check_outcome, trampoline};
 use super::net::error_text;
-use super::request::Connection;
+use super::net::request::Connection;
 use crate::check::attempt::{Exit, Outcome, Target};
 use crate::check::http::Exchange;
 use crate::text::duration;

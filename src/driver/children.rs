@@ -21,14 +21,14 @@ use rustix::process::{
     Pid, WaitId, WaitIdOptions, WaitOptions, kill_process, kill_process_group, wait, waitid,
 };
 
-use super::files::PATH;
-use super::statefile::StateFile;
-use super::unsent::Unsent;
+use super::disk::files::PATH;
+use super::disk::statefile::StateFile;
+use super::os::unsent::Unsent;
 use crate::agent::AttemptId;
 use crate::check::attempt::{Exit, Outcome, Target, exec_outcome};
 use crate::check::https;
 use crate::config::keys;
-use crate::delivery::secrets::Secrets;
+use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{Run, RunId, Signal};
 use crate::limits::{CONFIG_FILE_MAX, HANDLERS_MAX, MEMBERS_MAX, OUTPUT_MAX};
 use crate::membership::ResolveId;

@@ -6,37 +6,15 @@
 //! mio is edge-triggered. Code that stops reading before `WouldBlock` must remember that, or register the descriptor
 //! again.
 
-pub mod advertise;
-mod attempts;
 pub mod blocking;
 pub mod children;
-pub mod clock;
-pub mod control;
 pub mod disk;
-mod disk_jobs;
-pub mod files;
-mod jobs;
-pub mod keyfile;
-mod listeners;
-mod loading;
-pub mod lock;
 pub mod log;
-pub mod logfile;
-mod logqueue;
-pub mod logwriter;
 pub mod net;
-pub mod notify;
+pub mod os;
 pub mod program;
-pub mod request;
-mod routes;
-mod secrets;
-mod slots;
 mod sources;
-pub mod statefile;
-mod storing;
-mod streams;
-mod unsent;
-mod usage;
+pub mod tasks;
 
 use core::net::{IpAddr, Ipv6Addr};
 use core::time::Duration;
@@ -56,21 +34,23 @@ use crate::delivery::Signal;
 use crate::limits::{PACKET_IN_MAX, PACKET_OUT_MAX, PACKETS_PER_TURN};
 use crate::membership;
 use crate::time::{Instant, earliest};
-use attempts::Attempt;
 use children::Child;
-use control::{Client, Control};
 use disk::Disk;
-use listeners::Listeners;
-use loading::{KeysToWrite, Loading, ReadRequest};
+use disk::statefile::StateFile;
 use net::Sockets;
-use notify::Notify;
+use net::advertise;
+use net::listeners::Listeners;
+use os::clock;
+use os::notify::Notify;
+use os::slots::{self, CONTROL, LISTENER, SIGNALS, Slots, UDP};
 use program::Program;
-use secrets::Preparing;
-use slots::{CONTROL, LISTENER, SIGNALS, Slots, UDP};
 pub use sources::{ALREADY_RUNNING, Failure, Opened, Poller, SYSTEM_ERROR, Sources};
-use statefile::StateFile;
-use storing::Storing;
-use streams::Stream;
+use tasks::attempts::Attempt;
+use tasks::control::{Client, Control};
+use tasks::loading::{KeysToWrite, Loading, ReadRequest};
+use tasks::secrets::Preparing;
+use tasks::storing::Storing;
+use tasks::streams::Stream;
 
 use log::Level;
 

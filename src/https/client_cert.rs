@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use picored::driver::files::read_bounded;
+use picored::driver::disk::files::read_bounded;
 use picored::driver::net::error_text;
 use picored::limits::CONFIG_FILE_MAX;
 use rustls::SignatureScheme;

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use crate::flap;
 use crate::time::Instant;
+use crate::time::flap;
 
 /// A shorter silence is no absence.
 const SILENCE_SHORT: Duration = Duration::from_secs(4);

@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::rc::Rc;
 
-use crate::names::names;
+use crate::encoding::names::names;
 
 /// What happened in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

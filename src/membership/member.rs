@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::absence::Absences;
 use super::suspicion::Suspicion;
-use crate::names::names;
+use crate::encoding::names::names;
 use crate::rng::Rng;
 use crate::tags::Tags;
 use crate::time::Instant;

@@ -44,8 +44,8 @@ use core::net::{IpAddr, SocketAddr};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use crate::collections::queue;
 use crate::limits;
-use crate::queue;
 use crate::rng::{Rng, Seed};
 use crate::time::Instant;
 use crate::wire::Message;

@@ -7,8 +7,8 @@ use core::time::Duration;
 use super::addresses::{self, Address, Addresses, contains, has_instance, sorted, union};
 use super::{AllDown, AppPolicy, Decision, MinUp, Reason};
 use crate::check::AppState;
-use crate::flap;
 use crate::membership::State;
+use crate::time::flap;
 use crate::time::{Instant, earliest};
 use crate::view::Instance;
 

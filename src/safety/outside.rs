@@ -13,7 +13,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::verify::LastProbe;
-use crate::hash::Fnv;
+use crate::encoding::hash::Fnv;
 use crate::limits::OBSERVED_MAX;
 use crate::membership::Member;
 use crate::tags::Name;

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use crate::json::objects;
+use crate::encoding::json::objects;
 use crate::limits::TOMBSTONES_MAX;
 use crate::time::{Instant, earliest};
 

@@ -1,7 +1,7 @@
 //! The names of the events in the log. Operators search for them, so none may change.
 
 use crate::delivery::EventKind;
-use crate::names::names;
+use crate::encoding::names::names;
 
 /// What follows `event=`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

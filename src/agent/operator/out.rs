@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::agent::Agent;
 use crate::check::AppState;
-use crate::delivery::tag;
+use crate::delivery::inputs::tag;
 use crate::membership::{Member, State};
 use crate::tags::Name;
 use crate::time::Instant;

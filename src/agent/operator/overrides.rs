@@ -9,9 +9,9 @@ use serde::Serialize;
 
 use crate::agent::operator::claim::Claim;
 use crate::check::AppState;
-use crate::json::objects;
+use crate::encoding::json::objects;
+use crate::encoding::names::names;
 use crate::limits::OVERRIDES_MAX;
-use crate::names::names;
 use crate::tags::{Entry, Name};
 use crate::time::{Date, Instant, earliest};
 

@@ -5,7 +5,7 @@ use core::net::IpAddr;
 use crate::agent::logging::event_text;
 use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp};
 use crate::control::{Reloaded, error_line, reply_line};
-use crate::delivery::env_file::Variables;
+use crate::delivery::inputs::env_file::Variables;
 use crate::membership::Changeable;
 use crate::text::duration;
 use crate::time::Instant;

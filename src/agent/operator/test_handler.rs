@@ -4,10 +4,10 @@ use crate::agent::logging::run_text;
 use crate::agent::{Agent, ClientId};
 use crate::check::attempt::Exit;
 use crate::control::{TestResult, reply_line};
-use crate::delivery::env_file;
+use crate::delivery::inputs::env_file;
 use crate::delivery::test_run::TestRequest;
 use crate::delivery::{Run, RunId};
-use crate::passwords::{MASK, hidden, hidden_arguments, is_secret};
+use crate::text::passwords::{MASK, hidden, hidden_arguments, is_secret};
 use crate::time::Instant;
 
 /// The test that is under way, and the part of its result that is already known.

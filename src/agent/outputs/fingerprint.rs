@@ -7,9 +7,9 @@ use core::net::Ipv4Addr;
 
 use crate::agent::OwnApp;
 use crate::delivery::{Config, Delivery};
-use crate::hash::Fnv;
+use crate::encoding::hash::Fnv;
+use crate::encoding::names::names;
 use crate::membership::Member;
-use crate::names::names;
 use crate::safety::{AllDown, AppPolicy, MinUp};
 use crate::tags::Name;
 

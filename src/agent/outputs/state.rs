@@ -14,7 +14,7 @@ use crate::agent::operator::overrides;
 use crate::agent::{Action, Agent, ClientId};
 use crate::check::AppState;
 use crate::control::{Done, reply_line};
-use crate::json::{self, objects};
+use crate::encoding::json::{self, objects};
 use crate::limits::APPS_MAX;
 use crate::time::Instant;
 use crate::{delivery, membership, safety};
@@ -100,7 +100,7 @@ impl Saved {
         let mut file: Value = json::read(text)?;
         let old = file.as_object_mut().and_then(|parts| parts.remove("delivery")).unwrap_or_default();
         let saved: Self = json::read(&serde_json::to_vec(&file)?)?;
-        Ok(Self { delivery: delivery::format1::read(&old, &saved.node)?, ..saved })
+        Ok(Self { delivery: delivery::saved::format1::read(&old, &saved.node)?, ..saved })
     }
 
     /// The text of a file in the current format.

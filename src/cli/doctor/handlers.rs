@@ -8,7 +8,7 @@ use crate::check::attempt::Exit;
 use crate::cli::{client, plan};
 use crate::config::Config;
 use crate::control::{Request, Status};
-use crate::delivery::secrets::Secrets;
+use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{self, Mode, test_run};
 use crate::driver::blocking;
 use crate::driver::children::Job;

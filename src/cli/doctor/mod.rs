@@ -11,7 +11,7 @@ use std::path::Path;
 use super::{check_config, exit};
 use crate::config::Config;
 use crate::driver::blocking;
-use crate::driver::files::{self, LoadErrorKind};
+use crate::driver::disk::files::{self, LoadErrorKind};
 pub use ports::listen;
 use report::Report;
 

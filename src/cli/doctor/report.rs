@@ -3,7 +3,7 @@
 use crate::cli::screen::padded;
 use crate::cli::table::Tone;
 use crate::cli::{exit, has_colour, print};
-use crate::passwords;
+use crate::text::passwords;
 use crate::text::visible;
 
 #[derive(Default)]

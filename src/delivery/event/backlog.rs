@@ -7,11 +7,11 @@ use core::time::Duration;
 
 use super::filter;
 use super::outages::Outages;
-use crate::delivery::config::{Config, Place};
-use crate::delivery::context::Turn;
-use crate::delivery::event_kind::EventKind;
-use crate::delivery::occurrence::{Occurrence, SavedEvent};
-use crate::delivery::told::Told;
+use crate::delivery::inputs::config::{Config, Place};
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::{Occurrence, SavedEvent};
+use crate::delivery::records::told::Told;
+use crate::delivery::runs::context::Turn;
 use crate::limits::{ALERT_AGE_MAX, HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
 use crate::time::Instant;
 

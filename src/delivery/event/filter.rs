@@ -1,8 +1,8 @@
 //! Which events a handler gets, by its settings `events`, `apps` and `where`.
 
-use crate::delivery::config::{Config, Place};
-use crate::delivery::event_kind::{EventKind, Role};
-use crate::delivery::occurrence::Occurrence;
+use crate::delivery::inputs::config::{Config, Place};
+use crate::delivery::inputs::event_kind::{EventKind, Role};
+use crate::delivery::inputs::occurrence::Occurrence;
 
 /// Whether the handler's record must follow `event`. A handler that gets only `app-down` still has to note the recovery,
 /// or the next outage would be no change.

@@ -12,22 +12,22 @@ mod publication;
 use core::time::Duration;
 use std::rc::Rc;
 
-use super::config::{Config, Mode, Place};
-use super::context::{HandlerContext, Outbox, Turn};
-use super::event_kind::EventKind;
-use super::occurrence::{Occurrence, Outage};
-use super::output::{HandlerStatus, Phase, ReportKind};
-use super::record::{Record, RunEntry};
-use super::replica::Replica;
-use super::retry::RunResult;
-use super::run::{Run, RunInput};
-use super::run_state::RunState;
+use super::inputs::config::{Config, Mode, Place};
+use super::inputs::event_kind::EventKind;
+use super::inputs::occurrence::{Occurrence, Outage};
+use super::inputs::tag::{Availability, Hash, NUMBER_MAX, Tag};
+use super::inputs::world::{AppDecision, World};
+use super::records::record::{Record, RunEntry};
+use super::records::replica::Replica;
+use super::records::told::{SavedWord, Told, Word};
+use super::runs::context::{HandlerContext, Outbox, Turn};
+use super::runs::output::{HandlerStatus, Phase, ReportKind};
+use super::runs::retry::RunResult;
+use super::runs::run::{Run, RunInput};
+use super::runs::run_state::RunState;
+use super::runs::waiting::Waiting;
 use super::saved::SavedQueue;
-use super::tag::{Availability, Hash, NUMBER_MAX, Tag};
-use super::told::{SavedWord, Told, Word};
-use super::waiting::Waiting;
-use super::world::{AppDecision, World};
-use crate::hash::Fnv;
+use crate::encoding::hash::Fnv;
 use crate::limits::{GROUP_MAX, HANDLER_QUEUE_MAX, WORDS_MAX};
 use crate::membership::{Member, State};
 use crate::safety::addresses::Addresses;
@@ -577,7 +577,7 @@ pub fn test_variables(
     config: &Config,
     findings: Findings<'_>,
     event: Occurrence,
-) -> super::env_file::Variables {
+) -> super::inputs::env_file::Variables {
     let Findings { outages, publication, .. } = findings;
     let items = [Item { event, is_over: false, is_wanted: true }];
     Message { config, publication, outages, told: &Told::default(), items: &items }.variables()

@@ -4,10 +4,10 @@
 use core::time::Duration;
 
 use crate::check::AppState;
-use crate::delivery::context::Turn;
-use crate::delivery::event_kind::{EventKind, Role};
-use crate::delivery::occurrence::{Occurrence, Outage, one_line};
-use crate::delivery::world::World;
+use crate::delivery::inputs::event_kind::{EventKind, Role};
+use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
+use crate::delivery::inputs::world::World;
+use crate::delivery::runs::context::Turn;
 use crate::limits::OUTAGES_MAX;
 use crate::membership::{Member, State};
 use crate::safety::Reason;

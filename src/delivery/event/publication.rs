@@ -1,12 +1,12 @@
 //! What the `sync` and `picored1` handlers have confirmed, so that a message never calls a change made before it is.
 
 use crate::check::AppState;
-use crate::delivery::config::{Config, Place};
-use crate::delivery::event_kind::EventKind;
+use crate::delivery::inputs::config::{Config, Place};
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::job::Job;
-use crate::delivery::occurrence::Occurrence;
-use crate::delivery::record::Said;
-use crate::delivery::world::{AppDecision, World};
+use crate::delivery::records::record::Said;
 use crate::safety::Reason;
 use crate::safety::addresses::Address;
 use crate::view::Instance;

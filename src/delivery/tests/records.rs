@@ -4,8 +4,8 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::delivery::record::RunEntry;
-use crate::delivery::tag::NUMBER_MAX;
+use crate::delivery::inputs::tag::NUMBER_MAX;
+use crate::delivery::records::record::RunEntry;
 use crate::limits::{FETCH_PEERS_MAX, RECORD_RUNS_MAX};
 use crate::safety::addresses::{contains, difference};
 

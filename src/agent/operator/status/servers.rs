@@ -3,7 +3,7 @@
 use super::view::View;
 use crate::check::AppState;
 use crate::control;
-use crate::delivery::tag::{self, Availability, Tag};
+use crate::delivery::inputs::tag::{self, Availability, Tag};
 use crate::delivery::{AppDecision, Config};
 use crate::membership::{Member, State};
 use crate::safety::addresses::has_instance;

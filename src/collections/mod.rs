@@ -1,0 +1,4 @@
+//! Collections that keep the binary and its memory small.
+
+pub mod queue;
+pub mod sorted_map;

@@ -1,0 +1,560 @@
+//! The requests and replies of the control socket. Each is one line of JSON.
+//!
+//! A reply is `{"ok":true,…}` or `{"error":"…"}`. `--json` prints replies unchanged, so the field names are a
+//! stable interface. The daemon and the command line may differ in version. Readers therefore ignore unknown
+//! fields and use defaults for missing ones.
+//!
+//! Times are seconds since 1970, or 0 while the date is unknown.
+
+mod request;
+mod word;
+
+use serde::Serialize;
+
+use crate::check::AppState;
+use crate::collections::sorted_map::SortedMap;
+use crate::delivery::{Door, Mode, Phase, Where};
+use crate::encoding::json::objects;
+use crate::encoding::names::names;
+use crate::membership::State;
+
+pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, Switch, event, level, target_text, targets};
+pub use word::Word;
+
+/// Serialises the struct `body` with `"ok":true` before its fields.
+pub fn reply_line(body: &impl Serialize) -> String {
+    // Serialising cannot fail, because all map keys are strings.
+    let json = serde_json::to_string(body).unwrap_or_default();
+    match json.strip_prefix('{') {
+        Some("}") | None => "{\"ok\":true}".into(),
+        Some(fields) => format!("{{\"ok\":true,{fields}"),
+    }
+}
+
+pub fn error_line(error: &str) -> String {
+    serde_json::to_string(&Refused { error: error.into() }).unwrap_or_default()
+}
+
+objects! {
+    /// The request was not carried out.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Refused requires error {
+        /// Why, and what to do instead.
+        pub error: String,
+    }
+
+    /// The request was carried out (or, for `stop` and `leave`, has begun).
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Done requires message {
+        pub message: String,
+    }
+}
+
+/// The reply to `take-turn` while the node has to wait.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct NotYet {
+    pub waiting: String,
+}
+
+objects! {
+    /// The reply to `reload`.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Reloaded {
+        /// Keys of the file whose new values are in effect.
+        pub changed: Vec<String>,
+        /// Keys of the file whose new values take effect at a restart.
+        pub at_restart: Vec<String>,
+        pub notes: Vec<String>,
+    }
+}
+
+impl Reloaded {
+    pub fn sentences(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if !self.changed.is_empty() {
+            lines.push(format!("now in effect: {}", self.changed.join(", ")));
+        }
+        if !self.at_restart.is_empty() {
+            lines.push(format!("takes effect at a restart: {}", self.at_restart.join(", ")));
+        }
+        if lines.is_empty() {
+            lines.push("nothing changed".into());
+        }
+        lines.extend(self.notes.iter().cloned());
+        lines
+    }
+}
+
+objects! {
+    /// The reply to `sync`.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Synced {
+        pub dry_run: bool,
+        pub jobs: Vec<SyncJob>,
+    }
+
+    /// One app of one `sync` or `picored1` handler.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct SyncJob {
+        pub handler: String,
+        pub app: String,
+        /// The desired set. It is `null` while unknown, and no handler runs then.
+        pub publish: Option<Vec<String>>,
+        /// The difference from the published set.
+        pub add: Vec<String>,
+        pub remove: Vec<String>,
+        /// The published set is unknown, so the run removes all other addresses. Those of these absent servers may be
+        /// among them.
+        pub removes_unknown: Option<Vec<String>>,
+        /// What the handler last said it changed, on whichever node, or why it fails.
+        pub said: Option<String>,
+        /// The safety rule that changed the desired set.
+        pub guard: Option<String>,
+        /// The node that runs the handler. It is `null` if every node does, or if none can.
+        pub runner: Option<String>,
+        /// Whether this node runs the handler.
+        pub here: bool,
+        /// A description of the action.
+        pub text: String,
+    }
+
+    /// The result of `test-handler`.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct TestResult {
+        pub handler: String,
+        pub argv: Vec<String>,
+        pub user: Option<String>,
+        /// Names and values; those of `env_file` are masked.
+        pub env: Vec<(String, String)>,
+        pub stdin: String,
+        pub output: String,
+        /// `exit 0`, `signal 9`, `not started: …`.
+        pub exit: String,
+        /// What picored would do after a real run with this result.
+        pub meaning: String,
+        pub succeeded: bool,
+        pub took_ms: u64,
+    }
+
+    /// Why each address is published or not.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Why {
+        pub node: String,
+        /// Why settle, self-check, witness or quorum keeps this node from making changes.
+        pub waiting: Option<String>,
+        /// Describes anything that was omitted to limit the reply's size.
+        pub short: Option<String>,
+        pub apps: Vec<WhyApp>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct WhyApp {
+        pub name: String,
+        /// The safety rule that changed the desired set.
+        pub guard: Option<String>,
+        pub addresses: Vec<WhyAddress>,
+        /// This node does not serve the app.
+        pub not_served: bool,
+        /// The answer of `picored holds`. Older versions have none.
+        pub holds: Option<bool>,
+        pub jobs: Vec<WhyJob>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct WhyAddress {
+        pub address: String,
+        /// Empty if the address belongs to no member.
+        pub node: String,
+        /// Whether the address is in the desired set, if that is known.
+        pub publish: Option<bool>,
+        /// Whether the address is in the published set, if that is known.
+        pub shown: Option<bool>,
+        pub why: String,
+    }
+
+    /// A handler that publishes the app.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct WhyJob {
+        pub handler: String,
+        pub runner: Option<String>,
+        pub phase: Word<Phase>,
+        pub waits: Option<String>,
+        /// What the handler last said it changed, on whichever node, or why it fails.
+        pub said: Option<String>,
+        /// Each node's name and its tag for this job.
+        pub records: Vec<(String, String)>,
+    }
+
+    /// First line of the reply to `events`; that many event lines follow ([`EventLine`]), and more when following.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Events requires events {
+        pub events: usize,
+    }
+
+    /// The first line of the reply to `ping-members` and `join`. `count` lines of [`Pinged`] or [`Joined`]
+    /// follow. A refusal ends them early if the request times out.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Trying requires count {
+        pub count: usize,
+    }
+
+    /// The ping results for one member. Each path has a round-trip time or a reason for its failure.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Pinged {
+        pub node: String,
+        pub address: String,
+        /// [`FORGOTTEN`] if it is no longer a member.
+        pub state: Word<State>,
+        pub udp_ms: Option<f64>,
+        pub udp_why: Option<String>,
+        /// The time of a ping relayed by other members.
+        pub indirect_ms: Option<f64>,
+        pub indirect_why: Option<String>,
+        /// The members that were asked to ping it for us.
+        pub relays: Vec<String>,
+        /// The relay that answered first.
+        pub via: Option<String>,
+        /// Includes the time to connect.
+        pub tcp_ms: Option<f64>,
+        pub tcp_why: Option<String>,
+        /// What that means and what to do; `null` if both UDP and TCP get through.
+        pub problem: Option<String>,
+    }
+
+    /// The result for one target of `join`.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Joined {
+        /// With its port.
+        pub target: String,
+        pub joined: bool,
+        pub why: Option<String>,
+    }
+
+    /// One event as a line of JSON. Beside these fields it has those of its kind: `node`, `app`, `handler`, `from`, ….
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct EventLine requires time, level, event, message {
+        /// RFC 3339, UTC, with milliseconds; empty as long as the date is not known.
+        pub time: String,
+        pub level: Word<Level>,
+        /// The kind: `node-failed`, `app-up`, `handler-failed`, ….
+        pub event: String,
+        pub message: String,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Members {
+        pub members: Vec<Member>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Member {
+        pub name: String,
+        pub address: String,
+        pub state: Word<State>,
+        /// Seconds since 1970.
+        pub since: u64,
+        pub since_secs: u64,
+        pub incarnation: u32,
+        pub apps: Vec<MemberApp>,
+        /// The member's picored version, or `null` if it runs other software.
+        pub version: Option<String>,
+        /// UDP to or from it is blocked: only TCP or other members reach it.
+        pub udp_blocked: bool,
+        /// Maintenance that other nodes have set for this member. It applies while they run.
+        pub maint: Vec<MaintElsewhere>,
+        /// The node that answers.
+        pub is_self as "self": bool,
+        /// The raw gossip tags.
+        pub tags: SortedMap<String, String>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct MaintElsewhere {
+        /// The node on which the operator ran the command.
+        pub held_by: String,
+        /// Names of apps, or `*`.
+        pub apps: String,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct MemberApp {
+        pub name: String,
+        pub state: Word<AppState>,
+        pub forced: bool,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Status {
+        /// The exit code of `picored status`: 0 healthy, 1 degraded, 2 critical.
+        pub code: u8,
+        /// One line: `PICORED OK - …`.
+        pub summary: String,
+        /// The most severe problem comes first.
+        pub problems: Vec<String>,
+        pub node: String,
+        pub cluster: String,
+        pub version: String,
+        pub address: String,
+        pub uptime_secs: u64,
+        pub phase: Word<Lifecycle>,
+        /// Why settle, self-check, witness or quorum keeps this node from making changes.
+        pub waiting: Option<String>,
+        /// `null` with `"quorum": "off"`.
+        pub quorum: Option<Quorum>,
+        /// How many witnesses respond, such as `2/3`. It is `null` if none are configured.
+        pub witness: Option<String>,
+        /// The active overrides that were set on this node.
+        pub overrides: Vec<Override>,
+        /// Why the state file cannot be written. New overrides are then kept in memory only.
+        pub state_problem: Option<String>,
+        pub members: MemberCounts,
+        /// The members that run picored and have not left.
+        pub servers: Vec<Server>,
+        pub apps: Vec<App>,
+        pub handlers: Vec<Handler>,
+        /// 0 while unknown.
+        pub rss_kib: u64,
+        pub descriptors: u32,
+        pub loop_late: Late,
+        /// Lifeguard's local health, 0 (well) to 7.
+        pub health_score: u32,
+        pub incarnation: u32,
+        /// With `verbose` only.
+        pub counters: Option<Counters>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Server {
+        pub node: String,
+        pub state: Word<State>,
+        /// For people, such as `web down: connection refused`.
+        pub apps: Vec<String>,
+        /// The apps for which a handler has published it.
+        pub published: Vec<String>,
+        /// Whether it could run the shared handlers that publish addresses. It is `null` if there are none.
+        pub takes_over: Option<bool>,
+        /// All of them have `retest`, so a wrong key would show.
+        pub is_retested as "retested": bool,
+        /// Why it could not.
+        pub obstacle: Option<String>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Quorum {
+        pub has: bool,
+        /// The number of voters that are alive.
+        pub alive: usize,
+        pub electorate: usize,
+    }
+
+    /// A forced state or maintenance that an operator has set.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Override {
+        /// `null` means all apps of the node.
+        pub app: Option<String>,
+        pub node: String,
+        pub state: Word<AppState>,
+        /// The time until the override expires, if it does.
+        pub for_secs: Option<u64>,
+        /// Seconds since 1970.
+        pub since: u64,
+        pub since_secs: u64,
+        /// Empty if not known.
+        pub by: String,
+        pub reason: String,
+        /// It belongs to a turn of `maint on --wait`, and the app was down when that began.
+        pub was_down: bool,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct MemberCounts {
+        pub known: usize,
+        pub alive: usize,
+        pub suspect: usize,
+        pub failed: usize,
+        pub left: usize,
+    }
+
+    /// Delays of the event loop.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Late {
+        /// The longest in the last one to two minutes.
+        pub recent_max_ms: u64,
+        /// The longest since the start.
+        pub max_ms: u64,
+        /// How often it was more than 2 s.
+        pub count: u64,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct App {
+        pub name: String,
+        /// [`NOT_SERVED`] for an app that has no checks here, hence no instance.
+        pub state: Word<AppState>,
+        pub forced: bool,
+        /// The time until the override expires, if it does.
+        pub forced_for_secs: Option<u64>,
+        pub since: u64,
+        pub since_secs: u64,
+        /// Describes the worst check, such as `2/3 failed: connection refused`.
+        pub summary: String,
+        /// The desired set. It is `null` while unknown, and no handler runs then.
+        pub publish: Option<Vec<String>>,
+        /// The safety rule that changed the desired set.
+        pub guard: Option<String>,
+        pub instances: Vec<Instance>,
+        /// With `verbose` only.
+        pub checks: Vec<Check>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Instance {
+        pub node: String,
+        pub member: Word<State>,
+        pub state: Word<AppState>,
+        pub forced: bool,
+        /// The node whose `m.NODE` tag withdraws it.
+        pub withdrawn_by: Option<String>,
+        pub addrs: Vec<String>,
+        pub published: bool,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Check {
+        /// `tcp 127.0.0.1:80`, `http://127.0.0.1:80/health`, `exec /usr/lib/…`.
+        pub target: String,
+        pub state: Word<AppState>,
+        pub passes: u16,
+        pub fails: u16,
+        /// The latest check result.
+        pub last: Option<String>,
+        pub last_passed: Option<bool>,
+        pub last_secs_ago: Option<u64>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Handler {
+        pub name: String,
+        pub app: Option<String>,
+        pub mode: Word<Mode>,
+        pub place as "where": Word<Where>,
+        pub phase: Word<Phase>,
+        /// Why the handler is waiting, if it is.
+        pub waits: Option<String>,
+        /// The node that runs the handler. It is `null` if every node does, or if none can.
+        pub runner: Option<String>,
+        /// How long this node's desired set has differed from the set that the runner published. Brief
+        /// differences are not reported.
+        pub differs_for_secs: Option<u64>,
+        pub failures_in_a_row: u32,
+        /// It has failed three times in a row, and no other node has done its work since. It is still retried.
+        pub failing: bool,
+        /// It does not run here again until a reload.
+        pub gave_up: bool,
+        pub last_run: Option<LastRun>,
+        /// What the handler last said it changed, on whichever node, or why it fails.
+        pub said: Option<String>,
+        /// Only a `fence` handler has one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub door: Option<Word<Door>>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct LastRun {
+        pub started: u64,
+        pub started_secs_ago: u64,
+        /// `null` while it runs.
+        pub took_ms: Option<u64>,
+        pub ended_secs_ago: Option<u64>,
+        /// `exit 0`, `signal 9`, `not started: …`; `null` while it runs.
+        pub exit: Option<String>,
+        pub ok: bool,
+        /// The end of what it printed, if it failed, with `verbose` only.
+        pub output: Option<String>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Counters {
+        pub packets_in: u64,
+        pub packets_out: u64,
+        pub bytes_in: u64,
+        pub bytes_out: u64,
+        pub streams_in: u64,
+        pub streams_out: u64,
+        pub send_errors: u64,
+        /// Invalid packets and streams, by kind.
+        pub bad: SortedMap<String, u64>,
+        pub not_allowed: u64,
+        pub refused: u64,
+    }
+}
+
+impl Override {
+    /// The operator's name, without the uid that `by` ends with.
+    pub fn operator(&self) -> Option<&str> {
+        let name = self.by.rsplit_once(" (uid ").map_or(&*self.by, |(name, _)| name);
+        Some(if name == "uid 0" { "root" } else { name }).filter(|name| !name.is_empty())
+    }
+}
+
+impl MemberCounts {
+    pub fn by_state(&self) -> [(State, usize); 4] {
+        [
+            (State::Alive, self.alive),
+            (State::Suspect, self.suspect),
+            (State::Dead, self.failed),
+            (State::Left, self.left),
+        ]
+    }
+}
+
+pub const NOT_SERVED: Word<AppState> = Word::other("none");
+pub const FORGOTTEN: Word<State> = Word::other("forgotten");
+
+names! {
+    /// What the daemon is doing.
+    pub enum Lifecycle {
+        Running = "running",
+        Restarting = "restarting",
+        Stopping = "stopping",
+        Leaving = "leaving",
+    }
+}
+
+names! {
+    /// How serious an event is.
+    pub enum Level {
+        Error = "error",
+        Warn = "warn",
+        Info = "info",
+    }
+}
+
+impl From<Level> for log::Level {
+    fn from(level: Level) -> Self {
+        match level {
+            Level::Error => Self::Error,
+            Level::Warn => Self::Warn,
+            Level::Info => Self::Info,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reply_begins_with_ok_and_a_refusal_with_error() {
+        assert_eq!(reply_line(&Done { message: "x".into() }), r#"{"ok":true,"message":"x"}"#);
+        assert_eq!(error_line("no \"such\" app"), r#"{"error":"no \"such\" app"}"#);
+    }
+
+    #[test]
+    fn a_status_reads_back_and_an_older_one_with_fewer_fields_too() {
+        let status = Status { node: "fra1".into(), apps: vec![App::default()], ..Status::default() };
+        let line = reply_line(&status);
+        assert_eq!(serde_json::from_str::<Status>(&line).unwrap(), status);
+        assert_eq!(serde_json::from_str::<Status>(r#"{"ok":true,"node":"a"}"#).unwrap().node, "a");
+    }
+}

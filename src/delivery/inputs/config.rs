@@ -1,0 +1,152 @@
+//! A handler's settings, after `config` has checked them.
+
+use core::time::Duration;
+
+use super::env_file::{self, Variables};
+use super::event_kind::{EventKind, MemberEvent};
+use crate::encoding::hash::Fnv;
+use crate::encoding::names::names;
+use crate::safety::addresses::Addresses;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Config {
+    pub name: Box<str>,
+    pub run: Vec<Box<str>>,
+    pub mode: Mode,
+    /// Apps it is for, sorted.
+    pub apps: Vec<Box<str>>,
+    pub place: Place,
+    /// The events that an `event` handler wants; empty means all.
+    pub events: Vec<EventKind>,
+    /// The events that a `serf` handler wants; empty means all.
+    pub member_events: Vec<MemberEvent>,
+    pub timeout: Duration,
+    pub debounce: Duration,
+    /// Replaces `debounce` when a run removes an instance that is known to be broken.
+    pub removal_debounce: Duration,
+    pub min_interval: Duration,
+    pub resync: Duration,
+    /// Replaces `resync` for the later half of a split cluster. Each run of one half undoes the other's, and two halves
+    /// with the default `resync` would exceed deSEC's 300 writes a day.
+    pub later_half_resync: Duration,
+    /// How often an `event` handler hears again of an outage that goes on.
+    pub remind: Option<Duration>,
+    /// How long an `event` handler collects events for one run.
+    pub group: Option<Duration>,
+    /// An `event` handler does not hear of shorter outages.
+    pub after: Duration,
+    /// How often every node makes a dry run.
+    pub retest: Option<Duration>,
+    /// The variables of a run: `env`, and then the content of `env_file`, which takes precedence.
+    pub env: Variables,
+    /// `env` as it is written. A value that the file overrides applies again when the file drops it.
+    pub own_env: Variables,
+    /// Names of the variables whose values are from `env_file`: never shown.
+    pub secrets: Vec<Box<str>>,
+    pub env_file: Option<Box<str>>,
+    pub user: Option<Box<str>>,
+}
+
+impl Config {
+    /// Mode and `where`, such as `sync one`. A record is only valid for the kind of handler that made it.
+    pub fn kind(&self) -> &'static str {
+        match (self.mode, self.place) {
+            (Mode::Sync, Place::One | Place::OnePerSide) => "sync one",
+            (Mode::Sync, _) => "sync all",
+            (Mode::Event, Place::One | Place::OnePerSide) => "event one",
+            (Mode::Event, _) => "event all",
+            (Mode::Picored1, Place::One | Place::OnePerSide) => "picored1 one",
+            (Mode::Picored1, Place::All) => "picored1 all",
+            (Mode::Picored1, Place::SelfOnly) => "picored1 self",
+            (Mode::Serf, Place::One | Place::OnePerSide) => "serf one",
+            (Mode::Serf, _) => "serf all",
+            (Mode::Fence, _) => "fence self",
+        }
+    }
+
+    /// A hash of the program, its arguments and `env`. They decide where the handler writes.
+    pub fn settings_hash(&self) -> u32 {
+        let mut hash = Fnv::start();
+        self.run.iter().for_each(|part| _ = hash.field(part.as_bytes()));
+        for (name, value) in self.env.iter().filter(|(name, _)| !self.secrets.contains(name)) {
+            hash.field(name.as_bytes()).field(value.as_bytes());
+        }
+        hash.hash()
+    }
+
+    /// Replaces the variables from `env_file`.
+    pub fn set_secrets(&mut self, variables: &Variables) {
+        let names = env_file::set(&mut variables.iter().map(|(name, _)| &**name));
+        self.env = self.own_env.iter().filter(|(name, _)| !names.contains(&**name)).cloned().collect();
+        self.env.extend_from_slice(variables);
+        self.secrets = names.iter().copied().map(Into::into).collect();
+    }
+
+    /// How long to wait for a run that this process cannot watch: its timeout, plus the time for TERM and KILL.
+    pub fn patience(&self) -> Duration {
+        self.timeout + Duration::from_secs(10)
+    }
+
+    pub fn has_app(&self, app: &str) -> bool {
+        self.apps.iter().any(|name| **name == *app)
+    }
+
+    /// The part of `set` that the handler publishes when it runs on `node`.
+    pub fn own_part(&self, node: &str, set: &Addresses) -> Addresses {
+        match self.place {
+            Place::SelfOnly => set.iter().filter(|address| *address.node == *node).cloned().collect(),
+            Place::One | Place::OnePerSide | Place::All => set.clone(),
+        }
+    }
+}
+
+names! {
+    pub enum Mode {
+        Sync = "sync",
+        Event = "event",
+        Picored1 = "picored1",
+        Serf = "serf",
+        Fence = "fence",
+    }
+}
+
+impl Mode {
+    /// Whether handlers of this mode publish addresses.
+    pub fn publishes(self) -> bool {
+        matches!(self, Self::Sync | Self::Picored1)
+    }
+}
+
+names! {
+    /// The setting `where`.
+    pub enum Where {
+        One = "one",
+        SelfOnly = "self",
+        All = "all",
+    }
+}
+
+/// `where` it runs, together with the setting `quorum`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    One,
+    /// For alerts (`"quorum": "off"`): like [`Place::One`], but each side of a partition has a runner.
+    OnePerSide,
+    SelfOnly,
+    All,
+}
+
+impl Place {
+    pub fn configured(self) -> Where {
+        match self {
+            Self::One | Self::OnePerSide => Where::One,
+            Self::SelfOnly => Where::SelfOnly,
+            Self::All => Where::All,
+        }
+    }
+
+    /// Whether the nodes agree on one that runs it.
+    pub fn is_one(self) -> bool {
+        matches!(self, Self::One | Self::OnePerSide)
+    }
+}

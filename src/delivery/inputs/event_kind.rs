@@ -1,0 +1,142 @@
+//! The events that `event` and `serf` handlers can get.
+
+use crate::check::AppState;
+use crate::encoding::names::names;
+
+names! {
+    /// The events of `event` handlers. A match that may get any of them lists all, so that the compiler names each
+    /// place that a new one needs.
+    pub enum EventKind {
+        AppUp = "app-up",
+        AppDown = "app-down",
+        AppMaint = "app-maint",
+        NodeJoined = "node-joined",
+        NodeFailed = "node-failed",
+        NodeLeft = "node-left",
+        NodeAddress = "node-address",
+        Quorum = "quorum",
+        NoQuorum = "no-quorum",
+        /// A `sync` or `picored1` handler works on no node, or gave up on this one.
+        HandlerFailing = "handler-failing",
+        /// Too few witnesses answer.
+        WitnessFailing = "witness-failing",
+        /// The observers cannot reach this node's public endpoint, or can again.
+        AppUnreachable = "app-unreachable",
+        AppReachable = "app-reachable",
+        HandlerRecovered = "handler-recovered",
+        WitnessRecovered = "witness-recovered",
+        /// A node no longer has an app that had an alarm.
+        AppRemoved = "app-removed",
+        /// A node's dry runs of a handler with `retest` fail, or all pass again.
+        RetestFailing = "retest-failing",
+        RetestRecovered = "retest-recovered",
+    }
+}
+
+/// What an event is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    AnyApp,
+    AnyNode,
+    OwnApp,
+    OwnNode,
+}
+
+/// An event's part in an outage.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// It begins the outage that this alarm usually begins.
+    Alarm(EventKind),
+    /// It ends the outage of this alarm.
+    Recovery(EventKind),
+    Neither,
+}
+
+impl EventKind {
+    fn properties(self) -> (Subject, AppState, Role) {
+        use AppState::{Down, Maint, Up};
+        use Role::{Alarm, Neither, Recovery};
+        use Subject::{AnyApp, AnyNode, OwnApp, OwnNode};
+        match self {
+            Self::AppUp => (AnyApp, Up, Recovery(Self::AppDown)),
+            Self::AppDown => (AnyApp, Down, Alarm(self)),
+            Self::AppMaint => (AnyApp, Maint, Alarm(Self::AppDown)),
+            Self::AppRemoved => (AnyApp, Down, Recovery(Self::AppDown)),
+            Self::HandlerRecovered => (OwnNode, Up, Recovery(Self::HandlerFailing)),
+            Self::WitnessRecovered => (OwnNode, Up, Recovery(Self::WitnessFailing)),
+            Self::RetestFailing => (AnyNode, Down, Alarm(self)),
+            Self::RetestRecovered => (AnyNode, Up, Recovery(Self::RetestFailing)),
+            Self::NodeJoined => (AnyNode, Up, Recovery(Self::NodeFailed)),
+            Self::NodeFailed => (AnyNode, Down, Alarm(self)),
+            Self::NodeLeft => (AnyNode, Down, Recovery(Self::NodeFailed)),
+            Self::NodeAddress => (AnyNode, Down, Neither),
+            Self::Quorum => (OwnNode, Up, Recovery(Self::NoQuorum)),
+            Self::NoQuorum | Self::HandlerFailing | Self::WitnessFailing => (OwnNode, Down, Alarm(self)),
+            Self::AppUnreachable => (OwnApp, Down, Alarm(self)),
+            Self::AppReachable => (OwnApp, Up, Recovery(Self::AppUnreachable)),
+        }
+    }
+
+    pub fn is_about_app(self) -> bool {
+        matches!(self.properties().0, Subject::AnyApp | Subject::OwnApp)
+    }
+
+    /// Whether only the node that it is about raises it.
+    pub fn is_local(self) -> bool {
+        matches!(self.properties().0, Subject::OwnApp | Subject::OwnNode)
+    }
+
+    /// The state that handlers see with it.
+    pub fn state(self) -> AppState {
+        self.properties().1
+    }
+
+    pub fn role(self) -> Role {
+        self.properties().2
+    }
+
+    /// The alarm that stands for all events about the same subject.
+    pub fn topic(self) -> Self {
+        match self.role() {
+            Role::Alarm(topic) | Role::Recovery(topic) => topic,
+            Role::Neither => self,
+        }
+    }
+
+    /// The nearest that Serf has.
+    pub fn for_serf(self) -> MemberEvent {
+        match self {
+            Self::NodeJoined => MemberEvent::Join,
+            Self::NodeFailed => MemberEvent::Failed,
+            Self::NodeLeft => MemberEvent::Leave,
+            Self::NodeAddress
+            | Self::AppUp
+            | Self::AppDown
+            | Self::AppMaint
+            | Self::Quorum
+            | Self::NoQuorum
+            | Self::HandlerFailing
+            | Self::WitnessFailing
+            | Self::AppUnreachable
+            | Self::AppReachable
+            | Self::HandlerRecovered
+            | Self::WitnessRecovered
+            | Self::AppRemoved
+            | Self::RetestFailing
+            | Self::RetestRecovered => MemberEvent::Update,
+        }
+    }
+}
+
+names! {
+    /// The events of `serf` handlers, as Serf spells them.
+    pub enum MemberEvent {
+        Join = "member-join",
+        Leave = "member-leave",
+        Failed = "member-failed",
+        /// Its tags or its address changed. Scripts see a new address as a failure and a join.
+        Update = "member-update",
+        /// It is forgotten.
+        Reap = "member-reap",
+    }
+}

@@ -1,0 +1,8 @@
+//! What `delivery` is given: the handlers' settings, events, the peers' tags and the state of the cluster.
+
+pub(super) mod config;
+pub mod env_file;
+pub(super) mod event_kind;
+pub(super) mod occurrence;
+pub mod tag;
+pub(super) mod world;

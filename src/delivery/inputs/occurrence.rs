@@ -1,0 +1,165 @@
+//! One event for `event` handlers, and what it is about.
+
+use core::net::IpAddr;
+use std::rc::Rc;
+
+use serde::Serialize;
+
+use super::event_kind::{EventKind, Role};
+use crate::check::AppState;
+use crate::encoding::json::objects;
+use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, NAME_MAX, REASON_MAX};
+use crate::membership::Member;
+use crate::text::{shortened, visible};
+use crate::view;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Occurrence {
+    pub kind: EventKind,
+    /// `None` for node events.
+    pub app: Option<Box<str>>,
+    pub node: Rc<str>,
+    pub addrs: Vec<IpAddr>,
+    /// Node events have `up` for a join and `down` otherwise.
+    pub state: AppState,
+    /// The incarnation of `node`. It shows which of two nodes has the newer information.
+    pub incarnation: u32,
+    pub outage: Option<Outage>,
+}
+
+objects! {
+    /// The outage that an event begins, repeats or ends. Times are seconds since 1970, as one node saw them.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Outage {
+        pub why: Box<str>,
+        pub since: u64,
+        pub ended: Option<u64>,
+        pub is_reminder: bool,
+        #[serde(skip_serializing_if = "core::ops::Not::not")]
+        pub is_planned: bool,
+        /// The `why` of the fault that a maintenance has interrupted.
+        #[serde(skip_serializing_if = "str::is_empty")]
+        pub fault: Box<str>,
+        /// This node had no quorum, and the member that it missed was running all the time.
+        #[serde(skip_serializing_if = "core::ops::Not::not")]
+        pub was_cut: bool,
+    }
+
+    /// An [`Occurrence`] in the state file, or in a record.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedEvent requires kind, node, addrs, state, incarnation, at {
+        kind: Box<str>,
+        app: Option<Box<str>>,
+        node: Box<str>,
+        addrs: Vec<IpAddr>,
+        state: Box<str>,
+        incarnation: u32,
+        /// In seconds since 1970; 0 if unknown.
+        pub at: u64,
+        pub attempts: u32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        outage: Option<Outage>,
+    }
+}
+
+impl Occurrence {
+    /// An event without its outage.
+    pub fn new(kind: EventKind, member: &Member, app: Option<&str>) -> Self {
+        let instance = app.and_then(|app| view::instances(app, core::iter::once(member)).pop());
+        Self {
+            kind,
+            app: app.map(Into::into),
+            node: member.name.clone(),
+            addrs: instance.map_or_else(|| view::published_by(member), |instance| instance.addrs),
+            state: kind.state(),
+            incarnation: member.incarnation,
+            outage: None,
+        }
+    }
+
+    pub fn is_alarm(&self) -> bool {
+        matches!(self.kind.role(), Role::Alarm(_))
+    }
+
+    pub fn is_reminder(&self) -> bool {
+        self.outage.as_ref().is_some_and(|outage| outage.is_reminder)
+    }
+
+    pub fn is_planned(&self) -> bool {
+        self.kind == EventKind::AppMaint || self.outage.as_ref().is_some_and(|outage| outage.is_planned)
+    }
+
+    pub fn why(&self) -> &str {
+        self.outage.as_ref().map_or("", |outage| &outage.why)
+    }
+
+    /// The cause of this alarm's outage, unless that is only maintenance.
+    pub fn fault(&self) -> Option<&str> {
+        let outage = self.outage.as_ref()?;
+        Some(if self.is_planned() { &*outage.fault } else { &*outage.why }).filter(|why| !why.is_empty())
+    }
+
+    /// The outage of this alarm, as its recovery at `unix_now` shows it.
+    pub fn ended(&self, unix_now: u64) -> Option<Outage> {
+        Some(Outage {
+            why: self.fault().unwrap_or(self.why()).into(),
+            since: self.outage.as_ref()?.since,
+            ended: Some(unix_now),
+            is_planned: self.is_planned() && self.fault().is_none(),
+            ..Outage::default()
+        })
+    }
+
+    /// A *subject* is a node, an app on a node, or one of the things that a node reports about itself.
+    pub fn has_subject_of(&self, other: &Self) -> bool {
+        self.kind.topic() == other.kind.topic() && self.node == other.node && self.app == other.app
+    }
+
+    /// Whether this event takes the place of `earlier`.
+    pub fn replaces(&self, earlier: &Self) -> bool {
+        match self.kind {
+            EventKind::NodeLeft => self.node == earlier.node,
+            EventKind::AppRemoved => self.node == earlier.node && self.app == earlier.app,
+            _ => self.has_subject_of(earlier),
+        }
+    }
+
+    /// Whether two events about one subject say the same.
+    pub fn agrees_with(&self, other: &Self) -> bool {
+        self.kind == other.kind
+            && (!self.is_alarm() || self.is_planned() == other.is_planned())
+            && (self.kind != EventKind::NodeAddress || self.addrs == other.addrs)
+    }
+}
+
+/// Makes a cause fit for a handler's environment.
+pub fn one_line(why: &str) -> Box<str> {
+    shortened(&visible(why), REASON_MAX).into()
+}
+
+impl SavedEvent {
+    pub fn new(event: &Occurrence, at: u64, attempts: u32) -> Self {
+        Self {
+            kind: event.kind.as_str().into(),
+            app: event.app.clone(),
+            node: (*event.node).into(),
+            addrs: event.addrs.clone(),
+            state: event.state.as_str().into(),
+            incarnation: event.incarnation,
+            at,
+            attempts,
+            outage: event.outage.clone(),
+        }
+    }
+
+    /// Returns `None` for an event that this version does not know, or whose names no node can have.
+    pub fn occurrence(self) -> Option<Occurrence> {
+        let kind = EventKind::parse(&self.kind)?;
+        let state = AppState::parse(&self.state)?;
+        let Self { app, node, mut addrs, incarnation, outage, .. } = self;
+        addrs.truncate(ADDRESSES_PER_INSTANCE_MAX);
+        let outage = outage.map(|it| Outage { why: one_line(&it.why), fault: one_line(&it.fault), ..it });
+        let is_valid = app.iter().chain([&node]).all(|name| name.len() <= NAME_MAX && !name.contains('\0'));
+        is_valid.then(|| Occurrence { kind, app, node: node.into(), addrs, state, incarnation, outage })
+    }
+}

@@ -1,0 +1,113 @@
+//! The input of `delivery`: the cluster as the agent sees it, and the decisions of the safety rules.
+
+use std::rc::Rc;
+
+use super::config::Place;
+use crate::membership::Member;
+use crate::safety::addresses::{self, Address, Addresses};
+use crate::safety::{Decision, Reason};
+use crate::time::Instant;
+use crate::view::Instance;
+
+pub struct World<'a> {
+    pub node: &'a str,
+    pub cluster: &'a str,
+    /// Seconds since 1970; 0 if unknown.
+    pub unix_now: u64,
+    /// All members, including this node.
+    pub members: &'a [&'a Member],
+    pub apps: &'a [AppDecision],
+    /// The result of the node rules: settle, self-check, witness and quorum.
+    pub may_act: Result<(), Reason>,
+    /// When this node last got the right to act, after it was off, faulty or without quorum.
+    pub acts_since: Option<Instant>,
+    /// Exactly half of the voters are alive, and the first by name is in the other half.
+    pub is_later_half: bool,
+    /// `"on_no_quorum": "withdraw_self"` is set, so a failed member may have removed its own addresses.
+    pub peers_withdraw: bool,
+    /// The peers were reached since the start, or `settle` is over. Until then the members may be out of date.
+    pub is_past_settle: bool,
+    /// A voter that was never seen alive.
+    pub never_seen: Option<&'a str>,
+    /// How many witnesses answer, such as `2/3`; empty without witnesses.
+    pub witness: &'a str,
+}
+
+/// One app of this node's configuration. The agent computes it anew in each pass.
+#[derive(Clone, Debug, Default)]
+pub struct AppDecision {
+    pub name: Box<str>,
+    pub instances: Vec<Instance>,
+    /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
+    pub awaits_checks: Option<Reason>,
+    /// Each handler has its own record, and therefore its own decision.
+    pub by_handler: Vec<(Box<str>, Decision)>,
+    /// All handlers' decisions together, for `status` and the log.
+    pub overall: Decision,
+    /// What its handlers may have published, if that is known.
+    pub published: Option<Addresses>,
+    /// The explanation of a node's check result. It is only known for this node.
+    pub why: Option<(Rc<str>, String)>,
+    pub verified: Vec<Verified>,
+    /// Why this node's instance is down or in maintenance.
+    pub cause: Option<String>,
+    /// Whether the public endpoints of failed members have answered their last probe.
+    pub sites: Vec<(Rc<str>, bool)>,
+    /// `publish_max` is set.
+    pub has_backups: bool,
+    /// The result of the fence rule. The door stays open if this is empty.
+    pub substitutes: Vec<Address>,
+    /// Its ports on this node, unless it answers wrongly there.
+    pub serving_ports: Vec<u16>,
+}
+
+/// The last probe of a failed member's public endpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verified {
+    pub node: Rc<str>,
+    /// When it began and ended; `None` if none has ended yet.
+    pub last: Option<(Instant, Instant)>,
+    pub answered: bool,
+    /// When a later probe began that this machine could not send. Such a member stays published and delays no run.
+    pub unsendable_at: Option<Instant>,
+}
+
+impl<'a> World<'a> {
+    /// Whether the node rules allow a handler with this `where` to run. Alerts need no quorum.
+    pub fn allows(&self, place: Place) -> Result<(), &Reason> {
+        match &self.may_act {
+            Err(reason) if place == Place::OnePerSide && reason.is_quorum() => Ok(()),
+            may_act => may_act.as_ref().copied(),
+        }
+    }
+
+    pub fn others(&self) -> impl Iterator<Item = &'a Member> {
+        self.members.iter().copied().filter(|member| *member.name != *self.node)
+    }
+
+    pub fn member(&self, node: &str) -> Option<&'a Member> {
+        self.members.iter().copied().find(|member| *member.name == *node)
+    }
+
+    pub fn app(&self, name: &str) -> Option<&'a AppDecision> {
+        self.apps.iter().find(|app| *app.name == *name)
+    }
+}
+
+impl AppDecision {
+    pub fn decision_for(&self, handler: &str) -> &Decision {
+        let found = self.by_handler.iter().find(|(name, _)| **name == *handler);
+        found.map_or(&self.overall, |(_, decision)| decision)
+    }
+
+    pub fn instance(&self, node: &str) -> Option<&Instance> {
+        self.instances.get(self.instances.binary_search_by(|it| (*it.node).cmp(node)).ok()?)
+    }
+
+    /// The addresses of the instances that match `filter`.
+    pub fn addresses(&self, filter: impl Fn(&Instance) -> bool) -> Vec<Address> {
+        addresses::sorted(
+            self.instances.iter().filter(|instance| filter(instance)).flat_map(addresses::of).collect(),
+        )
+    }
+}

@@ -1,0 +1,101 @@
+//! Mode `picored1` makes a change one address at a time. Each call is a run.
+
+use core::net::IpAddr;
+
+use crate::check::AppState;
+use crate::delivery::inputs::config::Place;
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::world::AppDecision;
+use crate::delivery::records::record::Change;
+use crate::safety::Decision;
+use crate::safety::addresses::{Address, contains, union};
+
+#[derive(Clone)]
+pub struct Call {
+    pub address: Address,
+    up: bool,
+}
+
+#[derive(Default)]
+pub struct Calls {
+    /// Addresses that `picored sync` wants called again, whatever the record says.
+    pub requested_by_sync: Vec<Address>,
+    /// Calls that failed in this round. They wait for the backoff while the others go ahead.
+    failed: Vec<IpAddr>,
+}
+
+impl Calls {
+    pub fn repeat_all(&mut self, me: &str, place: Place, app: &AppDecision, desired: &[Address]) {
+        let known = app.addresses(|instance| match place {
+            Place::One | Place::OnePerSide => true,
+            // This node never tested such a server unless it had called it up.
+            Place::All => !instance.may_still_serve(),
+            Place::SelfOnly => *instance.node == *me,
+        });
+        *self = Self { requested_by_sync: union(desired, &known), failed: Vec::new() };
+    }
+
+    /// Adds the repeated calls to `change`. An address that the safety rules hold back is called once they have decided.
+    pub fn plan(&mut self, change: &mut Change, desired: &[Address], decision: &Decision) {
+        let (up, mut down): (Vec<_>, Vec<_>) =
+            self.requested_by_sync.iter().cloned().partition(|it| contains(desired, it.addr));
+        down.retain(|address| decision.held.iter().all(|(held, _)| held.addr != address.addr));
+        *change = Change { add: union(&change.add, &up), remove: union(&change.remove, &down) };
+        self.failed.retain(|&addr| contains(&change.add, addr) || contains(&change.remove, addr));
+    }
+
+    /// The next call. When all have failed, a new round begins.
+    pub fn next(&mut self, change: &Change) -> Option<Call> {
+        if !self.has_untried(change) {
+            self.failed.clear();
+        }
+        self.untried(change)
+    }
+
+    pub fn has_untried(&self, change: &Change) -> bool {
+        self.untried(change).is_some()
+    }
+
+    /// Additions come first, because one address too many is better than one too few.
+    fn untried(&self, change: &Change) -> Option<Call> {
+        let mut calls =
+            change.add.iter().map(|it| (it, true)).chain(change.remove.iter().map(|it| (it, false)));
+        let (address, up) = calls.find(|(address, _)| !self.failed.contains(&address.addr))?;
+        Some(Call { address: address.clone(), up })
+    }
+
+    pub fn handle_exit(&mut self, call: &Call, succeeded: bool) {
+        self.requested_by_sync.retain(|address| address.addr != call.address.addr);
+        if !succeeded {
+            self.failed.push(call.address.addr);
+        }
+    }
+
+    pub fn has_failed(&self) -> bool {
+        !self.failed.is_empty()
+    }
+}
+
+impl Call {
+    pub fn change(&self) -> Change {
+        let one = vec![self.address.clone()];
+        if self.up {
+            Change { add: one, remove: Vec::new() }
+        } else {
+            Change { add: Vec::new(), remove: one }
+        }
+    }
+
+    pub fn event(self, app: &str) -> Occurrence {
+        Occurrence {
+            kind: if self.up { EventKind::AppUp } else { EventKind::AppDown },
+            app: Some(app.into()),
+            node: self.address.node,
+            addrs: vec![self.address.addr],
+            state: if self.up { AppState::Up } else { AppState::Down },
+            incarnation: 0,
+            outage: None,
+        }
+    }
+}

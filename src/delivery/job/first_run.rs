@@ -1,0 +1,52 @@
+//! The First run rule: while the published set is unknown, a run waits until it cannot drop a server by ignorance.
+
+use core::time::Duration;
+
+use crate::delivery::inputs::config::{Config, Place};
+use crate::delivery::inputs::tag;
+use crate::delivery::inputs::world::{AppDecision, World};
+use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::waiting::FirstRunWait;
+use crate::membership::Member;
+use crate::time::Instant;
+
+/// The time that an operator gets to load a new job on all nodes.
+pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
+
+/// What the first run of a job that was configured at `created` is waiting for.
+pub fn wait(
+    turn: &mut Turn<'_>,
+    config: &Config,
+    app: &AppDecision,
+    created: Instant,
+) -> Option<FirstRunWait> {
+    let (is_new, world) = (!turn.has_reached(created + ROLLOUT_TIME), turn.world);
+    match config.place {
+        Place::One | Place::OnePerSide => {
+            for_voters_and_checks(world, app).or_else(|| without_app(world, config, &app.name, is_new))
+        }
+        // Such a handler serves its own machine, which may not work without it.
+        Place::All => for_voters_and_checks(world, app).filter(|_| is_new),
+        Place::SelfOnly => None,
+    }
+}
+
+fn for_voters_and_checks(world: &World<'_>, app: &AppDecision) -> Option<FirstRunWait> {
+    if let Some(node) = world.never_seen {
+        return Some(FirstRunWait::Member { node: node.into() });
+    }
+    let instance = app.instances.iter().find(|instance| instance.awaits_check())?;
+    Some(FirstRunWait::CheckResult { node: instance.node.clone() })
+}
+
+/// A running member that has the handler, but not for `app`. After [`ROLLOUT_TIME`] that counts as intended, unless the member
+/// has an app that is unknown here: it may be the same app under another name.
+fn without_app(world: &World<'_>, config: &Config, app: &str, is_new: bool) -> Option<FirstRunWait> {
+    let lacks_app = |member: &&Member| {
+        let apps =
+            || tag::jobs_of(member).filter(|(handler, _)| **handler == *config.name).map(|(_, app)| app);
+        apps().all(|other| other != app) && apps().any(|other| is_new || !config.has_app(other))
+    };
+    let member = world.others().filter(|member| member.state.is_running()).find(lacks_app)?;
+    Some(FirstRunWait::MissingApp { node: member.name.clone() })
+}

@@ -1,0 +1,594 @@
+//! A job is one app of one `sync` or `picored1` handler. It decides whether a run is due and when it may start.
+
+mod calls;
+mod first_run;
+mod resync;
+mod verify;
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::inputs::config::{Config, Mode, Place};
+use super::inputs::occurrence::one_line;
+use super::inputs::tag::{Availability, Tag};
+use super::inputs::world::{AppDecision, World};
+use super::peers::config_mismatch::ConfigMismatch;
+use super::peers::fetch;
+use super::peers::overdue::Overdue;
+use super::peers::peer_runs::PeerRuns;
+use super::records::record::{Change, Record, Said, hash};
+use super::records::replica::Replica;
+use super::runs::context::{HandlerContext, Outbox, Turn};
+use super::runs::output::{HandlerStatus, LastRun, ReportKind};
+use super::runs::retry::{FAILURES_MAX, RunResult};
+use super::runs::run::{Run, RunInput};
+use super::runs::run_state::RunState;
+use super::runs::waiting::{FirstRunWait, Waiting};
+use super::saved::SavedJob;
+use crate::check::AppState;
+use crate::membership::{Member, State};
+use crate::safety::addresses::{Addresses, contains, has_instance};
+use crate::time::Instant;
+use crate::view::Instance;
+use calls::{Call, Calls};
+use resync::Resync;
+use verify::Verify;
+
+/// `picored sync` lapses if the run cannot start within this time.
+const MANUAL_MAX: Duration = Duration::from_secs(600);
+
+pub struct Job {
+    pub app: Box<str>,
+    pub(super) replica: Replica,
+    pub(super) state: RunState,
+    /// When the job was configured, for the First run rule.
+    created: Instant,
+    /// The hash of the handler's settings when the record last got a successful run.
+    settings_hash: u32,
+    /// The debounce counts from here.
+    due_since: Option<Instant>,
+    overdue: Option<Overdue>,
+    current: Option<Current>,
+    manual: Option<Manual>,
+    calls: Calls,
+    resync: Resync,
+    verify: Verify,
+    mismatch: ConfigMismatch,
+    said: Option<Said>,
+}
+
+/// What the next run would do.
+struct Plan {
+    desired: Addresses,
+    change: Change,
+    /// `withdraw_self`: this node has no quorum and only removes its own addresses.
+    withdraws: bool,
+}
+
+/// The run that is under way.
+struct Current {
+    desired: Addresses,
+    call: Option<Call>,
+    has_change: bool,
+    /// Merged into the record if the run succeeds. The merge detects runs that overlapped it.
+    on_success: Record,
+}
+
+/// The operator ran `picored sync`. It holds until the desired set is published.
+struct Manual {
+    until: Instant,
+    force: bool,
+    started: bool,
+}
+
+impl Job {
+    pub(super) fn new(me: &Rc<str>, config: &Config, app: &str, now: Instant) -> Self {
+        // A node's own `picored1` table starts empty. Anything else may have been published before picored came.
+        let starts_empty = config.mode == Mode::Picored1 && !config.place.is_one();
+        let record = Record { published: starts_empty.then(Addresses::default), ..Record::default() };
+        Self {
+            app: app.into(),
+            replica: Replica::new(me.clone(), record, now),
+            state: RunState::new(config, Some(app)),
+            created: now,
+            settings_hash: config.settings_hash(),
+            due_since: None,
+            overdue: None,
+            current: None,
+            manual: None,
+            calls: Calls::default(),
+            resync: Resync::default(),
+            verify: Verify::default(),
+            mismatch: ConfigMismatch::default(),
+            said: None,
+        }
+    }
+
+    // Keeping the record up to date.
+
+    /// Notes the runs that the members' tags announce, and gives up on those whose record does not arrive.
+    pub(super) fn read_tags(&mut self, turn: &mut Turn<'_>, config: &Config, peer_runs: &PeerRuns) {
+        for member in turn.world.others() {
+            if let Some(tag) = Tag::of(member, &self.state.key) {
+                self.replica.handle_tag(turn.now, &member.name, tag);
+            }
+        }
+        let Some((node, missing)) = self.replica.newest_missing() else { return };
+        let is_lost =
+            turn.has_reached(missing.lost_at) && !peer_runs.is_running(turn.now, node, &self.state.key);
+        let Some(app) = turn.world.app(&self.app) else { return };
+        let recognized = self.replica.recognize(app.decision_for(&config.name).desired.as_ref());
+        let is_old_version = turn.world.member(node).is_some_and(|member| !fetch::serves_records(member));
+        if is_lost || (is_old_version && recognized.is_some()) {
+            // A `sync` run drops servers that are out of service anyway. `picored1` needs a call for each.
+            let known = app.addresses(|it| it.is_in_service() || config.mode == Mode::Picored1);
+            let record = self.replica.reconstruct(recognized, &known);
+            self.merge(turn.now, config, &record, turn.out);
+        }
+    }
+
+    pub(super) fn merge(&mut self, now: Instant, config: &Config, record: &Record, out: &mut Outbox) {
+        // The other record may know more about a run of the previous process: that it began, or that it succeeded.
+        let own = record.run_of(&self.replica.me);
+        if own > self.replica.own_run() {
+            let may_be_running = own.hash.is_none() && own.number == record.greatest_number();
+            self.state.orphan_until = may_be_running.then(|| now + config.patience());
+        }
+        let generation = self.record().generation;
+        if let Some(with) = self.replica.merge(now, record) {
+            out.report(config, Some(&self.app), ReportKind::Overlapped { with });
+        }
+        if generation != self.record().generation {
+            self.settings_hash = config.settings_hash();
+        }
+    }
+
+    /// Keeps the words of the newest run that has ended.
+    pub(super) fn handle_said(&mut self, said: &Said) {
+        if self.said.as_ref().is_none_or(|own| own.number < said.number)
+            && self.replica.is_plausible(said.number)
+        {
+            self.said = Some(Said {
+                node: one_line(&said.node),
+                text: one_line(&said.text),
+                changed: one_line(&said.changed),
+                ..*said
+            });
+        }
+    }
+
+    // Starting a run.
+
+    /// Returns the run to start, if one is due here and has nothing left to wait for.
+    pub(super) fn update(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
+        let (config, app) = (handler.config, turn.world.app(&self.app)?);
+        if self.manual.take_if(|manual| turn.has_reached(manual.until)).is_some() {
+            self.calls.requested_by_sync.clear();
+        }
+        let (first_run, overdue) = (self.update_availability(turn, handler, app), self.overdue.take());
+        let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
+        let runner = self.state.runner_without(config, turn.world, self.tag(), is_silent);
+        let plan = self.plan(turn.world, config, app, runner);
+        self.watch_mismatch(turn, config, plan.as_ref(), runner);
+
+        if let Some(current) = &self.current {
+            if plan.is_some_and(|plan| plan.desired != current.desired) {
+                self.due_since.get_or_insert(turn.now);
+            }
+            return None;
+        }
+        let Some(plan) = plan else {
+            let guard = app.decision_for(&config.name).guard.clone();
+            return self.stand_by(turn, handler, Some(Waiting::Undecided(guard)));
+        };
+        let Some(reason) = self.due(turn, config, app, &plan) else {
+            self.manual.take_if(|manual| manual.started);
+            self.state.retry.nothing_due(turn.now, config.place);
+            return self.stand_by(turn, handler, None);
+        };
+        if let Some(waiting) = self.blocked(turn, config, app, &plan, first_run, runner) {
+            if let (Waiting::Runner(Some(runner)), None) = (&waiting, &handler.other_run)
+                && self.is_next(config, turn.world, runner)
+            {
+                self.overdue.insert(overdue.unwrap_or(Overdue::new(turn.now, config))).update(turn, runner);
+            }
+            return self.stand_by(turn, handler, Some(waiting));
+        }
+        if let Some(waiting) = self.delay(turn, handler, app, &plan) {
+            self.state.wait(turn, handler, Some(&self.app), waiting);
+            return None;
+        }
+        Some(self.start(turn, config, app, plan, reason))
+    }
+
+    /// Whether this node would be the runner without `runner`.
+    fn is_next(&self, config: &Config, world: &World<'_>, runner: &str) -> bool {
+        self.state.runner_without(config, world, self.tag(), |member| *member.name == *runner)
+            == Some(world.node)
+    }
+
+    /// No run is coming up on this node.
+    fn stand_by(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        why: Option<Waiting>,
+    ) -> Option<Run> {
+        self.due_since = None;
+        self.verify.reset();
+        match why {
+            Some(waiting) => self.state.wait(turn, handler, Some(&self.app), waiting),
+            None => self.state.waiting = None,
+        }
+        None
+    }
+
+    /// Sets the state that the tag shows. Returns what the first run is waiting for.
+    fn update_availability(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        app: &AppDecision,
+    ) -> Option<FirstRunWait> {
+        let is_first = self.record().published.is_none() && self.manual.is_none();
+        let first_run = is_first.then(|| first_run::wait(turn, handler.config, app, self.created)).flatten();
+        // Another node may know more about the earlier runs, and so be able to decide.
+        let is_undecided =
+            app.decision_for(&handler.config.name).desired.is_none() && self.record().newest_run().is_some();
+        let hands_over =
+            handler.hands_over || is_undecided || first_run.is_some() || app.awaits_checks.is_some();
+        self.state.update_availability(turn, self.current.is_some() && !handler.run_is_stuck, hands_over);
+        first_run
+    }
+
+    fn plan(
+        &mut self,
+        world: &World<'_>,
+        config: &Config,
+        app: &AppDecision,
+        runner: Option<&str>,
+    ) -> Option<Plan> {
+        let decision = app.decision_for(&config.name);
+        // A runner that can see this node would add its addresses again.
+        let is_alone = runner.is_none() || !config.place.is_one();
+        if let Some(rest) = decision.withdrawal.clone().filter(|_| config.mode == Mode::Sync && is_alone) {
+            let change = Change::between(self.record().addresses(), &rest);
+            return Some(Plan { desired: rest, change, withdraws: true });
+        }
+        let desired = config.own_part(world.node, decision.desired.as_ref()?);
+        let mut change = self.record().change_to(&desired);
+        if config.mode == Mode::Picored1 {
+            if self.is_sync_pending() {
+                self.calls.repeat_all(world.node, config.place, app, &desired);
+            }
+            self.calls.plan(&mut change, &desired, decision);
+            // min_up keeps doubtful addresses too. That is no reason to add a server that is out of service.
+            let out_of_service = app.addresses(|instance| !instance.is_in_service());
+            change
+                .add
+                .retain(|it| !out_of_service.contains(it) || contains(self.record().addresses(), it.addr));
+        }
+        Some(Plan { desired, change, withdraws: false })
+    }
+
+    /// The Due rule. Returns the value of `PICORED_REASON`.
+    fn due(
+        &mut self,
+        turn: &mut Turn<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: &Plan,
+    ) -> Option<&'static str> {
+        // Only a run that publishes the whole set is useful without a change.
+        let publishes_all = config.mode == Mode::Sync && !plan.withdraws;
+        let is_stale = publishes_all && self.is_stale(turn, config, app, plan);
+        let record = self.record();
+        let repeats = publishes_all && (!record.certain || is_stale || self.is_sync_pending());
+        if plan.change.is_empty() && !repeats {
+            return None;
+        }
+        let unfinished = record.newest_run().filter(|(_, run)| run.hash.is_none());
+        Some(match unfinished {
+            _ if self.is_sync_pending() => "manual",
+            Some((node, _)) if *node != self.replica.me => "takeover",
+            Some(_) => "retry",
+            None if record.published.as_deref().map(hash) == Some(hash(&plan.desired)) => "resync",
+            None if self.state.retry.failures > 0 => "retry",
+            None => "change",
+        })
+    }
+
+    fn is_stale(&mut self, turn: &mut Turn<'_>, config: &Config, app: &AppDecision, plan: &Plan) -> bool {
+        let desired: Vec<&Instance> =
+            app.instances.iter().filter(|it| has_instance(&plan.desired, it)).collect();
+        let due_at =
+            self.resync.due_at(config, turn.world, &self.state.key, self.replica.changed_at, &desired);
+        !config.resync.is_zero() && due_at.is_some_and(|at| turn.has_reached(at))
+    }
+
+    /// Why this node must not make the run that is due.
+    fn blocked(
+        &self,
+        turn: &Turn<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: &Plan,
+        first_run: Option<FirstRunWait>,
+        runner: Option<&str>,
+    ) -> Option<Waiting> {
+        if self.state.retry.gave_up {
+            return Some(Waiting::GaveUp);
+        }
+        let node_rule = turn.world.may_act.as_ref().err().filter(|_| !plan.withdraws);
+        if let Some(reason) = node_rule.or(app.awaits_checks.as_ref()) {
+            return Some(Waiting::Safety(reason.clone()));
+        }
+        let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_sync_pending();
+        let is_elsewhere = needs_runner && runner != Some(turn.world.node);
+        first_run
+            .map(Waiting::FirstRun)
+            .or_else(|| is_elsewhere.then(|| self.state.left_to(turn.now, runner)))
+    }
+
+    /// What the run still has to wait for.
+    fn delay(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        app: &AppDecision,
+        plan: &Plan,
+    ) -> Option<Waiting> {
+        let (config, due_since) = (handler.config, *self.due_since.get_or_insert(turn.now));
+        // A retry or the next `picored1` call continues the work of the last run.
+        let continues = self.state.last.as_ref().is_some_and(|last| due_since <= last.started);
+        let is_call = config.mode == Mode::Picored1;
+        let is_untried_call = is_call && self.calls.has_untried(&plan.change);
+        let is_urgent = app.instances.iter().any(|it| is_broken(it) && has_instance(&plan.change.remove, it));
+        let debounce = if is_urgent { config.removal_debounce } else { config.debounce };
+        let debounce = Waiting::Debounce { until: due_since + debounce };
+        let timers = [
+            Some(debounce).filter(|_| !continues && !self.is_sync_pending()),
+            self.state.backoff().filter(|_| !is_untried_call && !self.is_sync_pending()),
+            self.state.min_interval(config).filter(|_| !(is_call && continues)),
+            handler.other_run.clone(),
+        ];
+        let peer = self.replica.missing.keys().next().or(handler.unasked_peer);
+        let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
+        let waiting = Waiting::longest(turn.now, timers).or(fetch).or(handler.busy.clone());
+        if waiting.is_some() || plan.withdraws {
+            self.verify.reset();
+            return waiting;
+        }
+        // Last, so that the results are fresh when the run starts.
+        self.verify.wait(turn, app, self.replica.record.possibly_published().as_deref(), &plan.desired)
+    }
+
+    fn start(
+        &mut self,
+        turn: &mut Turn<'_>,
+        config: &Config,
+        app: &AppDecision,
+        plan: Plan,
+        reason: &'static str,
+    ) -> Run {
+        let call = (config.mode == Mode::Picored1).then(|| self.calls.next(&plan.change)).flatten();
+        let generation = self.begin(&plan, call.clone());
+        let attempt = self.state.retry.failures.saturating_add(1);
+        let addrs = match &call {
+            Some(call) => vec![call.address.addr],
+            None => plan.desired.iter().map(|address| address.addr).collect(),
+        };
+        let report = self.state.start(turn, reason, attempt, addrs);
+        turn.out.report(config, Some(&self.app), report);
+        let input = RunInput {
+            config,
+            now: turn.now,
+            world: turn.world,
+            app: Some(app),
+            reason,
+            generation,
+            attempt,
+            publish: &plan.desired,
+            guard: if plan.withdraws { "" } else { app.decision_for(&config.name).guard() },
+            change: Some((self.record(), &plan.change)),
+            about: call.map(|call| call.event(&self.app)),
+        };
+        input.run()
+    }
+
+    /// Enters the run into the record and the tag. Returns its number.
+    fn begin(&mut self, plan: &Plan, call: Option<Call>) -> u32 {
+        let Replica { me, record, .. } = &mut self.replica;
+        let (change, set) = match &call {
+            Some(call) => (call.change(), call.change().applied_to(record.addresses())),
+            None => (plan.change.clone(), plan.desired.clone()),
+        };
+        let number = record.begin(me, &change);
+        let mut on_success = record.clone();
+        on_success.succeed(me, &change, set);
+        self.current =
+            Some(Current { desired: plan.desired.clone(), call, has_change: !change.is_empty(), on_success });
+        (self.state.availability, self.due_since) = (Availability::Running, None);
+        self.verify.reset();
+        if let Some(manual) = &mut self.manual {
+            manual.started = true;
+        }
+        number
+    }
+
+    // The end of a run.
+
+    pub(super) fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        let Some(current) = self.current.take() else { return };
+        let succeeded = result == RunResult::Success;
+        let text = self.state.last.as_ref().map(LastRun::last_line).unwrap_or_default();
+        let changed = match succeeded && (current.has_change || self.said.is_none()) {
+            true => text.as_str().into(),
+            false => self.said.as_ref().map(|said| said.changed.clone()).unwrap_or_default(),
+        };
+        let (number, node) = (current.on_success.generation, (*self.replica.me).into());
+        self.handle_said(&Said { number, node, ok: succeeded, text: text.into(), changed });
+        if current.call.is_some() || !succeeded {
+            self.due_since = self.state.last.as_ref().map(|last| last.started);
+        }
+        // All failed calls of one round share a backoff and count as one failure.
+        let is_in_backoff = self.calls.has_failed() && self.state.retry.retry_at > Some(now);
+        if let Some(call) = &current.call {
+            self.calls.handle_exit(call, succeeded);
+        }
+        match result {
+            RunResult::Success => self.succeed(now, config, &current, out),
+            RunResult::Failure if is_in_backoff => self.state.report_end(now, config, Some(&self.app), out),
+            RunResult::Failure | RunResult::Fatal => self.fail(now, config, result, out),
+        }
+    }
+
+    fn succeed(&mut self, now: Instant, config: &Config, current: &Current, out: &mut Outbox) {
+        self.state.report_end(now, config, Some(&self.app), out);
+        self.merge(now, config, &current.on_success, out);
+        self.manual
+            .take_if(|manual| manual.started && self.replica.record.change_to(&current.desired).is_empty());
+        if !self.calls.has_failed() {
+            self.state.retry.succeeded();
+        }
+    }
+
+    fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        self.state.fail(now, config, Some(&self.app), result, out);
+        // A paused node only runs again if no other node could do it either.
+        if self.state.retry.failures == FAILURES_MAX + 1 || self.state.retry.gave_up {
+            out.report(config, Some(&self.app), ReportKind::Failing);
+        }
+    }
+
+    // Commands and queries.
+
+    /// `picored sync`: runs here and now, whichever node is the runner. `force` also lifts `max_remove`.
+    pub(super) fn sync(&mut self, now: Instant, force: bool) {
+        if !self.state.retry.gave_up {
+            let force = force || self.is_forced(now);
+            self.manual = Some(Manual { until: now + MANUAL_MAX, force, started: false });
+            (self.state.retry.retry_at, self.state.retry.paused_until) = (None, None);
+        }
+    }
+
+    /// Whether a `picored sync` has not started its run yet.
+    fn is_sync_pending(&self) -> bool {
+        self.manual.as_ref().is_some_and(|manual| !manual.started)
+    }
+
+    /// Whether a `picored sync` is in effect.
+    pub fn is_manual(&self, now: Instant) -> bool {
+        self.manual.as_ref().is_some_and(|manual| now < manual.until)
+    }
+
+    /// Whether a `picored sync --force` is in effect.
+    pub fn is_forced(&self, now: Instant) -> bool {
+        self.manual.as_ref().is_some_and(|manual| now < manual.until && manual.force)
+    }
+
+    /// Whether this node would make the run that removes another node, if all suspects failed.
+    pub fn would_remove(&self, config: &Config, world: &World<'_>) -> bool {
+        let is_suspect = |member: &Member| member.state == State::Suspect;
+        config.place == Place::All
+            || (config.place.is_one()
+                && self.state.runner_without(config, world, self.tag(), is_suspect) == Some(world.node))
+    }
+
+    pub fn record(&self) -> &Record {
+        &self.replica.record
+    }
+
+    /// What the last run has printed, on whichever node.
+    pub fn said(&self) -> Option<&Said> {
+        self.said.as_ref().filter(|said| said.number >= self.record().generation)
+    }
+
+    /// The same, if that run has failed.
+    pub(super) fn failure(&self) -> Option<&Said> {
+        self.said().filter(|said| !said.ok)
+    }
+
+    /// Whether its last run has failed, and a takeover has not helped or is not possible.
+    pub(super) fn is_stuck(&self, config: &Config, world: &World<'_>) -> bool {
+        let peers = world.others().filter(|member| member.state.is_running() && config.place.is_one());
+        let tags = peers.filter_map(|member| Tag::of(member, &self.state.key)).chain([self.tag()]);
+        let (able, failed): (Vec<Tag>, Vec<Tag>) =
+            tags.partition(|tag| matches!(tag.state, Availability::Idle | Availability::Running));
+        self.failure().is_some() && (able.is_empty() || failed.len() >= 2)
+    }
+
+    /// Whether the alarm `handler-failing` holds.
+    pub(super) fn keeps_failing(&self) -> bool {
+        let retry = &self.state.retry;
+        retry.gave_up || (retry.failures > FAILURES_MAX && retry.is_failing())
+    }
+
+    /// Whether its work is done, here or on another node.
+    pub(super) fn is_done(&self) -> bool {
+        self.current.is_none() && self.state.waiting.is_none() && !self.state.retry.gave_up
+    }
+
+    pub(super) fn is_new(&self, now: Instant) -> bool {
+        self.record().published.is_none() && now < self.created + first_run::ROLLOUT_TIME
+    }
+
+    /// Whether the set was published with other settings, for example under another DNS name.
+    pub fn has_new_settings(&self, config: &Config) -> bool {
+        config.mode == Mode::Sync
+            && self.record().published.is_some()
+            && self.settings_hash != config.settings_hash()
+    }
+
+    fn watch_mismatch(
+        &mut self,
+        turn: &mut Turn<'_>,
+        config: &Config,
+        plan: Option<&Plan>,
+        runner: Option<&str>,
+    ) {
+        let published = self.record().newest_run().and_then(|(_, run)| run.hash);
+        let differs = published.zip(plan).is_some_and(|(published, plan)| published != hash(&plan.desired));
+        let can_judge = config.place == Place::One && turn.world.may_act.is_ok();
+        let with = runner.filter(|&runner| differs && can_judge && runner != turn.world.node);
+        self.mismatch.update(turn, config, &self.app, with);
+    }
+
+    pub(super) fn tag(&self) -> Tag {
+        self.replica.tag(self.state.availability)
+    }
+
+    pub(super) fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
+        let config_mismatch_since = self.mismatch.reported_since();
+        HandlerStatus {
+            app: Some(&self.app),
+            config_mismatch_since,
+            said: self.said(),
+            ..self.state.status(config, world, self.tag())
+        }
+    }
+
+    pub(super) fn saved(&self) -> SavedJob {
+        SavedJob {
+            app: self.app.clone(),
+            record: self.record().clone(),
+            running_since: self.state.running_since(),
+            settings: Some(self.settings_hash),
+            repeat: self.calls.requested_by_sync.clone(),
+        }
+    }
+
+    pub(super) fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedJob) {
+        self.settings_hash = saved.settings.unwrap_or(self.settings_hash);
+        (self.replica.record, self.calls.requested_by_sync) = (saved.record, saved.repeat);
+        if let Some(started) = saved.running_since {
+            self.state.adopt_orphan(now, unix_now, config, started);
+        }
+    }
+}
+
+/// Whether the instance's own checks fail, or it is silent. Both verdicts have already taken their time.
+fn is_broken(instance: &Instance) -> bool {
+    (instance.member.is_running() && instance.app == AppState::Down && !instance.forced)
+        || instance.is_silent()
+}

@@ -1,0 +1,113 @@
+//! The Resync rule: when a `sync` handler runs although the record says that all is well.
+//!
+//! The record is only what this node believes is published. A missing member may have written since, from the other
+//! side of a partition or while this node was off. So the runs are frequent for a while after a member went missing, or
+//! after this node got the right to act. Once all members are back, their records show what they wrote.
+
+use core::time::Duration;
+
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::tag::Tag;
+use crate::delivery::inputs::world::World;
+use crate::membership::{Member, State};
+use crate::time::{Instant, earliest};
+use crate::view::Instance;
+
+/// The pause between the frequent runs. After [`FREQUENT_FOR`] it doubles with each run, up to `resync`.
+const PAUSE: Duration = Duration::from_secs(60);
+const FREQUENT_FOR: Duration = Duration::from_secs(15 * 60);
+/// A frequent run is skipped if another run ended less than this before it.
+const GAP_MIN: Duration = Duration::from_secs(10);
+
+/// The next frequent run, and the end of the run before it.
+#[derive(Default)]
+pub struct Resync(Option<(Instant, Instant)>);
+
+impl Resync {
+    /// When a job is due whose record last changed at `last`. `key` is its tag, and `desired` are the instances that it
+    /// would publish.
+    pub fn due_at(
+        &mut self,
+        config: &Config,
+        world: &World<'_>,
+        key: &str,
+        last: Instant,
+        desired: &[&Instance],
+    ) -> Option<Instant> {
+        let planned = self.0.take().filter(|(_, after)| *after == last).map(|(at, _)| at);
+        // Until this side writes, a member that withdraws leaves the same addresses as ours, except for its own.
+        let may_undo_withdrawal =
+            world.peers_withdraw && desired.iter().any(|it| it.member == State::Dead && it.since > last);
+        let Some(since) = doubted_since(world, key).filter(|_| config.place.is_one() && !may_undo_withdrawal)
+        else {
+            return Some(last + config.resync);
+        };
+        let longest = if world.is_later_half { config.later_half_resync } else { config.resync };
+        let at_once = world.acts_since.filter(|at| *at > last && was_missing_at(world, key, *at));
+        // A further loss restarts the schedule, but must not postpone its next run.
+        let at = earliest([at_once, planned, Some(scheduled(since, last, longest, world.is_later_half))])?;
+        self.0 = Some((at, last));
+        // Broken servers must not replace the healthy ones that the other side may have published.
+        desired.iter().any(|it| it.is_good()).then_some(at)
+    }
+}
+
+/// Since when another node may have written unnoticed. `None` if no node that can run the job is missing.
+fn doubted_since(world: &World<'_>, key: &str) -> Option<Instant> {
+    let lost_at = failed(world, key).map(|member| member.since).max();
+    lost_at.max(world.acts_since).filter(|_| lost_at.is_some() || world.never_seen.is_some())
+}
+
+/// Whether a node that is missing now was already missing at `at`. The others have shown their records since.
+fn was_missing_at(world: &World<'_>, key: &str, at: Instant) -> bool {
+    world.never_seen.is_some() || failed(world, key).any(|member| member.since <= at || !member.heard)
+}
+
+/// The failed members that can run the job.
+fn failed<'a>(world: &World<'a>, key: &str) -> impl Iterator<Item = &'a Member> {
+    world.others().filter(move |member| member.state == State::Dead && Tag::of(member, key).is_some())
+}
+
+/// The first run after `last` in the schedule that began at `since`. The two halves of a split keep half a pause apart,
+/// because runs that overlap could delete each other's DNS records.
+fn scheduled(since: Instant, last: Instant, longest: Duration, is_later_half: bool) -> Instant {
+    let (mut at, mut pause) = (since + if is_later_half { PAUSE } else { PAUSE / 2 }, PAUSE);
+    while at < last + GAP_MIN && pause < longest {
+        if at.since(since) >= FREQUENT_FOR {
+            pause *= 2;
+        }
+        at += pause;
+    }
+    if pause < longest { at.min(last + longest) } else { last + longest }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds from the loss to each of the first 22 runs, which take 2 s each.
+    fn runs(longest: u64, is_later_half: bool) -> Vec<u64> {
+        let (since, mut last) = (Instant::ZERO, Instant::ZERO);
+        let next = |_| {
+            let at = scheduled(since, last, Duration::from_secs(longest), is_later_half);
+            last = at + Duration::from_secs(2);
+            at.since(since).as_secs()
+        };
+        (0..22).map(next).collect()
+    }
+
+    #[test]
+    fn runs_come_every_minute_for_a_quarter_of_an_hour_and_then_at_growing_pauses() {
+        let first = runs(600, false);
+        assert!(first[..16].iter().copied().eq((30..=930).step_by(60)), "{first:?}");
+        assert_eq!(first[16..], [1_050, 1_290, 1_770, 2_372, 2_974, 3_576]);
+        let later = runs(900, true);
+        assert!(later[..15].iter().copied().eq((60..=900).step_by(60)), "{later:?}");
+        assert_eq!(later[15..20], [1_020, 1_260, 1_740, 2_642, 3_544]);
+    }
+
+    #[test]
+    fn a_shorter_resync_stays() {
+        assert_eq!(runs(20, false)[..3], [20, 42, 64]);
+    }
+}

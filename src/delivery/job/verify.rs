@@ -1,0 +1,86 @@
+//! The last step before a run: fresh probes of the failed members that it might remove.
+//!
+//! This file only waits. `safety::verify` makes the probes, and `safety::decide` acts on their results.
+
+use core::time::Duration;
+
+use crate::delivery::inputs::world::{AppDecision, Verified};
+use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::output::Action;
+use crate::delivery::runs::waiting::Waiting;
+use crate::safety::addresses::{Address, has_instance};
+use crate::time::Instant;
+use crate::view::Instance;
+
+/// A round's failed probes count for this long after its last probe ended.
+const FRESH: Duration = Duration::from_secs(10);
+/// An unfinished round repeats its request at this interval. Queued probes keep their place.
+const REQUEST_AGAIN_AFTER: Duration = Duration::from_secs(10);
+
+/// The round of probes that a run is waiting for.
+///
+/// All probes of a round count until it ends. Otherwise it would never end when there are more failed members than can be
+/// probed within [`FRESH`].
+#[derive(Default)]
+pub struct Verify(Option<Round>);
+
+#[derive(Clone, Copy)]
+struct Round {
+    since: Instant,
+    requested: Instant,
+}
+
+impl Verify {
+    pub fn reset(&mut self) {
+        self.0 = None;
+    }
+
+    /// Requests probes where needed. Returns `None` when the run may start.
+    pub fn wait(
+        &mut self,
+        turn: &mut Turn<'_>,
+        app: &AppDecision,
+        published: Option<&[Address]>,
+        desired: &[Address],
+    ) -> Option<Waiting> {
+        let now = turn.now;
+        let is_affected =
+            |it: &&Instance| published.is_none_or(|set| has_instance(set, it)) || has_instance(desired, it);
+        // The deadtime rule has just probed a silent member.
+        let failed = app.instances.iter().filter(|it| it.may_still_serve() && !it.is_silent());
+        let failed = failed.filter(is_affected);
+        let probes: Vec<&Verified> = failed
+            .filter_map(|instance| app.verified.iter().find(|probe| probe.node == instance.node))
+            .collect();
+        let current = self.0.filter(|round| !round.is_stale(now, &probes));
+        let mut round = current.unwrap_or(Round { since: now, requested: now });
+        if round.is_over(&probes) {
+            return None;
+        }
+        if current.is_none() || round.requested + REQUEST_AGAIN_AFTER <= now {
+            round.requested = now;
+            turn.out.actions.push_back(Action::Verify { app: app.name.clone(), since: round.since });
+        }
+        self.0 = Some(round);
+        turn.wake_at(Some(round.requested + REQUEST_AGAIN_AFTER));
+        let pending = probes.iter().filter(|probe| !round.includes(probe));
+        Some(Waiting::Verify { nodes: pending.map(|probe| probe.node.clone()).collect() })
+    }
+}
+
+impl Round {
+    fn includes(&self, probe: &Verified) -> bool {
+        probe.last.map(|(began, _)| began).max(probe.unsendable_at) >= Some(self.since)
+    }
+
+    fn is_over(&self, probes: &[&Verified]) -> bool {
+        probes.iter().all(|probe| self.includes(probe))
+    }
+
+    fn is_stale(&self, now: Instant, probes: &[&Verified]) -> bool {
+        let ended = probes.iter().filter_map(|probe| probe.last).map(|(_, ended)| ended).max();
+        self.is_over(probes)
+            && probes.iter().any(|probe| !probe.answered)
+            && ended.is_some_and(|ended| ended + FRESH <= now)
+    }
+}

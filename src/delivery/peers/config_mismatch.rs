@@ -1,0 +1,33 @@
+//! Warns when the runner keeps publishing another set than this node would. Usually their configurations differ.
+
+use core::time::Duration;
+
+use crate::delivery::inputs::config::Config;
+use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::output::ReportKind;
+use crate::time::Instant;
+
+/// A difference is normal for a run's timeout plus this long.
+const TOLERATED: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub struct ConfigMismatch {
+    since: Option<Instant>,
+    reported: bool,
+}
+
+impl ConfigMismatch {
+    /// `with` is the runner if the sets differ now.
+    pub fn update(&mut self, turn: &mut Turn<'_>, config: &Config, app: &str, with: Option<&str>) {
+        let Some(with) = with else { return *self = Self::default() };
+        let since = *self.since.get_or_insert(turn.now);
+        if turn.has_reached(since + config.timeout + TOLERATED) && !self.reported {
+            self.reported = true;
+            turn.out.report(config, Some(app), ReportKind::Differs { with: with.into() });
+        }
+    }
+
+    pub fn reported_since(&self) -> Option<Instant> {
+        self.since.filter(|_| self.reported)
+    }
+}

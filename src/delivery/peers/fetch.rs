@@ -1,0 +1,132 @@
+//! The Fetch rule: which peer this node asks for its records, and when.
+//!
+//! The request is empty. The answer is a JSON list of [`SharedRecord`], one for each of the peer's `where: one` jobs
+//! and `event` handlers. One request is open at a time.
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use serde::Serialize;
+
+use crate::delivery::records::record::{Record, Said};
+use crate::delivery::records::replica::MissingRun;
+use crate::delivery::records::told::SavedWord;
+use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::output::Action;
+use crate::encoding::json::objects;
+use crate::limits::FETCH_PEERS_MAX;
+use crate::membership::Member;
+use crate::tags::Name;
+use crate::time::Instant;
+
+/// Between requests for the same missing run.
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// Between requests to a new peer that has not answered yet.
+const RETRY_PEER_AFTER: Duration = Duration::from_secs(30);
+
+objects! {
+    #[derive(Serialize)]
+    pub struct SharedRecord requires handler, kind, app, record {
+        pub handler: Box<str>,
+        /// See [`crate::delivery::Config::kind`].
+        pub kind: Box<str>,
+        pub app: Box<str>,
+        pub record: Record,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub said: Option<Said>,
+        /// What an `event` handler has told. Its `app` is empty.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub words: Vec<SavedWord>,
+    }
+}
+
+#[derive(Default)]
+pub struct Fetcher {
+    /// A request is open.
+    is_asking: bool,
+    /// Peers that are asked once when they appear, because tags do not show the runs of nodes that are gone.
+    peers: Vec<(Rc<str>, Peer)>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Peer {
+    New,
+    Answered,
+    Silent { retry_at: Instant },
+}
+
+impl Fetcher {
+    /// Asks the next peer, if there is a reason. `keys` are those of the tags of this node's shared records.
+    pub fn update<'a>(
+        &mut self,
+        turn: &mut Turn<'_>,
+        keys: &[&str],
+        missing: impl Iterator<Item = (&'a Rc<str>, &'a mut MissingRun)>,
+    ) {
+        let shares_a_job = |member: &Member| keys.iter().any(|key| member.tags().has(Name::Handler(key)));
+        let can_answer =
+            |m: &&Member| m.state.is_running() && m.heard && shares_a_job(m) && serves_records(m);
+        let peers: Vec<&Rc<str>> =
+            turn.world.others().filter(can_answer).map(|member| &member.name).collect();
+        self.track(turn, &peers);
+        if self.is_asking || peers.is_empty() {
+            return;
+        }
+        if let Some(node) = peer_for_missing_run(turn, &peers, missing).or_else(|| self.next_peer(turn)) {
+            self.is_asking = true;
+            turn.out.actions.push_back(Action::FetchRecords { node });
+        }
+    }
+
+    fn track(&mut self, turn: &mut Turn<'_>, peers: &[&Rc<str>]) {
+        self.peers.retain(|(node, _)| peers.contains(&node));
+        while self.peers.len() < peers.len().min(FETCH_PEERS_MAX) {
+            let node = peers[turn.out.rng.below(peers.len())];
+            if self.peers.iter().all(|(known, _)| known != node) {
+                self.peers.push((node.clone(), Peer::New));
+            }
+        }
+    }
+
+    fn next_peer(&self, turn: &mut Turn<'_>) -> Option<Rc<str>> {
+        let mut is_due = |peer: Peer| matches!(peer, Peer::Silent { retry_at } if turn.has_reached(retry_at));
+        let silent = self.peers.iter().find(|(_, peer)| is_due(*peer)).map(|(node, _)| node);
+        self.unasked_peer().or(silent).cloned()
+    }
+
+    /// A peer whose first request has not ended. No shared job runs until there is none.
+    pub fn unasked_peer(&self) -> Option<&Rc<str>> {
+        self.peers.iter().find(|(_, peer)| *peer == Peer::New).map(|(node, _)| node)
+    }
+
+    pub fn handle_answer(&mut self, now: Instant, node: &str, answered: bool) {
+        self.is_asking = false;
+        if let Some((_, peer)) = self.peers.iter_mut().find(|(known, _)| **known == *node) {
+            *peer = if answered { Peer::Answered } else { Peer::Silent { retry_at: now + RETRY_PEER_AFTER } };
+        }
+    }
+
+    /// A reload has added a job, so the peers must be asked again.
+    pub fn forget_peers(&mut self) {
+        self.peers.clear();
+    }
+}
+
+/// The node that made the run is asked first, and after that any peer.
+fn peer_for_missing_run<'a>(
+    turn: &mut Turn<'_>,
+    peers: &[&Rc<str>],
+    mut missing: impl Iterator<Item = (&'a Rc<str>, &'a mut MissingRun)>,
+) -> Option<Rc<str>> {
+    let (node, run) = missing.find(|(_, run)| {
+        turn.now < run.lost_at && run.asked_at.is_none_or(|at| turn.has_reached(at + ASK_AGAIN_AFTER))
+    })?;
+    let is_first = run.asked_at.replace(turn.now).is_none();
+    let peer = if is_first && peers.contains(&node) { node } else { peers[turn.out.rng.below(peers.len())] };
+    Some(peer.clone())
+}
+
+/// Version 0.1 has the same tags, but does not know the request.
+pub fn serves_records(member: &Member) -> bool {
+    member.tags().get(Name::Version).is_some_and(|version| !version.starts_with("0.1."))
+}

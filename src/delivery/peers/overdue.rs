@@ -1,0 +1,34 @@
+//! The Overdue rule. The runner is computed from tags, but gossip can miss a node, above all in a partition. Two nodes
+//! may then each leave a run to the other. So if the runner does not start a run that is due, the next in line asks for
+//! its tags.
+
+use core::time::Duration;
+
+use crate::delivery::inputs::config::Config;
+use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::output::Action;
+use crate::time::Instant;
+
+/// What the runner may take beyond its settings: its probes, and the gossip.
+const SLACK: Duration = Duration::from_secs(7);
+
+#[derive(Clone, Copy)]
+pub struct Overdue {
+    since: Instant,
+    /// The pause before each request doubles.
+    ask_at: Instant,
+}
+
+impl Overdue {
+    pub fn new(now: Instant, config: &Config) -> Self {
+        Self { since: now, ask_at: now + config.debounce.max(config.min_interval) + SLACK }
+    }
+
+    pub fn update(&mut self, turn: &mut Turn<'_>, runner: &str) {
+        if turn.has_reached(self.ask_at) {
+            turn.out.actions.push_back(Action::FetchTags { node: runner.into() });
+            self.ask_at = turn.now + turn.now.since(self.since);
+            turn.wake_at(Some(self.ask_at));
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The Patience rule: no run of a handler starts while another node's tag announces one.
+
+use std::rc::Rc;
+
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::tag::{self, Availability, Tag};
+use crate::delivery::runs::context::Turn;
+use crate::delivery::runs::waiting::Waiting;
+use crate::limits::PEER_RUNS_MAX;
+use crate::tags::Name;
+use crate::time::Instant;
+
+/// Other nodes' runs of one handler.
+///
+/// A run ends when its tag says so, or after [`Config::patience`]. It does not end when the node fails or the tag
+/// disappears, because a handler can outlive its daemon.
+#[derive(Default)]
+pub struct PeerRuns(Vec<PeerRun>);
+
+struct PeerRun {
+    node: Rc<str>,
+    key: Box<str>,
+    number: u32,
+    until: Instant,
+}
+
+impl PeerRuns {
+    pub fn read_tags(&mut self, turn: &mut Turn<'_>, config: &Config) {
+        self.0.retain(|run| {
+            let expired = turn.has_reached(run.until);
+            match turn.world.member(&run.node).and_then(|member| Tag::of(member, &run.key)) {
+                // An expired run stays while its tag does, or it would be taken for a new one.
+                Some(tag) if tag.state == Availability::Running => tag.number == run.number,
+                Some(tag) if tag.number >= run.number => false,
+                _ => !expired,
+            }
+        });
+        let until = turn.now + config.patience();
+        let is_ours = |key: &str| *tag::split_key(key).0 == *config.name;
+        for member in turn.world.others() {
+            for (key, value) in member.tags().each(Name::Handler).filter(|(key, _)| is_ours(key)) {
+                if let Some(Tag { state: Availability::Running, number, .. }) = Tag::parse(value)
+                    && self.find(&member.name, key).is_none()
+                    && self.0.len() < PEER_RUNS_MAX
+                {
+                    self.0.push(PeerRun { node: member.name.clone(), key: key.into(), number, until });
+                    turn.wake_at(Some(until));
+                }
+            }
+        }
+    }
+
+    pub fn waits(&self) -> impl Iterator<Item = Option<Waiting>> {
+        self.0.iter().map(|run| Some(Waiting::PeerRun { node: run.node.clone(), until: run.until }))
+    }
+
+    pub fn is_running(&self, now: Instant, node: &str, key: &str) -> bool {
+        self.find(node, key).is_some_and(|run| now < run.until)
+    }
+
+    fn find(&self, node: &str, key: &str) -> Option<&PeerRun> {
+        self.0.iter().find(|run| *run.node == *node && *run.key == *key)
+    }
+}

@@ -1,0 +1,216 @@
+//! The record: what one handler has published for one app. Every node with the handler holds a copy.
+//!
+//! This file is pure data: how a run changes the record, and the Merge rule. `replica.rs` keeps a node's copy up to date.
+
+use std::rc::Rc;
+
+use serde::Serialize;
+
+use crate::collections::sorted_map::SortedMap;
+use crate::delivery::inputs::tag::{NUMBER_MAX, set_hash};
+use crate::encoding::json::objects;
+use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, MEMBERS_MAX, NAME_MAX, RECORD_RUNS_MAX};
+use crate::safety::addresses::{Address, Addresses, difference, union};
+
+objects! {
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Record {
+        /// The last run of each node. Like a version vector, it shows which of two records is newer.
+        pub runs: SortedMap<Rc<str>, RunEntry>,
+        /// Runs with smaller numbers count as known, so they need no entry.
+        pub known_below: u32,
+        /// The set that the last successful run published. `None`: unknown.
+        pub published: Option<Addresses>,
+        /// The number of that run.
+        pub generation: u32,
+        /// Addresses that an unfinished, failed or overlapping run may have added or removed.
+        pub doubtful: Vec<Address>,
+        /// Exactly `published` is published. Otherwise another run is due.
+        pub certain: bool,
+    }
+
+    /// A run as its node's tag shows it. A successful run sorts after its own start.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+    pub struct RunEntry requires number {
+        pub number: u32,
+        /// The hash of the set that it published. `None`: it has not ended, or it failed.
+        pub hash: Option<u32>,
+    }
+
+    /// The last line that a job's run has printed. It travels beside the record.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+    pub struct Said {
+        pub number: u32,
+        pub node: Box<str>,
+        pub ok: bool,
+        pub text: Box<str>,
+        /// The last line of the last successful run that had something to change.
+        pub changed: Box<str>,
+    }
+}
+
+/// The addresses that a run adds and removes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Change {
+    pub add: Vec<Address>,
+    pub remove: Vec<Address>,
+}
+
+impl Record {
+    /// Every address that may be published. The safety rules decide from this set.
+    pub fn possibly_published(&self) -> Option<Addresses> {
+        let published = self.published.as_ref()?;
+        Some(if self.doubtful.is_empty() {
+            published.clone()
+        } else {
+            union(published, &self.doubtful).into()
+        })
+    }
+
+    /// What a run must do to publish `desired`. It adds or removes each doubtful address again.
+    pub fn change_to(&self, desired: &[Address]) -> Change {
+        Change {
+            add: difference(desired, &difference(self.addresses(), &self.doubtful)),
+            remove: difference(&union(self.addresses(), &self.doubtful), desired),
+        }
+    }
+
+    /// `node` starts a run. Returns the run's number.
+    pub fn begin(&mut self, node: &Rc<str>, change: &Change) -> u32 {
+        let number = (self.greatest_number() + 1).min(NUMBER_MAX);
+        self.runs.insert(node.clone(), RunEntry { number, hash: None });
+        self.drop_old_runs();
+        self.doubt(&change.addresses());
+        number
+    }
+
+    /// The run of `node` made `change`, and now `set` is published. A failed run leaves the record as it is.
+    pub fn succeed(&mut self, node: &str, change: &Change, set: Addresses) {
+        let Some(run) = self.runs.get_mut(node) else { return };
+        run.hash = Some(hash(&set));
+        (self.published, self.generation) = (Some(set), run.number);
+        self.doubtful = difference(&self.doubtful, &change.addresses());
+        self.certain = self.doubtful.is_empty();
+    }
+
+    /// The Merge rule. A record that knows all runs of the other one replaces it. Otherwise either may have written last.
+    pub fn merge(&self, other: &Self) -> Self {
+        let mut merged = match (self.supersedes(other), other.supersedes(self)) {
+            (true, _) => self.clone(),
+            (_, true) => other.clone(),
+            _ => self.combine(other),
+        };
+        merged.known_below = self.known_below.max(other.known_below);
+        self.runs.iter().chain(other.runs.iter()).for_each(|(node, run)| merged.add_run(node, *run));
+        merged
+    }
+
+    fn supersedes(&self, other: &Self) -> bool {
+        let knows_more = !other.knows_all(self) || (self.certain && !other.certain);
+        let loses_the_set = self.published.is_none() && other.published.is_some();
+        self.knows_all(other) && knows_more && !loses_the_set
+    }
+
+    /// Every address on which the two disagree becomes doubtful.
+    fn combine(&self, other: &Self) -> Self {
+        let rank =
+            |it: &&Self| (it.published.is_some(), it.generation, it.published.clone(), it.doubtful.clone());
+        let mut both = [self, other];
+        both.sort_by_key(rank);
+        let [older, newer] = both;
+        let disputed = Change::between(older.addresses(), newer.addresses()).addresses();
+        let doubtful = union(&union(&newer.doubtful, &older.doubtful), &disputed);
+        Self { certain: self.certain && other.certain && doubtful.is_empty(), doubtful, ..newer.clone() }
+    }
+
+    pub fn doubt(&mut self, addresses: &[Address]) {
+        self.doubtful = union(&self.doubtful, addresses);
+        self.certain = false;
+    }
+
+    pub fn add_run(&mut self, node: &Rc<str>, run: RunEntry) {
+        self.runs.insert(node.clone(), run.max(self.run_of(node)));
+        self.drop_old_runs();
+    }
+
+    fn drop_old_runs(&mut self) {
+        while self.runs.len() > RECORD_RUNS_MAX {
+            let oldest = self.runs.values().map(|run| run.number).min().unwrap_or(0);
+            self.runs.retain(|_, run| run.number > oldest);
+            self.known_below = self.known_below.max(oldest + 1);
+        }
+    }
+
+    /// The published set; empty if it is unknown.
+    pub fn addresses(&self) -> &[Address] {
+        self.published.as_deref().unwrap_or_default()
+    }
+
+    pub fn has_address_of(&self, node: &str) -> bool {
+        self.addresses().iter().chain(&self.doubtful).any(|address| *address.node == *node)
+    }
+
+    /// The number is 0 if `node` never ran.
+    pub fn run_of(&self, node: &str) -> RunEntry {
+        self.runs.get(node).copied().unwrap_or_default()
+    }
+
+    pub fn newest_run(&self) -> Option<(&Rc<str>, &RunEntry)> {
+        self.runs.iter().max_by_key(|(_, run)| run.number)
+    }
+
+    pub fn greatest_number(&self) -> u32 {
+        self.newest_run().map_or(self.known_below, |(_, run)| run.number)
+    }
+
+    pub fn knows(&self, node: &str, run: RunEntry) -> bool {
+        run.number < self.known_below || run <= self.run_of(node)
+    }
+
+    pub fn knows_all(&self, other: &Self) -> bool {
+        other.runs.iter().all(|(node, run)| self.knows(node, *run))
+    }
+
+    /// Whether a record from a peer or a file is sorted and within the limits.
+    pub fn is_valid(&self) -> bool {
+        let is_valid_set = |set: &[Address]| {
+            set.len() <= MEMBERS_MAX * ADDRESSES_PER_INSTANCE_MAX
+                && set.is_sorted_by(|a, b| a.addr < b.addr)
+                && set.iter().all(|address| address.node.len() <= NAME_MAX)
+        };
+        self.runs.len() <= RECORD_RUNS_MAX
+            && self.runs.keys().all(|node| node.len() <= NAME_MAX)
+            && (self.known_below..=NUMBER_MAX).contains(&self.greatest_number())
+            && is_valid_set(self.addresses())
+            && is_valid_set(&self.doubtful)
+    }
+}
+
+impl Said {
+    /// What the operator wants to know: why it fails, or else what it has changed.
+    pub fn words(&self) -> &str {
+        if self.ok && !self.changed.is_empty() { &self.changed } else { &self.text }
+    }
+}
+
+impl Change {
+    pub fn between(before: &[Address], after: &[Address]) -> Self {
+        Self { add: difference(after, before), remove: difference(before, after) }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.add.is_empty() && self.remove.is_empty()
+    }
+
+    pub fn applied_to(&self, set: &[Address]) -> Addresses {
+        union(&self.add, &difference(set, &self.remove)).into()
+    }
+
+    pub fn addresses(&self) -> Vec<Address> {
+        union(&self.add, &self.remove)
+    }
+}
+
+pub fn hash(set: &[Address]) -> u32 {
+    set_hash(set.iter().map(|address| address.addr))
+}

@@ -1,0 +1,119 @@
+//! One node's copy of a record, and the runs that it is still missing.
+//!
+//! Tags announce runs, and `fetch.rs` then asks a peer for its record. The Lost run and Forgotten run rules are here.
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::record::{Change, Record, RunEntry, hash};
+use crate::collections::sorted_map::SortedMap;
+use crate::delivery::inputs::tag::{Availability, Hash, Tag};
+use crate::limits::{MEMBERS_MAX, RUN_NUMBER_JUMP_MAX};
+use crate::safety::addresses::{Address, Addresses};
+use crate::time::Instant;
+
+/// A run is lost if no peer supplies a record of it within this time.
+const LOST_AFTER: Duration = Duration::from_secs(10);
+
+pub struct Replica {
+    pub me: Rc<str>,
+    pub record: Record,
+    /// `resync` counts from here.
+    pub changed_at: Instant,
+    /// Runs that a tag has shown and the record does not know, by node.
+    pub missing: SortedMap<Rc<str>, MissingRun>,
+}
+
+pub struct MissingRun {
+    pub run: RunEntry,
+    pub lost_at: Instant,
+    /// When a peer was last asked for it.
+    pub asked_at: Option<Instant>,
+}
+
+impl Replica {
+    pub fn new(me: Rc<str>, record: Record, now: Instant) -> Self {
+        Self { me, record, changed_at: now, missing: SortedMap::default() }
+    }
+
+    pub fn own_run(&self) -> RunEntry {
+        self.record.run_of(&self.me)
+    }
+
+    /// The tag that announces this node's last run.
+    pub fn tag(&self, state: Availability) -> Tag {
+        let run = self.own_run();
+        let hash = if run.number == 0 { Hash::Nothing } else { run.hash.map_or(Hash::Unknown, Hash::Of) };
+        Tag { state, number: run.number, hash }
+    }
+
+    /// Whether to believe a run number from a peer.
+    pub fn is_plausible(&self, number: u32) -> bool {
+        number.saturating_sub(self.record.greatest_number()) <= RUN_NUMBER_JUMP_MAX
+    }
+
+    pub fn handle_tag(&mut self, now: Instant, node: &Rc<str>, tag: Tag) {
+        let run = RunEntry { number: tag.number, hash: tag.hash.value() };
+        let is_new = !self.record.knows(node, run) && self.missing.get(node).is_none_or(|it| it.run < run);
+        if is_new && run.number > 0 && self.is_plausible(run.number) && self.missing.len() < MEMBERS_MAX {
+            self.missing.insert(node.clone(), MissingRun { run, lost_at: now + LOST_AFTER, asked_at: None });
+        }
+    }
+
+    /// Merges `other` into the record. If runs overlapped and another run must follow, returns the other run's node.
+    pub fn merge(&mut self, now: Instant, other: &Record) -> Option<Rc<str>> {
+        let mut merged = self.record.merge(other);
+        let overlapped = !merged.certain && !other.knows_all(&self.record);
+        let unknown = other.runs.iter().find(|(node, run)| run.number > self.record.run_of(node).number);
+        let with = unknown.filter(|_| overlapped).map(|(node, _)| node.clone());
+        // The Forgotten run rule: this node lost its state file, so it may have made later runs that nobody saw.
+        if merged.run_of(&self.me).number > self.own_run().number {
+            merged.begin(&self.me, &Change::between(&[], merged.addresses()));
+        }
+        if merged != self.record {
+            (self.record, self.changed_at) = (merged, now);
+        }
+        self.missing.retain(|node, missing| !self.record.knows(node, missing.run));
+        with
+    }
+
+    /// Takes only the runs of `other`, for a record without a published set.
+    pub fn add_runs(&mut self, other: &Record) {
+        self.record = self.record.merge(other);
+        self.missing.retain(|node, missing| !self.record.knows(node, missing.run));
+    }
+
+    /// The missing run with the greatest number. It wrote last, unless runs overlapped.
+    pub fn newest_missing(&self) -> Option<(&Rc<str>, &MissingRun)> {
+        self.missing.iter().max_by_key(|(_, missing)| missing.run.number)
+    }
+
+    /// What the newest missing run published, if its hash is that of the desired or the published set.
+    pub fn recognize(&self, desired: Option<&Addresses>) -> Option<Addresses> {
+        let newest = self.newest_missing()?.1.run;
+        let overlaps = |other: &MissingRun| other.run.number == newest.number && other.run != newest;
+        let wanted = newest.hash.filter(|_| !self.missing.values().any(overlaps))?;
+        desired.into_iter().chain(&self.record.published).find(|set| hash(set) == wanted).cloned()
+    }
+
+    /// The Lost run rule: makes up the record that nobody supplied. Without a `recognized` set, the missing runs may have
+    /// changed any `known` address.
+    pub fn reconstruct(&self, recognized: Option<Addresses>, known: &[Address]) -> Record {
+        let number = self.newest_missing().map_or(0, |(_, missing)| missing.run.number);
+        let mut record = self.record.clone();
+        // A run cannot have known runs with the same or a greater number.
+        record.runs.retain(|_, run| run.number < number);
+        self.missing.iter().for_each(|(node, missing)| record.add_run(node, missing.run));
+        if recognized.is_some() {
+            return Record {
+                published: recognized,
+                generation: number,
+                doubtful: Vec::new(),
+                certain: true,
+                ..record
+            };
+        }
+        record.doubt(known);
+        record
+    }
+}

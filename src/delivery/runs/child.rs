@@ -1,0 +1,99 @@
+//! A handler's child process: TERM at its timeout, then KILL, and what is kept of its output.
+
+use core::time::Duration;
+
+use super::context::{Outbox, Turn};
+use super::output::{Action, LastRun, ReportKind, RunId, Signal};
+use super::retry::RunResult;
+use super::run::Run;
+use super::secrets::Secrets;
+use crate::check::attempt::Exit;
+use crate::delivery::inputs::config::Config;
+use crate::limits::OUTPUT_MAX;
+use crate::text::passwords;
+use crate::time::{Instant, earliest};
+
+/// From TERM to KILL, and from KILL until the run counts as stuck.
+const GRACE: Duration = Duration::from_secs(5);
+
+pub struct Child {
+    pub id: RunId,
+    pub app: Option<Box<str>>,
+    pub started: Instant,
+    stage: Stage,
+    /// The secrets that it was started with. A reload may have changed them since.
+    secrets: Secrets,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Running {
+        term_at: Instant,
+    },
+    Terminated {
+        kill_at: Instant,
+    },
+    Killed {
+        stuck_at: Instant,
+    },
+    /// KILL does not end a program that waits for a dead disk. The handler starts no other run here, but neither other
+    /// nodes nor a shutdown wait for it.
+    Stuck,
+}
+
+impl Child {
+    pub fn start(now: Instant, out: &mut Outbox, config: &Config, app: Option<Box<str>>, run: Run) -> Self {
+        let (id, term_at) = (out.next_id, now + config.timeout);
+        out.next_id = id.wrapping_add(1);
+        out.actions.push_back(Action::Run { id, run: Box::new(run) });
+        out.deadline = earliest([out.deadline, Some(term_at)]);
+        Self { id, app, started: now, stage: Stage::Running { term_at }, secrets: Secrets::of(config) }
+    }
+
+    pub fn enforce_timeout(&mut self, turn: &mut Turn<'_>, config: &Config) {
+        let (next, app) = (turn.now + GRACE, self.app.as_deref());
+        match self.stage {
+            Stage::Running { term_at } if turn.has_reached(term_at) => {
+                self.signal(turn, Signal::Term);
+                turn.out.report(config, app, ReportKind::TimedOut { after: config.timeout });
+                self.stage = Stage::Terminated { kill_at: next };
+            }
+            Stage::Terminated { kill_at } if turn.has_reached(kill_at) => {
+                self.signal(turn, Signal::Kill);
+                self.stage = Stage::Killed { stuck_at: next };
+            }
+            Stage::Killed { stuck_at } if turn.has_reached(stuck_at) => {
+                turn.out.report(config, app, ReportKind::TimedOut { after: turn.now.since(self.started) });
+                self.stage = Stage::Stuck;
+            }
+            _ => {}
+        }
+    }
+
+    fn signal(&self, turn: &mut Turn<'_>, signal: Signal) {
+        turn.out.actions.push_back(Action::Signal { id: self.id, signal });
+        turn.wake_at(Some(turn.now + GRACE));
+    }
+
+    pub fn is_stuck(&self) -> bool {
+        self.stage == Stage::Stuck
+    }
+
+    pub fn handle_exit(&self, now: Instant, exit: &Exit, output: &[u8]) -> (RunResult, LastRun) {
+        let result = RunResult::of(exit, self.has_timed_out());
+        let is_unprintable = |c: char| c.is_control() && c != '\n' && c != '\t';
+        let output = self.masked(output).trim_end().replace(is_unprintable, "?").into();
+        let ok = result == RunResult::Success;
+        (result, LastRun { started: self.started, ended: Some(now), exit: Some(exit.clone()), ok, output })
+    }
+
+    pub fn has_timed_out(&self) -> bool {
+        !matches!(self.stage, Stage::Running { .. })
+    }
+
+    /// The end of the output, without secrets.
+    pub fn masked(&self, output: &[u8]) -> String {
+        let masked = self.secrets.mask(output);
+        passwords::hidden(&String::from_utf8_lossy(&masked[masked.len().saturating_sub(OUTPUT_MAX)..]))
+    }
+}

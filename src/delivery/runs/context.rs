@@ -1,0 +1,64 @@
+//! What a job or a queue is given when it is updated.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use super::output::{Action, Report, ReportKind, RunId};
+use super::waiting::Waiting;
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::world::World;
+use crate::rng::Rng;
+use crate::time::{Instant, earliest};
+
+/// One pass over all handlers.
+pub struct Turn<'a> {
+    pub now: Instant,
+    pub world: &'a World<'a>,
+    pub out: &'a mut Outbox,
+}
+
+/// Collects the output of all handlers.
+pub struct Outbox {
+    pub actions: VecDeque<Action>,
+    /// When the next pass is needed. Each pass computes it anew.
+    pub deadline: Option<Instant>,
+    pub rng: Rng,
+    pub next_id: RunId,
+}
+
+/// What a job or a queue needs to know about its handler.
+pub struct HandlerContext<'a> {
+    pub config: &'a Config,
+    /// The tags should ask other nodes to take over.
+    pub hands_over: bool,
+    /// The current run has survived KILL.
+    pub run_is_stuck: bool,
+    /// Why no run may start here: one is under way, or picored is shutting down.
+    pub busy: Option<Waiting>,
+    /// The Patience rule: a run of another node, or of the previous process, may still be going on.
+    pub other_run: Option<Waiting>,
+    /// A peer that has not been asked for its records yet.
+    pub unasked_peer: Option<&'a Rc<str>>,
+    /// The safety rules have delayed an alert for too long.
+    pub alert_waited_too_long: bool,
+}
+
+impl Turn<'_> {
+    /// Whether `deadline` has come. If not, another pass is scheduled for then.
+    pub fn has_reached(&mut self, deadline: Instant) -> bool {
+        self.wake_at(Some(deadline));
+        deadline <= self.now
+    }
+
+    /// Schedules another pass, if `deadline` is in the future.
+    pub fn wake_at(&mut self, deadline: Option<Instant>) {
+        self.out.deadline = earliest([self.out.deadline, deadline.filter(|&at| at > self.now)]);
+    }
+}
+
+impl Outbox {
+    pub fn report(&mut self, config: &Config, app: Option<&str>, what: ReportKind) {
+        let report = Report { handler: config.name.clone(), app: app.map(Into::into), what };
+        self.actions.push_back(Action::Report(report));
+    }
+}

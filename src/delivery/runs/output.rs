@@ -1,0 +1,182 @@
+//! The output of `delivery`: actions for the agent, reports for the log, and the status of handlers.
+
+use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
+use std::rc::Rc;
+
+use super::run::Run;
+use super::waiting::Waiting;
+use crate::check::attempt::Exit;
+use crate::delivery::inputs::config::Config;
+use crate::delivery::records::record::Said;
+use crate::encoding::names::names;
+use crate::time::Instant;
+
+pub type RunId = u32;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    /// Start the program, and call `handle_exit` when it has ended.
+    Run { id: RunId, run: Box<Run> },
+    /// Send the signal to the run's process group.
+    Signal { id: RunId, signal: Signal },
+    /// Probe the endpoints of the app's failed members. Probes that began before `since` do not count.
+    Verify { app: Box<str>, since: Instant },
+    /// Ask the member for its records, and call `handle_records` with the result.
+    FetchRecords { node: Rc<str> },
+    /// Ask the member for its current tags.
+    FetchTags { node: Rc<str> },
+    /// Repeat the app's checks that get wrong answers. Start a push/pull, and call `handle_sync` if it succeeds.
+    Confirm { app: Box<str>, peer: SocketAddr },
+    /// Log it.
+    Report(Report),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signal {
+    Term,
+    Kill,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    pub handler: Box<str>,
+    pub app: Option<Box<str>>,
+    pub what: ReportKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReportKind {
+    Started {
+        reason: &'static str,
+        attempt: u32,
+        publish: Vec<IpAddr>,
+    },
+    Succeeded {
+        took: Duration,
+        last_line: Box<str>,
+    },
+    Failed {
+        exit: Exit,
+        output: Box<str>,
+        retry_in: Option<Duration>,
+    },
+    TimedOut {
+        after: Duration,
+    },
+    /// This node leaves the handler to others until then; `None` means until a reload.
+    Paused {
+        until: Option<Instant>,
+    },
+    /// The handler gave up here, or has failed on all nodes.
+    Failing,
+    /// The dry runs of `retest` fail with these words, or pass again.
+    Retested {
+        failure: Option<Box<str>>,
+    },
+    /// Events were dropped because the queue was full or they were too old.
+    Dropped {
+        count: usize,
+    },
+    Waits(Waiting),
+    /// A run on that node overlapped another run, so one more follows.
+    Overlapped {
+        with: Rc<str>,
+    },
+    /// That node, the runner, keeps publishing another set than this node would.
+    Differs {
+        with: Box<str>,
+    },
+}
+
+/// One job or queue, for `status`.
+#[derive(Clone, Debug)]
+pub struct HandlerStatus<'a> {
+    pub config: &'a Config,
+    /// `None` unless the handler publishes addresses.
+    pub app: Option<&'a str>,
+    /// `None` if no node can run it, or if every node does (`all`, `self`).
+    pub runner: Option<Box<str>>,
+    pub phase: Phase,
+    pub waiting: Option<&'a Waiting>,
+    pub last: Option<LastRun>,
+    /// The words of a job's last run, on whichever node.
+    pub said: Option<&'a Said>,
+    pub failures_in_a_row: u32,
+    /// See [`ReportKind::Differs`].
+    pub config_mismatch_since: Option<Instant>,
+    /// After a fatal exit code, until a reload.
+    pub gave_up: bool,
+    /// It has failed three times in a row, and its work is still undone.
+    pub is_failing: bool,
+    pub door: Option<Door>,
+}
+
+names! {
+    /// What a `fence` handler has confirmed.
+    pub enum Door {
+        Open = "open",
+        Closed = "closed",
+    }
+}
+
+names! {
+    /// What a job or a queue is doing.
+    pub enum Phase {
+        Idle = "idle",
+        Debouncing = "debouncing",
+        Waiting = "waiting",
+        Running = "running",
+        /// Its run has survived KILL.
+        Stuck = "stuck",
+        Backoff = "backoff",
+        /// It has failed here, and leaves the work to other nodes.
+        StandsBack = "stands back",
+    }
+}
+
+impl Phase {
+    pub fn of(waiting: &Waiting) -> Self {
+        match waiting {
+            Waiting::Debounce { .. } | Waiting::Group { .. } => Self::Debouncing,
+            Waiting::Backoff { .. } => Self::Backoff,
+            Waiting::Paused | Waiting::GaveUp => Self::StandsBack,
+            Waiting::Runner(_) | Waiting::Undecided(_) | Waiting::Shutdown => Self::Idle,
+            _ => Self::Waiting,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LastRun {
+    pub started: Instant,
+    /// `None` while it is running.
+    pub ended: Option<Instant>,
+    pub exit: Option<Exit>,
+    /// It exited with 0 before its timeout.
+    pub ok: bool,
+    pub output: Box<str>,
+}
+
+impl LastRun {
+    /// The last line of its output, or else how it failed.
+    pub fn last_line(&self) -> String {
+        match (self.output.lines().next_back(), &self.exit) {
+            (None, Some(exit)) if !self.ok => exit.to_string(),
+            (line, _) => line.unwrap_or_default().trim().into(),
+        }
+    }
+}
+
+impl HandlerStatus<'_> {
+    /// What the handler last said it changed, or why it fails. Its run here comes first if that has failed.
+    pub fn words(&self) -> Option<String> {
+        let own = self.last.as_ref().filter(|last| last.ended.is_some());
+        match (own, self.said) {
+            (Some(own), said) if said.is_none() || self.failures_in_a_row > 0 => Some(own.last_line()),
+            (_, Some(said)) if !said.ok => Some(format!("failed on {}: {}", said.node, said.text)),
+            (_, said) => said.map(|said| said.words().into()),
+        }
+        .filter(|words| !words.is_empty())
+    }
+}

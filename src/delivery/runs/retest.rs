@@ -1,0 +1,137 @@
+//! The setting `retest`: every node makes dry runs of the handler, so that a wrong key shows before the failover.
+
+use core::time::Duration;
+
+use serde::Serialize;
+
+use super::child::Child;
+use super::context::{Outbox, Turn};
+use super::output::{Action, ReportKind, RunId, Signal};
+use super::retry::RunResult;
+use super::run::Run;
+use crate::check::attempt::Exit;
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::occurrence::one_line;
+use crate::encoding::hash::Fnv;
+use crate::encoding::json::objects;
+use crate::time::Instant;
+
+/// Nodes that start or reload together spread their first dry runs over this time.
+const SPREAD: Duration = Duration::from_secs(15);
+/// The pauses before a failure counts, if it may be the provider's passing trouble.
+const PAUSES_TEMPORARY: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(300)];
+/// The same for a refusal.
+const PAUSES_REFUSED: [Duration; 1] = [Duration::from_secs(10)];
+/// How often a handler is tested while it fails.
+const WHILE_FAILING: Duration = Duration::from_secs(600);
+
+#[derive(Default)]
+pub struct Retest {
+    pub child: Option<Child>,
+    /// `None`: not planned yet.
+    due: Option<Instant>,
+    /// The handler's apps are tested in turn.
+    next_app: usize,
+    /// In seconds since 1970.
+    started_unix: u64,
+    /// In a row, with these settings.
+    failures: usize,
+    pub last: SavedRetest,
+}
+
+objects! {
+    /// The last result.
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedRetest {
+        /// A hash of the settings and secrets. It never leaves this node.
+        settings: u32,
+        /// When all apps passed, in seconds since 1970.
+        passed: Option<u64>,
+        /// The handler's words, once the failure counts.
+        pub failure: Option<Box<str>>,
+    }
+}
+
+impl Retest {
+    /// Returns the position of the app to test now, if a dry run is due.
+    pub fn poll(&mut self, turn: &mut Turn<'_>, config: &Config) -> Option<usize> {
+        let (Some(every), settings) = (config.retest, settings_hash(config)) else {
+            self.give_way(turn.out);
+            *self = Self::default();
+            return None;
+        };
+        if settings != self.last.settings {
+            self.give_way(turn.out);
+            let failure = self.last.failure.take();
+            *self = Self { last: SavedRetest { settings, passed: None, failure }, ..Self::default() };
+        }
+        let age =
+            self.last.passed.and_then(|at| turn.world.unix_now.checked_sub(at)).map(Duration::from_secs);
+        let left = age.map(|age| every.saturating_sub(age)).unwrap_or_default();
+        let due = *self
+            .due
+            .get_or_insert_with(|| turn.now + left + turn.out.rng.duration_below(SPREAD.min(every / 2)));
+        (self.child.is_none() && turn.has_reached(due)).then_some(self.next_app)
+    }
+
+    pub fn start(&mut self, turn: &mut Turn<'_>, config: &Config, run: Run) {
+        self.child = Some(Child::start(turn.now, turn.out, config, None, run));
+        self.started_unix = turn.world.unix_now;
+    }
+
+    /// Ends a dry run at once, because a real run is starting. It is repeated later.
+    pub fn give_way(&mut self, out: &mut Outbox) {
+        if let Some(Child { id, .. }) = self.child.take() {
+            out.actions.push_back(Action::Signal { id, signal: Signal::Kill });
+        }
+    }
+
+    /// Does nothing unless `id` is the dry run.
+    pub fn handle_exit(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        id: RunId,
+        exit: &Exit,
+        output: &[u8],
+        out: &mut Outbox,
+    ) {
+        let Some(child) = self.child.take_if(|child| child.id == id) else { return };
+        let (every, (result, run)) =
+            (config.retest.unwrap_or_default(), child.handle_exit(now, exit, output));
+        if result == RunResult::Success {
+            let apps = if config.mode.publishes() { config.apps.len().max(1) } else { 1 };
+            self.next_app = (self.next_app + 1) % apps;
+            if self.next_app == 0 {
+                (self.failures, self.last.passed) = (0, Some(self.started_unix));
+                // The nodes drift apart, and none is late.
+                self.due = Some(now + (every - out.rng.duration_below(every / 10)));
+                if self.last.failure.take().is_some() {
+                    out.report(config, None, ReportKind::Retested { failure: None });
+                }
+            }
+            return;
+        }
+        let pauses: &[Duration] = match (result, exit) {
+            (RunResult::Fatal, _) => &[],
+            (_, Exit::Code(code)) if *code != 75 && !child.has_timed_out() => &PAUSES_REFUSED,
+            _ => &PAUSES_TEMPORARY,
+        };
+        let pause = pauses.get(self.failures).copied();
+        (self.failures, self.next_app, self.last.passed) = (self.failures + 1, 0, None);
+        self.due = Some(now + pause.unwrap_or(WHILE_FAILING).min(every));
+        let words = one_line(&run.last_line());
+        if pause.is_none() && self.last.failure.replace(words.clone()).is_none() {
+            out.report(config, None, ReportKind::Retested { failure: Some(words) });
+        }
+    }
+}
+
+fn settings_hash(config: &Config) -> u32 {
+    let mut hash = Fnv::start();
+    hash.write(&config.settings_hash().to_be_bytes()).field(config.mode.as_str().as_bytes());
+    hash.write(&config.retest.unwrap_or_default().as_secs().to_be_bytes());
+    let values = config.env.iter().flat_map(|(name, value)| [name, value]);
+    values.chain(&config.apps).chain(&config.user).for_each(|text| _ = hash.field(text.as_bytes()));
+    hash.hash()
+}

@@ -1,0 +1,139 @@
+//! The Retry rule: after a failed run this node backs off, then lets other nodes go first, or gives up.
+
+use core::time::Duration;
+
+use crate::check::attempt::Exit;
+use crate::delivery::inputs::config::Place;
+use crate::rng::Rng;
+use crate::time::Instant;
+
+/// The backoff doubles with each failure.
+const BACKOFF_FIRST: Duration = Duration::from_secs(5);
+const BACKOFF_MAX: Duration = Duration::from_secs(300);
+/// Keeps nodes from retrying in step.
+const BACKOFF_JITTER_PERCENT: u32 = 20;
+/// After this many failures in a row, other nodes go first for [`PAUSE`].
+pub const FAILURES_MAX: u32 = 3;
+const PAUSE: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunResult {
+    Success,
+    Failure,
+    /// The handler cannot work on this node.
+    Fatal,
+}
+
+impl RunResult {
+    pub fn of(exit: &Exit, timed_out: bool) -> Self {
+        match exit {
+            _ if timed_out => Self::Failure,
+            Exit::Code(0) => Self::Success,
+            // EX_NOPERM and EX_CONFIG; the program is not executable; the program is missing.
+            Exit::Code(77 | 78 | 126 | 127) => Self::Fatal,
+            // `NotStarted` means a lack of processes or memory, which may pass.
+            Exit::Code(_) | Exit::Signal(_) | Exit::NotStarted(_) => Self::Failure,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct RetryState {
+    /// In a row.
+    pub failures: u32,
+    pub retry_at: Option<Instant>,
+    pub paused_until: Option<Instant>,
+    /// The work that failed last has been done since, by another node.
+    is_overtaken: bool,
+    /// Until the next reload.
+    pub gave_up: bool,
+}
+
+impl RetryState {
+    pub fn succeeded(&mut self) {
+        *self = Self::default();
+    }
+
+    pub fn failed(&mut self, now: Instant, result: RunResult, rng: &mut Rng) {
+        (self.failures, self.is_overtaken) = (self.failures.saturating_add(1), false);
+        if result == RunResult::Fatal {
+            (self.gave_up, self.retry_at) = (true, None);
+            return;
+        }
+        let backoff = (BACKOFF_FIRST * (1 << (self.failures - 1).min(6))).min(BACKOFF_MAX);
+        self.retry_at = Some(now + rng.jitter(backoff, BACKOFF_JITTER_PERCENT));
+        if self.failures >= FAILURES_MAX {
+            self.paused_until = Some(now + PAUSE);
+        }
+    }
+
+    /// There is nothing left to retry. If another node did the work, this node still waits out its pause.
+    pub fn nothing_due(&mut self, now: Instant, place: Place) {
+        self.is_overtaken = true;
+        let has_waited = self.paused_until.or(self.retry_at) <= Some(now);
+        if !self.gave_up && (has_waited || !place.is_one()) {
+            self.succeeded();
+        }
+    }
+
+    /// After a reload, a node that had paused or given up tries again.
+    pub fn resume(&mut self) {
+        if self.gave_up || self.failures >= FAILURES_MAX {
+            self.succeeded();
+        }
+    }
+
+    /// Whether runs keep failing here, and no other node has made up for that.
+    pub fn is_failing(&self) -> bool {
+        self.failures >= FAILURES_MAX && !self.is_overtaken
+    }
+
+    pub fn is_paused(&self, now: Instant) -> bool {
+        self.paused_until > Some(now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exit_codes_mean_what_the_manual_says() {
+        assert_eq!(RunResult::of(&Exit::Code(0), false), RunResult::Success);
+        for code in [77, 78, 126, 127] {
+            assert_eq!(RunResult::of(&Exit::Code(code), false), RunResult::Fatal);
+        }
+        assert_eq!(RunResult::of(&Exit::NotStarted("no memory".into()), false), RunResult::Failure);
+        for exit in [Exit::Code(75), Exit::Code(1), Exit::Code(255), Exit::Signal(9)] {
+            assert_eq!(RunResult::of(&exit, false), RunResult::Failure);
+        }
+        assert_eq!(RunResult::of(&Exit::Code(0), true), RunResult::Failure, "timed out");
+    }
+
+    #[test]
+    fn backoffs_double_from_5_s_to_5_min_within_a_fifth() {
+        for seed in 0..50 {
+            let (mut rng, mut retry) = (Rng::new(seed), RetryState::default());
+            for expected in [5u64, 10, 20, 40, 80, 160, 300, 300, 300] {
+                retry.failed(Instant::ZERO, RunResult::Failure, &mut rng);
+                let backoff = retry.retry_at.expect("a retry").since(Instant::ZERO);
+                let millis = u64::try_from(backoff.as_millis()).expect("small");
+                assert!((expected * 800..=expected * 1200).contains(&millis), "{expected} s: {backoff:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_third_failure_in_a_row_pauses_for_10_min_and_a_success_resets() {
+        let (mut rng, mut retry) = (Rng::new(1), RetryState::default());
+        retry.failed(Instant::ZERO, RunResult::Failure, &mut rng);
+        retry.failed(Instant::ZERO, RunResult::Failure, &mut rng);
+        assert!(!retry.is_paused(Instant::ZERO));
+        retry.failed(Instant::ZERO, RunResult::Failure, &mut rng);
+        assert!(retry.is_paused(Instant::ZERO + Duration::from_secs(599)));
+        assert!(!retry.is_paused(Instant::ZERO + Duration::from_secs(600)));
+        retry.succeeded();
+        assert!(!retry.is_paused(Instant::ZERO));
+        assert_eq!(retry.failures, 0);
+    }
+}

@@ -1,0 +1,182 @@
+//! What all handler modes keep about their runs: the last run, failures, and what the next run is waiting for.
+
+use core::net::IpAddr;
+use core::time::Duration;
+
+use super::context::{HandlerContext, Outbox, Turn};
+use super::output::{HandlerStatus, LastRun, Phase, ReportKind};
+use super::retry::{RetryState, RunResult};
+use super::waiting::Waiting;
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::tag::{self, Availability, Tag};
+use crate::delivery::inputs::world::World;
+use crate::membership::Member;
+use crate::time::Instant;
+
+pub struct RunState {
+    /// See [`tag::key`].
+    pub key: Box<str>,
+    pub availability: Availability,
+    pub retry: RetryState,
+    pub last: Option<LastRun>,
+    pub waiting: Option<Waiting>,
+    /// A run that the previous process started may go on until then.
+    pub orphan_until: Option<Instant>,
+    /// When the last run or the orphan started, in seconds since 1970.
+    started_unix: u64,
+}
+
+impl RunState {
+    pub fn new(config: &Config, app: Option<&str>) -> Self {
+        Self {
+            key: tag::key(&config.name, app).into(),
+            availability: Availability::Unable,
+            retry: RetryState::default(),
+            last: None,
+            waiting: None,
+            orphan_until: None,
+            started_unix: 0,
+        }
+    }
+
+    pub fn update_availability(&mut self, turn: &mut Turn<'_>, running: bool, hands_over: bool) {
+        self.orphan_until.take_if(|until| turn.has_reached(*until));
+        self.availability = if running || self.orphan_until.is_some() {
+            Availability::Running
+        } else if hands_over || self.retry.gave_up {
+            Availability::Unable
+        } else if self.retry.paused_until.is_some_and(|until| !turn.has_reached(until)) {
+            Availability::Paused
+        } else {
+            Availability::Idle
+        };
+    }
+
+    /// Elects the runner from the running members' tags and this node's `own`.
+    pub fn runner<'a>(&self, config: &Config, world: &World<'a>, own: Tag) -> Option<&'a str> {
+        self.runner_without(config, world, own, |_| false)
+    }
+
+    /// Elects the runner as if some members had failed.
+    pub fn runner_without<'a>(
+        &self,
+        config: &Config,
+        world: &World<'a>,
+        own: Tag,
+        is_out: impl Fn(&Member) -> bool,
+    ) -> Option<&'a str> {
+        let running = world.others().filter(|member| member.state.is_running() && !is_out(member));
+        let tags = running.filter_map(|member| Some((&*member.name, Tag::of(member, &self.key)?)));
+        tag::runner(&config.name, tags.chain([(world.node, own)]))
+    }
+
+    /// The reason for leaving a run to `runner`.
+    pub fn left_to(&self, now: Instant, runner: Option<&str>) -> Waiting {
+        match self.retry.is_paused(now) {
+            true => Waiting::Paused,
+            false => Waiting::Runner(runner.map(Into::into)),
+        }
+    }
+
+    pub fn backoff(&self) -> Option<Waiting> {
+        self.retry.retry_at.map(|until| Waiting::Backoff { until })
+    }
+
+    pub fn min_interval(&self, config: &Config) -> Option<Waiting> {
+        Some(Waiting::MinInterval { until: self.last.as_ref()?.ended? + config.min_interval })
+    }
+
+    /// Notes what the next run is waiting for, and logs an unexpected wait once.
+    pub fn wait(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        app: Option<&str>,
+        waiting: Waiting,
+    ) {
+        if waiting.is_logged() && self.waiting.as_ref() != Some(&waiting) {
+            turn.out.report(handler.config, app, ReportKind::Waits(waiting.clone()));
+        }
+        turn.wake_at(waiting.until());
+        self.waiting = Some(waiting);
+    }
+
+    /// Returns the report of the start.
+    pub fn start(
+        &mut self,
+        turn: &Turn<'_>,
+        reason: &'static str,
+        attempt: u32,
+        publish: Vec<IpAddr>,
+    ) -> ReportKind {
+        self.last =
+            Some(LastRun { started: turn.now, ended: None, exit: None, ok: false, output: Box::default() });
+        (self.waiting, self.started_unix) = (None, turn.world.unix_now);
+        ReportKind::Started { reason, attempt, publish }
+    }
+
+    /// Counts and reports the failure of the last run.
+    pub fn fail(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        app: Option<&str>,
+        result: RunResult,
+        out: &mut Outbox,
+    ) {
+        let was_paused = self.retry.is_paused(now);
+        self.retry.failed(now, result, &mut out.rng);
+        self.report_end(now, config, app, out);
+        if self.retry.gave_up {
+            out.report(config, app, ReportKind::Paused { until: None });
+        } else if config.place.is_one() && !was_paused && self.retry.is_paused(now) {
+            out.report(config, app, ReportKind::Paused { until: self.retry.paused_until });
+        }
+    }
+
+    pub fn report_end(&self, now: Instant, config: &Config, app: Option<&str>, out: &mut Outbox) {
+        let Some(LastRun { started, exit: Some(exit), ok, output, .. }) = &self.last else { return };
+        let report = if *ok {
+            let last_line = output.lines().next_back().unwrap_or_default().trim().into();
+            ReportKind::Succeeded { took: now.since(*started), last_line }
+        } else {
+            let retry_in = self.retry.retry_at.map(|at| at.since(now));
+            ReportKind::Failed { exit: exit.clone(), output: output.clone(), retry_in }
+        };
+        out.report(config, app, report);
+    }
+
+    /// For the state file: when the run that the tag announces started, in seconds since 1970.
+    pub fn running_since(&self) -> Option<u64> {
+        (self.availability == Availability::Running).then_some(self.started_unix)
+    }
+
+    /// The previous process started a run at `started_unix`. Its child may have outlived it.
+    pub fn adopt_orphan(&mut self, now: Instant, unix_now: u64, config: &Config, started_unix: u64) {
+        let age = Duration::from_secs(unix_now.saturating_sub(started_unix));
+        self.orphan_until = Some(now + config.patience().saturating_sub(age));
+        (self.availability, self.started_unix) = (Availability::Running, started_unix);
+    }
+
+    pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>, own: Tag) -> HandlerStatus<'a> {
+        let is_running = self.last.as_ref().is_some_and(|last| last.ended.is_none());
+        HandlerStatus {
+            config,
+            app: None,
+            runner: self.runner(config, world, own).filter(|_| config.place.is_one()).map(Into::into),
+            phase: if is_running {
+                Phase::Running
+            } else {
+                self.waiting.as_ref().map_or(Phase::Idle, Phase::of)
+            },
+            waiting: self.waiting.as_ref(),
+            last: self.last.clone(),
+            said: None,
+            failures_in_a_row: self.retry.failures,
+            config_mismatch_since: None,
+            gave_up: self.retry.gave_up,
+            is_failing: self.retry.is_failing(),
+            door: None,
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The reasons why a run does not start. `status`, `why` and the log print them.
+
+use core::fmt;
+use std::rc::Rc;
+
+use crate::safety::{Reason, advise};
+use crate::time::Instant;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Waiting {
+    /// A safety rule keeps this node from acting.
+    Safety(Reason),
+    /// There is no desired set yet.
+    Undecided(Option<Reason>),
+    FirstRun(FirstRunWait),
+    /// Another node is the runner; `None` if no node is available.
+    Runner(Option<Box<str>>),
+    /// This node's record may be out of date.
+    Fetch {
+        node: Rc<str>,
+    },
+    PeerRun {
+        node: Rc<str>,
+        until: Instant,
+    },
+    /// A run that the previous process started.
+    Orphan {
+        until: Instant,
+    },
+    /// The handler is running for another app, or is stuck.
+    OwnRun,
+    Debounce {
+        until: Instant,
+    },
+    MinInterval {
+        until: Instant,
+    },
+    /// More events, or the published set that follows them.
+    Group {
+        until: Instant,
+    },
+    Backoff {
+        until: Instant,
+    },
+    Paused,
+    GaveUp,
+    /// Fresh probes of these failed members.
+    Verify {
+        nodes: Vec<Rc<str>>,
+    },
+    Shutdown,
+}
+
+/// What the first run is waiting for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FirstRunWait {
+    /// A voter that was never seen alive.
+    Member {
+        node: Rc<str>,
+    },
+    CheckResult {
+        node: Rc<str>,
+    },
+    /// A running member has the handler, but not for this app.
+    MissingApp {
+        node: Rc<str>,
+    },
+}
+
+impl Waiting {
+    /// The timed wait that ends last, if any is still on.
+    pub fn longest(now: Instant, waits: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
+        waits.into_iter().flatten().max_by_key(Self::until).filter(|waiting| waiting.until() > Some(now))
+    }
+
+    pub fn until(&self) -> Option<Instant> {
+        match self {
+            Self::PeerRun { until, .. }
+            | Self::Orphan { until }
+            | Self::Debounce { until }
+            | Self::MinInterval { until }
+            | Self::Group { until }
+            | Self::Backoff { until } => Some(*until),
+            _ => None,
+        }
+    }
+
+    pub fn is_skipped_by_sync(&self) -> bool {
+        matches!(
+            self,
+            Self::Backoff { .. } | Self::Debounce { .. } | Self::Runner(_) | Self::Paused | Self::FirstRun(_)
+        )
+    }
+
+    /// These waits may be long, and the operator does not expect them.
+    pub fn is_logged(&self) -> bool {
+        matches!(self, Self::FirstRun(_) | Self::PeerRun { .. } | Self::Orphan { .. })
+    }
+}
+
+/// `{:#}` leaves out the advice.
+impl fmt::Display for Waiting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Safety(reason) => reason.fmt(f),
+            Self::Undecided(Some(reason)) => {
+                f.write_str("addresses not decided yet: ")?;
+                reason.fmt(f)
+            }
+            Self::Undecided(None) => write!(f, "addresses not decided yet"),
+            Self::FirstRun(unseen) => unseen.fmt(f),
+            Self::Runner(Some(node)) => write!(f, "{node} runs it"),
+            Self::Runner(None) => write!(f, "no node can run it"),
+            Self::Fetch { node } => write!(f, "finding out what {node} has published"),
+            Self::PeerRun { node, .. } => write!(f, "waiting for the run on {node}"),
+            Self::Orphan { .. } => write!(f, "waiting for a run that began before the restart"),
+            Self::OwnRun => write!(f, "waiting for another run of this handler"),
+            Self::Debounce { .. } => write!(f, "debounce"),
+            Self::MinInterval { .. } => write!(f, "min_interval"),
+            Self::Group { .. } => write!(f, "collecting events for one message"),
+            Self::Backoff { .. } => write!(f, "backoff"),
+            Self::Paused => write!(f, "failed three times in a row, so another node takes over"),
+            Self::GaveUp => write!(f, "disabled on this node until `picored reload`"),
+            Self::Verify { nodes } => write!(f, "testing the public address of {}", nodes.join(", ")),
+            Self::Shutdown => write!(f, "picored is shutting down"),
+        }
+    }
+}
+
+impl fmt::Display for FirstRunWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const GO_AHEAD: &str = "run `picored sync` to go ahead without it";
+        match self {
+            Self::Member { node } => {
+                write!(f, "the first run is waiting for {node}, which was never seen alive")?;
+                advise(f, GO_AHEAD)
+            }
+            Self::CheckResult { node } => {
+                write!(f, "the first run is waiting for a check result from {node}")?;
+                advise(f, GO_AHEAD)
+            }
+            Self::MissingApp { node } => {
+                write!(
+                    f,
+                    "the first run is waiting for {node}, which has this handler but not for this app: load \
+                     the same configuration there, or run `picored sync`"
+                )?;
+                advise(f, "if the handler is not meant for this app, correct its \"apps\"")
+            }
+        }
+    }
+}

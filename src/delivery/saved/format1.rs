@@ -1,0 +1,110 @@
+//! Reads the handlers' part of a state file of format 1 (picored 0.1). The other parts are the same in format 2.
+
+use std::rc::Rc;
+
+use serde_json::Value;
+
+use super::{Saved, SavedHandler, SavedJob, SavedQueue};
+use crate::delivery::inputs::occurrence::SavedEvent;
+use crate::delivery::inputs::tag::{Hash, Tag};
+use crate::delivery::records::record::{Record, RunEntry, hash};
+use crate::encoding::json::{self, objects};
+use crate::safety::addresses::{Address, sorted};
+
+objects! {
+    struct Handler requires name {
+        name: Box<str>,
+        kind: Box<str>,
+        jobs: Vec<Job>,
+        queue: Option<Queue>,
+    }
+
+    struct Job requires app, record {
+        app: Box<str>,
+        record: Runs,
+        /// The published set, and the number of the run that published it.
+        outside: Option<Vec<Address>>,
+        outside_lc: u32,
+        told_with: Option<u32>,
+        round: Vec<Address>,
+    }
+
+    struct Queue requires record, events {
+        record: Runs,
+        events: Vec<SavedEvent>,
+    }
+
+    struct Runs requires own {
+        /// This node's tag.
+        own: Box<str>,
+        running_since: Option<u64>,
+        /// The number, node and hash of the newest run.
+        greatest: Option<(u32, Rc<str>, Box<str>)>,
+        /// Two runs overlapped.
+        repeat: bool,
+    }
+}
+
+/// `node` is the node that wrote the file.
+pub fn read(delivery: &Value, node: &str) -> serde_json::Result<Saved> {
+    let convert = |old: Handler| SavedHandler {
+        name: old.name,
+        kind: old.kind,
+        jobs: old.jobs.into_iter().map(|job| job.convert(node)).collect(),
+        queue: old.queue.map(Queue::convert),
+        retest: None,
+    };
+    let handlers: Option<Vec<Handler>> = json::read(&serde_json::to_vec(&delivery["handlers"])?)?;
+    Ok(Saved { handlers: handlers.into_iter().flatten().map(convert).collect(), outages: Vec::new() })
+}
+
+impl Job {
+    fn convert(self, node: &str) -> SavedJob {
+        let published = self.outside.map(|set| sorted(set).into());
+        let mut record = Record { published, generation: self.outside_lc, ..Record::default() };
+        if self.record.own().number > 0 {
+            record.add_run(&node.into(), self.record.own());
+        }
+        if let Some((number, node, text)) = &self.record.greatest {
+            let run = RunEntry { number: *number, hash: Hash::parse(text).and_then(Hash::value) };
+            record.add_run(node, run);
+            record.known_below = run.number;
+            let matches = record.published.as_deref().is_some_and(|set| run.hash == Some(hash(set)));
+            record.certain = matches && !self.record.repeat;
+            if !record.certain {
+                record.doubtful = record.addresses().to_vec();
+            }
+        }
+        let running_since = self.record.running_since;
+        SavedJob {
+            app: self.app,
+            record,
+            running_since,
+            settings: self.told_with,
+            repeat: sorted(self.round),
+        }
+    }
+}
+
+impl Queue {
+    fn convert(self) -> SavedQueue {
+        let RunEntry { number, hash: delivered } = self.record.own();
+        let greatest = self.record.greatest.map_or(0, |(number, ..)| number);
+        SavedQueue {
+            number,
+            greatest,
+            delivered,
+            running_since: self.record.running_since,
+            events: self.events,
+            ..SavedQueue::default()
+        }
+    }
+}
+
+impl Runs {
+    fn own(&self) -> RunEntry {
+        Tag::parse(&self.own)
+            .map(|tag| RunEntry { number: tag.number, hash: tag.hash.value() })
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,71 @@
+//! The handlers' part of the state file.
+
+pub mod format1;
+
+use serde::Serialize;
+
+use super::inputs::occurrence::SavedEvent;
+use super::records::record::Record;
+use super::records::told::SavedWord;
+use super::runs::retest::SavedRetest;
+use crate::encoding::json::objects;
+use crate::safety::addresses::Address;
+
+objects! {
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Saved {
+        pub(super) handlers: Vec<SavedHandler>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub(super) outages: Vec<SavedEvent>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedHandler requires name {
+        pub name: Box<str>,
+        /// See [`super::Config::kind`]. Empty matches any kind.
+        pub kind: Box<str>,
+        pub jobs: Vec<SavedJob>,
+        pub queue: Option<SavedQueue>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub retest: Option<SavedRetest>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedJob requires app, record, repeat {
+        pub app: Box<str>,
+        pub record: Record,
+        /// When the current run started, in seconds since 1970.
+        pub running_since: Option<u64>,
+        /// See [`super::Config::settings_hash`].
+        pub settings: Option<u32>,
+        /// `picored1` calls that are still to be repeated.
+        pub repeat: Vec<Address>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct SavedQueue requires number, greatest, events {
+        /// The number of this node's last run.
+        pub number: u32,
+        /// The highest run number of any node.
+        pub greatest: u32,
+        pub delivered: Option<u32>,
+        pub running_since: Option<u64>,
+        pub events: Vec<SavedEvent>,
+        /// The handler's record. The released versions have none.
+        pub runs: Option<Record>,
+        pub words: Vec<SavedWord>,
+    }
+}
+
+impl Saved {
+    /// For a file that another node wrote: keeps the records, and drops that node's events and current runs.
+    pub fn drop_own(&mut self) {
+        for handler in &mut self.handlers {
+            handler.jobs.iter_mut().for_each(|job| job.running_since = None);
+            handler.retest = None;
+            if let Some(queue) = &mut handler.queue {
+                (queue.number, queue.delivered, queue.running_since, queue.events) = Default::default();
+            }
+        }
+    }
+}

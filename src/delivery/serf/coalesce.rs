@@ -1,0 +1,161 @@
+//! Batches member events for `serf` handlers. Changes within one time window become one call per event kind.
+//!
+//! As in Serf (coalesce.go, coalesce_member.go), only a member's last change in a window counts. It is skipped if it
+//! repeats the last delivered event, unless it is an update. So a member that fails and returns within one window is
+//! not reported. picored differs from Serf 0.9.4 on purpose in these cases:
+//!
+//! - A join and an update in one window become a join with the new tags. Serf delivers only the update. Scripts would
+//!   then miss most joins, because picored changes its tags right after it starts.
+//! - An update is delivered once. Serf repeats it in every window until the member has another event.
+//! - A member that moves fails at its old address and joins at the new one. Serf's scripts see the same events,
+//!   because Serf accepts a new address only after the old one has failed.
+//! - A plain memberlist program that leaves causes `member-leave`. Serf reports `member-failed` without a leave intent.
+//! - Calls, and the members in a call, are in event order. Serf's order is random.
+
+use core::time::Duration;
+use std::rc::Rc;
+
+use crate::collections::sorted_map::SortedMap;
+use crate::delivery::inputs::event_kind::MemberEvent;
+use crate::limits::SERF_KNOWN_MAX;
+use crate::time::{Instant, earliest};
+
+/// The longest time from a window's first change to its end (Serf's `CoalescePeriod`).
+const WINDOW_MAX: Duration = Duration::from_secs(3);
+/// A window also ends after this time without a change (Serf's `QuiescentPeriod`).
+const QUIET: Duration = Duration::from_secs(1);
+
+/// One handler call: the members that had the same event in one window.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Batch {
+    pub event: MemberEvent,
+    pub members: Vec<Line>,
+}
+
+/// A member and its line on stdin. All handlers share it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Line {
+    pub node: Rc<str>,
+    pub text: Rc<[u8]>,
+}
+
+/// The result of one window.
+#[derive(Default)]
+pub struct Flushed {
+    pub calls: Vec<Batch>,
+    /// The number of changes that were dropped because the table was full.
+    pub dropped: usize,
+}
+
+#[derive(Default)]
+pub struct Coalescer {
+    /// All members that are not forgotten, by name.
+    known: SortedMap<Rc<str>, Known>,
+    /// The number of the next change.
+    next: u64,
+    /// When the window's first and last changes came; `None`: no window is open.
+    window: Option<(Instant, Instant)>,
+    dropped: usize,
+}
+
+struct Known {
+    /// The member's latest line.
+    text: Rc<[u8]>,
+    /// The last event that was delivered for it.
+    delivered: Option<MemberEvent>,
+    /// The number and kind of its last change in this window.
+    pending: Option<(u64, MemberEvent)>,
+    /// The line with its old address, if it moved after handlers saw it alive.
+    line_before_move: Option<Rc<[u8]>>,
+}
+
+impl Coalescer {
+    /// Records an event. `text` is the member's new line, or `None` to keep the last line of a removed member.
+    pub fn push(&mut self, now: Instant, event: MemberEvent, node: &str, text: Option<Rc<[u8]>>) {
+        let number = self.next;
+        if let Some(known) = self.known.get_mut(node) {
+            if let Some(text) = text {
+                let was_reported_alive =
+                    matches!(known.delivered, Some(MemberEvent::Join | MemberEvent::Update));
+                if was_reported_alive
+                    && known.line_before_move.is_none()
+                    && address(&text) != address(&known.text)
+                {
+                    known.line_before_move = Some(known.text.clone());
+                }
+                known.text = text;
+            }
+            known.push(number, event);
+        } else {
+            let Some(text) = text else { return };
+            if self.known.len() >= SERF_KNOWN_MAX {
+                self.dropped = self.dropped.saturating_add(1);
+                return;
+            }
+            let pending = Some((number, event));
+            self.known.insert(node.into(), Known { text, delivered: None, pending, line_before_move: None });
+        }
+        self.next += 1;
+        let first = self.window.map_or(now, |(first, _)| first);
+        self.window = Some((first, now));
+    }
+
+    /// Returns the end of the open window, if any.
+    pub fn deadline(&self) -> Option<Instant> {
+        let (first, last) = self.window?;
+        earliest([Some(first + WINDOW_MAX), Some(last + QUIET)])
+    }
+
+    /// Returns the window's calls once it has ended.
+    pub fn flush(&mut self, now: Instant) -> Flushed {
+        if self.deadline().is_none_or(|at| at > now) {
+            return Flushed::default();
+        }
+        self.window = None;
+        let (mut changes, mut moved): (Vec<(u64, MemberEvent, Line)>, Vec<Line>) = Default::default();
+        for (node, known) in self.known.iter_mut() {
+            let Some((number, mut event)) = known.pending.take() else { continue };
+            if let Some(text) = known.line_before_move.take() {
+                moved.push(Line { node: node.clone(), text });
+                known.delivered = Some(MemberEvent::Failed);
+                if event == MemberEvent::Update {
+                    event = MemberEvent::Join;
+                }
+            }
+            if known.delivered.replace(event) != Some(event) || event == MemberEvent::Update {
+                changes.push((number, event, Line { node: node.clone(), text: known.text.clone() }));
+            }
+        }
+        self.known.retain(|_, known| known.delivered != Some(MemberEvent::Reap));
+        changes.sort_unstable_by_key(|&(number, ..)| number);
+        let mut calls: Vec<Batch> = Vec::new();
+        // Report the old addresses first. A script that tracks names would drop a member that fails after its join.
+        if !moved.is_empty() {
+            calls.push(Batch { event: MemberEvent::Failed, members: moved });
+        }
+        for (_, event, line) in changes {
+            match calls.iter_mut().find(|call| call.event == event) {
+                Some(call) => call.members.push(line),
+                None => calls.push(Batch { event, members: vec![line] }),
+            }
+        }
+        Flushed { calls, dropped: core::mem::take(&mut self.dropped) }
+    }
+}
+
+/// The second field of a member's line.
+fn address(line: &[u8]) -> Option<&[u8]> {
+    line.split(|&byte| byte == b'\t').nth(1)
+}
+
+impl Known {
+    fn push(&mut self, number: u64, event: MemberEvent) {
+        let was_reported_alive = matches!(self.delivered, Some(MemberEvent::Join | MemberEvent::Update));
+        let keeps_join = event == MemberEvent::Update
+            && !was_reported_alive
+            && matches!(self.pending, Some((_, MemberEvent::Join)));
+        if !keeps_join {
+            self.pending = Some((number, event));
+        }
+    }
+}

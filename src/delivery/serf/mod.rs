@@ -1,0 +1,200 @@
+//! Mode `serf`: a script written for `serf agent -event-handler` gets the same variables and the same standard input
+//! (Serf's invoke.go), plus picored's own variables.
+//!
+//! As in Serf, a failed run is not repeated, because such scripts do not expect the same event twice.
+
+pub(super) mod coalesce;
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use super::inputs::config::{Config, Place};
+use super::inputs::tag::{Hash, Tag};
+use super::inputs::world::World;
+use super::runs::context::{HandlerContext, Outbox, Turn};
+use super::runs::output::{HandlerStatus, Phase, ReportKind};
+use super::runs::retry::RunResult;
+use super::runs::run::Run;
+use super::runs::run_state::RunState;
+use crate::collections::sorted_map::SortedMap;
+use crate::limits::{HANDLER_QUEUE_MAX, SERF_LINES_MAX};
+use crate::membership::Member;
+use crate::tags::{Name, from_text};
+use crate::time::Instant;
+use crate::wire::serf;
+use coalesce::{Batch, Flushed};
+
+pub struct SerfQueue {
+    pub state: RunState,
+    calls: VecDeque<Batch>,
+    runs: u32,
+}
+
+impl SerfQueue {
+    pub fn new(config: &Config) -> Self {
+        Self { state: RunState::new(config, None), calls: VecDeque::new(), runs: 0 }
+    }
+
+    /// Queues the new member events, and returns the run to start.
+    pub fn update(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        new: &Flushed,
+    ) -> Option<Run> {
+        let (config, world) = (handler.config, turn.world);
+        self.state.update_availability(turn, false, handler.hands_over);
+        // Only the current runner queues events. No other node takes over what it leaves undone.
+        let is_runner = || {
+            world.allows(config.place).is_ok()
+                && self.state.runner(config, world, self.tag()) == Some(world.node)
+        };
+        if !config.place.is_one() || is_runner() {
+            let count = new.dropped + self.push(&new.calls, world.node, config);
+            if count > 0 {
+                turn.out.report(config, None, ReportKind::Dropped { count });
+            }
+        }
+        if handler.busy.is_some() {
+            return None;
+        }
+        let call = self.calls.pop_front()?;
+        self.runs = self.runs.saturating_add(1);
+        let report = self.state.start(turn, call.event.as_str(), 1, Vec::new());
+        turn.out.report(config, None, report);
+        Some(run(config, world, &call, self.runs))
+    }
+
+    /// Returns the number of member lines that were dropped to make room.
+    fn push(&mut self, calls: &[Batch], me: &str, config: &Config) -> usize {
+        let is_wanted =
+            |call: &&Batch| config.member_events.is_empty() || config.member_events.contains(&call.event);
+        for mut call in calls.iter().filter(is_wanted).cloned() {
+            call.members.retain(|line| config.place != Place::SelfOnly || *line.node == *me);
+            if !call.members.is_empty() {
+                self.calls.push_back(call);
+            }
+        }
+        let lines: usize = self.calls.iter().map(|call| call.members.len()).sum();
+        let mut dropped = 0;
+        while self.calls.len() > HANDLER_QUEUE_MAX || lines - dropped > SERF_LINES_MAX {
+            dropped += self.calls.pop_front().map_or(0, |call| call.members.len());
+        }
+        dropped
+    }
+
+    pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        let failures = &mut self.state.retry.failures;
+        *failures = if result == RunResult::Success { 0 } else { failures.saturating_add(1) };
+        self.state.report_end(now, config, None, out);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.calls.is_empty()
+    }
+
+    /// The tag shows no runs: each change of a tag would be a member update, and so cause the next run.
+    pub fn tag(&self) -> Tag {
+        Tag { state: self.state.availability, number: 0, hash: Hash::Nothing }
+    }
+
+    pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
+        let status = self.state.status(config, world, self.tag());
+        let phase =
+            if status.phase == Phase::Idle && !self.is_empty() { Phase::Waiting } else { status.phase };
+        HandlerStatus { phase, gave_up: false, is_failing: false, ..status }
+    }
+}
+
+/// The line of a member on stdin: name, address without the port, the tag `role`, all tags (Serf's
+/// `memberEventStdin`). Tags are passed on byte for byte. They are sorted by name; Serf's order is random.
+pub fn line(member: &Member) -> Rc<[u8]> {
+    let tags: SortedMap<&[u8], &[u8]> = serf::raw_tags(&member.meta).collect();
+    let pair = |(name, value): (&&[u8], &&[u8])| match str::from_utf8(name).ok().and_then(Name::parse) {
+        // Version 0.2 leaves the commas in a check's output.
+        Some(Name::Why(app)) if member.tags().has(Name::App(app)) => {
+            [name, &b"="[..], from_text(&String::from_utf8_lossy(value)).as_bytes()].concat()
+        }
+        _ => [*name, b"=", value].concat(),
+    };
+    let pairs: Vec<Vec<u8>> = tags.iter().map(pair).collect();
+    let role = tags.get(&b"role"[..]).copied().unwrap_or_default();
+    let addr = member.addr.ip().to_canonical().to_string();
+    let fields =
+        [&escaped(member.name.as_bytes()), addr.as_bytes(), &escaped(role), &escaped(&pairs.join(&b','))];
+    let mut line = fields.join(&b'\t');
+    line.push(b'\n');
+    line.into()
+}
+
+/// Serf's `eventClean`: nothing else is escaped, not even a backslash.
+fn escaped(text: &[u8]) -> Vec<u8> {
+    let mut escaped = Vec::with_capacity(text.len());
+    for byte in text {
+        match byte {
+            b'\t' => escaped.extend(b"\\t"),
+            b'\n' => escaped.extend(b"\\n"),
+            _ => escaped.push(*byte),
+        }
+    }
+    escaped
+}
+
+pub fn run(config: &Config, world: &World<'_>, call: &Batch, generation: u32) -> Run {
+    let own = environment(config, world, call, generation);
+    let is_own = |name: &str| name.starts_with("PICORED_") || own.iter().any(|(own, _)| **own == *name);
+    let mut env: Vec<_> = config.env.iter().filter(|(name, _)| !is_own(name)).cloned().collect();
+    env.extend(own);
+    Run {
+        handler: config.name.clone(),
+        argv: config.run.clone(),
+        env,
+        stdin: call.members.iter().flat_map(|line| line.text.iter().copied()).collect(),
+        user: config.user.clone(),
+    }
+}
+
+/// Serf's variables and picored's. As in Serf, they show this node's current tags.
+fn environment(
+    config: &Config,
+    world: &World<'_>,
+    call: &Batch,
+    generation: u32,
+) -> Vec<(Box<str>, Box<str>)> {
+    let own = world.members.iter().find(|member| &*member.name == world.node);
+    let meta = own.map_or(&[][..], |own| &own.meta);
+    // Two tags may have one variable.
+    let mut variables: SortedMap<String, String> =
+        serf::tags(meta).map(|(name, value)| (tag_variable(name), value.into())).collect();
+    let generation = generation.to_string();
+    let event = call.event.as_str();
+    for (name, value) in [
+        ("SERF_EVENT", event),
+        ("SERF_SELF_NAME", world.node),
+        ("SERF_SELF_ROLE", serf::tag(meta, "role").unwrap_or_default()),
+        ("PICORED_MODE", config.mode.as_str()),
+        ("PICORED_EVENT", event),
+        ("PICORED_APP", ""),
+        ("PICORED_REASON", "change"),
+        ("PICORED_GENERATION", &generation),
+        ("PICORED_ATTEMPT", "1"),
+        ("PICORED_SELF", world.node),
+        ("PICORED_CLUSTER", world.cluster),
+        ("PICORED_DRY_RUN", "0"),
+    ] {
+        variables.insert(name.into(), value.into());
+    }
+    variables.iter().map(|(name, value)| (name.as_str().into(), value.as_str().into())).collect()
+}
+
+/// Serf's name for a tag's variable: upper case, with `_` for everything but ASCII letters and digits.
+fn tag_variable(tag: &str) -> String {
+    let fit = |c: char| {
+        let mut upper = c.to_uppercase();
+        match (upper.next(), upper.next()) {
+            (Some(c), None) if c.is_ascii_alphanumeric() => c,
+            _ => '_',
+        }
+    };
+    format!("SERF_TAG_{}", tag.chars().map(fit).collect::<String>())
+}

@@ -1,0 +1,87 @@
+//! Records and replays file reads, so that the loop never waits for a disk.
+//!
+//! A child loads the configuration and records the result of each read. The loop then runs the same code on the
+//! recording.
+
+pub mod files;
+pub mod keyfile;
+pub mod lock;
+pub mod statefile;
+
+use crate::check::attempt::Exit;
+
+/// The text that was read, or an error message.
+pub type Answer = Result<String, String>;
+
+#[derive(Clone)]
+pub enum Disk {
+    Direct,
+    /// Reads from the disk and records each result.
+    Noted(Vec<u8>),
+    /// Returns the results of a recording, from this offset.
+    Replay(Vec<u8>, usize),
+}
+
+/// Each recorded result starts with one of these bytes, followed by its length.
+const GOOD: u8 = b'+';
+const BAD: u8 = b'-';
+
+impl Disk {
+    /// Replays what a child has recorded.
+    pub(super) fn of(result: Result<(&Exit, &[u8]), String>) -> Result<Self, String> {
+        match result? {
+            (Exit::Code(0), output) => Ok(Self::Replay(output.to_vec(), 0)),
+            (exit, _) => Err(format!("the process that reads it ended too early ({exit:?})")),
+        }
+    }
+
+    pub fn ask(&mut self, question: impl FnOnce() -> Answer) -> Answer {
+        match self {
+            Self::Direct => question(),
+            Self::Noted(notes) => {
+                let answer = question();
+                let (kind, text) = match &answer {
+                    Ok(text) => (GOOD, text),
+                    Err(why) => (BAD, why),
+                };
+                notes.push(kind);
+                notes.extend(text.len().to_ne_bytes());
+                notes.extend(text.as_bytes());
+                answer
+            }
+            Self::Replay(notes, at) => {
+                next(notes, at).unwrap_or_else(|| Err("the process that reads the file failed".into()))
+            }
+        }
+    }
+}
+
+fn next(notes: &[u8], at: &mut usize) -> Option<Answer> {
+    let (kind, rest) = notes.get(*at..)?.split_first()?;
+    let (length, rest) = rest.split_first_chunk()?;
+    let length = usize::from_ne_bytes(*length);
+    let text = String::from_utf8_lossy(rest.get(..length)?).into_owned();
+    *at += 1 + size_of::<usize>() + length;
+    Some(if *kind == GOOD { Ok(text) } else { Err(text) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replay_returns_the_recorded_results() {
+        let answers = [Ok("a\nb".to_owned()), Err("no such file".to_owned()), Ok(String::new())];
+        let mut noted = Disk::Noted(Vec::new());
+        for answer in &answers {
+            assert_eq!(noted.ask(|| answer.clone()), *answer);
+        }
+        let Disk::Noted(notes) = noted else { unreachable!() };
+        for length in [notes.len(), notes.len() - 1] {
+            let mut told = Disk::Replay(notes[..length].to_vec(), 0);
+            let heard = answers.each_ref().map(|_| told.ask(|| unreachable!("the loop asks no disk")));
+            assert_eq!(heard == answers, length == notes.len());
+            assert!(told.ask(|| unreachable!()).is_err(), "there are no more");
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The daemon's side of the log writer ([`super::logwriter`]).
+//!
+//! Lines wait in a socket pair, one per message. The queue starts a writer whenever lines are waiting and none is running.
+//! While the disk hangs the socket fills up, and further lines are dropped.
+
+use core::time::Duration;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::Instant;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::{Errno, ioctl_fionread};
+use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, recv, send, socketpair};
+
+use crate::driver::children::{STORE, trampoline};
+
+/// `__store log [PATH MAX_SIZE]` runs the log writer, with the socket as its stdin.
+pub const LOG: &str = "log";
+
+/// How long an exiting daemon waits for its last lines to be written.
+const LAST_MAX: Duration = Duration::from_secs(2);
+const LAST_POLL: Duration = Duration::from_millis(1);
+/// How long to wait when the queue first fills up, because the writer may just be starting.
+const FULL_MAX: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+/// A longer line is cut.
+pub const LINE_MAX: usize = 64 * 1024;
+/// The writer sends this instead of an error message when writing works.
+pub const NO_ERROR: &str = "+";
+/// The longest error message from the writer.
+pub const ERROR_MAX: usize = 512;
+/// Each message starts with the number of lines that were lost before it.
+pub const HEAD: usize = size_of::<u32>();
+
+pub struct Queue {
+    lines: OwnedFd,
+    /// The writers' end. Keeping it open preserves unwritten lines between writers.
+    waiting: OwnedFd,
+    /// The path and size limit, or `None` for stderr.
+    file: Option<(PathBuf, u64)>,
+    process: Option<Child>,
+    is_full: bool,
+    problem: Option<String>,
+}
+
+impl Queue {
+    pub fn new(file: Option<(PathBuf, u64)>) -> io::Result<Self> {
+        let (lines, waiting) =
+            socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
+        Ok(Self { lines, waiting, file, process: None, is_full: false, problem: None })
+    }
+
+    /// Queues a line. `lost` is the number of lines that were dropped before it.
+    pub fn write(&mut self, lost: u32, line: &[u8]) -> io::Result<()> {
+        let mut message = lost.to_ne_bytes().to_vec();
+        match line.get(..LINE_MAX) {
+            None => message.extend_from_slice(line),
+            Some(start) => message.extend([&start[..LINE_MAX - 1], b"\n"].concat()),
+        }
+        let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
+        let mut sent = send(&self.lines, &message, flags);
+        self.start();
+        if sent == Err(Errno::AGAIN) && !self.is_full {
+            let _ = poll(&mut [PollFd::new(&self.lines, PollFlags::OUT)], Some(&FULL_MAX));
+            sent = send(&self.lines, &message, flags);
+        }
+        self.is_full = sent.is_err();
+        sent?;
+        Ok(())
+    }
+
+    /// Returns the writer's current error.
+    pub fn problem(&mut self) -> Option<String> {
+        let mut reported = [0; ERROR_MAX];
+        while let Ok((length, _)) = recv(&self.lines, &mut reported[..], RecvFlags::DONTWAIT) {
+            let why = String::from_utf8_lossy(reported.get(..length).unwrap_or_default());
+            self.problem = (why != NO_ERROR).then(|| why.into_owned());
+        }
+        self.problem.clone()
+    }
+
+    /// Starts a writer if lines are waiting and none is running.
+    pub fn start(&mut self) {
+        if self.is_running() || !self.has_lines() {
+            return;
+        }
+        self.problem(); // drains the previous writer's reports
+        let Ok(waiting) = self.waiting.try_clone() else { return };
+        let mut command = Command::new(trampoline());
+        command.arg0("picored").args([STORE, LOG]).env_clear().stdin(Stdio::from(waiting));
+        if let Some((path, max_size)) = &self.file {
+            command.arg(path).arg(max_size.to_string());
+        }
+        // If this fails, the next line tries again.
+        self.process = command.spawn().ok();
+    }
+
+    pub fn is_running(&mut self) -> bool {
+        self.process.as_mut().is_some_and(|process| matches!(process.try_wait(), Ok(None)))
+    }
+
+    fn has_lines(&self) -> bool {
+        ioctl_fionread(&self.waiting).is_ok_and(|bytes| bytes > 0)
+    }
+
+    /// Waits for the queue to empty. If the disk hangs, the writer stays behind and finishes later.
+    pub fn finish(&mut self) {
+        let began = Instant::now();
+        while began.elapsed() < LAST_MAX && (self.has_lines() || self.is_running()) {
+            self.start();
+            // Kill an idle writer, because nothing would reap it after a restart.
+            if !self.has_lines() {
+                let _ = self.process.as_mut().map(Child::kill);
+            }
+            std::thread::sleep(LAST_POLL);
+        }
+    }
+
+    /// Closes the queue. Returns the writer of the remaining lines, which the caller must reap.
+    pub fn into_process(mut self) -> Option<Child> {
+        self.start();
+        self.process
+    }
+}

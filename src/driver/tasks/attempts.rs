@@ -1,0 +1,392 @@
+//! Runs TCP, Unix socket and HTTP checks, and starts a child for the others. The agent enforces their timeouts.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::io::{self, Read, Write};
+use std::path::Path;
+
+use mio::net::{TcpStream, UnixStream};
+use mio::{Interest, Registry, Token};
+
+use crate::agent::AttemptId;
+use crate::check::attempt::{Outcome, Target};
+use crate::check::http::{Exchange, rest_limit};
+use crate::driver::children::{Job, Purpose, check_outcome, not_started};
+use crate::driver::os::slots::token;
+use crate::driver::os::unsent::write_some;
+use crate::driver::{Driver, Slot, net, read_buffer};
+use crate::limits::ATTEMPTS_MAX;
+use crate::time::Instant;
+
+/// Bytes read in one turn from one server.
+const READ_PER_TURN: usize = 128 * 1024;
+
+/// The connection of a running check.
+pub struct Attempt {
+    pub id: AttemptId,
+    socket: Socket,
+    connected: bool,
+    /// See [`Target::fallback`].
+    fallback: Fallback,
+    /// `None` if connecting is the whole check.
+    exchange: Option<Box<Exchange>>,
+    /// How much of the request was written.
+    sent: usize,
+    /// When the agent aborts the attempt.
+    timeout_at: Instant,
+    /// The verdict is known, and the rest of the answer is read until then.
+    pub rest_until: Option<Instant>,
+}
+
+enum Fallback {
+    None,
+    Untried(SocketAddr),
+    Tried,
+}
+
+enum Socket {
+    Tcp(TcpStream),
+    Unix(UnixStream),
+}
+
+impl Attempt {
+    /// Starts to connect.
+    fn open(id: AttemptId, target: &Target, timeout_at: Instant) -> io::Result<Self> {
+        let socket = match (target, target.addr()) {
+            (Target::Unix(path), _) => Socket::Unix(UnixStream::connect(Path::new(&**path))?),
+            (_, Some(addr)) => Socket::tcp(addr)?,
+            (_, None) => return Err(io::ErrorKind::Unsupported.into()), // runs as a child instead
+        };
+        let exchange = match target {
+            Target::Http(http) => Some(Box::new(Exchange::new(http))),
+            _ => None,
+        };
+        let fallback = target.fallback().map_or(Fallback::None, Fallback::Untried);
+        Ok(Self { id, socket, connected: false, fallback, exchange, sent: 0, timeout_at, rest_until: None })
+    }
+
+    /// Returns true once the connection is made. If the fallback fails too, the first refusal is the error.
+    fn finish_connect(&mut self, registry: &Registry, token: Token) -> io::Result<bool> {
+        match (self.socket.finish_connect(), &self.fallback) {
+            (Err(error), &Fallback::Untried(addr)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                (self.socket, self.fallback) = (Socket::tcp(addr).map_err(|_| error)?, Fallback::Tried);
+                self.socket.register(registry, token).map(|()| false)
+            }
+            (Err(_), Fallback::Tried) => Err(rustix::io::Errno::CONNREFUSED.into()),
+            (result, _) => result,
+        }
+    }
+
+    fn verdict(&self) -> Option<&Outcome> {
+        self.exchange.as_ref()?.verdict()
+    }
+
+    /// Makes progress without blocking. Returns the result once there is one.
+    fn advance(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) -> Option<Outcome> {
+        match self.try_advance(registry, token, scratch) {
+            Ok(outcome) => outcome,
+            Err(error) => Some(failure(&error)),
+        }
+    }
+
+    fn try_advance(
+        &mut self,
+        registry: &Registry,
+        token: Token,
+        scratch: &mut [u8],
+    ) -> io::Result<Option<Outcome>> {
+        if !self.connected && !self.finish_connect(registry, token)? {
+            return Ok(None);
+        }
+        self.connected = true;
+        let Some(exchange) = &mut self.exchange else {
+            return Ok(Some(Outcome::Pass("connected".into())));
+        };
+        let written = write_some(&mut self.socket, exchange.request(), &mut self.sent);
+        // Read even if the write failed, because a server may answer and close without reading the whole request.
+        let outcome = match read(&mut self.socket, exchange, registry, token, scratch) {
+            Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {
+                Some(exchange.handle_reset().ok_or(error)?)
+            }
+            read => read?,
+        };
+        match (outcome, written) {
+            (Some(outcome), _) => Ok(Some(outcome)),
+            (None, Err(error)) if exchange.verdict().is_none() => Err(error),
+            (None, _) => Ok(None),
+        }
+    }
+}
+
+/// Classifies an immediate error of `connect`.
+fn unopened(error: &io::Error) -> Outcome {
+    match net::is_without_route(error) {
+        true => Outcome::NotTried(net::error_text(error).into()),
+        false => failure(error),
+    }
+}
+
+/// Classifies an error. A local problem says nothing about the target.
+fn failure(error: &io::Error) -> Outcome {
+    // Errors with their own message come from picored, not from the system.
+    let (ours, text) = match error.get_ref() {
+        Some(ours) => (true, ours.to_string()),
+        None => (false, net::error_text(error)),
+    };
+    match () {
+        // EAGAIN from a Unix socket means that the app's backlog is full.
+        () if error.kind() == io::ErrorKind::WouldBlock => Outcome::Fail(text.into()),
+        () if ours || net::lacks_resources(error) => Outcome::NoResources(text.into()),
+        () if net::is_local_error(error) => Outcome::NotTried(text.into()),
+        () => Outcome::Fail(text.into()),
+    }
+}
+
+fn read(
+    socket: &mut Socket,
+    exchange: &mut Exchange,
+    registry: &Registry,
+    token: Token,
+    scratch: &mut [u8],
+) -> io::Result<Option<Outcome>> {
+    let mut budget = READ_PER_TURN;
+    while budget > 0 {
+        match socket.read(scratch) {
+            Ok(0) => return Ok(Some(exchange.end())),
+            Ok(n) => {
+                budget = budget.saturating_sub(n);
+                if let Some(outcome) = exchange.feed(scratch.get(..n).unwrap_or_default()) {
+                    return Ok(Some(outcome));
+                }
+            }
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
+            Err(error) => return Err(error),
+        }
+    }
+    // The budget is used up. Continue in the next turn.
+    socket.reregister(registry, token)?;
+    Ok(None)
+}
+
+impl Socket {
+    fn tcp(addr: SocketAddr) -> io::Result<Self> {
+        TcpStream::connect(addr).map(Self::Tcp)
+    }
+
+    fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
+        let both = Interest::READABLE | Interest::WRITABLE;
+        match self {
+            Self::Tcp(socket) => registry.register(socket, token, both),
+            Self::Unix(socket) => registry.register(socket, token, both),
+        }
+    }
+
+    fn reregister(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
+        let both = Interest::READABLE | Interest::WRITABLE;
+        match self {
+            Self::Tcp(socket) => registry.reregister(socket, token, both),
+            Self::Unix(socket) => registry.reregister(socket, token, both),
+        }
+    }
+
+    fn finish_connect(&self) -> io::Result<bool> {
+        match self {
+            Self::Tcp(socket) => net::finish_connect(socket),
+            Self::Unix(socket) => net::finish_connect(socket),
+        }
+    }
+}
+
+impl Read for Socket {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Tcp(socket) => socket.read(buf),
+            Self::Unix(socket) => socket.read(buf),
+        }
+    }
+}
+
+impl Write for Socket {
+    fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
+        match self {
+            Self::Tcp(socket) => socket.write(buf),
+            Self::Unix(socket) => socket.write(buf),
+        }
+    }
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Driver {
+    pub fn start_attempt(&mut self, now: Instant, id: AttemptId, target: Target, timeout: Duration) {
+        if let Some(job) = Job::check(&target, timeout, &self.trusted) {
+            let purpose = Purpose::Check { id, target: target.clone() };
+            if let Err(error) = self.start_child(job, purpose, None) {
+                self.agent.handle_attempt(now, id, check_outcome(&target, &not_started(&error), &[]));
+            }
+        } else if let Err(error) = self.try_start_attempt(id, &target, now + timeout) {
+            self.agent.handle_attempt(now, id, unopened(&error));
+        }
+    }
+
+    fn try_start_attempt(&mut self, id: AttemptId, target: &Target, timeout_at: Instant) -> io::Result<()> {
+        let full = || io::Error::other("too many checks under way");
+        if self.slots.count(|slot| matches!(slot, Slot::Attempt(_))) >= ATTEMPTS_MAX {
+            return Err(full());
+        }
+        let index = self.slots.vacant().ok_or_else(full)?;
+        let mut attempt = Attempt::open(id, target, timeout_at)?;
+        attempt.socket.register(self.poll.registry(), token(index))?;
+        self.slots.put(index, Slot::Attempt(attempt));
+        Ok(())
+    }
+
+    pub fn attempt_event(&mut self, now: Instant, index: usize) {
+        let Some(Slot::Attempt(attempt)) = self.slots.get_mut(index) else { return };
+        let outcome = attempt.advance(self.poll.registry(), token(index), read_buffer(&mut self.scratch));
+        if let Some(outcome) = outcome {
+            self.end_attempt(now, index, outcome);
+        } else if attempt.verdict().is_some() {
+            attempt.rest_until.get_or_insert(now + rest_limit(attempt.timeout_at.since(now)));
+        }
+    }
+
+    pub fn attempt_timeout(&mut self, now: Instant, index: usize) {
+        if let Some(Slot::Attempt(attempt)) = self.slots.get_mut(index)
+            && let Some(outcome) = attempt.verdict().cloned()
+        {
+            self.end_attempt(now, index, outcome);
+        }
+    }
+
+    fn end_attempt(&mut self, now: Instant, index: usize, outcome: Outcome) {
+        // Drop the connection first, because the agent may start another at once.
+        let Some(Slot::Attempt(Attempt { id, .. })) = self.slots.close(index) else { return };
+        self.agent.handle_attempt(now, id, outcome);
+        self.drain(now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::attempt::{ExecTarget, HttpTarget};
+    use mio::{Events, Poll};
+    use std::time::Instant;
+
+    fn open(target: &Target) -> io::Result<Attempt> {
+        Attempt::open(1, target, crate::time::Instant::ZERO)
+    }
+
+    fn outcome_of(target: &Target) -> Outcome {
+        let mut poll = Poll::new().unwrap();
+        let mut attempt = match open(target) {
+            Ok(attempt) => attempt,
+            Err(error) => return unopened(&error),
+        };
+        attempt.socket.register(poll.registry(), Token(9)).unwrap();
+        let start = Instant::now();
+        while start.elapsed() < Duration::from_secs(10) {
+            poll.poll(&mut Events::with_capacity(4), Some(Duration::from_millis(100))).unwrap();
+            if let Some(outcome) = attempt.advance(poll.registry(), Token(9), &mut [0; 1024]) {
+                return outcome;
+            }
+        }
+        panic!("no result");
+    }
+
+    #[test]
+    fn a_listener_passes_and_a_closed_port_is_refused() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let target = Target::Tcp(listener.local_addr().unwrap());
+        assert!(outcome_of(&target).passed());
+        stop_listening(&listener);
+        assert_eq!(outcome_of(&target), Outcome::Fail("connection refused".into()));
+    }
+
+    /// Closing is not enough, because a child that another test is forking has a copy of the socket.
+    fn stop_listening(listener: &std::net::TcpListener) {
+        rustix::net::shutdown(listener, rustix::net::Shutdown::Read).unwrap();
+    }
+
+    #[test]
+    fn localhost_means_both_loopback_addresses() {
+        for addr in ["127.0.0.1:0", "[::1]:0"] {
+            let listener = std::net::TcpListener::bind(addr).unwrap();
+            let bound = listener.local_addr().unwrap();
+            assert!(outcome_of(&Target::Localhost(bound.port())).passed(), "{addr}");
+            let ipv4 = Target::Tcp(([127, 0, 0, 1], bound.port()).into());
+            assert_eq!(outcome_of(&ipv4).passed(), bound.is_ipv4());
+            stop_listening(&listener);
+            assert_eq!(
+                outcome_of(&Target::Localhost(bound.port())),
+                Outcome::Fail("connection refused".into())
+            );
+        }
+    }
+
+    /// A connection that is never accepted looks like a hung server.
+    #[test]
+    fn a_reset_counts_as_an_answer_and_silence_does_not() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let http = HttpTarget::new(listener.local_addr().unwrap(), "h", "/");
+        let target = Target::Http(Box::new(http));
+        let mut poll = Poll::new().unwrap();
+        let mut attempt = open(&target).unwrap();
+        attempt.socket.register(poll.registry(), Token(9)).unwrap();
+        while attempt.sent == 0 {
+            poll.poll(&mut Events::with_capacity(4), Some(Duration::from_secs(10))).unwrap();
+            assert_eq!(attempt.advance(poll.registry(), Token(9), &mut [0; 1024]), None);
+        }
+        // With the request unread this is a reset.
+        drop(listener.accept().unwrap());
+        poll.poll(&mut Events::with_capacity(4), Some(Duration::from_secs(10))).unwrap();
+        let outcome = attempt.advance(poll.registry(), Token(9), &mut [0; 1024]);
+        assert!(matches!(outcome, Some(Outcome::NoStatus(_))), "{outcome:?}");
+    }
+
+    #[test]
+    fn a_unix_socket_passes_only_while_somebody_listens() {
+        let path = std::env::temp_dir().join(format!("picored-attempt-{}", std::process::id()));
+        let target = Target::Unix(path.to_str().unwrap().into());
+        assert_eq!(outcome_of(&target), Outcome::Fail("no such file".into()));
+        let listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
+        assert!(outcome_of(&target).passed());
+        drop(listener);
+        assert_eq!(outcome_of(&target), Outcome::Fail("connection refused".into()));
+        let _ = std::fs::remove_file(path);
+    }
+
+    #[test]
+    fn a_local_error_is_not_blamed_on_the_target() {
+        use rustix::io::Errno;
+        let of = |errno: Errno| failure(&io::Error::from(errno));
+        for lack in [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOBUFS] {
+            assert!(matches!(of(lack), Outcome::NoResources(_)), "{lack}");
+        }
+        for own in [Errno::PERM, Errno::ACCESS, Errno::ADDRNOTAVAIL] {
+            assert!(matches!(of(own), Outcome::NotTried(_)), "{own}");
+        }
+        // After the connect has started, "unreachable" comes from a router.
+        for others in
+            [Errno::CONNREFUSED, Errno::AGAIN, Errno::TIMEDOUT, Errno::HOSTUNREACH, Errno::NETUNREACH]
+        {
+            assert!(matches!(of(others), Outcome::Fail(_)), "{others}");
+        }
+        let unopened = |errno: Errno| unopened(&io::Error::from(errno));
+        for own in [Errno::HOSTUNREACH, Errno::NETUNREACH, Errno::AFNOSUPPORT] {
+            assert!(matches!(unopened(own), Outcome::NotTried(_)), "{own}");
+        }
+        assert!(matches!(unopened(Errno::CONNREFUSED), Outcome::Fail(_)));
+        assert_eq!(failure(&io::Error::other("too many")), Outcome::NoResources("too many".into()));
+        assert_eq!(of(Errno::MFILE).text(), "too many open files");
+    }
+
+    #[test]
+    fn an_exec_target_cannot_be_opened_as_a_connection() {
+        let exec = ExecTarget { argv: vec!["/bin/true".into()], warn_ok: false };
+        assert!(!outcome_of(&Target::Exec(exec.into())).passed());
+    }
+}

@@ -1,0 +1,92 @@
+//! The one rule for children that touch a disk: one at a time for each job, with a deadline.
+//!
+//! A child that misses its deadline is *late*: its job fails at once, and the child is killed. A hung disk can keep it
+//! alive. Until it has exited, the same job fails without starting another child.
+
+use core::time::Duration;
+
+use crate::check::attempt::Exit;
+use crate::driver::children::{Child, DiskJob, Job, Purpose};
+use crate::driver::{Driver, Slot};
+use crate::time::Instant;
+
+/// How a child ended and what it printed, or else why there is no result.
+pub type DiskResult<'a> = Result<(&'a Exit, &'a [u8]), String>;
+
+/// How long a late state writer may continue. Killing it sooner would only start the same slow write again.
+pub const WRITER_MAX: Duration = Duration::from_secs(120);
+
+impl DiskJob {
+    /// After this time the child is late.
+    pub fn time_max(&self) -> Duration {
+        Duration::from_secs(match self {
+            // These two delay a run.
+            Self::WriteState => 5,
+            Self::ReadSecrets(_) => 3,
+            // Shorter than the command line's timeout.
+            Self::ReadConfig | Self::WriteKeys => 7,
+        })
+    }
+
+    pub fn late_text(&self) -> String {
+        let secs = self.time_max().as_secs();
+        match self {
+            Self::WriteState => format!("the disk takes longer than {secs} s"),
+            _ => format!("the disk has not responded for {secs} s"),
+        }
+    }
+
+    fn task(&self) -> &'static str {
+        match self {
+            Self::WriteState => "write it",
+            Self::ReadSecrets(_) => "read it",
+            Self::ReadConfig => "read the configuration",
+            Self::WriteKeys => "write them",
+        }
+    }
+}
+
+impl Driver {
+    pub fn disk_child(&self, kind: &DiskJob) -> Option<&Child> {
+        self.find_child(&|purpose| matches!(purpose, Purpose::Disk(its) if its == kind))
+    }
+
+    /// Whether a result of this job is still to come. Further work must wait for it.
+    pub fn is_busy(&self, kind: &DiskJob) -> bool {
+        self.disk_child(kind).is_some_and(|child| !child.is_late)
+    }
+
+    /// The deadline counts from `since`. After `Ok`, [`Self::disk_job_ended`] follows exactly once.
+    pub fn start_disk_job(&mut self, since: Instant, kind: DiskJob, job: Job<'_>) -> Result<(), String> {
+        if self.disk_child(&kind).is_some() {
+            return Err(kind.late_text());
+        }
+        let (deadline, task) = (since + kind.time_max(), kind.task());
+        self.start_child(job, Purpose::Disk(kind), Some(deadline))
+            .map_err(|error| format!("no process can be started to {task}: {error}"))
+    }
+
+    /// A child has reached its deadline. For a look-up, only the kill matters.
+    pub fn child_timeout(&mut self, now: Instant, index: usize) {
+        let Some(Slot::Child(child)) = self.slots.get_mut(index) else { return };
+        let was_late = core::mem::replace(&mut child.is_late, true);
+        match &child.purpose {
+            Purpose::Disk(DiskJob::WriteState) if !was_late => child.deadline = Some(now + WRITER_MAX),
+            _ => child.give_up(),
+        }
+        if let (Purpose::Disk(kind), false) = (&child.purpose, was_late) {
+            let kind = kind.clone();
+            self.disk_job_ended(now, &kind, Err(kind.late_text()));
+            self.drain(now);
+        }
+    }
+
+    pub fn disk_job_ended(&mut self, now: Instant, kind: &DiskJob, result: DiskResult<'_>) {
+        match kind {
+            DiskJob::WriteState => self.state_written(now, result),
+            DiskJob::ReadSecrets(handler) => self.secrets_read(now, handler, result),
+            DiskJob::ReadConfig => self.config_read(now, result),
+            DiskJob::WriteKeys => self.keys_written(now, result),
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Starts the driver's children, limits their number and dispatches their results.
+
+use core::time::Duration;
+use std::io;
+
+use crate::agent::AttemptId;
+use crate::agent::LogEvent;
+use crate::check::attempt::Exit;
+use crate::delivery::{Run, RunId, Signal};
+use crate::driver::children::{Child, DiskJob, Job, Purpose, check_outcome, not_started, resolved};
+use crate::driver::log;
+use crate::driver::os::slots::token;
+use crate::driver::{Driver, Slot, read_buffer};
+use crate::limits::CHILDREN_MAX;
+use crate::membership::ResolveId;
+use crate::time::Instant;
+
+/// A look-up that takes longer is killed. This is twice the usual timeout for one name server.
+const RESOLVE_MAX: Duration = Duration::from_secs(10);
+/// How long a restart waits for killed children.
+const KILL_MAX: Duration = Duration::from_secs(2);
+const KILL_POLL: Duration = Duration::from_millis(2);
+
+impl Driver {
+    pub fn start_run(&mut self, now: Instant, id: RunId, run: &mut Run) {
+        let filter = self.output_filter(&run.handler);
+        if let Err(error) = self.start_child(Job::run(run), Purpose::Run { id, filter }, None) {
+            self.agent.handle_exit(now, id, not_started(&error), &[]);
+        }
+    }
+
+    pub fn start_resolve(&mut self, now: Instant, id: ResolveId, host: &str) {
+        if let Err(error) =
+            self.start_child(Job::resolve(host), Purpose::Resolve { id }, Some(now + RESOLVE_MAX))
+        {
+            self.agent.handle_resolved(now, id, &[], &error.to_string());
+        }
+    }
+
+    pub fn start_child(
+        &mut self,
+        job: Job<'_>,
+        purpose: Purpose,
+        deadline: Option<Instant>,
+    ) -> io::Result<()> {
+        let full = || io::Error::other("too many child processes");
+        // The state writer has a reserved place, so that hung children cannot keep it out.
+        let room = CHILDREN_MAX + usize::from(matches!(purpose, Purpose::Disk(DiskJob::WriteState)));
+        if self.slots.count(|slot| matches!(slot, Slot::Child(_))) >= room {
+            return Err(full());
+        }
+        let index = self.slots.vacant().ok_or_else(full)?;
+        let mut child = Child::spawn(&self.trampoline, job, purpose)?;
+        child.deadline = deadline;
+        if let Err(error) = child.register(self.poll.registry(), token(index)) {
+            // The child still gets a slot, so that it is reaped and its failure is reported.
+            log::warn(
+                LogEvent::ChildFailed,
+                &format_args!("cannot read the output of a child process, so it is killed: {error}"),
+            );
+            child.signal(Signal::Kill);
+        }
+        self.slots.put(index, Slot::Child(Box::new(child)));
+        Ok(())
+    }
+
+    pub fn child_event(&mut self, index: usize) {
+        if let Some(Slot::Child(child)) = self.slots.get_mut(index) {
+            child.handle_ready(self.poll.registry(), token(index), read_buffer(&mut self.scratch));
+        }
+    }
+
+    /// Checks every child, because one SIGCHLD may stand for several exits.
+    pub fn reap(&mut self, now: Instant) {
+        for index in 0..self.slots.end() {
+            let Some(Slot::Child(child)) = self.slots.get_mut(index) else { continue };
+            if let Some(exit) = child.reap(read_buffer(&mut self.scratch))
+                && let Some(Slot::Child(child)) = self.slots.close(index)
+            {
+                self.child_ended(now, *child, exit);
+                self.drain(now);
+            }
+        }
+    }
+
+    pub fn child_ended(&mut self, now: Instant, mut child: Child, exit: Exit) {
+        let output = child.output().to_vec();
+        match &child.purpose {
+            Purpose::Run { id, filter } => {
+                self.note_end(filter, &exit);
+                self.agent.handle_exit(now, *id, exit, &filter.output(&output));
+            }
+            Purpose::Check { id, target } => {
+                if target.is_https() {
+                    self.trusted.note(&output);
+                }
+                self.agent.handle_attempt(now, *id, check_outcome(target, &exit, &output));
+            }
+            Purpose::Resolve { id } => match resolved(&exit, &output) {
+                Ok(addresses) => self.agent.handle_resolved(now, *id, &addresses, "no address"),
+                Err(error) => self.agent.handle_resolved(now, *id, &[], &error),
+            },
+            Purpose::Disk(kind) if !child.is_late => self.disk_job_ended(now, kind, Ok((&exit, &output))),
+            // Its failure was reported, but it may have written the file, and a newer state may be waiting.
+            Purpose::Disk(DiskJob::WriteState) => self.state_written(now, Ok((&exit, &output))),
+            Purpose::Disk(_) => {}
+        }
+    }
+
+    /// Kills and reaps all children before a restart. A child that outlasts [`KILL_MAX`] is left behind.
+    pub fn end_children(&mut self) {
+        let start = std::time::Instant::now();
+        for (_, slot) in self.slots.iter() {
+            if let Slot::Child(child) = slot {
+                child.signal(Signal::Kill);
+            }
+        }
+        loop {
+            for index in 0..self.slots.end() {
+                let Some(Slot::Child(child)) = self.slots.get_mut(index) else { continue };
+                if child.reap(read_buffer(&mut self.scratch)).is_some() {
+                    self.slots.close(index);
+                }
+            }
+            let are_left = self.slots.count(|slot| matches!(slot, Slot::Child(_))) > 0;
+            if !are_left || start.elapsed() > KILL_MAX {
+                return;
+            }
+            std::thread::sleep(KILL_POLL);
+        }
+    }
+
+    pub fn signal_run(&mut self, now: Instant, id: RunId, signal: Signal) {
+        if self.drop_held_run(now, id) {
+            return;
+        }
+        self.signal_child(signal, |purpose| matches!(purpose, Purpose::Run { id: its, .. } if *its == id));
+    }
+
+    /// Closes the attempt's connection without a result, or signals its child, whose exit is reported as usual.
+    pub fn abort_attempt(&mut self, id: AttemptId, signal: Signal) {
+        if let Some(index) =
+            self.slots.find(|slot| matches!(slot, Slot::Attempt(attempt) if attempt.id == id))
+        {
+            self.slots.close(index);
+            return;
+        }
+        self.signal_child(signal, |purpose| matches!(purpose, Purpose::Check { id: its, .. } if *its == id));
+    }
+
+    fn signal_child(&self, signal: Signal, is: impl Fn(&Purpose) -> bool) {
+        if let Some(child) = self.find_child(&is) {
+            child.signal(signal);
+        }
+    }
+
+    pub fn find_child(&self, is: &dyn Fn(&Purpose) -> bool) -> Option<&Child> {
+        self.slots.iter().find_map(|(_, slot)| match slot {
+            Slot::Child(child) if is(&child.purpose) => Some(&**child),
+            _ => None,
+        })
+    }
+}

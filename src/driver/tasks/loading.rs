@@ -1,0 +1,112 @@
+//! Reads the configuration and writes the key file through children, so that the loop never waits for a disk.
+
+use std::collections::VecDeque;
+
+use super::disk_jobs::DiskResult;
+use crate::agent::ClientId;
+use crate::driver::children::{DiskJob, Job, stored};
+use crate::driver::disk::Disk;
+use crate::driver::disk::files;
+use crate::driver::{Driver, log};
+use crate::membership::QueryId;
+use crate::time::Instant;
+use crate::wire::crypt::KeyRing;
+
+/// Why the configuration is read.
+pub enum ReadRequest {
+    /// `picored reload`, or HUP.
+    Reload(Option<ClientId>),
+    /// The server's address has changed. The daemon restarts only if the file is valid.
+    Restart,
+}
+
+#[derive(Default)]
+pub struct Loading {
+    /// Requests that the running child will answer.
+    asked: Vec<ReadRequest>,
+    /// Later requests. They need a new child, because the running one may have read an older file.
+    next: Vec<ReadRequest>,
+    /// Pending writes of the key file, oldest first. A running child makes the first.
+    keys: VecDeque<KeysToWrite>,
+}
+
+/// A pending write of the key file.
+pub struct KeysToWrite {
+    pub id: QueryId,
+    pub path: Box<str>,
+    pub keys: KeyRing,
+    /// What the file held when it was last read or written.
+    pub known: KeyRing,
+}
+
+impl Driver {
+    /// The request is answered when the file has been read or the disk has timed out.
+    pub fn read_config(&mut self, now: Instant, request: ReadRequest) {
+        self.loading.next.push(request);
+        self.start_reader(now);
+    }
+
+    fn start_reader(&mut self, now: Instant) {
+        if self.loading.next.is_empty() || self.is_busy(&DiskJob::ReadConfig) {
+            return;
+        }
+        self.loading.asked = core::mem::take(&mut self.loading.next);
+        let job = Job::read(&self.reader.path, &log::opened().unwrap_or_default());
+        if let Err(why) = self.start_disk_job(now, DiskJob::ReadConfig, job) {
+            self.config_read(now, Err(why));
+        }
+    }
+
+    pub fn config_read(&mut self, now: Instant, result: DiskResult<'_>) {
+        let disk = Disk::of(result);
+        for request in core::mem::take(&mut self.loading.asked) {
+            self.answer_read(now, request, disk.clone());
+        }
+        self.drain(now);
+        self.start_reader(now);
+    }
+
+    fn answer_read(&mut self, now: Instant, request: ReadRequest, disk: Result<Disk, String>) {
+        match request {
+            ReadRequest::Reload(client) => {
+                let words = self.agent.maintenance_tags();
+                let follows = |why| format!("{why}; nothing was changed");
+                let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)(disk, &words));
+                self.agent.handle_reload(now, client, result);
+                self.notify.ready(&self.ready_text());
+            }
+            ReadRequest::Restart => {
+                let result = disk.and_then(|mut disk| {
+                    let loaded = files::load_from(&self.reader.path, &mut disk);
+                    loaded.map(drop).map_err(|failure| failure.text(""))
+                });
+                self.restart_for_address(now, result);
+            }
+        }
+    }
+
+    pub fn write_keys(&mut self, now: Instant, keys: KeysToWrite) {
+        self.loading.keys.push_back(keys);
+        self.write_next_keys(now);
+    }
+
+    fn write_next_keys(&mut self, now: Instant) {
+        let Some(next) = self.loading.keys.front().filter(|_| !self.is_busy(&DiskJob::WriteKeys)) else {
+            return;
+        };
+        let job = Job::keys(&next.path, &next.keys, &next.known);
+        if let Err(why) = self.start_disk_job(now, DiskJob::WriteKeys, job) {
+            self.keys_written(now, Err(why));
+        }
+    }
+
+    pub fn keys_written(&mut self, now: Instant, result: DiskResult<'_>) {
+        let Some(KeysToWrite { id, keys, .. }) = self.loading.keys.pop_front() else { return };
+        let result = result.and_then(|(exit, output)| stored(exit, output));
+        if result.is_ok() {
+            self.loading.keys.iter_mut().for_each(|next| next.known.clone_from(&keys));
+        }
+        self.agent.handle_keys_written(now, id, keys, result);
+        self.write_next_keys(now);
+    }
+}

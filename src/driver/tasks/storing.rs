@@ -1,0 +1,260 @@
+//! Writes the state through a child, because a disk may take many seconds to sync. A handler run waits until the states
+//! before it are stored, or the writer is late.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use super::disk_jobs::DiskResult;
+use crate::agent::LogEvent;
+use crate::check::attempt::Exit;
+use crate::delivery::{Run, RunId, Signal};
+use crate::driver::children::{DiskJob, Job, Purpose, stored};
+use crate::driver::log;
+use crate::driver::{Driver, Slot, read_buffer};
+use crate::time::Instant;
+
+const WRITER: DiskJob = DiskJob::WriteState;
+/// How often an exiting daemon polls the writer.
+const STORE_POLL: Duration = Duration::from_millis(1);
+
+/// The pending writes. States are numbered in the order in which the agent submits them.
+#[derive(Default)]
+pub struct Storing {
+    given: u64,
+    answered: u64,
+    /// The number of the state that is being written.
+    writing: u64,
+    /// The newest state that arrived during the current write. It supersedes older ones.
+    next: Option<String>,
+    /// When the oldest state that `next` covers was submitted.
+    since: Instant,
+    /// Waiting runs, each with the number of the state that must be stored first.
+    runs: VecDeque<(u64, RunId, Box<Run>)>,
+}
+
+impl Driver {
+    /// The agent gets exactly one result for each state, in order.
+    pub fn store(&mut self, now: Instant, text: String) {
+        self.storing.given += 1;
+        let Some(is_late) = self.disk_child(&WRITER).map(|writer| writer.is_late) else {
+            return self.write(now, now, text);
+        };
+        if self.storing.next.replace(text).is_none() {
+            self.storing.since = now;
+        }
+        if is_late {
+            self.answer(now, self.storing.given, &Err(WRITER.late_text()));
+        }
+    }
+
+    /// The writer's deadline counts from `since`.
+    fn write(&mut self, now: Instant, since: Instant, text: String) {
+        self.storing.writing = self.storing.given;
+        if let Err(why) = self.start_disk_job(since, WRITER, Job::store(&self.state, text)) {
+            self.answer(now, self.storing.given, &Err(why));
+        }
+    }
+
+    /// Reports `result` for all unanswered states up to this number.
+    fn answer(&mut self, now: Instant, up_to: u64, result: &Result<(), String>) {
+        while self.storing.answered < up_to {
+            self.storing.answered += 1;
+            self.agent.handle_persisted(now, result.clone());
+        }
+    }
+
+    /// The writer has become late, or has ended.
+    pub fn state_written(&mut self, now: Instant, result: DiskResult<'_>) {
+        match result {
+            Ok((exit, output)) => self.writer_ended(now, exit, output),
+            Err(why) => self.answer(now, self.storing.given, &Err(why)),
+        }
+        self.release(now);
+    }
+
+    fn writer_ended(&mut self, now: Instant, exit: &Exit, output: &[u8]) {
+        let result = stored(exit, output).map(|warning| {
+            if let Some(warning) = self.state.written(warning) {
+                log::warn(LogEvent::StateDoubtful, &warning);
+            }
+        });
+        // This does nothing for a late writer, whose timeout was already reported.
+        self.answer(now, self.storing.writing, &result);
+        if let Some(text) = self.storing.next.take() {
+            let is_waited_for = self.storing.answered < self.storing.given;
+            self.write(now, if is_waited_for { self.storing.since } else { now }, text);
+        }
+    }
+
+    /// Starts the run once all earlier states are stored.
+    pub fn run_when_stored(&mut self, now: Instant, id: RunId, run: Box<Run>) {
+        self.storing.runs.push_back((self.storing.given, id, run));
+        self.release(now);
+    }
+
+    fn release(&mut self, now: Instant) {
+        while self.storing.runs.front().is_some_and(|(after, ..)| *after <= self.storing.answered)
+            && let Some((_, id, mut run)) = self.storing.runs.pop_front()
+        {
+            self.start_run(now, id, &mut run);
+        }
+    }
+
+    /// Cancels a run that has not started. Returns whether there was one.
+    pub fn drop_held_run(&mut self, now: Instant, id: RunId) -> bool {
+        if let Some(place) = self.preparing.runs.iter().position(|(its, _)| *its == id) {
+            self.preparing.runs.remove(place);
+        } else if let Some(place) = self.storing.runs.iter().position(|(_, its, _)| *its == id) {
+            self.storing.runs.remove(place);
+        } else {
+            return false;
+        }
+        let why = "the disk took too long to save the state or to read the handler's secrets".into();
+        self.agent.handle_exit(now, id, Exit::NotStarted(why), &[]);
+        true
+    }
+
+    /// Blocks until the last state is stored. Call this only before an exit or restart.
+    pub fn finish_storing(&mut self, now: Instant) {
+        let mut start = std::time::Instant::now();
+        self.preparing.runs.clear();
+        self.storing.runs.clear();
+        // Make way for the newest state.
+        if let Some(late) = self.disk_child(&WRITER).filter(|writer| writer.is_late) {
+            late.signal(Signal::Kill);
+        }
+        while let Some(index) = self.slots.find(is_writer) {
+            if start.elapsed() > WRITER.time_max() {
+                log::warn(
+                    LogEvent::StateNotStored,
+                    &format_args!(
+                        "the latest state was not saved, so the next start loads an \
+                     older one: {}",
+                        WRITER.late_text()
+                    ),
+                );
+                return;
+            }
+            let Some(Slot::Child(child)) = self.slots.get_mut(index) else { return };
+            child.handle_ready(
+                self.poll.registry(),
+                crate::driver::os::slots::token(index),
+                read_buffer(&mut self.scratch),
+            );
+            match child.reap(read_buffer(&mut self.scratch)) {
+                Some(exit) => {
+                    if let Some(Slot::Child(child)) = self.slots.close(index) {
+                        self.child_ended(now, *child, exit);
+                    }
+                    // The next writer gets the full time.
+                    start = std::time::Instant::now();
+                }
+                None => std::thread::sleep(STORE_POLL),
+            }
+        }
+    }
+}
+
+fn is_writer(slot: &Slot) -> bool {
+    matches!(slot, Slot::Child(child) if matches!(child.purpose, Purpose::Disk(WRITER)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::Action;
+    use crate::driver::tasks::disk_jobs::WRITER_MAX;
+    use crate::driver::tasks::streams::tests::driver;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// Returns a driver whose children all run `program`. `yes` never exits.
+    fn driver_with(program: &str) -> Driver {
+        let mut driver = driver();
+        driver.trampoline = program.into();
+        driver
+    }
+
+    fn persist(driver: &mut Driver, now: Instant) {
+        driver.perform(now, Action::Persist { text: "{}".into() });
+    }
+
+    fn run(driver: &mut Driver, now: Instant, id: RunId) {
+        let run =
+            Run { handler: "dns".into(), argv: Vec::new(), env: Vec::new(), stdin: Vec::new(), user: None };
+        driver.perform(now, Action::Run { id, run: Box::new(run) });
+    }
+
+    /// Children, and runs that are held back.
+    fn counts(driver: &Driver) -> (usize, usize) {
+        (driver.slots.count(|slot| matches!(slot, Slot::Child(_))), driver.storing.runs.len())
+    }
+
+    #[test]
+    fn a_slow_disk_holds_back_a_handler_for_seconds_and_the_loop_not_at_all() {
+        let (mut driver, now) = (driver_with("/usr/bin/yes"), Instant::ZERO);
+        persist(&mut driver, now);
+        run(&mut driver, now, 1);
+        // Later states share the first one's deadline.
+        for n in 1..5 {
+            persist(&mut driver, now + SECOND * n);
+            run(&mut driver, now + SECOND * n, RunId::from(n) + 1);
+        }
+        assert_eq!(counts(&driver), (1, 5));
+        driver.handle_timeouts(now + WRITER.time_max() - SECOND);
+        assert_eq!(counts(&driver), (1, 5));
+        driver.handle_timeouts(now + WRITER.time_max());
+        assert_eq!(counts(&driver), (6, 0), "the handlers run");
+        // No second writer starts, and runs do not wait for the late one.
+        persist(&mut driver, now + WRITER.time_max());
+        run(&mut driver, now + WRITER.time_max(), 9);
+        assert_eq!(counts(&driver), (7, 0));
+        assert_eq!(driver.next_deadline(), Some(now + WRITER.time_max() + WRITER_MAX));
+    }
+
+    #[test]
+    fn a_cancelled_run_never_starts() {
+        let (mut driver, now) = (driver_with("/usr/bin/yes"), Instant::ZERO);
+        persist(&mut driver, now);
+        (1..4).for_each(|id| run(&mut driver, now, id));
+        for signal in [Signal::Term, Signal::Kill] {
+            driver.perform(now, Action::Signal { id: 1, signal });
+            driver.perform(now, Action::Signal { id: 3, signal });
+            assert_eq!(counts(&driver), (1, 1));
+        }
+        driver.handle_timeouts(now + WRITER.time_max());
+        assert_eq!(counts(&driver), (2, 0));
+    }
+
+    /// `yes` stands in for a writer that hangs, and `true` for one that succeeds.
+    #[test]
+    fn a_writer_that_never_ends_is_killed_and_the_newest_state_written() {
+        let (mut driver, now) = (driver_with("/usr/bin/yes"), Instant::ZERO);
+        persist(&mut driver, now);
+        driver.handle_timeouts(now + WRITER.time_max());
+        persist(&mut driver, now + WRITER.time_max());
+        assert!(driver.storing.next.is_some());
+        driver.trampoline = "/usr/bin/true".into();
+        let end = now + WRITER.time_max() + WRITER_MAX;
+        driver.handle_timeouts(end);
+        assert_eq!(driver.next_deadline(), None);
+        let start = std::time::Instant::now();
+        while driver.slots.find(is_writer).is_some() {
+            driver.reap(end);
+            assert!(start.elapsed() < 60 * SECOND, "it was killed, and the next one ends by itself");
+            std::thread::sleep(STORE_POLL);
+        }
+        assert!(driver.storing.next.is_none());
+    }
+
+    #[test]
+    fn at_the_end_a_late_writer_makes_room_for_the_last_state() {
+        let (mut driver, now) = (driver_with("/usr/bin/yes"), Instant::ZERO);
+        persist(&mut driver, now);
+        driver.handle_timeouts(now + WRITER.time_max());
+        driver.trampoline = "/usr/bin/true".into();
+        persist(&mut driver, now + WRITER.time_max());
+        driver.finish_storing(now + WRITER.time_max());
+        assert!(driver.slots.find(is_writer).is_none() && driver.storing.next.is_none());
+    }
+}

@@ -1,0 +1,146 @@
+//! The structs that serde_json reads: replies, requests, records and the state file.
+//!
+//! `#[derive(Deserialize)]` takes about 350 bytes of the binary for each field. `objects!` implements the same trait by
+//! overwriting the fields of a default value, which takes a fraction of that.
+
+use core::fmt;
+
+use serde::de::{Deserialize, Error, IgnoredAny, MapAccess, Visitor};
+
+/// Use this for all JSON. Each other entry point of serde_json links a second copy of its parser.
+pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> serde_json::Result<T> {
+    serde_json::from_slice(text.as_ref())
+}
+
+/// Declares structs with `Default` and `Deserialize`.
+///
+/// Unknown keys are ignored. A field that is missing or `null` keeps its default, unless `requires` lists it.
+/// `field as "key"` gives a field another name in JSON.
+macro_rules! objects {
+    ($(
+        $(#[$meta:meta])*
+        $vis:vis struct $name:ident $(requires $($required:ident),+)? {
+            $($(#[$field_meta:meta])* $field_vis:vis $field:ident $(as $key:literal)?: $type:ty,)+
+        }
+    )+) => {$(
+        $(#[$meta])*
+        #[derive(Default)]
+        $vis struct $name {
+            $($(#[$field_meta])* $(#[serde(rename = $key)])? $field_vis $field: $type,)+
+        }
+
+        impl $crate::encoding::json::Object for $name {
+            const REQUIRED: &[&str] = &[$($(stringify!($required)),+)?];
+
+            fn read_field<'de, M: serde::de::MapAccess<'de>>(
+                &mut self,
+                key: &str,
+                map: &mut M,
+            ) -> Result<bool, M::Error> {
+                $(if key == [$($key,)? stringify!($field)][0] {
+                    return $crate::encoding::json::read_value(map, &mut self.$field);
+                })+
+                $crate::encoding::json::skip_value(map)
+            }
+        }
+
+        impl<'de> serde::Deserialize<'de> for $name {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let mut object = Self::default();
+                deserializer.deserialize_map($crate::encoding::json::Fields(&mut object))?;
+                Ok(object)
+            }
+        }
+    )+};
+}
+pub(crate) use objects;
+
+/// A struct that `objects!` has declared.
+pub(crate) trait Object {
+    const REQUIRED: &[&str];
+    /// Reads the value of `key`. Returns whether that has set a field.
+    fn read_field<'de, M: MapAccess<'de>>(&mut self, key: &str, map: &mut M) -> Result<bool, M::Error>;
+}
+
+pub(crate) struct Fields<'a, T>(pub &'a mut T);
+
+impl<'de, T: Object> Visitor<'de> for Fields<'_, T> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a JSON object")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<(), M::Error> {
+        read_fields(&mut map, T::REQUIRED, &mut |key, map| self.0.read_field(key, map))
+    }
+}
+
+type ReadField<'a, M, E> = &'a mut dyn FnMut(&str, &mut M) -> Result<bool, E>;
+
+fn read_fields<'de, M: MapAccess<'de>>(
+    map: &mut M,
+    required: &[&'static str],
+    read_field: ReadField<'_, M, M::Error>,
+) -> Result<(), M::Error> {
+    let mut missing = required.to_vec();
+    while let Some(key) = map.next_key::<String>()? {
+        if read_field(&key, map)? {
+            missing.retain(|name| *name != key);
+        }
+    }
+    missing.first().map_or(Ok(()), |name| Err(Error::missing_field(name)))
+}
+
+pub(crate) fn read_value<'de, M: MapAccess<'de>, T: Deserialize<'de>>(
+    map: &mut M,
+    field: &mut T,
+) -> Result<bool, M::Error> {
+    Ok(map.next_value::<Option<T>>()?.map(|value| *field = value).is_some())
+}
+
+pub(crate) fn skip_value<'de, M: MapAccess<'de>>(map: &mut M) -> Result<bool, M::Error> {
+    map.next_value().map(|IgnoredAny| false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    objects! {
+        #[derive(Debug, PartialEq, serde::Serialize)]
+        struct Sample requires name {
+            name: String,
+            is_self as "self": bool,
+            inner: Vec<Sample>,
+        }
+    }
+
+    #[test]
+    fn what_was_written_reads_back() {
+        let sample = Sample { name: "a".into(), is_self: true, inner: vec![Sample::default()] };
+        let text = serde_json::to_string(&sample).unwrap();
+        assert!(text.starts_with(r#"{"name":"a","self":true,"#), "{text}");
+        assert_eq!(read::<Sample>(&text).unwrap(), sample);
+    }
+
+    #[test]
+    fn unknown_missing_and_null_fields_change_nothing() {
+        let found: Sample =
+            read(r#"{"new": [{"self": 1}], "name": "a", "inner": null, "is_self": true}"#).unwrap();
+        assert_eq!(found, Sample { name: "a".into(), ..Sample::default() });
+    }
+
+    #[test]
+    fn wrong_shapes_are_errors() {
+        for (text, reason) in [
+            (r#"["a", true, []]"#, "expected a JSON object"),
+            (r#"{"name": "a", "inner": {}}"#, "expected a sequence"),
+            (r#"{"name": "a", "inner": [{}]}"#, "missing field `name`"),
+            (r#"{"name": null}"#, "missing field `name`"),
+        ] {
+            let error = read::<Sample>(text).unwrap_err().to_string();
+            assert!(error.contains(reason), "{text}: {error}");
+        }
+    }
+}
