@@ -225,6 +225,7 @@ fn the_package_warns_if_there_is_no_cron() {
     let Some(mut net) = Net::new(&["ip", "nsenter", "crontab"]) else { return };
     net.add("n1", "");
     let at = net.at("n1");
+    at.write("/supervisor.sh", include_str!("../../scripts/lib/supervisor.sh"));
     at.write("/postinst", include_str!("../../scripts/lib/deb-postinst"));
     assert_eq!(at.code("/bin/sh /postinst configure"), (0, String::new()));
     let (code, said) = at.code("PATH=/usr/local/bin /bin/sh /postinst configure");

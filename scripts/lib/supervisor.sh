@@ -1,0 +1,44 @@
+# shellcheck shell=sh
+# What starts picored on this server. The installers include this file, and so does `picored doctor`.
+
+has_cron() { command -v crontab >/dev/null 2>&1; }
+# busybox crond ignores /etc/cron.d even if it exists. The busybox shell may report crond without a path.
+reads_cron_d() {
+    crond=$(command -v crond) || crond=/
+    [ -d /etc/cron.d ] && case $crond:$(readlink -f "$crond") in [!/]* | *busybox*) false ;; esac
+}
+cron_runs() {
+    grep -qsxE 'cron|crond|fcron' /proc/[0-9]*/comm ||
+        grep -lsx busybox /proc/[0-9]*/comm | sed 's/comm$/cmdline/' | xargs grep -qs crond /dev/null ||
+        # systemd-cron has no process.
+        [ -e /etc/systemd/system/multi-user.target.wants/cron.target ] || systemctl -q is-active cron.target 2>/dev/null
+}
+# Prints "USER FILE" for each crontab that has a matching line.
+crontabs() { # PATTERN
+    for table in /etc/cron.d/* /var/spool/cron/crontabs/* /etc/crontabs/* /etc/crontab; do
+        grep -qs "$1" "$table" || continue
+        case $table in /etc/cron.d/*) reads_cron_d || continue ;; esac
+        case $table in
+        */crontabs/*) printf '%s %s\n' "${table##*/}" "$table" ;;
+        *) grep "$1" "$table" | awk -v table="$table" '/^\*/ { print $6, table }' ;;
+        esac
+    done
+}
+# Prints the users of the installer's cron line. One crontab directory may be a link to the other.
+cron_users() {
+    crontabs 'picored run --cron' | awk '$2 ~ /\/crontabs\/|^\/etc\/cron.d\/picored$/ && !seen[$1]++ { print $1 }'
+}
+
+# Prints "KIND LINK" if a service is enabled. KIND is systemd, openrc, or scanner for runit and s6.
+enabled_service() {
+    for entry in 'systemd /etc/systemd/system/multi-user.target.wants/picored.service' \
+        'openrc /etc/runlevels/default/picored' \
+        'scanner /etc/service/picored' 'scanner /var/service/picored' 'scanner /run/service/picored'; do
+        [ ! -e "${entry#* }" ] || { echo "$entry" && return; }
+    done
+    ! systemctl -q is-enabled picored 2>/dev/null || echo systemd picored.service
+}
+disable_service() {
+    systemctl disable --now picored >/dev/null 2>&1 || true
+    [ ! -e /etc/init.d/picored ] || { rc-service picored stop && rc-update del picored; } >/dev/null 2>&1 || true
+}
