@@ -59,7 +59,7 @@ _picored() {
         case ${words[0]-} in
         run) all="--cron $global" ;;
         init) all="--node --join --nodes --dns --dns-server --zone --mail --refuse $global" ;;
-        doctor) all="--user --staged --listen $global" ;;
+        doctor) all="--user --staged --listen --json $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --prometheus --json $global" ;;
         members) all="--json $global" ;;

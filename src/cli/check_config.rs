@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use rustix::process::geteuid;
 
 use super::exit::{CONFIGURATION, DONE};
-use super::{advice, starter};
+use super::{advice, init};
 use crate::check::CheckConfig;
 use crate::config::address::{show_addr, show_target};
 use crate::config::schema::FASTINTER_DEFAULT;
@@ -78,7 +78,7 @@ pub fn list(path: &Path) -> Result<String, String> {
     let mut stand_in = |path: &str| {
         push_line(&mut secrets, format_args!("secret {path}"));
         if keys_file.as_deref() == Some(path) {
-            Ok(format!("[\"{}\"]", starter::keygen(None)?))
+            Ok(format!("[\"{}\"]", init::keygen(None)?))
         } else {
             Ok(String::new())
         }

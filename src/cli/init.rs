@@ -1,11 +1,16 @@
-//! `init SITE`: a finished configuration, which needs no edit. `starter.rs` has the form without a site.
+//! `init`: prints a configuration with a new gossip key. With a site it needs no edit. Without one it is a commented
+//! file to edit.
 
 use core::net::IpAddr;
+use std::io::{self, Write};
 
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
-use super::starter::{Nodes, keygen, quote, valid};
+use super::{exit, fail, print};
+use crate::config::{Config, address};
+use crate::driver::disk::files::INSTALL_HANDLERS;
 use crate::text::typed;
+use crate::wire::base64;
 
 /// The shipped DNS handlers, each with its line for `dns.env` and the words that say what to fill in.
 const PROVIDERS: [(&str, &str, &str); 7] = [
@@ -33,18 +38,85 @@ const LEXICON: [(&str, &str); 6] = [
 /// Below a country's domain, these are mostly suffixes and not zones, as in `co.uk`.
 const SUFFIXES: [&str; 7] = ["co", "com", "org", "net", "ac", "gov", "edu"];
 
-/// The arguments of `init SITE`.
 #[derive(Debug, Default, PartialEq)]
-pub struct Site {
+pub struct Options {
     /// A host name, or the URL of the page to check.
-    pub site: String,
+    pub site: Option<String>,
     pub dns: Option<String>,
     /// The primary name server for `nsupdate`, or the API's URL for `powerdns`.
     pub dns_server: Option<String>,
     pub zone: Option<String>,
     pub mail: Vec<String>,
     pub refuse: bool,
+    /// The servers, with their addresses.
     pub nodes: Nodes,
+    /// Only without a site, like `join`. The default is the host name.
+    pub node: Option<String>,
+    pub join: Vec<String>,
+}
+
+type Nodes = Vec<(String, Vec<IpAddr>)>;
+
+/// Returns the exit code.
+pub fn init(options: &Options) -> u8 {
+    let (text, next) = match file(options) {
+        Ok(made) => made,
+        Err(error) => return fail(exit::USAGE, &error),
+    };
+    if options.site.is_some() {
+        protect_output();
+    }
+    let code = print(&text);
+    let _ = io::stderr().write_all(next.as_bytes());
+    code
+}
+
+/// Returns a valid file, and the text that says what is left to do.
+fn file(options: &Options) -> Result<(String, String), String> {
+    let (text, next) = match &options.site {
+        Some(site) => finished(options, site)?,
+        None => (commented(options)?, String::new()),
+    };
+    let Err(problems) = Config::parse(&text, "fra1", Ok(()), &mut |_| Ok(String::new())) else {
+        return Ok((text, next));
+    };
+    let lines: String = problems.iter().map(|it| format!("\n  {}: {}", it.path, it.text)).collect();
+    Err(format!("these options would make an invalid file:{lines}"))
+}
+
+/// Parses entries such as `fra1=203.0.113.10`. A name may come again with another address.
+pub fn nodes(entries: &[String]) -> Result<Nodes, String> {
+    let mut nodes = Nodes::new();
+    for entry in entries {
+        let wrong = |why: String| format!("--nodes {}: {why}", typed(entry));
+        let (name, addr) = entry
+            .split_once('=')
+            .ok_or_else(|| wrong("write NAME=ADDRESS, and repeat the name for a second address".into()))?;
+        address::node_name(name).map_err(wrong)?;
+        let addr = address::public_ip(addr).map_err(wrong)?;
+        if nodes.iter().any(|(_, addrs)| addrs.contains(&addr)) {
+            return Err(wrong("this address is listed twice".into()));
+        }
+        match nodes.iter_mut().find(|(known, _)| known == name) {
+            Some((_, addrs)) => addrs.push(addr),
+            None => nodes.push((name.into(), vec![addr])),
+        }
+    }
+    Ok(nodes)
+}
+
+/// A key in base64: 32 random bytes, or the bytes of `from_raw`, as the original PicoRed's
+/// configuration had them (16, 24 or 32 characters).
+pub fn keygen(from_raw: Option<&str>) -> Result<String, String> {
+    if let Some(raw) = from_raw {
+        return match raw.len() {
+            16 | 24 | 32 => Ok(base64::encode(raw.as_bytes())),
+            n => Err(format!("the raw key is {n} bytes long; keys have 16, 24 or 32")),
+        };
+    }
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).map_err(|error| format!("the kernel gave no random bytes: {error}"))?;
+    Ok(base64::encode(&bytes))
 }
 
 /// What `--dns` names.
@@ -92,38 +164,38 @@ impl<'a> Provider<'a> {
     }
 }
 
-/// Returns the file, and the text that says what is left to do.
-pub fn init(site: &Site) -> Result<(String, String), String> {
-    let provider = Provider::named(site.dns.as_deref().unwrap_or_default())?;
+fn finished(options: &Options, site: &str) -> Result<(String, String), String> {
+    let provider = Provider::named(options.dns.as_deref().unwrap_or_default())?;
     let Provider { handler, secrets, source, .. } = &provider;
-    if site.nodes.is_empty() {
+    if options.nodes.is_empty() {
         return Err("--nodes must list the servers, as in --nodes fra1=203.0.113.10,par1=198.51.100.7".into());
     }
-    let (name, app) = app(&site.site)?;
+    let (name, check) = check(site)?;
     let mut handlers = vec![format!(
         r#""dns": {{
       "run": ["/etc/picored/handlers/{handler}"], "apps": ["web"], "retest": "1d", "env_file": "/etc/picored/dns.env",
       "env": {{ {} }}
     }}"#,
-        env(site, &provider, &name)?
+        env(options, &provider, &name)?
     )];
-    handlers.extend(site.refuse.then(|| {
-        let port = if site.site.starts_with("http://") { 80 } else { 443 };
+    handlers.extend(options.refuse.then(|| {
+        let port = if site.starts_with("http://") { 80 } else { 443 };
         format!(
             r#""door": {{ "run": ["/etc/picored/handlers/refuse", "{port}"], "mode": "fence", "apps": ["web"], "retest": "1d" }}"#
         )
     }));
     let is_of_address = |c: char| c.is_ascii_alphanumeric() || "@._+=-".contains(c);
-    if let Some(wrong) = site.mail.iter().find(|it| it.starts_with('-') || !it.chars().all(is_of_address)) {
+    if let Some(wrong) = options.mail.iter().find(|it| it.starts_with('-') || !it.chars().all(is_of_address))
+    {
         return Err(format!("--mail {}: not a mail address", typed(wrong)));
     }
-    handlers.extend((!site.mail.is_empty()).then(|| {
+    handlers.extend((!options.mail.is_empty()).then(|| {
         format!(
             r#""mail": {{
       "run": ["/etc/picored/handlers/mail", "{}"],
       "mode": "event", "quorum": "off", "group": "20s", "remind": "1d", "retest": "1d"
     }}"#,
-            site.mail.join("\", \"")
+            options.mail.join("\", \"")
         )
     }));
     let text = format!(
@@ -133,7 +205,7 @@ pub fn init(site: &Site) -> Result<(String, String), String> {
   }},
   "keys": ["{}"],
   "apps": {{
-    "web": {{ {app} }}
+    "web": {{ "checks": [{{ {check} }}] }}
   }},
   "handlers": {{
     {}
@@ -142,36 +214,30 @@ pub fn init(site: &Site) -> Result<(String, String), String> {
   "log": {{ "file": "/var/log/picored.log" }}
 }}
 "#,
-        super::starter::entries(&site.nodes),
+        entries(&options.nodes),
         keygen(None)?,
         handlers.join(",\n    "),
-        own_witness(site, handler).map(|addr| format!("\"tcp://{addr}\", ")).unwrap_or_default(),
+        own_witness(options, handler).map(|addr| format!("\"tcp://{addr}\", ")).unwrap_or_default(),
     );
     let next = format!(
         "Save this as picored.json. Beside it, write the file dns.env with {source}:\n  {secrets}\n\
          Then run: scripts/deploy picored.json\nIt copies dns.env to /etc/picored/dns.env on each server.\n"
     );
-    Ok((valid(text)?, next))
+    Ok((text, next))
 }
 
-/// Returns the site's host name, and the settings of its app.
-fn app(site: &str) -> Result<(String, String), String> {
+/// Returns the site's host name, and the settings of its check.
+fn check(site: &str) -> Result<(String, String), String> {
     let (scheme, rest) = site.split_once("://").unwrap_or(("https", site));
     let (name, path) = rest.split_once('/').unwrap_or((rest, ""));
     let name = name.trim_end_matches('.').to_ascii_lowercase();
     let is_label =
         |label: &str| !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
     let is_name = name.contains('.') && name.split('.').all(is_label) && name.parse::<IpAddr>().is_err();
-    let app = match scheme {
-        "https" if is_name => {
-            format!(r#""checks": [{{ "https": {} }}]"#, quote(&format!("https://{name}/{path}")))
-        }
-        "http" if is_name => {
-            format!(
-                r#""checks": [{{ "http": {}, "host": "{name}" }}]"#,
-                quote(&format!("http://127.0.0.1/{path}"))
-            )
-        }
+    let url = |host: &str| quote(&format!("{scheme}://{host}/{path}"));
+    let check = match scheme {
+        "https" if is_name => format!(r#""https": {}"#, url(&name)),
+        "http" if is_name => format!(r#""http": {}, "host": "{name}""#, url("127.0.0.1")),
         _ => {
             let site = typed(&crate::text::passwords::hidden(site));
             return Err(format!(
@@ -179,19 +245,19 @@ fn app(site: &str) -> Result<(String, String), String> {
             ));
         }
     };
-    Ok((name, app))
+    Ok((name, check))
 }
 
-fn env(site: &Site, provider: &Provider<'_>, name: &str) -> Result<String, String> {
+fn env(options: &Options, provider: &Provider<'_>, name: &str) -> Result<String, String> {
     let labels: Vec<&str> = name.split('.').collect();
     let has_suffix =
         matches!(labels[..], [_, .., second, last] if last.len() == 2 && SUFFIXES.contains(&second));
     let guess = labels[labels.len() - 2 - usize::from(has_suffix)..].join(".");
-    let zone = site.zone.as_ref().map_or(guess, |zone| zone.trim_end_matches('.').to_ascii_lowercase());
+    let zone = options.zone.as_ref().map_or(guess, |zone| zone.trim_end_matches('.').to_ascii_lowercase());
     if name != zone && !name.ends_with(&format!(".{zone}")) {
         return Err(format!("--zone {}: {name} is not in this zone", typed(&zone)));
     }
-    let server = match (provider.handler, site.dns_server.as_deref()) {
+    let server = match (provider.handler, options.dns_server.as_deref()) {
         ("nsupdate", None) => {
             return Err("--dns nsupdate needs --dns-server, the address of the primary name server".into());
         }
@@ -204,8 +270,9 @@ fn env(site: &Site, provider: &Provider<'_>, name: &str) -> Result<String, Strin
         }
     };
     // A type for which no server has an address is left alone. Otherwise its records would be deleted.
-    let has =
-        |is_ipv4: bool| site.nodes.iter().flat_map(|(_, addrs)| addrs).any(|addr| addr.is_ipv4() == is_ipv4);
+    let has = |is_ipv4: bool| {
+        options.nodes.iter().flat_map(|(_, addrs)| addrs).any(|addr| addr.is_ipv4() == is_ipv4)
+    };
     let types = match (has(true), has(false)) {
         (true, true) => "A AAAA",
         (true, false) => "A",
@@ -215,34 +282,130 @@ fn env(site: &Site, provider: &Provider<'_>, name: &str) -> Result<String, Strin
 }
 
 /// The name server makes a good witness, unless it is one of the servers.
-fn own_witness(site: &Site, provider: &str) -> Option<core::net::SocketAddr> {
-    let addr: IpAddr = site.dns_server.as_ref().filter(|_| provider == "nsupdate")?.parse().ok()?;
-    let is_outside = !addr.is_loopback() && site.nodes.iter().all(|(_, addrs)| !addrs.contains(&addr));
+fn own_witness(options: &Options, provider: &str) -> Option<core::net::SocketAddr> {
+    let addr: IpAddr = options.dns_server.as_ref().filter(|_| provider == "nsupdate")?.parse().ok()?;
+    let is_outside = !addr.is_loopback() && options.nodes.iter().all(|(_, addrs)| !addrs.contains(&addr));
     is_outside.then(|| (addr, 53).into())
 }
 
 /// The configuration has a key, so a file that it is written to becomes private.
-pub fn protect_output() {
-    let out = std::io::stdout();
+fn protect_output() {
+    let out = io::stdout();
     if fstat(&out).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile) {
         let _ = fchmod(&out, Mode::from_raw_mode(0o600));
     }
 }
 
+fn quote(text: &str) -> String {
+    serde_json::to_string(&serde_json::Value::from(text)).unwrap_or_default()
+}
+
+/// The lines inside `"nodes": { }`.
+fn entries(nodes: &Nodes) -> String {
+    let entry = |(name, addrs): &(String, Vec<IpAddr>)| {
+        let addrs: Vec<String> = addrs.iter().map(|addr| format!("\"{addr}\"")).collect();
+        format!("\"{name}\": {{ \"publish\": [{}] }}", addrs.join(", "))
+    };
+    nodes.iter().map(entry).collect::<Vec<_>>().join(",\n    ")
+}
+
+fn commented(options: &Options) -> Result<String, String> {
+    let node = match &options.node {
+        Some(node) => format!("\"node\": {},", quote(node)),
+        None => "\"//node\": \"fra1\",".into(),
+    };
+    let join: Vec<String> = options.join.iter().map(|peer| quote(peer)).collect();
+    let servers = match options.nodes.is_empty() {
+        true => JOIN.replace("@JOIN@", &join.join(", ")),
+        false => NODES.replace("@NODES@", &entries(&options.nodes)),
+    };
+    let text = TEMPLATE.replace("@INSTALL@", INSTALL_HANDLERS).replace("@KEY@", &quote(&keygen(None)?));
+    Ok(text.replace("@NODE@", &node).replace("@SERVERS@", &servers))
+}
+
+const JOIN: &str = r#""// join": "The addresses or host names of all servers, including this one. A server missing from this list can lose its DNS record.",
+  "join": [@JOIN@],
+
+  "// publish": "This server's addresses in DNS. Default: the address at which the other servers reach it. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
+  "//publish": ["203.0.113.10", "2001:db8::10"],"#;
+
+const NODES: &str = r#""// nodes": "All servers by host name, with their addresses in DNS. The others reach a server at its first one. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
+  "nodes": {
+    @NODES@
+  },"#;
+
+const TEMPLATE: &str = r#"{
+  "// picored": "Keys that begin with // are comments. Test this file with `picored check-config`. It contains a secret key: chmod 600.",
+
+  "// node": "This server's name in the cluster. Default: the host name.",
+  @NODE@
+
+  @SERVERS@
+
+  "// keys": "Gossip keys, the same on all servers. The first one encrypts; all of them decrypt.",
+  "keys": [@KEY@],
+
+  "apps": {
+    "web": {
+      "// checks": "All must pass. This one requests the page from the local web server, whatever DNS says. A redirect counts as a failure. Other kinds: {\"tcp\": \"127.0.0.1:5432\"}, {\"unix\": \"/run/app.sock\"}, {\"exec\": [\"/path/program\", \"argument\"]}",
+      "checks": [{ "https": "https://www.example.com/" }],
+      "// verify": "If picored stops answering on a server, the others repeat the check at this port. The server stays in DNS as long as it answers.",
+      "verify": "tcp://{addr}:443",
+      "// without HTTPS": "Remove checks and verify above, and remove the // from the next two lines.",
+      "//checks": [{ "http": "http://127.0.0.1:80/", "host": "www.example.com" }],
+      "//verify": "tcp://{addr}:80",
+      "// outside": "The other servers test the verify endpoint at this interval, and take this server out of DNS if they cannot reach it. \"warn\" only reports that.",
+      "//outside": "60s",
+      "// fastinter": "Checks run every 10s, and at this pace once one has failed. Three failures in a row take the server out, so a restart may last twice this long. Raise it if restarts take longer.",
+      "fastinter": "3s",
+      "timeout": "5s",
+      "rise": 2
+    }
+  },
+
+  "safety": {
+    "// witness": "Endpoints outside the cluster, such as public resolvers. A server that is left alone changes DNS only if it can reach one, because otherwise it may be cut off itself. Two servers need a witness, and so does the last of three.",
+    "//witness": ["tcp://1.1.1.1:53", "tcp://9.9.9.9:53"]
+  },
+
+  "// handlers": "If /etc/picored/handlers is missing: @INSTALL@.",
+  "handlers": {
+    "dns": {
+      "// run": "One node runs this with the addresses to publish whenever they change. Also shipped: cloudflare, desec, digitalocean, gandi, hetzner, powerdns, and lexicon for others.",
+      "run": ["/etc/picored/handlers/nsupdate"],
+      "mode": "sync",
+      "apps": ["web"],
+      "retest": "1d",
+      "env": { "DNS_SERVER": "192.0.2.53", "DNS_ZONE": "example.com", "DNS_NAME": "www.example.com." },
+      "// env_file": "NAME=value lines for secrets, such as a TSIG key; chmod 600.",
+      "//env_file": "/etc/picored/dns.env"
+    },
+    "//mail": {
+      "run": ["/etc/picored/handlers/mail", "root"],
+      "mode": "event",
+      "quorum": "off",
+      "group": "20s",
+      "remind": "1d"
+    }
+  },
+
+  "// log": "Without a file the log goes to stderr, which is discarded under cron. One old file is kept.",
+  "log": { "file": "/var/log/picored.log", "level": "info", "max_size": "1MiB" }
+}
+"#;
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Config;
 
-    fn site(name: &str, nodes: &str) -> Site {
-        let nodes =
-            super::super::starter::nodes(&nodes.split(',').map(str::to_owned).collect::<Vec<_>>()).unwrap();
+    fn site(name: &str, nodes: &str) -> Options {
+        let nodes = super::nodes(&nodes.split(',').map(str::to_owned).collect::<Vec<_>>()).unwrap();
         let (dns, mail) = (Some("cloudflare".into()), vec!["you@shop.test".into()]);
-        Site { site: name.into(), dns, mail, nodes, ..Site::default() }
+        Options { site: Some(name.into()), dns, mail, nodes, ..Options::default() }
     }
 
-    fn variables(site: &Site) -> String {
-        let (text, _) = init(site).unwrap();
+    fn variables(site: &Options) -> String {
+        let (text, _) = file(site).unwrap();
         let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Ok(String::new())).unwrap();
         assert!(!text.contains("\"//") && text.lines().count() < 25 && config.notes.is_empty(), "{text}");
         assert_eq!(super::super::advice::notes(&config), []);
@@ -279,27 +442,28 @@ mod tests {
     fn the_door_comes_only_by_its_flag_and_has_the_sites_port() {
         for (name, port) in [("www.shop.test", "443"), ("http://www.shop.test/", "80")] {
             let plain = site(name, "fra1=203.0.113.10,par1=198.51.100.7");
-            assert!(!init(&plain).unwrap().0.contains("fence"));
-            let fenced = Site { refuse: true, ..plain };
+            assert!(!file(&plain).unwrap().0.contains("fence"));
+            let fenced = Options { refuse: true, ..plain };
             assert!(variables(&fenced).contains("DNS_NAME"));
-            assert!(init(&fenced).unwrap().0.contains(&format!(r#"/refuse", "{port}"], "mode": "fence""#)));
+            assert!(file(&fenced).unwrap().0.contains(&format!(r#"/refuse", "{port}"], "mode": "fence""#)));
         }
     }
 
     #[test]
     fn any_provider_of_lexicon_can_be_named() {
-        let with = |dns: &str| Site { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
+        let with =
+            |dns: &str| Options { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
         assert!(variables(&with("lexicon:route53")).contains("LEXICON_PROVIDER=route53 "));
-        let (text, next) = init(&with("lexicon:porkbun")).unwrap();
+        let (text, next) = file(&with("lexicon:porkbun")).unwrap();
         assert!(
             text.contains("/handlers/lexicon") && next.contains("\n  LEXICON_PORKBUN_AUTH_SECRET="),
             "{next}"
         );
-        assert!(init(&with("lexicon:njalla")).unwrap().1.contains("lists their names"));
+        assert!(file(&with("lexicon:njalla")).unwrap().1.contains("lists their names"));
         for (dns, said) in
             [("lexicon", "lexicon:NAME"), ("lexicon:a\"", "lexicon:NAME"), ("lexicon:gandi", "--dns gandi")]
         {
-            assert!(init(&with(dns)).unwrap_err().contains(said), "{dns}");
+            assert!(file(&with(dns)).unwrap_err().contains(said), "{dns}");
         }
     }
 
@@ -307,14 +471,95 @@ mod tests {
     fn what_is_missing_or_wrong_is_named() {
         let good = || site("www.shop.test", "fra1=203.0.113.10");
         for (site, said) in [
-            (Site { dns: None, ..good() }, "--dns must be one of"),
-            (Site { dns: Some("nsupdate".into()), ..good() }, "needs --dns-server"),
-            (Site { zone: Some("other.test".into()), ..good() }, "not in this zone"),
-            (Site { mail: vec!["a\"b".into()], ..good() }, "not a mail address"),
-            (Site { site: "bücher.test".into(), ..good() }, "in ASCII"),
-            (Site { nodes: Vec::new(), ..good() }, "--nodes must list"),
+            (Options { dns: None, ..good() }, "--dns must be one of"),
+            (Options { dns: Some("nsupdate".into()), ..good() }, "needs --dns-server"),
+            (Options { zone: Some("other.test".into()), ..good() }, "not in this zone"),
+            (Options { mail: vec!["a\"b".into()], ..good() }, "not a mail address"),
+            (Options { site: Some("bücher.test".into()), ..good() }, "in ASCII"),
+            (Options { nodes: Vec::new(), ..good() }, "--nodes must list"),
         ] {
-            assert!(init(&site).unwrap_err().contains(said), "{said}");
+            assert!(file(&site).unwrap_err().contains(said), "{said}");
         }
+    }
+
+    fn without_site(node: Option<&str>, join: &[String], nodes: &Nodes) -> Result<String, String> {
+        let options = Options {
+            node: node.map(Into::into),
+            join: join.into(),
+            nodes: nodes.clone(),
+            ..Options::default()
+        };
+        file(&options).map(|(text, _)| text)
+    }
+
+    fn parse(text: &str) -> Config {
+        let parsed = Config::parse(text, "host1", Ok(()), &mut |_| Err("no file".into()));
+        parsed.unwrap_or_else(|problems| panic!("{problems:?}\n{text}"))
+    }
+
+    /// Returns the starter file with the example domain replaced.
+    fn init(node: Option<&str>, join: &[String]) -> String {
+        without_site(node, join, &Nodes::new()).unwrap().replace("example.com", "tiny.test")
+    }
+
+    #[test]
+    fn init_prints_a_valid_configuration_with_placeholders() {
+        let config = parse(&without_site(None, &[], &Nodes::new()).unwrap());
+        let [note] = config.notes.as_slice() else { panic!("{:?}", config.notes) };
+        assert_eq!(note.path, "apps.web.checks[0].https");
+        assert!(note.text.contains("example.com, and so do 2 more places: write your own"), "{}", note.text);
+        let config = parse(&init(None, &[]));
+        assert_eq!(config.agent.membership.node.as_ref(), "host1");
+        assert_eq!((config.agent.apps.len(), config.agent.handlers.len()), (1, 1));
+        assert_eq!(config.notes, []);
+        // The two alternative lines are for sites without HTTPS.
+        let plain = init(None, &[]).replace("\"checks\"", "\"// c\"").replace("\"verify\"", "\"// v\"");
+        let plain = parse(&plain.replace("\"//checks\"", "\"checks\"").replace("\"//verify\"", "\"verify\""));
+        assert_eq!((plain.agent.apps[0].check.checks.len(), plain.notes), (1, vec![]));
+        // With the suggested witness, a cluster of two causes no warning.
+        let text = init(None, &["198.51.100.7".into()]);
+        let notes = |text: &str| parse(text).notes.into_iter().map(|note| note.path).collect::<Vec<_>>();
+        assert_eq!(notes(&text), ["safety.witness"]);
+        assert_eq!(notes(&text.replace("\"//witness\"", "\"witness\"")), [""; 0]);
+        assert_eq!(config.log.file.as_deref(), Some("/var/log/picored.log"));
+        let config = parse(&init(Some("fra1"), &["198.51.100.7".into(), "par1.example.net".into()]));
+        assert_eq!(config.agent.membership.node.as_ref(), "fra1");
+        assert_eq!(config.agent.membership.join.len(), 2);
+    }
+
+    #[test]
+    fn init_writes_one_file_for_all_nodes() {
+        let list = |text: &str| nodes(&text.split(',').map(str::to_owned).collect::<Vec<_>>());
+        let all = list("host1=203.0.113.10,par1=198.51.100.7,host1=2001:db8::10").unwrap();
+        let config = parse(&without_site(None, &[], &all).unwrap());
+        assert_eq!((config.agent.publish, config.agent.membership.join.len()), (all[0].1.clone(), 2));
+        assert_eq!((all[0].1.len(), config.advertise), (2, "203.0.113.10:7946".parse().ok()));
+        for wrong in
+            ["203.0.113.10", "a b=203.0.113.10", "fra1=fra1", "a=192.0.2.1,b=192.0.2.1", "=192.0.2.1"]
+        {
+            assert!(list(wrong).unwrap_err().starts_with("--nodes "), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn options_that_would_make_an_invalid_file_are_refused() {
+        let twice = ["192.0.2.1".to_owned(), "192.0.2.1".to_owned()];
+        for (node, join, key) in [
+            (Some("a b"), &[][..], "node:"),
+            (None, &["a b".to_owned()], "join[0]:"),
+            (None, &twice, "join[1]:"),
+        ] {
+            let error = without_site(node, join, &Nodes::new()).unwrap_err();
+            assert!(error.contains(key), "{error}");
+        }
+    }
+
+    #[test]
+    fn keys_are_fresh_or_the_raw_ones() {
+        let (a, b) = (keygen(None).unwrap(), keygen(None).unwrap());
+        assert_ne!(a, b);
+        assert_eq!(base64::decode(&a).map(|key| key.len()), Some(32));
+        assert_eq!(keygen(Some("0123456789abcdef")).unwrap(), "MDEyMzQ1Njc4OWFiY2RlZg==");
+        assert!(keygen(Some("short")).unwrap_err().contains("5 bytes"));
     }
 }

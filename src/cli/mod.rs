@@ -13,7 +13,6 @@ mod render;
 mod resolve;
 pub mod run;
 mod screen;
-mod starter;
 pub mod stuck_daemon;
 mod table;
 pub mod usage;
@@ -57,32 +56,17 @@ const HOST_MAX: usize = 253;
 
 pub fn main() -> ExitCode {
     let mut args = std::env::args_os().skip(1);
+    let first = args.next().unwrap_or_default();
+    let mut second = || PathBuf::from(args.next().unwrap_or_default());
     // The internal commands run often and need no option parsing.
-    match args.next() {
-        Some(word) if word == EXEC => return child::exec(args).into(),
-        Some(word) if word == RESOLVE => {
-            return resolve::resolve(&args.next().unwrap_or_default().to_string_lossy()).into();
-        }
-        Some(word) if word == STORE => return child::store(args).into(),
-        Some(word) if word == check_config::LIST => {
-            let listed = check_config::list(Path::new(&args.next().unwrap_or_default()));
-            return listed
-                .inspect_err(|why| complain(why))
-                .map_or(exit::CONFIGURATION, |text| print(&text))
-                .into();
-        }
-        Some(word) if word == run::DAEMON => {
-            return run::daemon(Path::new(&args.next().unwrap_or_default())).into();
-        }
-        _ => {}
-    }
-    match parse(lexopt::Parser::from_env()) {
-        Ok(invocation) => perform(invocation).into(),
-        Err(error) => {
-            complain(&error);
-            exit::USAGE.into()
-        }
-    }
+    ExitCode::from(match first.to_str() {
+        Some(EXEC) => child::exec(args),
+        Some(RESOLVE) => resolve::resolve(&second().to_string_lossy()),
+        Some(STORE) => child::store(args),
+        Some(check_config::LIST) => print_or_fail(check_config::list(&second()), exit::CONFIGURATION),
+        Some(run::DAEMON) => run::daemon(&second()),
+        _ => parse(lexopt::Parser::from_env()).map_or_else(|error| fail(exit::USAGE, &error), perform),
+    })
 }
 
 #[derive(Debug, PartialEq)]
@@ -102,20 +86,11 @@ enum Command {
     Run {
         cron: bool,
     },
-    Init {
-        node: Option<String>,
-        join: Vec<String>,
-        nodes: starter::Nodes,
-    },
-    /// `init SITE`.
-    InitSite(init::Site),
+    Init(init::Options),
     CheckConfig {
         show: bool,
     },
-    Doctor {
-        options: doctor::Options,
-        listens: bool,
-    },
+    Doctor(doctor::Options),
     Keygen {
         from_raw: Option<String>,
     },
@@ -142,7 +117,7 @@ fn perform(invocation: Invocation) -> u8 {
             | Command::Version
             | Command::Run { .. }
             | Command::CheckConfig { .. }
-            | Command::Doctor { .. }
+            | Command::Doctor(_)
     );
     if is_named
         && !skips_file_check
@@ -151,10 +126,7 @@ fn perform(invocation: Invocation) -> u8 {
         let text = format!("{}: {why}; nothing was done", typed(&config.to_string_lossy()));
         return match command {
             Command::Ask(Request::Status { .. }) => commands::no_status(&text, json),
-            _ => {
-                complain(&text);
-                exit::CONFIGURATION
-            }
+            _ => fail(exit::CONFIGURATION, &text),
         };
     }
     let control = || socket.clone().unwrap_or_else(|| client::named(&config).control);
@@ -162,38 +134,15 @@ fn perform(invocation: Invocation) -> u8 {
         Command::Help(name) => print(&usage::help(name.and_then(usage::command))),
         Command::Version => print(&format!("picored {}\n", env!("CARGO_PKG_VERSION"))),
         Command::Run { cron } => run::run(&config, cron, socket.as_deref()),
-        Command::Init { node, join, nodes } => match starter::init(node.as_deref(), &join, &nodes) {
-            Ok(text) => print(&text),
-            Err(error) => {
-                complain(&error);
-                exit::USAGE
-            }
-        },
-        Command::InitSite(site) => match init::init(&site) {
-            Ok((text, next)) => {
-                init::protect_output();
-                let code = print(&text);
-                let _ = io::stderr().write_all(next.as_bytes());
-                code
-            }
-            Err(error) => {
-                complain(&error);
-                exit::USAGE
-            }
-        },
-        Command::Doctor { options, listens: true } => doctor::listen(&config, options.is_staged),
-        Command::Doctor { options, listens: false } => doctor::doctor(&config, &options),
+        Command::Init(options) => init::init(&options),
+        Command::Doctor(options) => doctor::doctor(&config, &options, json),
         Command::CheckConfig { show } => {
             let (text, code) = check_config::check_config(&config, show);
             print(&text).max(code)
         }
-        Command::Keygen { from_raw } => match starter::keygen(from_raw.as_deref()) {
-            Ok(key) => print(&format!("{}\n", key.trim_end())),
-            Err(error) => {
-                complain(&error);
-                exit::REFUSED
-            }
-        },
+        Command::Keygen { from_raw } => {
+            print_or_fail(init::keygen(from_raw.as_deref()).map(|key| key + "\n"), exit::REFUSED)
+        }
         Command::Holds { app } => commands::holds(&control(), app),
         Command::Prometheus => commands::prometheus(&control()),
         Command::TakeTurn { request, wait } => {
@@ -211,8 +160,7 @@ fn ask_daemon(request: Request, socket: Option<PathBuf>, json: bool, config: &Pa
         let (text, code) = check_config::check_for(socket.as_ref().unwrap_or(&named.control), config);
         if code != exit::DONE {
             let said = text.trim_start_matches("picored: ").trim_end();
-            complain(&format!("{said}\nnothing was done; the daemon keeps running unchanged"));
-            return code;
+            return fail(code, &format!("{said}\nnothing was done; the daemon keeps running unchanged"));
         }
     }
     let is_own = socket.as_ref().is_none_or(|path| *path == named.control);
@@ -261,13 +209,22 @@ fn write_failed(error: &io::Error) -> u8 {
     if error.kind() == io::ErrorKind::BrokenPipe {
         return exit::DONE;
     }
-    complain(&format!("cannot write: {}", client::without_number(error)));
-    exit::SYSTEM
+    fail(exit::SYSTEM, &format!("cannot write: {}", client::without_number(error)))
 }
 
 /// Prints an error message to standard error.
 fn complain(text: &str) {
     let _ = writeln!(io::stderr(), "picored: {text}");
+}
+
+/// Prints an error message, and returns `code`.
+fn fail(code: u8, text: &str) -> u8 {
+    complain(text);
+    code
+}
+
+fn print_or_fail(result: Result<String, String>, code: u8) -> u8 {
+    result.map_or_else(|error| fail(code, &error), |text| print(&text))
 }
 
 /// The arguments before validation.
@@ -336,6 +293,8 @@ pub const OPTIONS: [(&str, &str, Option<char>, bool); 30] = [
     ("keygen", "from-raw", None, true),
 ];
 
+const WITH_JSON: [&str; 8] = ["status", "members", "events", "why", "sync", "test-handler", "ping", "doctor"];
+
 fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
     let mut args = RawArgs::default();
     let wrong = |error: lexopt::Error| format!("{error}; see `picored --help`");
@@ -384,21 +343,10 @@ fn validate(args: RawArgs) -> Result<Invocation, String> {
             if args.help { Command::Help(Some(known)) } else { command(known, &args)? }
         }
     };
-    let has_json = matches!(
-        command,
-        Command::Ask(
-            Request::Status { .. }
-                | Request::Members
-                | Request::Events { .. }
-                | Request::Why { .. }
-                | Request::Sync { .. }
-                | Request::TestHandler { .. }
-                | Request::PingMembers { .. }
-        ) | Command::Help(_)
-            | Command::Version
-    );
+    let has_json = matches!(command, Command::Help(_) | Command::Version)
+        || name.is_some_and(|name| WITH_JSON.contains(&name));
     if args.json && !has_json {
-        return Err("--json is for status, members, events, why, sync, test-handler and ping".into());
+        return Err(format!("--json is for {}", WITH_JSON.join(", ")));
     }
     Ok(Invocation {
         is_named: args.config.is_some(),
@@ -426,89 +374,109 @@ fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
         return Err(format!("{name} has no option --{long}; see `picored {name} --help`"));
     }
     let words = args.words.get(1..).unwrap_or_default();
-    match name {
-        "app" => return app(words, args.value("for")),
-        "maint" => return maint(words, args),
-        "why" | "sync" | "test-handler" | "log-level" => {
-            return handler_command(name, words, args);
+    Ok(match (name, words) {
+        ("run", []) => Command::Run { cron: args.has("cron") },
+        ("init", _) => Command::Init(init_options(words, args)?),
+        ("check-config", []) => Command::CheckConfig { show: args.has("show") },
+        ("doctor", []) if args.has("listen") && args.json => {
+            return Err("use either --json or --listen".into());
         }
-        "holds" => {
-            let [app] = words else { return Err("usage: picored holds APP".into()) };
-            return Ok(Command::Holds { app: app.clone() });
-        }
-        "init"
-            if !words.is_empty()
-                || ["dns", "dns-server", "zone", "mail", "refuse"].iter().any(|it| args.has(it)) =>
-        {
-            return init_site(words, args);
-        }
-        "ping" | "join" | "forget" => return member_command(name, words),
-        _ => {}
-    }
-    if let Some(word) = words.first() {
-        return Err(format!("{name} takes no {}; see `picored {name} --help`", typed(word)));
-    }
-    Ok(match name {
-        "run" => Command::Run { cron: args.has("cron") },
-        "init" if args.value("node").is_some_and(|name| name.contains('=')) => {
-            return Err("--node takes one name; did you mean --nodes?".into());
-        }
-        "init" if args.has("nodes") && args.has("join") => return Err("use either --nodes or --join".into()),
-        "init" => Command::Init {
-            node: args.value("node"),
-            join: args.list("join"),
-            nodes: starter::nodes(&args.list("nodes"))?,
-        },
-        "check-config" => Command::CheckConfig { show: args.has("show") },
-        "doctor" => {
-            let options = doctor::Options { user: args.value("user"), is_staged: args.has("staged") };
-            Command::Doctor { options, listens: args.has("listen") }
-        }
-        "keygen" => Command::Keygen { from_raw: args.value("from-raw") },
-        "status" if args.has("prometheus") && args.json => {
+        ("doctor", []) => Command::Doctor(doctor::Options {
+            user: args.value("user"),
+            is_staged: args.has("staged"),
+            listens: args.has("listen"),
+        }),
+        ("keygen", []) => Command::Keygen { from_raw: args.value("from-raw") },
+        ("status", []) if args.has("prometheus") && args.json => {
             return Err("use either --json or --prometheus".into());
         }
-        "status" if args.has("prometheus") => Command::Prometheus,
-        "status" => Command::Ask(Request::Status { verbose: args.has("verbose") }),
-        "members" => Command::Ask(Request::Members),
-        "leave" => Command::Ask(Request::Leave),
-        "stop" => Command::Ask(Request::Stop),
-        "restart" => Command::Ask(Request::Restart),
-        "reload" => Command::Ask(Request::Reload),
-        "events" => {
-            let number = |n: String| n.parse().map_err(|_| format!("-n {}: not a number", typed(&n)));
-            let n = args.value("lines").map(number).transpose()?;
-            Command::Ask(Request::Events { n, follow: args.has("follow") })
-        }
-        other => return Err(unknown(other)),
+        ("status", []) if args.has("prometheus") => Command::Prometheus,
+        ("holds", [app]) => Command::Holds { app: app.clone() },
+        ("maint", _) => maint(words, args)?,
+        _ => Command::Ask(request(name, words, args)?),
     })
 }
 
-fn init_site(words: &[String], args: &RawArgs) -> Result<Command, String> {
-    let ([site], false) = (words, args.has("node") || args.has("join")) else {
-        return Err("usage: picored init SITE --dns PROVIDER --nodes NAME=ADDR,... [--mail ADDRESS]".into());
+fn request(name: &str, words: &[String], args: &RawArgs) -> Result<Request, String> {
+    let first = words.first().cloned();
+    Ok(match (name, words) {
+        ("status", []) => Request::Status { verbose: args.has("verbose") },
+        ("members", []) => Request::Members,
+        ("leave", []) => Request::Leave,
+        ("stop", []) => Request::Stop,
+        ("restart", []) => Request::Restart,
+        ("reload", []) => Request::Reload,
+        ("events", []) => {
+            let number = |n: String| n.parse().map_err(|_| format!("-n {}: not a number", typed(&n)));
+            Request::Events { n: args.value("lines").map(number).transpose()?, follow: args.has("follow") }
+        }
+        ("app", [app, to]) => force(app, to, args.value("for"))?,
+        ("why", [] | [_]) => Request::Why { app: first },
+        ("sync", [] | [_]) => {
+            Request::Sync { handler: first, dry_run: args.has("dry-run"), force: args.has("force") }
+        }
+        ("log-level", [level]) => {
+            Request::LogLevel { level: control::level(level)?.as_str().to_ascii_lowercase() }
+        }
+        ("test-handler", [handler]) => Request::TestHandler {
+            handler: handler.clone(),
+            program: None,
+            event: args.value("event").map(|word| control::event(&word).and(Ok(word))).transpose()?,
+            app: args.value("app"),
+            node: args.value("node"),
+            send: args.has("send"),
+        },
+        ("ping", [] | [_]) => Request::PingMembers { node: first },
+        ("forget", [node]) => Request::Forget { node: node.clone() },
+        ("join", [_, ..]) => Request::Join { targets: join_targets(words)? },
+        _ => return Err(wrong_words(name, &first.unwrap_or_default())),
+    })
+}
+
+/// The message for a command with too many or too few words.
+fn wrong_words(name: &str, first: &str) -> String {
+    let arguments = match name {
+        "test-handler" => "NAME [--send] [--event E] [--app A] [--node N]",
+        "maint" => "on|off [--app A] [--node N] [--for TIME] [--reason TEXT] [--wait TIME]",
+        "app" | "why" | "sync" | "log-level" | "holds" | "ping" | "join" | "forget" => {
+            usage::command(name).map_or("", |help| help.arguments)
+        }
+        _ => return format!("{name} takes no {}; see `picored {name} --help`", typed(first)),
     };
-    Ok(Command::InitSite(init::Site {
-        site: site.clone(),
+    format!("usage: picored {name} {arguments}")
+}
+
+fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, String> {
+    let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
+    let needs_site = !words.is_empty() || has_any(&["dns", "dns-server", "zone", "mail", "refuse"]);
+    if needs_site && (words.len() != 1 || has_any(&["node", "join"])) {
+        return Err("usage: picored init SITE --dns PROVIDER --nodes NAME=ADDR,... [--mail ADDRESS]".into());
+    }
+    if args.value("node").is_some_and(|name| name.contains('=')) {
+        return Err("--node takes one name; did you mean --nodes?".into());
+    }
+    if args.has("nodes") && args.has("join") {
+        return Err("use either --nodes or --join".into());
+    }
+    Ok(init::Options {
+        site: words.first().cloned(),
         dns: args.value("dns"),
         dns_server: args.value("dns-server"),
         zone: args.value("zone"),
         mail: args.list("mail"),
         refuse: args.has("refuse"),
-        nodes: starter::nodes(&args.list("nodes"))?,
-    }))
+        nodes: init::nodes(&args.list("nodes"))?,
+        node: args.value("node"),
+        join: args.list("join"),
+    })
 }
 
-fn app(words: &[String], time: Option<String>) -> Result<Command, String> {
-    let [app, to] = words else {
-        return Err("usage: picored app APP up|down|auto [--for TIME]".into());
-    };
+fn force(app: &str, to: &str, time: Option<String>) -> Result<Request, String> {
     let to = ForceTo::parse(to).ok_or_else(|| format!("{}: must be up, down or auto", typed(to)))?;
     if time.is_some() && to == ForceTo::Auto {
         return Err("--for cannot be used with auto".into());
     }
-    let for_secs = seconds("for", time)?;
-    Ok(Command::Ask(Request::App { app: app.clone(), to, for_secs, by: None }))
+    Ok(Request::App { app: app.into(), to, for_secs: seconds("for", time)?, by: None })
 }
 
 /// Parses the value of an option that takes a duration.
@@ -522,16 +490,7 @@ fn seconds(option: &str, value: Option<String>) -> Result<Option<u64>, String> {
 }
 
 fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
-    let to = match words {
-        [word] if word == "on" => Switch::On,
-        [word] if word == "off" => Switch::Off,
-        _ => {
-            return Err(
-                "usage: picored maint on|off [--app A] [--node N] [--for TIME] [--reason TEXT] [--wait TIME]"
-                    .into(),
-            );
-        }
-    };
+    let to = Switch::parse(&words.join(" ")).ok_or_else(|| wrong_words("maint", ""))?;
     let (for_secs, wait) = (seconds("for", args.value("for"))?, seconds("wait", args.value("wait"))?);
     let (app, node, mut reason) = (args.value("app"), args.value("node"), args.value("reason"));
     if to == Switch::Off && (for_secs.is_some() || reason.is_some() || wait.is_some()) {
@@ -552,65 +511,17 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
     }
 }
 
-/// `why [APP]`, `sync [HANDLER]`, `test-handler NAME`, `log-level L`.
-fn handler_command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, String> {
-    Ok(Command::Ask(match (name, words) {
-        ("why", [] | [_]) => Request::Why { app: words.first().cloned() },
-        ("why", _) => return Err("usage: picored why [APP] [--json]".into()),
-        ("sync", [] | [_]) => Request::Sync {
-            handler: words.first().cloned(),
-            dry_run: args.has("dry-run"),
-            force: args.has("force"),
-        },
-        ("sync", _) => return Err("usage: picored sync [HANDLER] [--dry-run] [--force]".into()),
-        ("log-level", [level]) => {
-            Request::LogLevel { level: control::level(level)?.as_str().to_ascii_lowercase() }
-        }
-        ("log-level", _) => return Err("usage: picored log-level LEVEL".into()),
-        (_, [handler]) => Request::TestHandler {
-            handler: handler.clone(),
-            program: None,
-            event: args
-                .value("event")
-                .as_deref()
-                .map(control::event)
-                .transpose()?
-                .map(|kind| kind.as_str().into()),
-            app: args.value("app"),
-            node: args.value("node"),
-            send: args.has("send"),
-        },
-        _ => return Err("usage: picored test-handler NAME [--send] [--event E] [--app A] [--node N]".into()),
-    }))
-}
-
-/// `ping [NODE]`, `join ADDR…`, `forget NODE`.
-fn member_command(name: &str, words: &[String]) -> Result<Command, String> {
-    Ok(Command::Ask(match (name, words) {
-        ("ping", []) => Request::PingMembers { node: None },
-        ("ping", [node]) => Request::PingMembers { node: Some(node.clone()) },
-        ("ping", _) => return Err("usage: picored ping [NODE] [--json]".into()),
-        ("forget", [node]) => Request::Forget { node: node.clone() },
-        ("forget", _) => return Err("usage: picored forget NODE".into()),
-        (_, []) => return Err("usage: picored join ADDR...".into()),
-        (_, words) if words.len() > JOIN_ONCE_MAX => {
-            return Err(format!("at most {JOIN_ONCE_MAX} addresses at once"));
-        }
-        (_, words) if words.iter().any(|word| word.len() > 2 * HOST_MAX) => {
-            let long = words.iter().find(|word| word.len() > 2 * HOST_MAX).map(|word| typed(word));
-            return Err(format!(
-                "{}: a host name has at most {HOST_MAX} characters",
-                long.unwrap_or_default()
-            ));
-        }
-        (_, words) => {
-            for (word, how) in words.iter().filter_map(|word| Some((word, unclear_port(word)?))) {
-                complain(&format!("{word} {how}"));
-            }
-            let targets = words.iter().map(|word| join_target(word).map(|target| target_text(&target)));
-            Request::Join { targets: targets.collect::<Result<_, _>>()? }
-        }
-    }))
+fn join_targets(words: &[String]) -> Result<Vec<String>, String> {
+    if words.len() > JOIN_ONCE_MAX {
+        return Err(format!("at most {JOIN_ONCE_MAX} addresses at once"));
+    }
+    if let Some(long) = words.iter().find(|word| word.len() > 2 * HOST_MAX) {
+        return Err(format!("{}: a host name has at most {HOST_MAX} characters", typed(long)));
+    }
+    for (word, how) in words.iter().filter_map(|word| Some((word, unclear_port(word)?))) {
+        complain(&format!("{word} {how}"));
+    }
+    words.iter().map(|word| join_target(word).map(|target| target_text(&target))).collect()
 }
 
 #[cfg(test)]

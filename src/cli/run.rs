@@ -17,7 +17,7 @@ use crate::agent::LogEvent;
 use crate::agent::state::Saved;
 use crate::cli::client::{self, DaemonPaths};
 use crate::cli::stuck_daemon::{answers, ask, end_hanging, hanging, silent, still_holds};
-use crate::cli::{complain, exit};
+use crate::cli::{complain, exit, fail};
 use crate::config::address::is_private;
 use crate::config::{self, Config};
 use crate::driver::disk::files;
@@ -72,12 +72,6 @@ pub fn daemon(config_path: &Path) -> u8 {
     let _ = rustix::process::setsid();
     let _ = rustix::process::chdir("/");
     run(config_path, false, None)
-}
-
-/// Prints `text` and returns `code`.
-fn fail(code: u8, text: &str) -> u8 {
-    complain(text);
-    code
 }
 
 /// Starts the daemon and runs it. Both variants hold the exit code; `Err` means that it did not start.

@@ -53,13 +53,14 @@ Exit codes: 0 printed, 64 usage.",
     },
     Help {
         name: "doctor",
-        arguments: "[--user NAME] [--staged] [--listen]",
+        arguments: "[--user NAME] [--json] [--staged] [--listen]",
         summary: "try everything that a failover needs, and change nothing",
         text: "Tests the file, the supervisor, the user's rights, each check, each handler as
 a dry run, the witnesses and the other servers' ports. It needs no daemon.
 A handler of your own is run only if it has \"retest\".
 
   --user NAME  test as this user (default: the one that picored runs as)
+  --json       print one line of JSON for each test, and one at the end
   --staged     for scripts/deploy: prefer FILE.new to each file of secrets,
                and expect all other servers to listen
   --listen     only answer at the gossip port, for the other servers' tests

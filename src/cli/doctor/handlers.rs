@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::path::Path;
 
-use super::report::Report;
+use super::report::{Report, Test};
 use crate::check::attempt::Exit;
 use crate::cli::{client, plan};
 use crate::config::Config;
@@ -20,10 +20,9 @@ pub fn dry_runs(report: &mut Report, config: &Config) {
     let reply = client::reply_to(Path::new(&*config.control), &Request::Status { verbose: false });
     let status: Option<Status> = reply.and_then(|reply| reply.parse()).ok();
     for handler in &config.agent.handlers {
-        let what = format!("handler {}", handler.name);
+        report.begin(Test::Handler, &handler.name);
         if handler.retest.is_none() && !plan::is_shipped(handler) {
             report.note(
-                &what,
                 "not tried, because it might make real changes; set \"retest\" if it heeds PICORED_DRY_RUN",
             );
             continue;
@@ -36,12 +35,9 @@ pub fn dry_runs(report: &mut Report, config: &Config) {
         for app in apps {
             match wanted(config, status.as_ref(), app) {
                 set if set.is_empty() && handler.mode.publishes() => {
-                    report.note(
-                        &what,
-                        &format!(
-                            "not tried for {app}, because no address is known; list the servers in \"nodes\""
-                        ),
-                    );
+                    report.note(&format!(
+                        "not tried for {app}, because no address is known; list the servers in \"nodes\""
+                    ));
                 }
                 set => dry_run(report, config, handler, app, &set),
             }
@@ -50,7 +46,7 @@ pub fn dry_runs(report: &mut Report, config: &Config) {
 }
 
 fn dry_run(report: &mut Report, config: &Config, handler: &delivery::Config, app: &str, set: &[Address]) {
-    let (what, own) = (format!("handler {}", handler.name), &config.agent.membership);
+    let own = &config.agent.membership;
     let mut run = test_run::without_daemon(handler, &own.node, &own.cluster, app, set);
     if handler.mode == Mode::Fence {
         let others = config.agent.apps.iter().filter(|it| *it.check.name != *app);
@@ -68,17 +64,17 @@ fn dry_run(report: &mut Report, config: &Config, handler: &delivery::Config, app
     };
     let (exit, output) = match blocking::run(Job::run(&mut run), handler.timeout) {
         Ok((exit, output)) => (exit, Secrets::of(handler).mask(&output)),
-        Err(error) => return report.fail(&what, &blocking::why(&error, handler.timeout), advice),
+        Err(error) => return report.fail(&blocking::why(&error, handler.timeout), advice),
     };
     let output = String::from_utf8_lossy(&output);
     let mut lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
     match exit {
         // The rest of an alert's output is the message.
         Exit::Code(0) if handler.mode == Mode::Event => {
-            report.ok(&what, lines.next().unwrap_or("passed").trim_end_matches(':'))
+            report.ok(lines.next().unwrap_or("passed").trim_end_matches(':'))
         }
-        Exit::Code(0) => report.ok(&what, &format!("for {app}: {}", lines.next_back().unwrap_or("passed"))),
-        exit => report.fail(&what, lines.next_back().unwrap_or(&exit.to_string()), advice),
+        Exit::Code(0) => report.plan(app, lines.next_back().unwrap_or("passed")),
+        exit => report.fail(lines.next_back().unwrap_or(&exit.to_string()), advice),
     }
 }
 

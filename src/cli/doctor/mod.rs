@@ -8,12 +8,11 @@ mod report;
 use core::time::Duration;
 use std::path::Path;
 
-use super::{check_config, exit};
+use super::check_config;
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::driver::disk::files::{self, LoadErrorKind};
-pub use ports::listen;
-use report::Report;
+use report::{Report, Test};
 
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -23,16 +22,20 @@ pub struct Options {
     pub user: Option<String>,
     /// For `scripts/deploy`: `FILE.new` stands in for each file of secrets, and all other servers must be listening.
     pub is_staged: bool,
+    /// Only answers at the gossip port.
+    pub listens: bool,
 }
 
 /// Prints one line for each thing that was tried. Returns the exit code.
-pub fn doctor(path: &Path, options: &Options) -> u8 {
-    let mut report = Report::default();
+pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
+    if options.listens {
+        return ports::listen(path, options.is_staged);
+    }
+    let mut report = Report { json, failures: 0, test: Test::Supervisor, name: String::new() };
     // The supervisor's files may be readable only by root.
-    let Some(user) = host::become_user(&mut report, path, options.user.as_deref()) else {
-        return exit::REFUSED;
-    };
-    if let Some(config) = file(&mut report, path, options.is_staged, &user) {
+    if let Some(user) = host::become_user(&mut report, path, options.user.as_deref())
+        && let Some(config) = file(&mut report, path, options.is_staged, &user)
+    {
         host::rights(&mut report, &config, &user);
         checks(&mut report, &config);
         handlers::dry_runs(&mut report, &config);
@@ -43,6 +46,7 @@ pub fn doctor(path: &Path, options: &Options) -> u8 {
 }
 
 fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option<Config> {
+    report.begin(Test::File, "");
     let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
     let (mut config, programs) = match loaded.map_err(|error| error.kind) {
         Ok(loaded) => loaded,
@@ -53,32 +57,30 @@ fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option
             };
             let advice =
                 format!("Correct that. picored runs as {user}, who must be able to read each of its files.");
-            texts.iter().for_each(|text| report.fail("file", text.trim(), &advice));
+            texts.iter().for_each(|text| report.fail(text.trim(), &advice));
             return None;
         }
     };
     if let Some(unlisted) = config.unlisted.take() {
-        report.fail("file", &format!("\"nodes\" {}", unlisted.text), "");
+        report.fail(&format!("\"nodes\" {}", unlisted.text), "");
         return None;
     }
-    report.ok("file", &format!("{}, for the node {}", path.display(), config.agent.membership.node));
-    programs.iter().for_each(|(problem, _)| report.fail("file", problem.to_string().trim(), ""));
+    report.ok(&format!("{}, for the node {}", path.display(), config.agent.membership.node));
+    programs.iter().for_each(|(problem, _)| report.fail(problem.to_string().trim(), ""));
     check_config::add_notes(&mut config);
-    config.notes.iter().for_each(|note| report.note("file", note.to_string().trim()));
+    config.notes.iter().for_each(|note| report.note(note.to_string().trim()));
     Some(config)
 }
 
 fn checks(report: &mut Report, config: &Config) {
     for app in &config.agent.apps {
+        report.begin(Test::Check, &app.check.name);
         for check in &app.check.checks {
-            let (what, outcome) =
-                (format!("check {}", app.check.name), blocking::attempt(&check.target, check.timeout));
+            let outcome = blocking::attempt(&check.target, check.timeout);
             let text = format!("{}: {}", check.target, outcome.text());
             match outcome.passed() {
-                true => report.ok(&what, &text),
-                false => report.fail(
-                    &what,
-                    &text,
+                true => report.ok(&text),
+                false => report.fail(&text,
                     "This server would not be published. Start the app, or check a page that answers 2xx without a \
                      redirect.",
                 ),
@@ -89,6 +91,7 @@ fn checks(report: &mut Report, config: &Config) {
 
 /// `witness_min` of them are enough.
 fn witnesses(report: &mut Report, config: &Config) {
+    report.begin(Test::Witness, "");
     let safety = &config.agent.safety;
     let outcomes: Vec<_> =
         safety.witness.iter().map(|it| (it, blocking::attempt(it, WITNESS_TIMEOUT))).collect();
@@ -96,11 +99,9 @@ fn witnesses(report: &mut Report, config: &Config) {
     for (target, outcome) in &outcomes {
         let text = format!("{target}: {}", outcome.text());
         match (outcome.passed(), are_enough) {
-            (true, _) => report.ok("witness", &text),
-            (false, true) => report.note("witness", &text),
-            (false, false) => report.fail(
-                "witness",
-                &text,
+            (true, _) => report.ok(&text),
+            (false, true) => report.note(&text),
+            (false, false) => report.fail(&text,
                 "Left alone, this server could change nothing. Allow the connection, or name another endpoint in \
                  \"safety.witness\".",
             ),

@@ -7,8 +7,8 @@ use std::net::{TcpListener, TcpStream, ToSocketAddrs, UdpSocket};
 use std::path::Path;
 use std::time::Instant;
 
-use super::report::Report;
-use crate::cli::{complain, exit, print};
+use super::report::{Report, Test};
+use crate::cli::{exit, fail, print};
 use crate::config::Config;
 use crate::control::target_text;
 use crate::driver::blocking;
@@ -32,8 +32,8 @@ pub fn peers(report: &mut Report, config: &Config, must_listen: bool) {
             Target::Name { host, port } => (&**host, *port).to_socket_addrs().map(|mut all| all.next()),
         };
         let Ok(Some(addr)) = found else {
+            report.begin(Test::Port, "");
             report.fail(
-                "port",
                 &format!("{}: the name has no address", target_text(target)),
                 "Correct it in \"join\".",
             );
@@ -44,30 +44,26 @@ pub fn peers(report: &mut Report, config: &Config, must_listen: bool) {
             continue;
         }
         let server = config.servers.iter().find(|it| it.gossip == Some(addr));
-        let (what, port) = (format!("port {}", server.map_or("", |it| &it.name)), addr.port());
+        report.begin(Test::Port, server.map_or("", |it| &it.name));
+        let port = addr.port();
         let open = format!(
             "Open TCP and UDP port {port} between the two servers, in their firewalls and the providers'."
         );
         match TcpStream::connect_timeout(&addr, PING_TIME_MAX) {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused && !must_listen => {
-                report.note(
-                    &what,
-                    &format!(
-                        "{addr} refuses connections: picored is not running there, or a firewall rejects them"
-                    ),
-                );
+                report.note(&format!(
+                    "{addr} refuses connections: picored is not running there, or a firewall rejects them"
+                ));
             }
-            Err(error) => report.fail(
-                &what,
-                &format!("{addr} over TCP: {}", blocking::why(&error, PING_TIME_MAX)),
-                &open,
-            ),
+            Err(error) => {
+                report.fail(&format!("{addr} over TCP: {}", blocking::why(&error, PING_TIME_MAX)), &open)
+            }
             Ok(_) if answers_ping(config, addr).is_ok() => {
-                report.ok(&what, &format!("{addr} answers over TCP and UDP"))
+                report.ok(&format!("{addr} answers over TCP and UDP"))
             }
             Ok(_) => {
                 let advice = format!("{open} If it is open, compare \"keys\" and \"label\" on both.");
-                report.fail(&what, &format!("{addr} answers over TCP, but not over UDP"), &advice);
+                report.fail(&format!("{addr} answers over TCP, but not over UDP"), &advice);
             }
         }
     }
@@ -102,10 +98,7 @@ pub fn listen(path: &Path, is_staged: bool) -> u8 {
     };
     let (tcp, udp) = match loaded.map_err(|error| error.text("")).and_then(|(config, _)| bind(config)) {
         Ok(sockets) => sockets,
-        Err(why) => {
-            complain(&why);
-            return exit::REFUSED;
-        }
+        Err(why) => return fail(exit::REFUSED, &why),
     };
     print("listening\n");
     let (start, _) = (Instant::now(), (tcp.set_nonblocking(true), udp.set_read_timeout(Some(PING_TIME_MAX))));

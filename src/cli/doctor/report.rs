@@ -1,47 +1,110 @@
 //! The lines that `doctor` prints. Each goes out at once, because a test may take seconds.
 
+use serde::Serialize;
+
 use crate::cli::screen::padded;
 use crate::cli::table::Tone;
 use crate::cli::{exit, has_colour, print};
+use crate::encoding::names::names;
 use crate::text::passwords;
 use crate::text::visible;
 
-#[derive(Default)]
 pub struct Report {
-    failures: usize,
+    pub json: bool,
+    pub failures: usize,
+    /// What the next lines are about.
+    pub test: Test,
+    pub name: String,
+}
+
+names! {
+    pub enum Test {
+        Supervisor = "supervisor",
+        User = "user",
+        File = "file",
+        Check = "check",
+        Handler = "handler",
+        Witness = "witness",
+        Port = "port",
+    }
+}
+
+names! {
+    enum Verdict {
+        Ok = "ok",
+        Note = "note",
+        Fail = "fail",
+    }
+}
+
+/// One line of `--json`, which `scripts/deploy` reads. picored(8) explains the fields.
+#[derive(Serialize)]
+struct Line<'a> {
+    verdict: Verdict,
+    test: Test,
+    name: &'a str,
+    app: &'a str,
+    text: &'a str,
+    advice: &'a str,
 }
 
 impl Report {
-    pub fn ok(&mut self, what: &str, text: &str) {
-        line(Tone::Good, "ok", what, text);
+    /// `name` is that of the app, handler or server, or empty.
+    pub fn begin(&mut self, test: Test, name: &str) {
+        self.test = test;
+        self.name = visible(name).into();
+    }
+
+    pub fn ok(&self, text: &str) {
+        self.print(Verdict::Ok, "", text, "");
+    }
+
+    /// A handler has said what it would change for `app`.
+    pub fn plan(&self, app: &str, said: &str) {
+        self.print(Verdict::Ok, app, &format!("for {app}: {said}"), "");
     }
 
     /// Something that could not be tested, or that may be a mistake.
-    pub fn note(&mut self, what: &str, text: &str) {
-        line(Tone::Warning, "note", what, text);
+    pub fn note(&self, text: &str) {
+        self.print(Verdict::Note, "", text, "");
     }
 
     /// `advice` is empty if `text` already says what to do.
-    pub fn fail(&mut self, what: &str, text: &str, advice: &str) {
+    pub fn fail(&mut self, text: &str, advice: &str) {
         self.failures += 1;
-        line(Tone::Bad, "FAIL", what, text);
+        self.print(Verdict::Fail, "", text, advice);
+    }
+
+    /// Prints the last line, and returns the exit code.
+    pub fn finish(self) -> u8 {
+        let failed = self.failures;
+        let text = match failed {
+            0 => "no test failed".into(),
+            1 => "1 test failed".into(),
+            _ => format!("{failed} tests failed"),
+        };
+        print(&(if self.json { format!(r#"{{"failed":{failed},"text":"{text}"}}"#) } else { text } + "\n"));
+        exit::done_if(failed == 0)
+    }
+
+    fn print(&self, verdict: Verdict, app: &str, text: &str, advice: &str) {
+        let [text, advice] = &[text, advice].map(|text| visible(&passwords::hidden(text)).into_owned());
+        if self.json {
+            let line = Line { verdict, test: self.test, name: &self.name, app, text, advice };
+            print(&(serde_json::to_string(&line).unwrap_or_default() + "\n"));
+            return;
+        }
+        let (tone, word) = match verdict {
+            Verdict::Ok => (Tone::Good, "ok"),
+            Verdict::Note => (Tone::Warning, "note"),
+            Verdict::Fail => (Tone::Bad, "FAIL"),
+        };
+        let row = |word, what: &str, text| {
+            print(&format!("{}  {}  {text}\n", tone.paint(&padded(word, 4), has_colour()), padded(what, 12)))
+        };
+        row(word, &format!("{} {}", self.test, self.name), text);
         if !advice.is_empty() {
-            line(Tone::Bad, "", "", advice);
+            row("", "", advice);
         }
     }
-
-    /// Prints the verdict, and returns the exit code.
-    pub fn finish(self) -> u8 {
-        print(&match self.failures {
-            0 => "no test failed\n".into(),
-            1 => "1 test failed\n".into(),
-            count => format!("{count} tests failed\n"),
-        });
-        exit::done_if(self.failures == 0)
-    }
-}
-
-fn line(tone: Tone, verdict: &str, what: &str, text: &str) {
-    let (verdict, what) = (tone.paint(&padded(verdict, 4), has_colour()), padded(&visible(what), 12));
-    print(&format!("{verdict}  {what}  {}\n", visible(&passwords::hidden(text))));
 }
