@@ -3,7 +3,7 @@
 //! Lines look like `2026-11-23T02:41:13.123Z INFO event=… key=value …`. The agent throttles frequent events before they
 //! get here.
 //!
-//! Because a disk may hang, a child process ([`super::log::logwriter`]) writes to files once the loop runs. When its queue
+//! Because a disk may hang, a child process ([`logwriter`]) writes to files once the loop runs. When its queue
 //! fills up, the loop waits once, for at most 100 ms. After that, lines are dropped and counted until there is room.
 
 pub mod logfile;
@@ -20,7 +20,7 @@ use std::process::Child;
 use std::sync::Mutex;
 
 pub use log::Level;
-use log::{Metadata, Record};
+use log::LevelFilter;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 
@@ -98,7 +98,12 @@ fn install(config: &config::Log, new: Lines) {
     if let Some(mut lines) = lock() {
         lines.switch_to(new);
     }
-    let _ = log::set_logger(&Logger); // fails after the first call
+    // A logger can be installed only once, so it admits all levels, and `log` holds the one that may change.
+    let _ = env_logger::Builder::new()
+        .filter_module(env!("CARGO_CRATE_NAME"), LevelFilter::Trace)
+        .format(|out, record| format(out, clock::unix_now(), record.level(), &record.args().to_string()))
+        .target(env_logger::Target::Pipe(Box::new(Sink)))
+        .try_init();
     log::set_max_level(config.level);
 }
 
@@ -156,25 +161,20 @@ pub fn report_lost_lines() {
     }
 }
 
-/// Passes picored's own records to [`LINES`]. The crate `log` has already compared their level.
-struct Logger;
+/// Passes lines to [`LINES`]. env_logger writes each record with one call.
+struct Sink;
 
-impl log::Log for Logger {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.target().starts_with(env!("CARGO_CRATE_NAME"))
-    }
-
-    fn log(&self, record: &Record<'_>) {
-        let mut line = Vec::new();
-        if self.enabled(record.metadata())
-            && format(&mut line, clock::unix_now(), record.level(), &record.args().to_string()).is_ok()
-            && let Some(mut lines) = lock()
-        {
-            lines.put(&line);
+impl Write for Sink {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if let Some(mut lines) = lock() {
+            lines.put(line);
         }
+        Ok(line.len())
     }
 
-    fn flush(&self) {}
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Writes lines to the current output, and counts those that are lost.
