@@ -3,24 +3,22 @@
 use core::time::Duration;
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
-use std::time::Instant;
 
 use mio::unix::pipe::Receiver;
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::children::{Job, check_outcome, trampoline};
+use super::children::{Job, check_outcome, exit, is_running, trampoline};
 use super::net::error_text;
 use super::net::request::Connection;
+use super::os::clock::wait_until;
 use crate::check::attempt::{Exit, Outcome, Target};
 use crate::check::http::Exchange;
 use crate::text::duration;
 
 /// How much of a program's output is kept.
 const KEPT_MAX: usize = 1 << 20;
-const POLL: Duration = Duration::from_millis(10);
 
 pub fn attempt(target: &Target, timeout: Duration) -> Outcome {
     let result = match Job::check(target, timeout, &Default::default()) {
@@ -59,21 +57,17 @@ pub fn run(job: Job<'_>, timeout: Duration) -> io::Result<(Exit, Vec<u8>)> {
         job.command(&trampoline()).stdin(Stdio::piped()).stdout(write.try_clone()?).stderr(write).spawn()?;
     // The input of a dry run fits into the pipe, and the program need not read it.
     let _ = child.stdin.take().map(|mut stdin| stdin.write_all(&job.stdin));
-    let (pipe, mut output, start) = (Receiver::from(read), Vec::new(), Instant::now());
+    let pipe = Receiver::from(read);
     pipe.set_nonblocking(true)?;
-    loop {
-        let status = child.try_wait()?;
+    let mut output = Vec::new();
+    let mut has_ended = || {
+        let has_ended = !is_running(&mut child);
         let _ = (&pipe).take((KEPT_MAX - output.len()) as u64).read_to_end(&mut output);
-        if let Some(status) = status {
-            return Ok((
-                status.code().map_or(Exit::Signal(status.signal().unwrap_or(0)), Exit::Code),
-                output,
-            ));
-        }
-        if start.elapsed() > timeout {
-            let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        std::thread::sleep(POLL);
+        has_ended
+    };
+    if !wait_until(timeout, &mut has_ended) {
+        let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+        return Err(io::ErrorKind::TimedOut.into());
     }
+    Ok((exit(child.wait()?), output))
 }

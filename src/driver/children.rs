@@ -6,10 +6,8 @@
 
 use core::net::IpAddr;
 use core::time::Duration;
-use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
-use std::io::{self, Read};
-use std::os::fd::OwnedFd;
+use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
@@ -23,7 +21,8 @@ use rustix::process::{
 
 use super::disk::files::PATH;
 use super::disk::statefile::StateFile;
-use super::os::unsent::Unsent;
+use super::os::clock::wait_until;
+use super::os::nonblocking::{Unsent, read_some};
 use crate::agent::AttemptId;
 use crate::check::attempt::{Exit, Outcome, Target, exec_outcome};
 use crate::check::https;
@@ -48,7 +47,6 @@ const HEAD_MAX: usize = 1024;
 /// How long the start-up waits for a disk. Starting without the state loses the operator's overrides, but a long wait
 /// makes the peers declare this node failed.
 const HANGS_AFTER: Duration = Duration::from_secs(15);
-const HANGS_POLL: Duration = Duration::from_millis(1);
 /// Room for the configuration, each handler's secrets, the key file and /etc/passwd.
 const ANSWERS_MAX: usize = (HANDLERS_MAX + 3) * CONFIG_FILE_MAX;
 /// Limits the output read in one turn, so that a child that prints endlessly cannot delay the loop.
@@ -97,7 +95,7 @@ impl OutputFilter {
 /// The arguments, environment and input of a child.
 pub struct Job<'a> {
     /// Arguments for the trampoline.
-    args: Vec<Cow<'a, OsStr>>,
+    args: Vec<OsString>,
     env: &'a [(Box<str>, Box<str>)],
     pub(super) stdin: Vec<u8>,
 }
@@ -119,45 +117,43 @@ impl<'a> Job<'a> {
 
     /// Returns `None` for a target that needs no child.
     pub fn check(target: &'a Target, timeout: Duration, trusted: &https::Trusted) -> Option<Self> {
-        let (mut args, mut stdin) = (exec_args(None, &[]), Vec::new());
-        match target {
-            Target::Exec(exec) => args = exec_args(None, &exec.argv),
+        let mut stdin = Vec::new();
+        let mut args = match target {
+            Target::Exec(exec) => exec_args(None, &exec.argv),
             Target::Http(http) => {
                 stdin = https::request(http, http.tls.as_deref()?, timeout, trusted);
-                args.push(OsStr::new(https::PROGRAM).into());
+                exec_args(None, &[https::PROGRAM.into()])
             }
             _ => return None,
-        }
-        args.insert(1, OsStr::new("--check").into());
+        };
+        args.insert(1, "--check".into());
         Some(Self { args, env: &[], stdin })
     }
 
-    pub fn resolve(host: &'a str) -> Self {
-        let args = [RESOLVE, host].map(|arg| OsStr::new(arg).into()).to_vec();
-        Self { args, env: &[], stdin: Vec::new() }
+    fn internal(args: &[&dyn AsRef<OsStr>], stdin: String) -> Self {
+        Self { args: args.iter().map(OsString::from).collect(), env: &[], stdin: stdin.into_bytes() }
+    }
+
+    pub fn resolve(host: &str) -> Self {
+        Self::internal(&[&RESOLVE, &host], String::new())
     }
 
     pub fn read(config: &Path, open_log: &str) -> Self {
-        let args = [STORE.into(), READ.into(), config.to_owned().into_os_string(), open_log.into()];
-        Self { args: args.map(Cow::from).to_vec(), env: &[], stdin: Vec::new() }
+        Self::internal(&[&STORE, &READ, &config, &open_log], String::new())
     }
 
     pub fn secrets(path: &str) -> Self {
-        let args = [STORE, SECRETS, path].map(|arg| OsString::from(arg).into()).to_vec();
-        Self { args, env: &[], stdin: Vec::new() }
+        Self::internal(&[&STORE, &SECRETS, &path], String::new())
     }
 
     pub fn keys(path: &str, ring: &KeyRing, known: &KeyRing) -> Self {
-        let args = [STORE, KEYS, path].map(|arg| OsString::from(arg).into()).to_vec();
-        let stdin = [keys::file_text(ring), keys::file_text(known)].join("\0").into_bytes();
-        Self { args, env: &[], stdin }
+        Self::internal(&[&STORE, &KEYS, &path], [keys::file_text(ring), keys::file_text(known)].join("\0"))
     }
 
     pub fn store(state: &StateFile, text: String) -> Self {
-        let (daemon, length) = (std::process::id().to_string(), text.len().to_string());
-        let words = [STORE.into(), daemon, length, state.is_unread().to_string()];
-        let words = words.map(OsString::from).into_iter().chain([state.path().into()]);
-        Self { args: words.map(Cow::from).collect(), env: &[], stdin: text.into_bytes() }
+        let daemon = std::process::id().to_string();
+        let length = text.len().to_string();
+        Self::internal(&[&STORE, &daemon, &length, &state.is_unread().to_string(), &state.path()], text)
     }
 }
 
@@ -170,10 +166,10 @@ pub const SECRETS: &str = "secrets";
 /// `__store keys FILE` replaces the key file. Stdin holds the new keys, a NUL, and the keys expected in the file.
 pub const KEYS: &str = "keys";
 
-fn exec_args<'a>(user: Option<&'a str>, argv: &'a [Box<str>]) -> Vec<Cow<'a, OsStr>> {
+fn exec_args(user: Option<&str>, argv: &[Box<str>]) -> Vec<OsString> {
     let user = user.into_iter().flat_map(|user| ["--user", user]);
     let args = core::iter::once(EXEC).chain(user).chain(["--"]).chain(argv.iter().map(|arg| &**arg));
-    args.map(|arg| OsStr::new(arg).into()).collect()
+    args.map(OsString::from).collect()
 }
 
 /// Returns the path of the running program, through which all children start.
@@ -188,20 +184,22 @@ pub fn trampoline() -> PathBuf {
 
 /// Returns for each file whether its disk hangs (see [`TRY`]). This blocks, so it is for start-up only.
 pub fn find_hung_disks<const N: usize>(files: [(&str, &Path); N]) -> [bool; N] {
-    let mut children = files.map(|(what, path)| {
-        let mut command = Command::new(trampoline());
-        command.arg0("picored").env_clear().args([STORE, TRY, what]).arg(path).spawn().ok()
-    });
-    let start = std::time::Instant::now();
-    loop {
-        let hang = children
-            .each_mut()
-            .map(|child| child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None))));
-        if !hang.contains(&true) || start.elapsed() > HANGS_AFTER {
-            return hang;
-        }
-        std::thread::sleep(HANGS_POLL);
-    }
+    let mut children =
+        files.map(|(what, path)| store_command(&trampoline(), TRY).arg(what).arg(path).spawn().ok());
+    wait_until(HANGS_AFTER, &mut || !children.iter_mut().flatten().any(is_running));
+    children.map(|mut child| child.as_mut().is_some_and(is_running))
+}
+
+/// Builds a subcommand of [`STORE`] for a child that has no slot in the loop.
+pub(super) fn store_command(trampoline: &Path, subcommand: &str) -> Command {
+    let mut command = Command::new(trampoline);
+    command.arg0("picored").env_clear().args([STORE, subcommand]);
+    command
+}
+
+/// Reaps the process if it has exited.
+pub(super) fn is_running(process: &mut std::process::Child) -> bool {
+    matches!(process.try_wait(), Ok(None))
 }
 
 /// A running child.
@@ -238,7 +236,8 @@ impl Child {
             true => Stdio::from(pipe_with(PipeFlags::CLOEXEC)?.0),
             false => Stdio::piped(),
         });
-        let output = receiver(read)?;
+        let output = Receiver::from(read);
+        output.set_nonblocking(true)?;
         let mut process = command.spawn()?;
         let input = process.stdin.take().map(Sender::from).and_then(|pipe| {
             // Drop the input rather than block the loop.
@@ -268,37 +267,31 @@ impl Child {
 
     /// Writes and reads without blocking. Output beyond one turn's budget raises another event.
     pub fn handle_ready(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) {
-        if self.input.as_mut().is_some_and(Input::feed) {
-            self.input = None;
-        }
-        match self.read(scratch, READ_PER_TURN) {
-            Reading::Over => self.output = None,
-            Reading::Waits => {}
-            Reading::More => {
-                if let Some(output) = &mut self.output {
-                    // Cannot fail for a descriptor that is registered.
-                    let _ = registry.reregister(output, token, Interest::READABLE);
-                }
-            }
+        // An error means that the child has closed its stdin, which is fine.
+        self.input.take_if(|input| input.bytes.write_to(&mut input.pipe).unwrap_or(true));
+        if self.read(scratch, READ_PER_TURN)
+            && let Some(output) = &mut self.output
+        {
+            // Cannot fail for a descriptor that is registered.
+            let _ = registry.reregister(output, token, Interest::READABLE);
         }
     }
 
-    fn read(&mut self, scratch: &mut [u8], budget: usize) -> Reading {
-        let Some(output) = &mut self.output else { return Reading::Over };
-        let mut total = 0;
-        while total < budget {
-            match output.read(scratch) {
-                Ok(0) => return Reading::Over,
-                Ok(n) => {
-                    total += n;
-                    self.kept.push(scratch.get(..n).unwrap_or_default());
+    /// Closes the pipe at its end. Returns whether the budget is used up.
+    fn read(&mut self, scratch: &mut [u8], mut budget: usize) -> bool {
+        while budget > 0
+            && let Some(output) = &mut self.output
+        {
+            match read_some(output, scratch) {
+                Ok(None) => break,
+                Ok(Some([])) | Err(_) => self.output = None,
+                Ok(Some(data)) => {
+                    budget = budget.saturating_sub(data.len());
+                    self.kept.push(data);
                 }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Reading::Waits,
-                Err(_) => return Reading::Over,
             }
         }
-        Reading::More
+        budget == 0
     }
 
     /// Signals the child's process group.
@@ -307,7 +300,7 @@ impl Child {
             Signal::Term => rustix::process::Signal::TERM,
             Signal::Kill => rustix::process::Signal::KILL,
         };
-        let Some(pid) = self.pid() else { return };
+        let pid = Pid::from_child(&self.process);
         // A child that has just started has no group yet, and no descendants either.
         if kill_process_group(pid, signal).is_err() {
             let _ = kill_process(pid, signal);
@@ -322,7 +315,7 @@ impl Child {
 
     /// If the child has exited, kills the rest of its group, reads the remaining output and returns the status.
     pub fn reap(&mut self, scratch: &mut [u8]) -> Option<Exit> {
-        let pid = self.pid()?;
+        let pid = Pid::from_child(&self.process);
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         if let Ok(None) = waitid(WaitId::Pid(pid), options) {
             return None;
@@ -335,17 +328,14 @@ impl Child {
             Err(error) => Exit::NotStarted(format!("lost: {}", error.kind()).into()),
         };
         self.read(scratch, REST_MAX);
-        (self.input, self.output) = (None, None);
+        self.input = None;
+        self.output = None;
         Some(exit)
     }
 
     /// Returns the end of a handler's output, or the start of any other child's.
     pub fn output(&mut self) -> &[u8] {
         self.kept.bytes()
-    }
-
-    fn pid(&self) -> Option<Pid> {
-        Pid::from_raw(i32::try_from(self.process.id()).ok()?)
     }
 }
 
@@ -357,26 +347,10 @@ pub fn reap_inherited() {
 /// Kills the child, because nothing would enforce its timeout any more.
 impl Drop for Child {
     fn drop(&mut self) {
-        if let Ok(None) = self.process.try_wait() {
+        if is_running(&mut self.process) {
             self.signal(Signal::Kill);
         }
     }
-}
-
-impl Input {
-    /// Writes without blocking. Returns true if all is written or the child has closed its stdin.
-    fn feed(&mut self) -> bool {
-        self.bytes.write_to(&mut self.pipe).unwrap_or(true) // EPIPE is fine
-    }
-}
-
-enum Reading {
-    /// End of file.
-    Over,
-    /// Nothing there now.
-    Waits,
-    /// The budget is used up.
-    More,
 }
 
 /// The part of the output that is kept.
@@ -422,13 +396,7 @@ fn trim(kept: &mut Vec<u8>) {
     kept.drain(..surplus);
 }
 
-fn receiver(fd: OwnedFd) -> io::Result<Receiver> {
-    let pipe = Receiver::from(fd);
-    pipe.set_nonblocking(true)?;
-    Ok(pipe)
-}
-
-fn exit(status: ExitStatus) -> Exit {
+pub(super) fn exit(status: ExitStatus) -> Exit {
     match (status.code(), status.signal()) {
         (Some(code), _) => Exit::Code(code),
         (None, signal) => Exit::Signal(signal.unwrap_or(0)),

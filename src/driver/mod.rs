@@ -26,9 +26,8 @@ use mio::{Events, Poll};
 use rustix::process::Signal as Unix;
 use signal_hook_mio::v1_0::Signals;
 
-use crate::agent::LogEvent;
 use crate::agent::reload::Reload;
-use crate::agent::{Action, Agent, ClientId};
+use crate::agent::{Action, Agent, ClientId, LogEvent};
 use crate::check::https::Trusted;
 use crate::delivery::Signal;
 use crate::limits::{PACKET_IN_MAX, PACKET_OUT_MAX, PACKETS_PER_TURN};
@@ -37,9 +36,9 @@ use crate::time::{Instant, earliest};
 use children::Child;
 use disk::Disk;
 use disk::statefile::StateFile;
-use net::Sockets;
-use net::advertise;
+use log::Level;
 use net::listeners::Listeners;
+use net::{Sockets, advertise};
 use os::clock;
 use os::notify::Notify;
 use os::slots::{self, CONTROL, LISTENER, SIGNALS, Slots, UDP};
@@ -51,8 +50,6 @@ use tasks::loading::{KeysToWrite, Loading, ReadRequest};
 use tasks::secrets::Preparing;
 use tasks::storing::Storing;
 use tasks::streams::Stream;
-
-use log::Level;
 
 /// How often the agent gets the wall clock. A machine without a clock battery learns the date only after booting, and
 /// the state file should not keep a wrong one for long.
@@ -338,9 +335,7 @@ impl Driver {
     /// Restores the control socket first, so that HUP repairs it even if the configuration is invalid.
     fn reload(&mut self, now: Instant, client: Option<ClientId>) {
         self.notify.reloading();
-        if let Err(error) = self.restore_control() {
-            log::warn(LogEvent::ControlFailed, &format_args!("cannot recreate the control socket: {error}"));
-        }
+        self.restore_control(Level::Warn);
         self.read_config(now, ReadRequest::Reload(client));
     }
 
@@ -377,14 +372,7 @@ impl Driver {
         }
         if is_rescan_due {
             self.last_rescan = now;
-            if let Err(error) = self.restore_control() {
-                log::event(
-                    Level::Debug,
-                    LogEvent::ControlFailed,
-                    &[],
-                    &format_args!("cannot recreate the control socket: {error}"),
-                );
-            }
+            self.restore_control(Level::Debug);
             self.watch_secrets(now);
         }
     }
@@ -404,29 +392,20 @@ impl Driver {
     /// `check` is the result of validating the configuration file.
     fn restart_for_address(&mut self, now: Instant, check: Result<(), String>) {
         let (Some(old), Some(new)) = (self.found, self.moves_to) else { return };
+        let fields = [("old", &*old.to_string()), ("new", &*new.to_string())];
         match check.and_then(|()| self.agent.restart(now)) {
             Ok(()) => {
                 self.found = None;
-                log::event(
-                    Level::Warn,
-                    LogEvent::AddressChanged,
-                    &[("old", &old.to_string()), ("new", &new.to_string())],
-                    &"restarting to advertise the new address",
-                );
+                let text = "restarting to advertise the new address";
+                log::event(Level::Warn, LogEvent::AddressChanged, &fields, &text);
                 self.drain(now);
             }
             // `watch_address` tries again later.
             Err(error) => {
                 self.moves_to = None;
-                log::event(
-                    Level::Error,
-                    LogEvent::AddressChanged,
-                    &[("old", &old.to_string()), ("new", &new.to_string())],
-                    &format_args!(
-                        "still advertising the old address, because \
-                     picored cannot restart: {error}"
-                    ),
-                );
+                let text =
+                    format!("still advertising the old address, because picored cannot restart: {error}");
+                log::event(Level::Error, LogEvent::AddressChanged, &fields, &text);
             }
         }
     }
@@ -448,24 +427,17 @@ impl Driver {
         }
         for index in 0..self.slots.end() {
             match self.slots.get_mut(index) {
-                Some(slot) if deadline(slot).is_some_and(|at| at <= now) => self.slot_timeout(now, index),
+                Some(slot) if deadline(slot).is_none_or(|at| at > now) => {}
+                Some(Slot::Stream(_)) => drop(self.slots.close(index)),
+                Some(Slot::Attempt(_)) => self.attempt_timeout(now, index),
+                Some(Slot::Child(_)) => self.child_timeout(now, index),
                 _ => {}
             }
         }
     }
 
-    /// Returns the earliest deadline of a closing stream, an attempt or a child.
     fn next_deadline(&self) -> Option<Instant> {
         earliest(self.slots.iter().map(|(_, slot)| deadline(slot)))
-    }
-
-    fn slot_timeout(&mut self, now: Instant, index: usize) {
-        match self.slots.get_mut(index) {
-            Some(Slot::Stream(_)) => drop(self.slots.close(index)),
-            Some(Slot::Attempt(_)) => self.attempt_timeout(now, index),
-            Some(Slot::Child(_)) => self.child_timeout(now, index),
-            _ => {}
-        }
     }
 
     /// Sends the agent's packets and performs its actions until none is left.
@@ -526,6 +498,7 @@ fn read_buffer(scratch: &mut [u8]) -> &mut [u8] {
     scratch.get_mut(..size).unwrap_or_default()
 }
 
+/// The deadline of a closing stream, an attempt or a child.
 fn deadline(slot: &Slot) -> Option<Instant> {
     match slot {
         Slot::Stream(stream) => stream.deadline(),

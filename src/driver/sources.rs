@@ -12,8 +12,7 @@ use signal_hook_mio::v1_0::Signals;
 
 use super::disk::files;
 use super::log::{self, Level};
-use super::net::advertise;
-use super::net::{BindError, Sockets};
+use super::net::{BindError, Sockets, advertise};
 use super::os::clock;
 use super::os::notify::Notify;
 use super::os::slots::{CONTROL, LISTENER, SIGNALS, UDP};
@@ -122,7 +121,7 @@ impl Sources {
 
     fn register(&mut self) -> io::Result<()> {
         let registry = self.poll.registry();
-        registry.register(&mut self.sockets.udp, UDP, Interest::READABLE)?;
+        self.sockets.udp.register(registry, UDP)?;
         registry.register(&mut self.sockets.listener, LISTENER, Interest::READABLE)?;
         // This raises a new event for clients that are already waiting.
         registry.reregister(&mut self.control.listener, CONTROL, Interest::READABLE)
@@ -173,16 +172,11 @@ fn find_advertise(
 
 fn explain_choice(advertise: SocketAddr, local: SocketAddr) {
     if let Some(default) = advertise::default_advertise(local).filter(|default| *default != advertise) {
-        log::event(
-            Level::Info,
-            LogEvent::Advertise,
-            &[("addr", &advertise.to_string())],
-            &format_args!(
-                "advertising this address from \"join\", because the \
-             default route's address, {}, is private",
-                default.ip()
-            ),
+        let text = format!(
+            "advertising this address from \"join\", because the default route's address, {}, is private",
+            default.ip()
         );
+        log::event(Level::Info, LogEvent::Advertise, &[("addr", &advertise.to_string())], &text);
     }
 }
 

@@ -87,7 +87,8 @@ pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
     }
     config.notes.extend(missing.into_iter().map(|(problem, _)| problem));
     config.notes.sort_unstable_by(|a, b| (a.line, a.column, &a.path).cmp(&(b.line, b.column, &b.path)));
-    (config.programs, config.servers) = (Vec::new(), Vec::new());
+    config.programs = Vec::new();
+    config.servers = Vec::new();
     Ok(config)
 }
 
@@ -131,17 +132,18 @@ fn load_parts_from(
         config = parse(&entry, disk)?;
     }
     let root = rustix::process::geteuid().is_root();
-    let writable = disk.ask(|| Ok(writable_by_others(path).filter(|_| root).unwrap_or_default()));
-    let writable = writable.ok().filter(|text| !text.is_empty());
-    config.notes.extend(writable.map(|text| Problem::unplaced("", text)));
+    let writable = disk.ask(|| writable_by_others(path).ok_or_else(String::new));
+    if root && let Ok(text) = writable {
+        config.notes.push(Problem::unplaced("", text));
+    }
     let wrong = |problem: &Problem| {
         // An empty text means that the program is fine.
-        let found =
-            disk.ask(|| match locate(Path::new(&problem.text)).and_then(|it| inspect_program(&it, root)) {
-                Ok(()) => Ok(String::new()),
-                Err(Flaw::Unusable(why)) => Ok(why),
-                Err(Flaw::Unsafe(why)) => Err(why),
-            });
+        let inspect = || inspect_program(&locate(Path::new(&problem.text))?, root);
+        let found = disk.ask(|| match inspect() {
+            Ok(()) => Ok(String::new()),
+            Err(Flaw::Unusable(why)) => Ok(why),
+            Err(Flaw::Unsafe(why)) => Err(why),
+        });
         let (why, is_unsafe) = found.map_or_else(|why| (why, true), |why| (why, false));
         (!why.is_empty()).then(|| (Problem { text: why, ..problem.clone() }, is_unsafe))
     };
@@ -160,9 +162,9 @@ fn confirmed_entry(config: &Config, host_name: &str) -> Option<String> {
         saved.as_ref().is_some_and(|saved| saved.node == server.name)
             || server.addrs.iter().any(|&addr| advertise::is_own(addr))
     };
-    let mut found =
-        config.servers.iter().filter(|it| Target::are_alike(&it.name, host_name)).filter(is_confirmed);
-    found.next().filter(|_| found.next().is_none()).map(|server| server.name.to_string())
+    let alike = config.servers.iter().filter(|server| Target::are_alike(&server.name, host_name));
+    let [only] = alike.filter(is_confirmed).collect::<Vec<_>>()[..] else { return None };
+    Some(only.name.to_string())
 }
 
 /// Finds handlers whose user does not exist. Their runs would fail without a retry.
@@ -285,8 +287,8 @@ fn locate(program: &Path) -> Result<PathBuf, Flaw> {
 /// this program's name, as in `picored-https-x86_64`.
 pub fn https_program() -> Result<PathBuf, String> {
     let own = std::env::current_exe().unwrap_or_default();
-    let (folder, name) =
-        (own.parent().unwrap_or(&own), own.file_name().unwrap_or_default().to_string_lossy());
+    let folder = own.parent().unwrap_or(&own);
+    let name = own.file_name().unwrap_or_default().to_string_lossy();
     // The kernel adds these words once an upgrade has replaced the file.
     let ending = name.trim_end_matches(" (deleted)").strip_prefix("picored").unwrap_or_default();
     let plain = [folder].into_iter().chain(PATH.split(':').map(Path::new)).map(|it| it.join(https::PROGRAM));
@@ -345,11 +347,14 @@ pub fn words_of(script: &Path) -> BTreeSet<String> {
 /// Returns the `.sh` files that a script mentions, and those that these mention. They lie beside it, or beside the file
 /// that it links to.
 fn sourced(script: &Path) -> Vec<PathBuf> {
-    let real = fs::canonicalize(script).ok().filter(|_| script.is_symlink());
-    let (mut found, mut read) = (Vec::new(), 0);
-    for path in [script].into_iter().chain(real.as_deref()) {
-        add_mentioned(path, &mut found);
+    let mut found = Vec::new();
+    add_mentioned(script, &mut found);
+    if script.is_symlink()
+        && let Ok(real) = fs::canonicalize(script)
+    {
+        add_mentioned(&real, &mut found);
     }
+    let mut read = 0;
     while let Some(next) = found.get(read).cloned() {
         add_mentioned(&next, &mut found);
         read += 1;
@@ -376,7 +381,8 @@ fn unusable(path: &Path, why: &str) -> Flaw {
 }
 
 fn check_owner_and_mode(path: &Path, metadata: &Metadata) -> Result<(), Flaw> {
-    let (mode, owner) = (metadata.mode(), metadata.uid());
+    let mode = metadata.mode();
+    let owner = metadata.uid();
     let path = path.display();
     // Write access for the group root is fine.
     let writable = if metadata.gid() == 0 { WRITABLE & 0o002 } else { WRITABLE };

@@ -1,12 +1,12 @@
 //! The file of gossip keys, written when Serf's queries change them.
 
-use std::ffi::OsString;
 use std::fs::{self, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::files::read_bounded;
+use super::paths::{folder, remove, temp_path};
 use crate::config::keys;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::wire::crypt::KeyRing;
@@ -49,24 +49,9 @@ fn is_known(path: &Path, keys: &KeyRing, known: &KeyRing) -> io::Result<()> {
     }
 }
 
-pub fn folder(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
-/// Returns the temporary file that is written before it replaces `path`.
-pub fn temp_path(path: &Path) -> PathBuf {
-    let mut name = OsString::from(".");
-    name.push(path.file_name().unwrap_or_default());
-    name.push(".picored-tmp");
-    folder(path).join(name)
-}
-
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let new = temp_path(path);
-    match fs::remove_file(&new) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
+    remove(&new)?;
     let written = write_new(&new, text, fs::metadata(path).ok()).and_then(|()| fs::rename(&new, path));
     if written.is_err() {
         let _ = fs::remove_file(&new);
@@ -86,18 +71,6 @@ fn write_new(path: &Path, text: &str, old: Option<Metadata>) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Gives `file` to the owner of `path` or of its directory. Otherwise one run as root would leave files that picored's
-/// usual user cannot read.
-pub fn give_to_owner(file: &File, path: &Path) {
-    let old = fs::metadata(path).or_else(|_| fs::metadata(folder(path)));
-    if let (Ok(own), Ok(old)) = (file.metadata(), old)
-        && own.uid() != old.uid()
-    {
-        // Only root can do this, and only root needs to.
-        let _ = fchown(file, Some(old.uid()), Some(old.gid()));
-    }
-}
-
 /// Failing to keep the group is harmless, because the group has no access to the file.
 fn keep_owner(
     own: (u32, u32),
@@ -114,6 +87,7 @@ fn keep_owner(
 mod tests {
     use super::*;
     use crate::wire::crypt::Key;
+    use std::path::PathBuf;
 
     const WRITTEN: &str = "[\n  \"AAAAAAAAAAAAAAAAAAAAAA==\",\n  \"AQEBAQEBAQEBAQEBAQEBAQ==\"\n]\n";
 

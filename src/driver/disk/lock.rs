@@ -2,14 +2,13 @@
 
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, OFlags};
 
 use super::files::reason;
-use super::keyfile::folder;
-use super::statefile::make_folder;
+use super::paths::{beside, folder, give_to_owner, make_folder};
 
 #[derive(Debug)]
 pub enum Lock {
@@ -57,7 +56,10 @@ pub fn lock_state(state: &Path) -> Result<Lock, String> {
     };
     let mut files = Vec::new();
     if let Some(mut file) = file {
-        give_to_folders_owner(&file, &path);
+        // A hard link could make root give away any file.
+        if file.metadata().is_ok_and(|found| found.nlink() == 1) {
+            give_to_owner(&file, folder(&path));
+        }
         if !try_lock(&file, FlockOperation::NonBlockingLockExclusive).map_err(failed)? {
             return Ok(Lock::Held { pid: holder(&mut file) });
         }
@@ -98,17 +100,6 @@ fn open(path: &Path, write: bool) -> io::Result<File> {
     options.read(true).write(write).create(write).truncate(false).mode(0o600).custom_flags(flags).open(path)
 }
 
-/// An accidental run as root must not lock out picored's usual user.
-fn give_to_folders_owner(file: &File, path: &Path) {
-    if let (Ok(own), Ok(folder)) = (file.metadata(), fs::metadata(folder(path)))
-        && own.uid() != folder.uid()
-        && own.nlink() == 1
-    {
-        // Only root can do this, and only root needs to.
-        let _ = fchown(file, Some(folder.uid()), Some(folder.gid()));
-    }
-}
-
 /// Returns false if another process holds the lock.
 fn try_lock(file: &File, how: FlockOperation) -> io::Result<bool> {
     match rustix::fs::flock(file, how) {
@@ -120,9 +111,7 @@ fn try_lock(file: &File, how: FlockOperation) -> io::Result<bool> {
 
 /// `<state>.lock`
 pub fn lock_path(state: &Path) -> PathBuf {
-    let mut path = state.as_os_str().to_owned();
-    path.push(".lock");
-    path.into()
+    beside(state, "lock")
 }
 
 /// Returns the process that holds the lock. It does not try the lock, which could make a starting daemon fail.
@@ -149,7 +138,8 @@ fn locker(file: &Metadata) -> Option<u32> {
     let end = format!(":{}", file.ino());
     locks.lines().find_map(|line| {
         let mut fields = line.split_ascii_whitespace().skip_while(|&field| field != "FLOCK").skip(3);
-        let (pid, place) = (fields.next()?.parse().ok()?, fields.next()?);
+        let pid = fields.next()?.parse().ok()?;
+        let place = fields.next()?;
         (place.ends_with(&end) && has_open(pid, file)).then_some(pid)
     })
 }

@@ -6,6 +6,7 @@
 pub mod files;
 pub mod keyfile;
 pub mod lock;
+pub mod paths;
 pub mod statefile;
 
 use crate::check::attempt::Exit;

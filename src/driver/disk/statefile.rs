@@ -1,13 +1,13 @@
 //! Reads the state file at start-up and replaces it atomically. The previous version is kept as a fallback.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::files::{read_bounded, reason};
-use super::keyfile::{folder, give_to_owner, temp_path};
+use super::paths::{beside, folder, give_to_owner, make_folder, remove, temp_path};
 use crate::agent::state::Saved;
 use crate::limits::STATE_FILE_MAX;
 
@@ -214,7 +214,7 @@ impl StateFile {
     pub fn written(&mut self, warning: Option<String>) -> Option<String> {
         self.unread = false;
         let was_doubtful = core::mem::replace(&mut self.doubtful, warning.is_some());
-        warning.filter(|_| !was_doubtful)
+        if was_doubtful { None } else { warning }
     }
 
     /// Returns warnings about the optional steps that failed.
@@ -233,7 +233,7 @@ impl StateFile {
         }
         if self.unread {
             self.keep_unread(path)?;
-        } else if let Err(error) = self.keep_previous(path) {
+        } else if let Err(error) = self.keep(path, &beside(path, "previous")) {
             warnings.push(format!("the previous state could not be kept: {}", reason(&error)));
         }
         fs::rename(new, path)?;
@@ -250,10 +250,6 @@ impl StateFile {
             self.keep(path, &beside(path, "format1"))?;
         }
         Ok(())
-    }
-
-    fn keep_previous(&self, path: &Path) -> io::Result<()> {
-        self.keep(path, &beside(path, "previous"))
     }
 
     /// Atomically replaces `kept_as` with a hard link to `path`, or with a copy if the file system has no links.
@@ -310,26 +306,6 @@ fn check_file_type(path: &Path) -> io::Result<()> {
         }
         _ => Ok(()),
     }
-}
-
-fn remove(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
-/// Creates the directory with mode 700 if it is missing.
-pub fn make_folder(folder: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(folder)
-}
-
-/// `NAME.suffix`
-fn beside(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".");
-    name.push(suffix);
-    name.into()
 }
 
 #[cfg(test)]

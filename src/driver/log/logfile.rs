@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
-use crate::driver::disk::keyfile::{folder, give_to_owner};
-use crate::driver::os::unsent::write_some;
+use crate::driver::disk::paths::{beside, folder, give_to_owner};
+use crate::driver::os::nonblocking::write_some;
 
 /// A file that becomes `NAME.1` when it has grown to its limit.
 pub struct LogFile {
@@ -28,7 +28,8 @@ impl LogFile {
     pub fn open(path: &Path, max_size: u64) -> io::Result<Self> {
         let file = append(path)?;
         let size = file.metadata()?.len();
-        let (path, real) = (path.to_owned(), std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()));
+        let real = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        let path = path.to_owned();
         Ok(Self { path, real, file: Some(file), size, max_size, torn: false, displaced: None })
     }
 
@@ -79,9 +80,7 @@ impl LogFile {
 
     /// Rotates the file, or truncates it if it cannot be renamed. Fails if neither works (`chattr +a`).
     fn make_room(&mut self) -> io::Result<()> {
-        let mut old = self.real.clone().into_os_string();
-        old.push(".1");
-        match std::fs::rename(&self.real, &old) {
+        match std::fs::rename(&self.real, beside(&self.real, "1")) {
             Ok(()) => self.file = None, // `write` opens the new file
             // Another program has already moved it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => self.file = None,

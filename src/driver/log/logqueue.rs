@@ -6,23 +6,21 @@
 use core::time::Duration;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::Instant;
+use std::process::{Child, Stdio};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionread};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, recv, send, socketpair};
 
-use crate::driver::children::{STORE, trampoline};
+use crate::driver::children::{is_running, store_command, trampoline};
+use crate::driver::os::clock::wait_until;
 
 /// `__store log [PATH MAX_SIZE]` runs the log writer, with the socket as its stdin.
 pub const LOG: &str = "log";
 
 /// How long an exiting daemon waits for its last lines to be written.
 const LAST_MAX: Duration = Duration::from_secs(2);
-const LAST_POLL: Duration = Duration::from_millis(1);
 /// How long to wait when the queue first fills up, because the writer may just be starting.
 const FULL_MAX: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 /// A longer line is cut.
@@ -88,8 +86,8 @@ impl Queue {
         }
         self.problem(); // drains the previous writer's reports
         let Ok(waiting) = self.waiting.try_clone() else { return };
-        let mut command = Command::new(trampoline());
-        command.arg0("picored").args([STORE, LOG]).env_clear().stdin(Stdio::from(waiting));
+        let mut command = store_command(&trampoline(), LOG);
+        command.stdin(Stdio::from(waiting));
         if let Some((path, max_size)) = &self.file {
             command.arg(path).arg(max_size.to_string());
         }
@@ -98,7 +96,7 @@ impl Queue {
     }
 
     pub fn is_running(&mut self) -> bool {
-        self.process.as_mut().is_some_and(|process| matches!(process.try_wait(), Ok(None)))
+        self.process.as_mut().is_some_and(is_running)
     }
 
     fn has_lines(&self) -> bool {
@@ -107,15 +105,14 @@ impl Queue {
 
     /// Waits for the queue to empty. If the disk hangs, the writer stays behind and finishes later.
     pub fn finish(&mut self) {
-        let began = Instant::now();
-        while began.elapsed() < LAST_MAX && (self.has_lines() || self.is_running()) {
+        wait_until(LAST_MAX, &mut || {
             self.start();
             // Kill an idle writer, because nothing would reap it after a restart.
             if !self.has_lines() {
                 let _ = self.process.as_mut().map(Child::kill);
             }
-            std::thread::sleep(LAST_POLL);
-        }
+            !self.has_lines() && !self.is_running()
+        });
     }
 
     /// Closes the queue. Returns the writer of the remaining lines, which the caller must reap.

@@ -24,6 +24,7 @@ use log::LevelFilter;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 
+use super::children::is_running;
 use super::disk::files::reason;
 use super::disk::{Answer, Disk};
 use super::os::clock;
@@ -131,7 +132,7 @@ pub fn use_writer() {
 /// Reaps log writers after a SIGCHLD, and starts a new one if lines are waiting.
 pub fn handle_child() {
     if let Some(mut lines) = lock() {
-        lines.left.retain_mut(|child| matches!(child.try_wait(), Ok(None)));
+        lines.left.retain_mut(is_running);
         if let Output::Queue(queue) = &mut lines.output {
             queue.start();
         }
@@ -154,7 +155,8 @@ pub fn problem() -> Option<String> {
 pub fn report_lost_lines() {
     let Some(lines) = lock() else { return };
     if let (1.., Some(why), Output::File(log)) = (lines.lost, &lines.lost_why, &lines.output) {
-        let (path, why) = (log.path.display(), reason(why));
+        let path = log.path.display();
+        let why = reason(why);
         let text =
             format!("picored: {path}: cannot be written: {why}; log lines are lost until this is fixed\n");
         let _ = write_stderr(text.as_bytes());
@@ -205,7 +207,8 @@ impl Lines {
     /// Switches to `new`, which inherits the count of lost lines.
     fn switch_to(&mut self, new: Self) {
         let old = core::mem::replace(self, new);
-        (self.lost, self.left) = (old.lost, old.left);
+        self.lost = old.lost;
+        self.left = old.left;
         if let Output::Queue(queue) = old.output {
             self.left.extend(queue.into_process());
         }
@@ -226,7 +229,10 @@ impl Lines {
 
     fn put(&mut self, line: &[u8]) {
         match self.missing.as_ref().map(|(path, max_size)| LogFile::open(path, *max_size)) {
-            Some(Ok(file)) => (self.output, self.missing) = (Output::File(file), None),
+            Some(Ok(file)) => {
+                self.output = Output::File(file);
+                self.missing = None;
+            }
             Some(Err(error)) => self.lost_why = Some(error),
             None => {}
         }
@@ -252,15 +258,13 @@ impl Lines {
 
     /// Returns the file's name and the reason why it cannot be written.
     pub fn problem(&self) -> Option<String> {
-        let lost_why = self.lost_why.as_ref();
         let (path, why) = match (&self.missing, &self.output) {
-            (Some((path, _)), _) => (path, lost_why),
-            (None, Output::File(log)) => {
-                (&log.path, log.displaced.as_ref().or(lost_why.filter(|_| self.has_lost())))
-            }
+            (Some((path, _)), _) => (path, &self.lost_why),
+            (None, Output::File(log)) if log.displaced.is_some() => (&log.path, &log.displaced),
+            (None, Output::File(log)) if self.has_lost() => (&log.path, &self.lost_why),
             _ => return None,
         };
-        Some(format!("{}: {}", path.display(), reason(why?)))
+        Some(format!("{}: {}", path.display(), reason(why.as_ref()?)))
     }
 }
 

@@ -34,8 +34,8 @@ pub fn find_advertise(local: SocketAddr, join: &[Target]) -> Option<SocketAddr> 
         return Some(found);
     }
     let is_heard = |addr: &SocketAddr| addr.port() == local.port() && (addr.is_ipv4() || local.is_ipv6());
-    let mut own = joined.into_iter().filter(|addr| is_heard(addr) && is_own(addr.ip()));
-    own.next().filter(|_| own.next().is_none()).or(Some(found))
+    let own: Vec<_> = joined.into_iter().filter(|addr| is_heard(addr) && is_own(addr.ip())).collect();
+    Some(if let [only] = own[..] { only } else { found })
 }
 
 fn addrs(join: &[Target]) -> impl Iterator<Item = SocketAddr> {

@@ -12,6 +12,8 @@ use rustix::net::{
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 /// A `nlmsghdr` (linux/netlink.h) and an `inet_diag_req_v2` (linux/inet_diag.h).
 const REQUEST_SIZE: usize = 16 + 56;
+const NLM_F_REQUEST: u16 = 1;
+const IPPROTO_TCP: u8 = 6;
 
 pub struct Listeners(OwnedFd);
 
@@ -35,13 +37,12 @@ impl Listeners {
 
 /// Without `NLM_F_DUMP`, the kernel looks up this one socket as it does for a packet, instead of listing all.
 fn request(addr: SocketAddr) -> [u8; REQUEST_SIZE] {
-    let (is_request, tcp) = (1u16, 6);
     let family = if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
     let mut bytes = [0; REQUEST_SIZE];
     bytes[..4].copy_from_slice(&(REQUEST_SIZE as u32).to_ne_bytes());
     bytes[4..6].copy_from_slice(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
-    bytes[6..8].copy_from_slice(&is_request.to_ne_bytes());
-    bytes[16..18].copy_from_slice(&[family.as_raw() as u8, tcp]);
+    bytes[6..8].copy_from_slice(&NLM_F_REQUEST.to_ne_bytes());
+    bytes[16..18].copy_from_slice(&[family.as_raw() as u8, IPPROTO_TCP]);
     bytes[24..26].copy_from_slice(&addr.port().to_be_bytes()); // idiag_sport
     match addr.ip() {
         IpAddr::V4(ip) => bytes[28..32].copy_from_slice(&ip.octets()), // idiag_src

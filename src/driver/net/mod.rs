@@ -10,7 +10,6 @@ use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 
-use mio::event::Source;
 use mio::net::{TcpListener, TcpStream, UdpSocket};
 use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
@@ -144,7 +143,9 @@ impl Sockets {
 
     /// Sends one datagram. From a dual stack socket IPv4 addresses are written as mapped ones.
     pub fn send(&mut self, packet: &[u8], to: SocketAddr) -> io::Result<()> {
-        if let Some(own) = self.udp.own.as_ref().filter(|_| self.is_from_own(to.ip())) {
+        if let Some(own) = &self.udp.own
+            && self.is_from_own(to.ip())
+        {
             match own.send_to(packet, to) {
                 Ok(_) => return Ok(()),
                 Err(_) => self.source_failed = true,
@@ -161,6 +162,12 @@ impl Sockets {
 }
 
 impl Datagrams {
+    /// Both sockets share one token.
+    pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
+        let mut both = self.own.iter_mut().chain([&mut self.all]);
+        both.try_for_each(|socket| registry.register(socket, token, Interest::READABLE))
+    }
+
     /// Receives from either socket.
     pub fn recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let own = self.own.as_ref().map(|own| own.recv_from(buf));
@@ -173,9 +180,7 @@ impl Datagrams {
 
     /// Sets `SO_REUSEADDR` only during the bind, so that no other program can share the port later.
     fn bind_own(&self, addr: SocketAddr) -> io::Result<UdpSocket> {
-        let family = if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
-        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        let own = rustix::net::socket_with(family, SocketType::DGRAM, flags, None)?;
+        let own = unbound(addr.ip(), SocketType::DGRAM)?;
         // The address may appear later, as a floating address does.
         match addr {
             SocketAddr::V4(_) => sockopt::set_ip_freebind(&own, true)?,
@@ -188,22 +193,6 @@ impl Datagrams {
         bound?;
         sockopt::set_socket_reuseaddr(&own, false)?;
         Ok(UdpSocket::from_std(std::net::UdpSocket::from(own)))
-    }
-}
-
-/// Both sockets share one token.
-impl Source for Datagrams {
-    fn register(&mut self, registry: &Registry, token: Token, interests: Interest) -> io::Result<()> {
-        self.own.iter_mut().try_for_each(|own| own.register(registry, token, interests))?;
-        self.all.register(registry, token, interests)
-    }
-    fn reregister(&mut self, registry: &Registry, token: Token, interests: Interest) -> io::Result<()> {
-        self.own.iter_mut().try_for_each(|own| own.reregister(registry, token, interests))?;
-        self.all.reregister(registry, token, interests)
-    }
-    fn deregister(&mut self, registry: &Registry) -> io::Result<()> {
-        self.own.iter_mut().try_for_each(|own| own.deregister(registry))?;
-        self.all.deregister(registry)
     }
 }
 
@@ -224,9 +213,7 @@ fn leaves_elsewhere(from: IpAddr) -> bool {
 }
 
 fn connect_from(from: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
-    let family = if from.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let fd = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
+    let fd = unbound(from, SocketType::STREAM)?;
     rustix::net::bind(&fd, &SocketAddr::new(from, 0))?;
     match rustix::net::connect(&fd, &to) {
         Ok(()) | Err(Errno::INPROGRESS) => Ok(TcpStream::from_std(std::net::TcpStream::from(fd))),
@@ -234,11 +221,14 @@ fn connect_from(from: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     }
 }
 
+fn unbound(ip: IpAddr, kind: SocketType) -> rustix::io::Result<OwnedFd> {
+    let family = if ip.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
+    rustix::net::socket_with(family, kind, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None)
+}
+
 /// A bound socket that does not block; dual stack where the address is `[::]`.
 fn socket(addr: SocketAddr, kind: SocketType) -> io::Result<OwnedFd> {
-    let family = if addr.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let fd = rustix::net::socket_with(family, kind, flags, None)?;
+    let fd = unbound(addr.ip(), kind)?;
     if addr.is_ipv6() {
         // Always set this, because the system's default varies.
         sockopt::set_ipv6_v6only(&fd, !addr.ip().is_unspecified())?;
@@ -298,7 +288,10 @@ pub fn error_text(error: &io::Error) -> String {
         Kind::AddrNotAvailable => "no local address or port free",
         Kind::BrokenPipe => "broken pipe",
         Kind::WouldBlock => "busy: backlog full",
-        _ => return other_text(error),
+        _ if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)) => {
+            "too many open files"
+        }
+        other => return other.to_string(),
     };
     text.to_owned()
 }
@@ -319,14 +312,6 @@ pub fn lacks_resources(error: &io::Error) -> bool {
 pub fn is_without_route(error: &io::Error) -> bool {
     let without = [Errno::NETUNREACH, Errno::HOSTUNREACH, Errno::AFNOSUPPORT];
     Errno::from_io_error(error).is_some_and(|errno| without.contains(&errno))
-}
-
-fn other_text(error: &io::Error) -> String {
-    match Errno::from_io_error(error) {
-        Some(Errno::MFILE | Errno::NFILE) => "too many open files".to_owned(),
-        // `error.kind()` has a short text for the rest.
-        _ => error.kind().to_string(),
-    }
 }
 
 #[cfg(test)]

@@ -35,7 +35,8 @@ impl Connection {
     pub fn exchange(&self, stream: &mut (impl Read + Write), exchange: &mut Exchange) -> io::Result<Outcome> {
         // A server may answer and close without reading the whole request, so only the read reports an error.
         let _ = stream.write_all(exchange.request());
-        let (mut buffer, mut is_judged) = ([0; 16 * 1024], false);
+        let mut buffer = [0; 16 * 1024];
+        let mut is_judged = false;
         loop {
             let outcome = match stream.read(&mut buffer) {
                 Ok(0) => Some(exchange.end()),

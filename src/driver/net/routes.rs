@@ -10,6 +10,20 @@ const REQUEST: u16 = 1;
 const DUMP: u16 = 0x300;
 const FAILED: u16 = 2;
 const DONE: u16 = 3;
+// linux/rtnetlink.h
+const RTM_GETLINK: u16 = 18;
+const RTM_GETADDR: u16 = 22;
+const RTM_GETROUTE: u16 = 26;
+const RTA_DST: u16 = 1;
+const RTA_SRC: u16 = 2;
+const RTA_OIF: u16 = 4;
+// linux/if_addr.h. On a tunnel, IFA_ADDRESS is the peer's address.
+const IFA_ADDRESS: u16 = 1;
+const IFA_LOCAL: u16 = 2;
+// linux/if.h
+const IFF_LOOPBACK: u32 = 0x08;
+const IFF_POINTOPOINT: u32 = 0x10;
+const IFF_NOARP: u32 = 0x80;
 /// The kernel makes no part of an answer larger than this.
 const PART_MAX: usize = 8 * 1024;
 
@@ -24,14 +38,12 @@ pub struct Address {
 
 /// Returns all addresses, in the kernel's order.
 pub fn addresses() -> Vec<Address> {
-    // linux/rtnetlink.h: RTM_GETADDR; linux/if_addr.h: IFA_ADDRESS (the peer's address on a tunnel), IFA_LOCAL
-    let (get, address, local) = (22, 1, 2);
     // IFA_F_TEMPORARY (of IPv4 that bit marks a second address), IFA_F_DADFAILED, IFA_F_DEPRECATED, IFA_F_TENTATIVE
     const TRANSIENT: u8 = 0x01 | 0x08 | 0x20 | 0x40;
     let mut found = Vec::new();
-    ask::<()>(get, DUMP, &[0; 8], &mut |body| {
+    ask::<()>(RTM_GETADDR, DUMP, &[0; 8], &mut |body| {
         let (&[_, _, flags, _, interface @ ..], attributes) = body.split_first_chunk::<8>()?;
-        let ip = ip(attribute(attributes, local).or_else(|| attribute(attributes, address))?)?;
+        let ip = ip(attribute(attributes, IFA_LOCAL).or_else(|| attribute(attributes, IFA_ADDRESS))?)?;
         let is_transient = ip.is_ipv6() && flags & TRANSIENT != 0;
         found.push(Address { ip, interface: u32::from_ne_bytes(interface), is_transient });
         None
@@ -41,27 +53,23 @@ pub fn addresses() -> Vec<Address> {
 
 /// The interface by which a packet from `from` leaves for `to`, both of one family.
 pub fn interface_to(to: IpAddr, from: IpAddr) -> Option<u32> {
-    // linux/rtnetlink.h: RTM_GETROUTE; RTA_DST, RTA_SRC, RTA_OIF
-    let (get, destination, source, interface) = (26, 1, 2, 4);
     let (family, bytes) = if to.is_ipv6() { (AddressFamily::INET6, 16) } else { (AddressFamily::INET, 4) };
     let mut body = vec![u8::try_from(family.as_raw()).ok()?, 8 * bytes, 8 * bytes, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-    for (kind, ip) in [(destination, to), (source, from)] {
+    for (kind, ip) in [(RTA_DST, to), (RTA_SRC, from)] {
         body.extend([u16::from(4 + bytes), kind].map(u16::to_ne_bytes).as_flattened());
         match ip {
             IpAddr::V4(ip) => body.extend(ip.octets()),
             IpAddr::V6(ip) => body.extend(ip.octets()),
         }
     }
-    ask(get, 0, &body, &mut |body| number(attribute(body.get(12..)?, interface)?))
+    ask(RTM_GETROUTE, 0, &body, &mut |body| number(attribute(body.get(12..)?, RTA_OIF)?))
 }
 
 /// Returns whether the interface leads to no other machine, like `lo` and dummy interfaces.
 pub fn is_local_only(interface: u32) -> bool {
-    // linux/rtnetlink.h: RTM_GETLINK; linux/if.h: IFF_LOOPBACK, IFF_POINTOPOINT, IFF_NOARP
-    let (get, loopback, tunnel, alone) = (18, 0x08, 0x10, 0x80);
     let body = [0, interface, 0, 0].map(u32::to_ne_bytes);
-    let flags = ask(get, 0, body.as_flattened(), &mut |body| number(body.get(8..)?)).unwrap_or(0);
-    flags & loopback != 0 || flags & (tunnel | alone) == alone
+    let flags = ask(RTM_GETLINK, 0, body.as_flattened(), &mut |body| number(body.get(8..)?)).unwrap_or(0);
+    flags & IFF_LOOPBACK != 0 || flags & (IFF_POINTOPOINT | IFF_NOARP) == IFF_NOARP
 }
 
 /// Sends a request and calls `read` on each message of the reply, until it returns `Some`.

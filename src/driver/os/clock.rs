@@ -3,13 +3,13 @@
 use core::time::Duration;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use rustix::time::{ClockId, Timespec, clock_gettime};
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::time::Instant;
 
 /// Reads `CLOCK_BOOTTIME`. It includes suspended time, so the agent notices a suspension as a late loop.
 pub fn now() -> Instant {
-    Instant::BOOT + duration(clock_gettime(ClockId::Boottime))
+    Instant::BOOT + Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
 }
 
 /// Returns when process 1 started. In a container that is later than the host's boot.
@@ -32,9 +32,16 @@ pub fn unix_now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-fn duration(time: Timespec) -> Duration {
-    let secs = u64::try_from(time.tv_sec).unwrap_or(0);
-    Duration::new(secs, u32::try_from(time.tv_nsec).unwrap_or(0))
+/// Blocks until `is_done` or for at most `limit`, and returns whether it is done. The running loop must not call this.
+pub fn wait_until(limit: Duration, is_done: &mut dyn FnMut() -> bool) -> bool {
+    let start = std::time::Instant::now();
+    while !is_done() {
+        if start.elapsed() > limit {
+            return false;
+        }
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    true
 }
 
 #[cfg(test)]

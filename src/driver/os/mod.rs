@@ -1,7 +1,7 @@
 //! Small wrappers around the operating system.
 
 pub mod clock;
+pub(super) mod nonblocking;
 pub mod notify;
 pub(super) mod slots;
-pub(super) mod unsent;
 pub(super) mod usage;

@@ -56,7 +56,9 @@ impl Notify {
 
     /// Pings the watchdog. Only the loop may call this, so that the pings stop if it hangs.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if let Some(interval) = self.interval.filter(|_| now >= self.next) {
+        if let Some(interval) = self.interval
+            && now >= self.next
+        {
             self.next = now + interval;
             self.send("WATCHDOG=1");
         }

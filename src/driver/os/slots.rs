@@ -1,6 +1,6 @@
 //! mio's tokens, and the table that maps them to connections and children.
 
-use mio::Token;
+use mio::{Interest, Token};
 
 use crate::limits::{ATTEMPTS_MAX, CHILDREN_MAX, CLIENTS_MAX, STREAMS_MAX};
 
@@ -14,6 +14,9 @@ pub const CONTROL: Token = Token(2);
 pub const SIGNALS: Token = Token(3);
 /// `Token(FIRST + n)` is slot `n`.
 const FIRST: usize = 8;
+
+/// What every connection is registered for.
+pub const READ_WRITE: Interest = Interest::READABLE.add(Interest::WRITABLE);
 
 pub const SLOTS_MAX: usize = STREAMS_MAX + ATTEMPTS_MAX + CLIENTS_MAX + CHILDREN_MAX;
 

@@ -2,18 +2,20 @@
 
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::io::{self, Read, Write};
-use std::path::Path;
+use std::fs::File;
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
 
 use mio::net::{TcpStream, UnixStream};
-use mio::{Interest, Registry, Token};
+use mio::unix::SourceFd;
+use mio::{Registry, Token};
 
 use crate::agent::AttemptId;
 use crate::check::attempt::{Outcome, Target};
 use crate::check::http::{Exchange, rest_limit};
 use crate::driver::children::{Job, Purpose, check_outcome, not_started};
-use crate::driver::os::slots::token;
-use crate::driver::os::unsent::write_some;
+use crate::driver::os::nonblocking::{read_some, write_some};
+use crate::driver::os::slots::{READ_WRITE, token};
 use crate::driver::{Driver, Slot, net, read_buffer};
 use crate::limits::ATTEMPTS_MAX;
 use crate::time::Instant;
@@ -24,7 +26,8 @@ const READ_PER_TURN: usize = 128 * 1024;
 /// The connection of a running check.
 pub struct Attempt {
     pub id: AttemptId,
-    socket: Socket,
+    /// A TCP or Unix socket.
+    socket: File,
     connected: bool,
     /// See [`Target::fallback`].
     fallback: Fallback,
@@ -44,17 +47,12 @@ enum Fallback {
     Tried,
 }
 
-enum Socket {
-    Tcp(TcpStream),
-    Unix(UnixStream),
-}
-
 impl Attempt {
     /// Starts to connect.
     fn open(id: AttemptId, target: &Target, timeout_at: Instant) -> io::Result<Self> {
         let socket = match (target, target.addr()) {
-            (Target::Unix(path), _) => Socket::Unix(UnixStream::connect(Path::new(&**path))?),
-            (_, Some(addr)) => Socket::tcp(addr)?,
+            (Target::Unix(path), _) => OwnedFd::from(UnixStream::connect(&**path)?).into(),
+            (_, Some(addr)) => connect(addr)?,
             (_, None) => return Err(io::ErrorKind::Unsupported.into()), // runs as a child instead
         };
         let exchange = match target {
@@ -67,14 +65,19 @@ impl Attempt {
 
     /// Returns true once the connection is made. If the fallback fails too, the first refusal is the error.
     fn finish_connect(&mut self, registry: &Registry, token: Token) -> io::Result<bool> {
-        match (self.socket.finish_connect(), &self.fallback) {
+        match (net::finish_connect(&self.socket), &self.fallback) {
             (Err(error), &Fallback::Untried(addr)) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                (self.socket, self.fallback) = (Socket::tcp(addr).map_err(|_| error)?, Fallback::Tried);
-                self.socket.register(registry, token).map(|()| false)
+                self.socket = connect(addr).map_err(|_| error)?;
+                self.fallback = Fallback::Tried;
+                self.register(registry, token).map(|()| false)
             }
             (Err(_), Fallback::Tried) => Err(rustix::io::Errno::CONNREFUSED.into()),
             (result, _) => result,
         }
+    }
+
+    fn register(&self, registry: &Registry, token: Token) -> io::Result<()> {
+        registry.register(&mut SourceFd(&self.socket.as_raw_fd()), token, READ_WRITE)
     }
 
     fn verdict(&self) -> Option<&Outcome> {
@@ -83,10 +86,7 @@ impl Attempt {
 
     /// Makes progress without blocking. Returns the result once there is one.
     fn advance(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) -> Option<Outcome> {
-        match self.try_advance(registry, token, scratch) {
-            Ok(outcome) => outcome,
-            Err(error) => Some(failure(&error)),
-        }
+        self.try_advance(registry, token, scratch).unwrap_or_else(|error| Some(failure(&error)))
     }
 
     fn try_advance(
@@ -143,7 +143,7 @@ fn failure(error: &io::Error) -> Outcome {
 }
 
 fn read(
-    socket: &mut Socket,
+    socket: &mut File,
     exchange: &mut Exchange,
     registry: &Registry,
     token: Token,
@@ -151,72 +151,20 @@ fn read(
 ) -> io::Result<Option<Outcome>> {
     let mut budget = READ_PER_TURN;
     while budget > 0 {
-        match socket.read(scratch) {
-            Ok(0) => return Ok(Some(exchange.end())),
-            Ok(n) => {
-                budget = budget.saturating_sub(n);
-                if let Some(outcome) = exchange.feed(scratch.get(..n).unwrap_or_default()) {
-                    return Ok(Some(outcome));
-                }
-            }
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
-            Err(error) => return Err(error),
+        let Some(data) = read_some(socket, scratch)? else { return Ok(None) };
+        budget = budget.saturating_sub(data.len());
+        let outcome = if data.is_empty() { Some(exchange.end()) } else { exchange.feed(data) };
+        if outcome.is_some() {
+            return Ok(outcome);
         }
     }
     // The budget is used up. Continue in the next turn.
-    socket.reregister(registry, token)?;
+    registry.reregister(&mut SourceFd(&socket.as_raw_fd()), token, READ_WRITE)?;
     Ok(None)
 }
 
-impl Socket {
-    fn tcp(addr: SocketAddr) -> io::Result<Self> {
-        TcpStream::connect(addr).map(Self::Tcp)
-    }
-
-    fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
-        let both = Interest::READABLE | Interest::WRITABLE;
-        match self {
-            Self::Tcp(socket) => registry.register(socket, token, both),
-            Self::Unix(socket) => registry.register(socket, token, both),
-        }
-    }
-
-    fn reregister(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
-        let both = Interest::READABLE | Interest::WRITABLE;
-        match self {
-            Self::Tcp(socket) => registry.reregister(socket, token, both),
-            Self::Unix(socket) => registry.reregister(socket, token, both),
-        }
-    }
-
-    fn finish_connect(&self) -> io::Result<bool> {
-        match self {
-            Self::Tcp(socket) => net::finish_connect(socket),
-            Self::Unix(socket) => net::finish_connect(socket),
-        }
-    }
-}
-
-impl Read for Socket {
-    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        match self {
-            Self::Tcp(socket) => socket.read(buf),
-            Self::Unix(socket) => socket.read(buf),
-        }
-    }
-}
-
-impl Write for Socket {
-    fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
-        match self {
-            Self::Tcp(socket) => socket.write(buf),
-            Self::Unix(socket) => socket.write(buf),
-        }
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+fn connect(addr: SocketAddr) -> io::Result<File> {
+    Ok(OwnedFd::from(TcpStream::connect(addr)?).into())
 }
 
 impl Driver {
@@ -237,8 +185,8 @@ impl Driver {
             return Err(full());
         }
         let index = self.slots.vacant().ok_or_else(full)?;
-        let mut attempt = Attempt::open(id, target, timeout_at)?;
-        attempt.socket.register(self.poll.registry(), token(index))?;
+        let attempt = Attempt::open(id, target, timeout_at)?;
+        attempt.register(self.poll.registry(), token(index))?;
         self.slots.put(index, Slot::Attempt(attempt));
         Ok(())
     }
@@ -286,7 +234,7 @@ mod tests {
             Ok(attempt) => attempt,
             Err(error) => return unopened(&error),
         };
-        attempt.socket.register(poll.registry(), Token(9)).unwrap();
+        attempt.register(poll.registry(), Token(9)).unwrap();
         let start = Instant::now();
         while start.elapsed() < Duration::from_secs(10) {
             poll.poll(&mut Events::with_capacity(4), Some(Duration::from_millis(100))).unwrap();
@@ -335,7 +283,7 @@ mod tests {
         let target = Target::Http(Box::new(http));
         let mut poll = Poll::new().unwrap();
         let mut attempt = open(&target).unwrap();
-        attempt.socket.register(poll.registry(), Token(9)).unwrap();
+        attempt.register(poll.registry(), Token(9)).unwrap();
         while attempt.sent == 0 {
             poll.poll(&mut Events::with_capacity(4), Some(Duration::from_secs(10))).unwrap();
             assert_eq!(attempt.advance(poll.registry(), Token(9), &mut [0; 1024]), None);

@@ -2,23 +2,21 @@
 
 use core::time::Duration;
 use std::ffi::OsString;
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::os::unix::net::UnixStream as Blocking;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use mio::net::{UnixListener, UnixStream};
 use mio::{Interest, Registry, Token};
 use rustix::fs::{Mode, statfs};
-use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
-use crate::agent::ClientId;
-use crate::driver::children::STORE;
-use crate::driver::os::slots::{CONTROL, token};
-use crate::driver::os::unsent::Unsent;
-use crate::driver::os::usage;
+use crate::agent::{ClientId, LogEvent};
+use crate::driver::children::{is_running, store_command};
+use crate::driver::log::{self, Level};
+use crate::driver::os::nonblocking::{Unsent, read_some};
+use crate::driver::os::slots::{CONTROL, READ_WRITE, token};
+use crate::driver::os::{clock, usage};
 use crate::driver::{Driver, Slot, read_buffer};
 use crate::limits::{CLIENT_BACKLOG_MAX, CLIENTS_MAX, REQUEST_MAX};
 use crate::time::Instant;
@@ -27,7 +25,6 @@ use crate::time::Instant;
 pub const SOCKET: &str = "socket";
 /// How long the daemon waits for that removal.
 const REMOVE_MAX: Duration = Duration::from_secs(1);
-const REMOVE_POLL: Duration = Duration::from_millis(1);
 /// NFS, SMB (two), FUSE, Ceph and 9P, as statfs(2) numbers them.
 const REMOTE: [u32; 6] = [0x6969, 0xFF53_4D42, 0xFE53_4D42, 0x6573_5546, 0x00C3_6400, 0x0102_1997];
 /// Requests of one client that are handled in one turn.
@@ -65,15 +62,10 @@ impl Control {
     /// Removes the file before the daemon exits. A child does that, because the disk may hang.
     pub fn remove(&mut self, trampoline: &Path) {
         let Some((device, inode)) = self.file else { return };
-        let mut command = Command::new(trampoline);
-        command.arg0("picored").env_clear().args([STORE, SOCKET]).arg(&self.path);
-        let Ok(mut child) = command.args([device, inode].map(|number| number.to_string())).spawn() else {
-            return;
-        };
-        self.file = None;
-        let start = std::time::Instant::now();
-        while start.elapsed() < REMOVE_MAX && matches!(child.try_wait(), Ok(None)) {
-            std::thread::sleep(REMOVE_POLL);
+        let numbers = [device, inode].map(|number| number.to_string());
+        if let Ok(mut child) = store_command(trampoline, SOCKET).arg(&self.path).args(numbers).spawn() {
+            self.file = None;
+            clock::wait_until(REMOVE_MAX, &mut || !is_running(&mut child));
         }
     }
 }
@@ -106,11 +98,7 @@ fn file(path: &Path) -> Option<(u64, u64)> {
 ///
 /// Errors: `WouldBlock` if so many connections wait there already that it must hang.
 pub fn connect(path: &Path) -> io::Result<Blocking> {
-    let addr = SocketAddrUnix::new(path)?;
-    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-    let fd = rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
-    rustix::net::connect(&fd, &addr)?;
-    let socket = Blocking::from(fd);
+    let socket = Blocking::from(UnixStream::connect(path)?);
     socket.set_nonblocking(false)?;
     Ok(socket)
 }
@@ -161,7 +149,6 @@ pub struct Client {
 
 impl Client {
     pub fn new(id: ClientId, socket: UnixStream) -> Self {
-        let (asked, half_closed, hung_up, last) = (false, false, false, false);
         let uid = rustix::net::sockopt::socket_peercred(&socket).ok().map(|peer| peer.uid.as_raw());
         Self {
             id,
@@ -169,10 +156,10 @@ impl Client {
             socket,
             request: Vec::new(),
             unsent: Unsent::default(),
-            asked,
-            half_closed,
-            hung_up,
-            last,
+            asked: false,
+            half_closed: false,
+            hung_up: false,
+            last: false,
         }
     }
 
@@ -189,13 +176,10 @@ impl Client {
                 return Err(io::ErrorKind::InvalidData.into());
             }
             let room = scratch.len().min(REQUEST_MAX - self.request.len());
-            let buf = scratch.get_mut(..room).unwrap_or_default();
-            match self.socket.read(buf) {
-                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-                Ok(n) => self.request.extend_from_slice(buf.get(..n).unwrap_or_default()),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
-                Err(error) => return Err(error),
+            match read_some(&mut self.socket, &mut scratch[..room])? {
+                None => return Ok(None),
+                Some([]) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Some(data) => self.request.extend_from_slice(data),
             }
         }
     }
@@ -215,16 +199,24 @@ impl Client {
     }
 
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
-        registry.register(&mut self.socket, token, Interest::READABLE | Interest::WRITABLE)
+        registry.register(&mut self.socket, token, READ_WRITE)
     }
 }
 
 impl Driver {
     /// Recreates the socket if its file was removed, for example by a cleaner of /tmp.
-    pub fn restore_control(&mut self) -> io::Result<()> {
-        if self.control.is_remote || self.control.is_there() {
-            return Ok(());
+    /// A failure is logged at `level`.
+    pub fn restore_control(&mut self, level: Level) {
+        if !self.control.is_remote
+            && !self.control.is_there()
+            && let Err(error) = self.bind_control()
+        {
+            let text = format!("cannot recreate the control socket: {error}");
+            log::event(level, LogEvent::ControlFailed, &[], &text);
         }
+    }
+
+    fn bind_control(&mut self) -> io::Result<()> {
         let mut control = Control::bind(&self.control.path)?;
         self.poll.registry().register(&mut control.listener, CONTROL, Interest::READABLE)?;
         self.control = control;
@@ -265,9 +257,9 @@ impl Driver {
             Slot::Client(client) => Some((next.wrapping_sub(client.id), index)),
             _ => None,
         });
-        let (count, oldest) =
-            clients.fold((0, None), |(count, oldest), it| (count + 1, oldest.max(Some(it))));
-        if let (CLIENTS_MAX.., Some((_, index))) = (count, oldest) {
+        if self.slots.count(|slot| matches!(slot, Slot::Client(_))) >= CLIENTS_MAX
+            && let Some((_age, index)) = clients.max()
+        {
             self.lose_client(index);
             self.drain(now);
         }
@@ -280,7 +272,6 @@ impl Driver {
         }
         for _ in 0..REQUESTS_PER_TURN {
             let Some(Slot::Client(client)) = self.slots.get_mut(index) else { return };
-            let (id, uid) = (client.id, client.uid);
             let is_gone = client.hung_up && (client.last || client.half_closed);
             if is_gone || client.flush().is_err() {
                 return self.lose_client(index);
@@ -294,16 +285,15 @@ impl Driver {
                     let (rss_kib, descriptors) = usage::read();
                     client.asked = true;
                     self.agent.handle_usage(rss_kib, descriptors);
-                    self.agent.handle_log(now, crate::driver::log::problem());
-                    self.agent.handle_request_by(now, id, uid, &line);
+                    self.agent.handle_log(now, log::problem());
+                    self.agent.handle_request_by(now, client.id, client.uid, &line);
                 }
                 Err(error) => self.end_client(index, error.kind()),
             }
             self.drain(now);
         }
         let Some(Slot::Client(client)) = self.slots.get_mut(index) else { return };
-        let both = Interest::READABLE | Interest::WRITABLE;
-        let _ = self.poll.registry().reregister(&mut client.socket, token(index), both);
+        let _ = self.poll.registry().reregister(&mut client.socket, token(index), READ_WRITE);
     }
 
     /// Stops reading from a client. Queued replies are still sent. A client that only closed its sending side after a
@@ -340,6 +330,8 @@ impl Driver {
 
 #[cfg(test)]
 mod tests {
+    use rustix::net::{AddressFamily, SocketAddrUnix, SocketType};
+
     use super::*;
     use std::io::Write;
     use std::os::unix::fs::PermissionsExt;

@@ -61,7 +61,8 @@ impl Driver {
         if self.disk_child(&kind).is_some() {
             return Err(kind.late_text());
         }
-        let (deadline, task) = (since + kind.time_max(), kind.task());
+        let deadline = since + kind.time_max();
+        let task = kind.task();
         self.start_child(job, Purpose::Disk(kind), Some(deadline))
             .map_err(|error| format!("no process can be started to {task}: {error}"))
     }

@@ -3,14 +3,13 @@
 use core::time::Duration;
 use std::io;
 
-use crate::agent::AttemptId;
-use crate::agent::LogEvent;
+use crate::agent::{AttemptId, LogEvent};
 use crate::check::attempt::Exit;
 use crate::delivery::{Run, RunId, Signal};
 use crate::driver::children::{Child, DiskJob, Job, Purpose, check_outcome, not_started, resolved};
-use crate::driver::log;
+use crate::driver::os::clock::wait_until;
 use crate::driver::os::slots::token;
-use crate::driver::{Driver, Slot, read_buffer};
+use crate::driver::{Driver, Slot, log, read_buffer};
 use crate::limits::CHILDREN_MAX;
 use crate::membership::ResolveId;
 use crate::time::Instant;
@@ -19,7 +18,6 @@ use crate::time::Instant;
 const RESOLVE_MAX: Duration = Duration::from_secs(10);
 /// How long a restart waits for killed children.
 const KILL_MAX: Duration = Duration::from_secs(2);
-const KILL_POLL: Duration = Duration::from_millis(2);
 
 impl Driver {
     pub fn start_run(&mut self, now: Instant, id: RunId, run: &mut Run) {
@@ -73,14 +71,19 @@ impl Driver {
     /// Checks every child, because one SIGCHLD may stand for several exits.
     pub fn reap(&mut self, now: Instant) {
         for index in 0..self.slots.end() {
-            let Some(Slot::Child(child)) = self.slots.get_mut(index) else { continue };
-            if let Some(exit) = child.reap(read_buffer(&mut self.scratch))
-                && let Some(Slot::Child(child)) = self.slots.close(index)
-            {
-                self.child_ended(now, *child, exit);
+            if let Some((child, exit)) = self.take_exited(index) {
+                self.child_ended(now, child, exit);
                 self.drain(now);
             }
         }
+    }
+
+    /// If the slot holds a child that has exited, reaps it and closes the slot.
+    pub fn take_exited(&mut self, index: usize) -> Option<(Child, Exit)> {
+        let Slot::Child(child) = self.slots.get_mut(index)? else { return None };
+        let exit = child.reap(read_buffer(&mut self.scratch))?;
+        let Slot::Child(child) = self.slots.close(index)? else { return None };
+        Some((*child, exit))
     }
 
     pub fn child_ended(&mut self, now: Instant, mut child: Child, exit: Exit) {
@@ -109,25 +112,17 @@ impl Driver {
 
     /// Kills and reaps all children before a restart. A child that outlasts [`KILL_MAX`] is left behind.
     pub fn end_children(&mut self) {
-        let start = std::time::Instant::now();
         for (_, slot) in self.slots.iter() {
             if let Slot::Child(child) = slot {
                 child.signal(Signal::Kill);
             }
         }
-        loop {
+        wait_until(KILL_MAX, &mut || {
             for index in 0..self.slots.end() {
-                let Some(Slot::Child(child)) = self.slots.get_mut(index) else { continue };
-                if child.reap(read_buffer(&mut self.scratch)).is_some() {
-                    self.slots.close(index);
-                }
+                self.take_exited(index);
             }
-            let are_left = self.slots.count(|slot| matches!(slot, Slot::Child(_))) > 0;
-            if !are_left || start.elapsed() > KILL_MAX {
-                return;
-            }
-            std::thread::sleep(KILL_POLL);
-        }
+            self.find_child(&|_| true).is_none()
+        });
     }
 
     pub fn signal_run(&mut self, now: Instant, id: RunId, signal: Signal) {

@@ -5,8 +5,7 @@ use std::collections::VecDeque;
 use super::disk_jobs::DiskResult;
 use crate::agent::ClientId;
 use crate::driver::children::{DiskJob, Job, stored};
-use crate::driver::disk::Disk;
-use crate::driver::disk::files;
+use crate::driver::disk::{Disk, files};
 use crate::driver::{Driver, log};
 use crate::membership::QueryId;
 use crate::time::Instant;
@@ -91,9 +90,10 @@ impl Driver {
     }
 
     fn write_next_keys(&mut self, now: Instant) {
-        let Some(next) = self.loading.keys.front().filter(|_| !self.is_busy(&DiskJob::WriteKeys)) else {
+        if self.is_busy(&DiskJob::WriteKeys) {
             return;
-        };
+        }
+        let Some(next) = self.loading.keys.front() else { return };
         let job = Job::keys(&next.path, &next.keys, &next.known);
         if let Err(why) = self.start_disk_job(now, DiskJob::WriteKeys, job) {
             self.keys_written(now, Err(why));

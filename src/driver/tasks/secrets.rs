@@ -121,8 +121,8 @@ impl Driver {
 
     /// Looks for new secrets for the handlers that are failing, and for those whose `retest` must try them.
     pub fn watch_secrets(&mut self, now: Instant) {
-        let retested =
-            self.agent.delivery().configs().filter(|it| it.retest.is_some() && it.env_file.is_some());
+        let configs = self.agent.delivery().configs();
+        let retested = configs.filter(|config| config.retest.is_some() && config.env_file.is_some());
         let mut handlers: Vec<Box<str>> = retested.map(|config| config.name.clone()).collect();
         handlers.extend(self.preparing.failed.iter().cloned());
         for handler in handlers {

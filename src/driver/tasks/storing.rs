@@ -1,7 +1,6 @@
 //! Writes the state through a child, because a disk may take many seconds to sync. A handler run waits until the states
 //! before it are stored, or the writer is late.
 
-use core::time::Duration;
 use std::collections::VecDeque;
 
 use super::disk_jobs::DiskResult;
@@ -9,13 +8,11 @@ use crate::agent::LogEvent;
 use crate::check::attempt::Exit;
 use crate::delivery::{Run, RunId, Signal};
 use crate::driver::children::{DiskJob, Job, Purpose, stored};
-use crate::driver::log;
-use crate::driver::{Driver, Slot, read_buffer};
+use crate::driver::os::clock::wait_until;
+use crate::driver::{Driver, Slot, log};
 use crate::time::Instant;
 
 const WRITER: DiskJob = DiskJob::WriteState;
-/// How often an exiting daemon polls the writer.
-const STORE_POLL: Duration = Duration::from_millis(1);
 
 /// The pending writes. States are numbered in the order in which the agent submits them.
 #[derive(Default)]
@@ -116,7 +113,6 @@ impl Driver {
 
     /// Blocks until the last state is stored. Call this only before an exit or restart.
     pub fn finish_storing(&mut self, now: Instant) {
-        let mut start = std::time::Instant::now();
         self.preparing.runs.clear();
         self.storing.runs.clear();
         // Make way for the newest state.
@@ -124,33 +120,18 @@ impl Driver {
             late.signal(Signal::Kill);
         }
         while let Some(index) = self.slots.find(is_writer) {
-            if start.elapsed() > WRITER.time_max() {
-                log::warn(
-                    LogEvent::StateNotStored,
-                    &format_args!(
-                        "the latest state was not saved, so the next start loads an \
-                     older one: {}",
-                        WRITER.late_text()
-                    ),
-                );
-                return;
-            }
-            let Some(Slot::Child(child)) = self.slots.get_mut(index) else { return };
-            child.handle_ready(
-                self.poll.registry(),
-                crate::driver::os::slots::token(index),
-                read_buffer(&mut self.scratch),
-            );
-            match child.reap(read_buffer(&mut self.scratch)) {
-                Some(exit) => {
-                    if let Some(Slot::Child(child)) = self.slots.close(index) {
-                        self.child_ended(now, *child, exit);
-                    }
-                    // The next writer gets the full time.
-                    start = std::time::Instant::now();
-                }
-                None => std::thread::sleep(STORE_POLL),
-            }
+            let mut ended = None;
+            wait_until(WRITER.time_max(), &mut || {
+                self.child_event(index);
+                ended = self.take_exited(index);
+                ended.is_some()
+            });
+            let Some((child, exit)) = ended else {
+                let text = "the latest state was not saved, so the next start loads an older one";
+                return log::warn(LogEvent::StateNotStored, &format_args!("{text}: {}", WRITER.late_text()));
+            };
+            // This may start the next writer, which gets the full time.
+            self.child_ended(now, child, exit);
         }
     }
 }
@@ -165,6 +146,7 @@ mod tests {
     use crate::agent::Action;
     use crate::driver::tasks::disk_jobs::WRITER_MAX;
     use crate::driver::tasks::streams::tests::driver;
+    use core::time::Duration;
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -242,7 +224,7 @@ mod tests {
         while driver.slots.find(is_writer).is_some() {
             driver.reap(end);
             assert!(start.elapsed() < 60 * SECOND, "it was killed, and the next one ends by itself");
-            std::thread::sleep(STORE_POLL);
+            std::thread::sleep(Duration::from_millis(1));
         }
         assert!(driver.storing.next.is_none());
     }

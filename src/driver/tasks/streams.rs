@@ -2,14 +2,13 @@
 
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::io::{self, Read};
+use std::io;
 use std::net::Shutdown;
 
 use mio::net::TcpStream;
-use mio::{Interest, Token};
 
-use crate::driver::os::slots::token;
-use crate::driver::os::unsent::Unsent;
+use crate::driver::os::nonblocking::{Unsent, read_some};
+use crate::driver::os::slots::{READ_WRITE, token};
 use crate::driver::{Driver, Slot, net, read_buffer};
 use crate::limits::{OWN_STREAMS, STREAM_MAX, STREAMS_MAX};
 use crate::membership::{StreamEvent, StreamId};
@@ -69,21 +68,9 @@ impl Stream {
         matches!(self.state, State::Connecting | State::Open)
     }
 
-    /// True once the connection is made.
-    fn finish_connect(&mut self) -> io::Result<bool> {
-        let over = net::finish_connect(&self.socket)?;
-        if over {
-            self.state = State::Open;
-        }
-        Ok(over)
-    }
-
     /// Writes without blocking, and shuts down a closing stream after its last byte. Returns true if it can be dropped.
     fn advance(&mut self, now: Instant) -> io::Result<bool> {
-        if self.state == State::Connecting {
-            return Ok(false);
-        }
-        if !self.unsent.write_to(&mut self.socket)? {
+        if self.state == State::Connecting || !self.unsent.write_to(&mut self.socket)? {
             return Ok(false);
         }
         if let State::Flushing { .. } = self.state {
@@ -135,11 +122,10 @@ impl Driver {
 
     fn put_stream(&mut self, now: Instant, mut stream: Stream) {
         let id = stream.id;
-        let both = Interest::READABLE | Interest::WRITABLE;
         let Some(index) = self.slots.vacant() else {
             return self.agent.handle_stream(now, id, StreamEvent::Closed("too many connections"));
         };
-        match self.poll.registry().register(&mut stream.socket, token(index), both) {
+        match self.poll.registry().register(&mut stream.socket, token(index), READ_WRITE) {
             Ok(()) => self.slots.put(index, Slot::Stream(stream)),
             Err(error) => self.agent.handle_stream(now, id, StreamEvent::Closed(&net::error_text(&error))),
         }
@@ -180,11 +166,11 @@ impl Driver {
     pub fn stream_event(&mut self, now: Instant, index: usize) {
         let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
         if stream.state == State::Connecting {
-            match stream.finish_connect() {
+            match net::finish_connect(&stream.socket) {
                 Ok(false) => return,
                 Ok(true) => {
-                    let id = stream.id;
-                    self.agent.handle_stream(now, id, StreamEvent::Connected);
+                    stream.state = State::Open;
+                    self.agent.handle_stream(now, stream.id, StreamEvent::Connected);
                     self.drain(now);
                 }
                 Err(error) => return self.lose_stream(now, index, &error),
@@ -206,30 +192,22 @@ impl Driver {
             if stream.ended {
                 return;
             }
-            let (id, heard) = (stream.id, stream.is_active());
-            match stream.socket.read(read_buffer(&mut self.scratch)) {
-                Ok(0) => return self.end_stream(now, index),
-                Ok(n) => {
-                    budget = budget.saturating_sub(n);
-                    if heard {
-                        let data = self.scratch.get(..n).unwrap_or_default();
-                        self.agent.handle_stream(now, id, StreamEvent::Data(data));
+            match read_some(&mut stream.socket, read_buffer(&mut self.scratch)) {
+                Ok(None) => return,
+                Ok(Some([])) => return self.end_stream(now, index),
+                Ok(Some(data)) => {
+                    budget = budget.saturating_sub(data.len());
+                    if stream.is_active() {
+                        self.agent.handle_stream(now, stream.id, StreamEvent::Data(data));
                         self.drain(now);
                     }
                 }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(error) => return self.lose_stream(now, index, &error),
             }
         }
-        self.stream_again(index, token(index));
-    }
-
-    /// Requests another event for a stream that has used up this turn's budget.
-    fn stream_again(&mut self, index: usize, token: Token) {
+        // The budget is used up. Continue in the next turn.
         let Some(Slot::Stream(stream)) = self.slots.get_mut(index) else { return };
-        let both = Interest::READABLE | Interest::WRITABLE;
-        let _ = self.poll.registry().reregister(&mut stream.socket, token, both);
+        let _ = self.poll.registry().reregister(&mut stream.socket, token(index), READ_WRITE);
     }
 
     /// The other side has sent all. It may still want to read.
@@ -240,8 +218,7 @@ impl Driver {
             State::Lingering { .. } => drop(self.slots.close(index)),
             State::Flushing { .. } => {}
             _ => {
-                let id = stream.id;
-                self.agent.handle_stream(now, id, StreamEvent::Closed(""));
+                self.agent.handle_stream(now, stream.id, StreamEvent::Closed(""));
                 self.drain(now);
             }
         }
@@ -263,6 +240,7 @@ impl Driver {
 
 #[cfg(test)]
 pub mod tests {
+    use std::io::Read;
     use std::path::PathBuf;
     use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -289,8 +267,8 @@ pub mod tests {
     #[test]
     fn a_connection_with_itself_is_no_peer() {
         let socket = net::tests::connected_to_itself();
-        let mut stream = Stream::new(1, TcpStream::from_std(socket), State::Connecting);
-        assert_eq!(stream.finish_connect().unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+        let stream = Stream::new(1, TcpStream::from_std(socket), State::Connecting);
+        assert_eq!(net::finish_connect(&stream.socket).unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
     }
 
     #[test]

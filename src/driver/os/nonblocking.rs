@@ -1,6 +1,6 @@
-//! A bounded buffer for non-blocking writes.
+//! Non-blocking reads and writes, and a bounded buffer for what could not be written yet.
 
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 
 /// Bytes that wait until the other side takes them.
 #[derive(Default)]
@@ -56,6 +56,17 @@ pub fn write_some(to: &mut impl Write, bytes: &[u8], sent: &mut usize) -> io::Re
         }
     }
     Ok(true)
+}
+
+/// Reads without blocking. Returns `None` if nothing is there now, and no bytes at the end of the input.
+pub fn read_some<'a>(from: &mut impl Read, buffer: &'a mut [u8]) -> io::Result<Option<&'a [u8]>> {
+    loop {
+        match from.read(buffer) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
+            count => return Ok(buffer.get(..count?)),
+        }
+    }
 }
 
 #[cfg(test)]
