@@ -8,22 +8,41 @@ use crate::tokens::{paths, tokens, without_tests};
 type Module = Vec<String>;
 /// The tokens of each module's file, without its tests.
 type Tree = BTreeMap<Module, Vec<String>>;
+type Uses = BTreeMap<Module, BTreeSet<Module>>;
 
-/// Describes one circle, if there is any. `files` has the modules and their source.
+/// Describes one circle of files, if there is any. `files` has the modules and their source.
 pub fn circle(files: &[(Module, String)]) -> Option<String> {
+    find_circle(uses(files))
+}
+
+/// The same for the folders directly in `module`, each taken as a whole.
+pub fn circle_of_folders(files: &[(Module, String)], module: &str) -> Option<String> {
+    let folder = |path: &Module| path.get(..2).filter(|start| start[0] == module).map(<[_]>::to_vec);
+    let mut folders = Uses::new();
+    for (file, used) in uses(files) {
+        let Some(from) = folder(&file) else { continue };
+        folders
+            .entry(from.clone())
+            .or_default()
+            .extend(used.iter().filter_map(folder).filter(|to| *to != from));
+    }
+    find_circle(folders)
+}
+
+fn uses(files: &[(Module, String)]) -> Uses {
     let tree: Tree =
         files.iter().map(|(module, text)| (module.clone(), without_tests(&tokens(text)))).collect();
-    let mut uses: BTreeMap<&Module, BTreeSet<Module>> =
-        tree.keys().map(|from| (from, used_by(&tree, from))).collect();
+    tree.keys().map(|from| (from.clone(), used_by(&tree, from))).collect()
+}
+
+fn find_circle(mut uses: Uses) -> Option<String> {
     // What remains without the files that use nothing leads into a circle.
-    while let Some(end) =
-        uses.iter().find(|(_, used)| used.iter().all(|to| !uses.contains_key(to))).map(|(it, _)| *it)
-    {
-        uses.remove(end);
+    while let Some((end, _)) = uses.iter().find(|(_, used)| used.iter().all(|to| !uses.contains_key(to))) {
+        uses.remove(&end.clone());
     }
-    let mut walk = vec![*uses.keys().next()?];
+    let mut walk = vec![uses.keys().next()?];
     loop {
-        let next = uses[walk.last()?].iter().find(|to| uses.contains_key(to))?;
+        let next = uses[*walk.last()?].iter().find(|to| uses.contains_key(*to))?;
         let again = walk.iter().position(|seen| *seen == next);
         walk.push(next);
         if let Some(start) = again {
@@ -78,4 +97,19 @@ fn circles_are_found_through_re_exports_but_not_through_parents() {
     for good in ["use super::A;", "// use super::b::B;", "#[cfg(test)] mod tests { use super::b::B; }"] {
         assert_eq!(circle_with(good), None, "{good}");
     }
+}
+
+#[test]
+fn folders_can_form_a_circle_although_their_files_do_not() {
+    let files = [
+        ("a", ""),
+        ("a b", ""),
+        ("a c", ""),
+        ("a b x", "use crate::a::c::C;"),
+        ("a c y", "use crate::a::b::B;"),
+    ];
+    let files = files.map(|(module, text)| (module.split(' ').map(Into::into).collect(), text.into()));
+    assert_eq!(circle(&files), None);
+    assert_eq!(circle_of_folders(&files, "a").as_deref(), Some("a::b uses a::c uses a::b"));
+    assert_eq!(circle_of_folders(&files[..4], "a"), None);
 }
