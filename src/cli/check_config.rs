@@ -1,6 +1,5 @@
 //! `check-config`: lists all problems in the configuration, or summarises a valid one.
 
-use core::fmt::Write;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -45,9 +44,7 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
     problems.extend(state.map(|text| Problem::unplaced("", text)));
     if !problems.is_empty() {
         let error = LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) };
-        let mut out = error_text(error);
-        push_notes(&mut out, &config.notes);
-        return (out, CONFIGURATION);
+        return (error_text(error) + &warnings(&config.notes), CONFIGURATION);
     }
     if show {
         return match effective(path, &config.agent.membership.node) {
@@ -76,7 +73,7 @@ pub fn list(path: &Path) -> Result<String, String> {
         json::read::<serde_json::Value>(&text).ok().and_then(|it| Some(it["keys_file"].as_str()?.to_owned()));
     let mut secrets = String::new();
     let mut stand_in = |path: &str| {
-        push_line(&mut secrets, format_args!("secret {path}"));
+        secrets += &format!("secret {path}\n");
         if keys_file.as_deref() == Some(path) {
             Ok(format!("[\"{}\"]", init::keygen(None)?))
         } else {
@@ -128,16 +125,9 @@ fn publishes_private(config: &Config) -> Option<Problem> {
     Some(Problem::unplaced("publish", format!("{text} (found on this machine)")))
 }
 
-fn push_line(out: &mut String, line: core::fmt::Arguments<'_>) {
-    // Writing to a string cannot fail.
-    let _ = writeln!(out, "{line}");
-}
-
-fn push_notes(out: &mut String, notes: &[Problem]) {
-    if !notes.is_empty() {
-        push_line(out, format_args!("warnings: {} to note:", notes.len()));
-    }
-    notes.iter().for_each(|note| push_line(out, format_args!("{note}")));
+fn warnings(notes: &[Problem]) -> String {
+    let lines: String = notes.iter().map(|note| format!("{note}\n")).collect();
+    if notes.is_empty() { lines } else { format!("warnings: {} to note:\n{lines}", notes.len()) }
 }
 
 fn summary(path: &Path, config: &Config) -> String {
@@ -149,17 +139,14 @@ fn summary(path: &Path, config: &Config) -> String {
         1 => "encrypted, 1 key".into(),
         n => format!("encrypted, {n} keys"),
     };
-    push_line(&mut out, format_args!("  node      {} in cluster {}", member.node, member.cluster));
-    push_line(&mut out, format_args!("  bind      {} ({keys})", bind.join(", else ")));
+    out += &format!("  node      {} in cluster {}\n", member.node, member.cluster);
+    out += &format!("  bind      {} ({keys})\n", bind.join(", else "));
     let advertise = config.advertise.as_ref().map_or("detected at startup".into(), show_addr);
-    push_line(&mut out, format_args!("  advertise {advertise}"));
+    out += &format!("  advertise {advertise}\n");
     let join: Vec<String> = member.join.iter().map(show_target).collect();
-    push_line(
-        &mut out,
-        format_args!("  join      {}", if join.is_empty() { "none".into() } else { join.join(", ") }),
-    );
+    out += &format!("  join      {}\n", if join.is_empty() { "none".into() } else { join.join(", ") });
     if !member.members.is_empty() {
-        push_line(&mut out, format_args!("  members   {}", member.members.join(", ")));
+        out += &format!("  members   {}\n", member.members.join(", "));
     }
     for app in &config.agent.apps {
         let (name, checks) = (&app.check.name, app.check.checks.len());
@@ -168,25 +155,21 @@ fn summary(path: &Path, config: &Config) -> String {
             1 => "1 check".into(),
             count => format!("{count} checks"),
         };
-        push_line(&mut out, format_args!("  app       {name}: {checks}"));
+        out += &format!("  app       {name}: {checks}\n");
         if let Some(Backup { publish_max, prefer }) = &app.policy.backup {
             let order = if prefer.is_empty() { "none".into() } else { prefer.join(", ") };
-            push_line(
-                &mut out,
-                format_args!("            publishes at most {publish_max}; preferred: {order}"),
-            );
+            out += &format!("            publishes at most {publish_max}; preferred: {order}\n");
         }
         if let Some(hint) = app.check.checks.iter().find_map(fastinter_hint) {
-            push_line(&mut out, format_args!("            {hint}"));
+            out += &format!("            {hint}\n");
         }
     }
     for handler in &config.agent.handlers {
         let (mode, place) = (handler.mode, handler.place.configured());
         let program = handler.run.first().map_or("", AsRef::as_ref);
-        push_line(&mut out, format_args!("  handler   {}: {mode}, where {place}, {program}", handler.name));
+        out += &format!("  handler   {}: {mode}, where {place}, {program}\n", handler.name);
     }
-    push_notes(&mut out, &config.notes);
-    out
+    out + &warnings(&config.notes)
 }
 
 /// Says what the default `fastinter` would bring to a check that has none.
@@ -232,8 +215,8 @@ mod tests {
     use serde_json::{Map, Value, json};
 
     use super::*;
+    use crate::config::key::{Key, Type};
     use crate::config::schema::{APP, CHECK, FILE, HANDLER, LOG, SAFETY};
-    use crate::config::section::Key;
 
     /// Removed on drop.
     struct File(PathBuf);
@@ -255,7 +238,7 @@ mod tests {
         }
     }
 
-    /// Every key, with another value than its default.
+    /// The keys with other values than their defaults. [`all`] adds those of simple types that are missing.
     const ALL: &str = r#"{ "node": "fra1", "cluster": "c", "insecure": true, "bind": "0.0.0.0:7000",
         "advertise": "192.0.2.1:7000", "join": ["192.0.2.7", "par1"], "profile": "lan", "probe_interval": "2s",
         "probe_timeout": "700ms", "gossip_interval": "300ms", "gossip_nodes": 5, "suspicion_mult": 6,
@@ -277,13 +260,45 @@ mod tests {
           "dns": { "run": ["/bin/true"], "resync": "1h", "user": "nobody", "apps": ["web"], "timeout": "8s",
             "debounce": "1s", "min_interval": "2s" },
           "mail": { "run": ["/bin/true"], "mode": "event", "where": "self", "events": ["app-up"], "remind": "1d",
-            "group": "20s", "after": "2m", "retest": "1d" },
+            "group": "20s", "retest": "1d" },
           "pager": { "run": ["/bin/true"], "mode": "event", "quorum": "off" },
           "script": { "run": ["/bin/true"], "mode": "serf", "events": ["member-join", "member-reap"] } },
         "safety": { "settle": "3s", "quorum": "off", "witness": ["tcp://192.0.2.9:53", "http://192.0.2.8/x"],
           "witness_min": 2, "half_delay": "1s", "minority_delay": "1h", "on_no_quorum": "withdraw_self",
           "node_down_after": "1s", "deadtime": "9s", "max_remove": "50%" },
         "log": { "level": "debug", "file": "/l", "max_size": "2MiB" } }"#;
+
+    fn all() -> String {
+        let mut root: Value = serde_json::from_str(ALL).unwrap();
+        let mut missing = Vec::new();
+        let places = ["", "/apps/db", "/apps/web/checks/0", "/handlers/dns", "/safety", "/log"];
+        for ((table, hidden, objects), place) in objects(&root).into_iter().zip(places) {
+            let is_missing = |key: &&Key| objects.iter().all(|object| object.get(key.name).is_none());
+            for key in table.iter().filter(is_missing).filter(|key| !hidden.contains(&key.name)) {
+                let place = match key.only {
+                    ["event", ..] => "/handlers/mail",
+                    ["https", ..] => "/apps/web/checks/6",
+                    _ => place,
+                };
+                missing.push((place, key.name, other_value(key)));
+            }
+        }
+        for (place, name, value) in missing {
+            root.pointer_mut(place).unwrap()[name] = value;
+        }
+        root.to_string()
+    }
+
+    fn other_value(key: &Key) -> Value {
+        match key.of {
+            Type::Flag => json!(key.default("") != "true"),
+            Type::Text(_) | Type::Path(_) => json!("/x"),
+            Type::Duration(_, most) => json!(format!("{}ms", most - 1)),
+            Type::Whole(_, most) | Type::Size(_, most) => json!(most - 1),
+            Type::Word(words) => json!(words.iter().find(|word| **word != key.default(""))),
+            _ => panic!("add {} to ALL", key.name),
+        }
+    }
 
     /// Returns, for each kind of object, its schema, its hidden keys and its occurrences in `root`.
     fn objects(root: &Value) -> [(&[Key], &[&str], Vec<&Value>); 6] {
@@ -301,13 +316,13 @@ mod tests {
 
     #[test]
     fn show_leaves_out_no_key() {
-        let shown = show("whole", ALL);
-        for text in [ALL, &shown] {
+        let shown = show("whole", &all());
+        for text in [&all(), &shown] {
             let root: Value = serde_json::from_str(text).unwrap();
             for (table, hidden, objects) in objects(&root) {
                 for key in table.iter().filter(|key| !hidden.contains(&key.name)) {
-                    let number = serde_json::from_str(key.default).unwrap_or_default();
-                    let default = [json!(key.default), number, json!([]), json!({})];
+                    let number = serde_json::from_str(key.default("")).unwrap_or_default();
+                    let default = [json!(key.default("")), number, json!([]), json!({})];
                     let mut values = objects.iter().filter_map(|object| object.get(key.name));
                     assert!(values.any(|value| !default.contains(value)), "{} is not in {text}", key.name);
                 }
@@ -317,7 +332,7 @@ mod tests {
 
     #[test]
     fn the_output_of_show_is_an_equivalent_configuration() {
-        let shown = show("show", ALL);
+        let shown = show("show", &all());
         assert_eq!(show("again", &shown), shown);
     }
 

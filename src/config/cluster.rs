@@ -3,9 +3,9 @@
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::file::{Kind, Spot};
-use super::lists::{limited, node_names};
+use super::lists::node_names;
 use super::report::{Report, quoted};
-use super::section::{Section, parsed};
+use super::section::Section;
 use super::{ReadSecret, Reader, address, keys, profile};
 use crate::collections::sorted_map::SortedMap;
 use crate::membership::{Cidr, Config, Target};
@@ -19,21 +19,13 @@ pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, O
     let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
     let Some(advertise) = socket(report, root, "advertise", port) else {
         // A specific `bind` address is the default for `advertise`.
-        return match bind.as_slice() {
-            [one] if !one.ip().is_unspecified() => {
-                report.show("advertise", address::show_addr(one));
-                (bind.clone(), Some(*one))
-            }
-            _ => (bind, None),
-        };
+        let specific = bind.first().copied().filter(|addr| !addr.ip().is_unspecified());
+        return (bind, specific);
     };
-    let is_unreachable = bind.len() == 1 && advertise.is_ipv6() && bind.iter().all(SocketAddr::is_ipv4);
-    if let Some(spot) = root.spot("advertise") {
-        if advertise.ip().is_unspecified() || advertise.ip().is_multicast() {
-            report.at(&spot, format!("{} is not the address of a host", advertise.ip()));
-        } else if is_unreachable {
-            report.at(&spot, "is an IPv6 address, but \"bind\" listens on IPv4 only");
-        }
+    if advertise.ip().is_unspecified() || advertise.ip().is_multicast() {
+        root.reject(report, "advertise", &format!("{} is not the address of a host", advertise.ip()));
+    } else if advertise.is_ipv6() && bind.iter().all(SocketAddr::is_ipv4) {
+        root.reject(report, "advertise", "is an IPv6 address, but \"bind\" listens on IPv4 only");
     }
     (bind, Some(advertise))
 }
@@ -41,13 +33,13 @@ pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, O
 fn socket(report: &mut Report, root: &Section<'_>, name: &str, default_port: u16) -> Option<SocketAddr> {
     let text = root.text(report, name)?;
     note_unclear(report, &root.spot(name)?, text);
-    parsed(report, root, name, address::socket(text, default_port))
+    root.parsed(report, name, address::socket(text, default_port))
         .inspect(|addr| report.show(name, address::show_addr(addr)))
 }
 
 fn note_unclear(report: &mut Report, spot: &Spot<'_>, text: &str) {
     if let Some(how) = address::unclear_port(text).or_else(|| address::lacks_zone(text)) {
-        report.note(spot.value.at, &spot.path, how);
+        report.warn(spot, how);
     }
 }
 
@@ -58,10 +50,9 @@ pub fn read(
     reader: &Reader<'_>,
     bind: &[SocketAddr],
     advertise: &mut Option<SocketAddr>,
-    secrets_allowed: &Result<(), String>,
     read_secret: ReadSecret<'_>,
 ) -> Config {
-    let (keys, keys_given) = keys::read(report, root, secrets_allowed, read_secret);
+    let (keys, keys_given) = keys::read(report, root, reader.secrets_allowed, read_secret);
     let insecure = root.flag(report, "insecure");
     match keys_given {
         true => report.hide("insecure"),
@@ -90,8 +81,8 @@ pub fn read(
     if advertise.is_none() {
         let is_heard = |addr: &SocketAddr| addr.is_ipv4() || unspecified.is_ipv6();
         *advertise = reader.entry.and_then(|entry| entry.joined_at(&join, port)).filter(is_heard);
-        advertise.iter().for_each(|addr| report.show("advertise", address::show_addr(addr)));
     }
+    advertise.iter().for_each(|addr| report.show("advertise", address::show_addr(addr)));
     note_joins_only_itself(report, root, &join, reader.name, *advertise);
     report.show("node", reader.name);
     Config {
@@ -113,19 +104,16 @@ const NO_KEYS: &str = "the address is not loopback and there are no keys, so any
      \"keys\" (`picored keygen` makes one), or \"insecure\": true";
 
 /// The value of `node`, or else the host name.
-pub fn node(report: &mut Report, root: &Section<'_>, default_node: &str) -> Box<str> {
-    let given = root.text(report, "node");
-    if given.is_none() && root.is_set("node") {
-        return default_node.into();
-    }
-    let node = given.unwrap_or(default_node);
-    if let Err(why) = address::node_name(node) {
-        match root.spot("node") {
-            Some(spot) => report.at(&spot, why),
-            None => report.problem(root.at, "node", format!("the host name {why}; set \"node\"")),
+pub fn node<'a>(report: &mut Report, root: &Section<'a>, host_name: &'a str) -> &'a str {
+    let node = root.text(report, "node");
+    match address::node_name(node.unwrap_or(host_name)) {
+        Err(why) if node.is_some() => root.reject(report, "node", &why),
+        Err(why) if !root.is_set("node") => {
+            report.problem(root.at, "node", format!("the host name {why}; set \"node\""))
         }
+        _ => {}
     }
-    node.into()
+    node.unwrap_or(host_name)
 }
 
 /// Reads a name that becomes a tag's value. It may contain the characters of node names and `_`.
@@ -139,7 +127,8 @@ fn name(report: &mut Report, root: &Section<'_>, key: &str) -> Box<str> {
 
 fn label(report: &mut Report, root: &Section<'_>) -> Box<[u8]> {
     let spot = root.spot("label").filter(|spot| spot.value.text() != Some(""));
-    let label = spot.and_then(|spot| spot.text(report, 255)).unwrap_or_default();
+    let label =
+        spot.and_then(|spot| spot.text(report, root.key("label").of.length_max())).unwrap_or_default();
     report.show("label", label);
     label.as_bytes().into()
 }
@@ -147,20 +136,13 @@ fn label(report: &mut Report, root: &Section<'_>) -> Box<[u8]> {
 fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> {
     let mut targets = Vec::new();
     let mut hosts: SortedMap<(String, u16), Box<str>> = SortedMap::default();
-    for spot in limited(report, root, "join") {
-        let Some(text) = spot.text(report, 300) else { continue };
+    for (text, spot) in root.texts(report, "join", "entries") {
         note_unclear(report, &spot, text);
-        let target = match address::join_target(text) {
-            Err(why) => {
-                report.at(&spot, why);
-                continue;
-            }
-            Ok(target) if targets.contains(&target) => {
-                report.at(&spot, "appears twice; remove one");
-                continue;
-            }
-            Ok(target) => target,
-        };
+        let Some(target) = report.ok(&spot, address::join_target(text)) else { continue };
+        if targets.contains(&target) {
+            report.at(&spot, "appears twice; remove one");
+            continue;
+        }
         match &target {
             Target::Addr(_) => check_allowed(report, &spot, &target, allow),
             Target::Name { host, port } => {
@@ -171,7 +153,7 @@ fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> 
                     Some(same) => {
                         let text =
                             format!("is the same host as {}: is another server missing?", quoted(same));
-                        report.note(spot.value.at, &spot.path, text);
+                        report.warn(&spot, text);
                     }
                 }
             }
@@ -199,12 +181,8 @@ fn note_joins_only_itself(
         Target::Addr(addr) => own == Some(*addr),
         Target::Name { host, .. } => host.eq_ignore_ascii_case(node),
     };
-    if let Some(spot) = root.spot("join").filter(|_| !targets.is_empty() && targets.iter().all(is_own)) {
-        report.note(
-            spot.value.at,
-            &spot.path,
-            "lists only this server, so it cannot find the others; list all servers",
-        );
+    if !targets.is_empty() && targets.iter().all(is_own) {
+        root.warn(report, "join", "lists only this server, so it cannot find the others; list all servers");
     }
 }
 
@@ -218,7 +196,7 @@ fn members(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec<
 }
 
 fn note_not_a_member(report: &mut Report, root: &Section<'_>, names: &[Box<str>], node: &str) {
-    if let Some(spot) = root.spot("members").filter(|_| !names.iter().any(|name| name.as_ref() == node)) {
+    if !names.iter().any(|name| name.as_ref() == node) {
         let meant = names.iter().find(|name| Target::are_alike(name, node));
         let meant = meant.map_or(String::new(), |name| {
             format!(
@@ -226,34 +204,22 @@ fn note_not_a_member(report: &mut Report, root: &Section<'_>, names: &[Box<str>]
                 quoted(name)
             )
         });
-        report.note(
-            spot.value.at,
-            &spot.path,
-            format!("this node, {}, is not in the list{meant}", quoted(node)),
-        );
+        root.warn(report, "members", &format!("this node, {}, is not in the list{meant}", quoted(node)));
     }
 }
 
 fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
     let mut networks = Vec::new();
-    for spot in limited(report, root, "allow") {
-        let Some(text) = spot.text(report, 64) else { continue };
+    for (text, spot) in root.texts(report, "allow", "entries") {
         note_unclear(report, &spot, text);
-        match address::cidr(text) {
-            Ok(network) => {
-                if network.addr.is_unspecified() && network.prefix != 0 && !text.contains('/') {
-                    let text = format!("{text} matches no host; to allow all, write {text}/0");
-                    report.note(spot.value.at, &spot.path, text);
-                }
-                networks.push(network);
-            }
-            Err(why) => report.at(&spot, why),
+        let Some(network) = report.ok(&spot, address::cidr(text)) else { continue };
+        if network.addr.is_unspecified() && network.prefix != 0 && !text.contains('/') {
+            report.warn(&spot, format!("{text} matches no host; to allow all, write {text}/0"));
         }
+        networks.push(network);
     }
-    if let Some(spot) =
-        root.spot("allow").filter(|spot| spot.list(&mut Report::default()).is_some_and(|l| l.is_empty()))
-    {
-        report.at(&spot, "is an empty list; leave it out to allow all sources");
+    if root.is_empty_list("allow") {
+        root.reject(report, "allow", "is an empty list; leave it out to allow all sources");
     }
     if !networks.is_empty() {
         report.show_list(

@@ -8,16 +8,11 @@ use crate::delivery::inputs::env_file::{self, Variables, check_name};
 /// Reads `env`.
 pub fn variables(report: &mut Report, section: &Section<'_>) -> Variables {
     let mut variables = Variables::new();
-    let members = section.spot("env").and_then(|spot| spot.members(report)).unwrap_or_default();
-    for (name, at, spot) in members {
+    for (name, at, spot) in section.map(report, "env") {
         if let Err(why) = check_name(name) {
             report.problem(at, &spot.path, why);
         }
-        match spot.value.text() {
-            Some(text) if !text.contains('\0') => variables.push((name.into(), text.into())),
-            Some(_) => report.at(&spot, "must not contain a NUL character"),
-            None => report.wrong_type(&spot, "a string in double quotes"),
-        }
+        variables.extend(spot.argument(report).map(|text| (name.into(), text.into())));
     }
     variables
 }
@@ -27,14 +22,8 @@ pub fn secrets(report: &mut Report, section: &Section<'_>, read_secret: ReadSecr
     let (Some(path), Some(spot)) = (section.text(report, "env_file"), section.spot("env_file")) else {
         return Variables::new();
     };
-    let found = match read_secret(path) {
-        Ok(text) => env_file::read(&text),
-        Err(why) => {
-            report.at(&spot, why);
-            return Variables::new();
-        }
-    };
+    let found = env_file::read(&report.ok(&spot, read_secret(path)).unwrap_or_default());
     found.wrong.into_iter().for_each(|why| report.at(&spot, why));
-    found.notes.into_iter().for_each(|why| report.note(spot.value.at, &spot.path, why));
+    found.notes.into_iter().for_each(|why| report.warn(&spot, why));
     found.variables
 }

@@ -3,13 +3,14 @@
 //! Members whose key starts with `//` are comments and are dropped.
 
 use core::fmt;
-use core::marker::PhantomData;
 use std::borrow::Cow;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
+use super::{Problem, units};
 use crate::encoding::json;
+use crate::text::cut;
 
 /// The nesting limit. A configuration needs six levels.
 const DEPTH_MAX: usize = 10;
@@ -47,14 +48,6 @@ pub struct Spot<'v> {
     pub value: &'v Value<'v>,
 }
 
-/// A syntax error. Lines and columns count from 1.
-#[derive(Debug, PartialEq, Eq)]
-pub struct SyntaxError {
-    pub line: usize,
-    pub column: usize,
-    pub text: String,
-}
-
 impl Value<'_> {
     /// `a list`, for "must be …, not …".
     pub fn kind_name(&self) -> &'static str {
@@ -68,6 +61,10 @@ impl Value<'_> {
         }
     }
 
+    pub fn whole(&self) -> Option<u64> {
+        if let Kind::Number(digits) = self.kind { units::whole(digits) } else { None }
+    }
+
     pub fn text(&self) -> Option<&str> {
         match &self.kind {
             Kind::Text(text) => Some(text),
@@ -76,16 +73,16 @@ impl Value<'_> {
     }
 }
 
-pub fn parse(text: &str) -> Result<Value<'_>, SyntaxError> {
+pub fn parse(text: &str) -> Result<Value<'_>, Problem> {
     if text.trim_ascii().is_empty() {
-        return Err(SyntaxError { line: 1, column: 1, text: "the file is empty".into() });
+        return Err(error_at(text, 0, "the file is empty"));
     }
     let raw: &RawValue = json::read(text).map_err(|e| explain(text, &e))?;
     read(text, raw.get(), 0)
 }
 
 /// `part` is the slice of `text` that holds one value, without surrounding whitespace.
-fn read<'a>(text: &'a str, part: &'a str, depth: usize) -> Result<Value<'a>, SyntaxError> {
+fn read<'a>(text: &'a str, part: &'a str, depth: usize) -> Result<Value<'a>, Problem> {
     let at = offset(text, part);
     if depth > DEPTH_MAX {
         return Err(error_at(text, at, "nested too deeply"));
@@ -116,7 +113,7 @@ fn entry<'a>(
     key: &'a RawValue,
     value: &'a RawValue,
     depth: usize,
-) -> Result<Option<Entry<'a>>, SyntaxError> {
+) -> Result<Option<Entry<'a>>, Problem> {
     let at = offset(text, key.get());
     let key = string(key.get()).map_err(|_| error_at(text, at, "this key is not a valid string"))?;
     if key.starts_with("//") {
@@ -173,24 +170,20 @@ impl<'a> Places<'a> {
     }
 }
 
-fn error_at(text: &str, at: usize, what: &str) -> SyntaxError {
-    let (line, column) = place(text, at);
-    SyntaxError { line, column, text: what.into() }
+fn error_at(text: &str, at: usize, what: &str) -> Problem {
+    Problem::placed(place(text, at), "", what.into())
 }
 
 /// Turns serde_json's error into advice, using the text at the error's position.
-fn explain(text: &str, error: &serde_json::Error) -> SyntaxError {
+fn explain(text: &str, error: &serde_json::Error) -> Problem {
     let message = error.to_string();
     let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or("");
     let lines_before = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len);
     // serde_json counts bytes, so the column may point into a character.
-    let mut at = (lines_before.sum::<usize>() + error.column().saturating_sub(1)).min(text.len());
-    while !text.is_char_boundary(at) {
-        at -= 1;
-    }
+    let at = cut(text, lines_before.sum::<usize>() + error.column().saturating_sub(1)).len();
     let (before, rest) = text.split_at(at);
     let sentence = advice(&message, line, before.trim_end(), rest);
-    SyntaxError { line: error.line().max(1), column: error.column().max(1), text: sentence.into() }
+    Problem::placed((error.line().max(1), error.column().max(1)), "", sentence.into())
 }
 
 /// `before` and `rest` are the text on either side of the error.
@@ -242,25 +235,22 @@ struct Pairs<'a>(Vec<(&'a RawValue, &'a RawValue)>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Pairs<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(PairsVisitor(PhantomData))
+        deserializer.deserialize_map(Self(Vec::new()))
     }
 }
 
-struct PairsVisitor<'a>(PhantomData<&'a ()>);
-
-impl<'de: 'a, 'a> Visitor<'de> for PairsVisitor<'a> {
+impl<'de: 'a, 'a> Visitor<'de> for Pairs<'a> {
     type Value = Pairs<'a>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Pairs<'a>, A::Error> {
-        let mut pairs = Vec::new();
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Pairs<'a>, A::Error> {
         while let Some(pair) = map.next_entry()? {
-            pairs.push(pair);
+            self.0.push(pair);
         }
-        Ok(Pairs(pairs))
+        Ok(self)
     }
 }
 
@@ -306,7 +296,7 @@ mod tests {
             ("{\"a\": \"\\ud800\"}", 1, 7, "a string here is not valid (half of a surrogate pair?)"),
         ];
         for (text, line, column, sentence) in table {
-            let want = SyntaxError { line, column, text: sentence.into() };
+            let want = Problem::placed((line, column), "", sentence.into());
             assert_eq!(parse(text).unwrap_err(), want, "{text}");
         }
         let comment = parse("{\n  // hello\n  \"a\": 1}").unwrap_err();

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use super::ReadSecret;
 use super::address;
 use super::apps::argv;
 use super::environment;
@@ -9,38 +10,27 @@ use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
 use super::schema::HANDLER;
 use super::section::{Section, word};
-use super::{Programs, ReadSecret};
 use crate::agent::AppConfig;
 use crate::delivery::{Config, EventKind, MemberEvent, Mode, Place, Where};
 use crate::encoding::names::Named;
-use crate::limits::HANDLERS_MAX;
 
 /// All handlers, sorted by name.
 pub fn read(
     report: &mut Report,
     root: &Section<'_>,
     apps: &[AppConfig],
-    programs: &mut Programs,
     read_secret: ReadSecret<'_>,
 ) -> Vec<Config> {
-    let Some(handlers) = &root.spot("handlers") else { return Vec::new() };
-    let members = handlers.members(report).unwrap_or_default();
-    if members.len() > HANDLERS_MAX {
-        report.at(
-            handlers,
-            format!("there are {} handlers; at most {HANDLERS_MAX} are allowed", members.len()),
-        );
-    }
     let mut read = Vec::new();
-    for (name, at, spot) in members.iter().take(HANDLERS_MAX) {
+    for (name, at, spot) in &root.map(report, "handlers") {
         if let Err(why) = address::plain_name(name) {
             report.problem(*at, &spot.path, why);
         }
-        let section = Section::open(report, spot, HANDLER);
+        let mut section = Section::open(report, spot, HANDLER);
         if !section.is_set("run") && matches!(spot.value.kind, Kind::Object(_)) {
             report.at(spot, "has no \"run\": the program and its arguments as a list");
         }
-        read.push(report.nested(name, |report| handler(report, name, &section, apps, programs, read_secret)));
+        read.push(report.nested(name, |report| handler(report, name, &mut section, apps, read_secret)));
     }
     read.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     read
@@ -49,12 +39,12 @@ pub fn read(
 fn handler(
     report: &mut Report,
     name: &str,
-    section: &Section<'_>,
+    section: &mut Section<'_>,
     apps: &[AppConfig],
-    programs: &mut Programs,
     read_secret: ReadSecret<'_>,
 ) -> Config {
-    let mode = mode(report, section);
+    section.variant = section.word(report, "mode");
+    let mode = Mode::parse(section.variant).unwrap_or(Mode::Sync);
     let (events, member_events) = events(report, section, mode);
     let place = place(report, section, mode);
     if place == Place::One && !section.is_set("quorum") && is_silent_alone(&events) {
@@ -68,32 +58,21 @@ fn handler(
     let resync = section.duration(report, "resync");
     let mut config = Config {
         name: name.into(),
-        run: section.spot("run").and_then(|spot| argv(report, &spot, programs)).unwrap_or_default(),
+        run: argv(report, section, "run").unwrap_or_default(),
         mode,
         apps: app_names(report, section, apps, mode),
         place,
         events,
         member_events,
-        timeout: match mode {
-            // A slower run would leave the door open between renewals.
-            Mode::Fence if !section.is_set("timeout") => {
-                section.duration_or(report, "timeout", Duration::from_secs(5))
-            }
-            _ => section.duration(report, "timeout"),
-        },
+        // The default of a fence is short, because a slower run would leave the door open between renewals.
+        timeout: section.duration(report, "timeout"),
         debounce,
         removal_debounce: if section.is_set("debounce") { debounce } else { Duration::ZERO },
-        min_interval: match mode {
-            // Events are not rate-limited by default.
-            Mode::Event if !section.is_set("min_interval") => {
-                section.duration_or(report, "min_interval", Duration::ZERO)
-            }
-            _ => section.duration(report, "min_interval"),
-        },
+        min_interval: section.duration(report, "min_interval"),
         resync,
         later_half_resync: if section.is_set("resync") { resync } else { resync * 3 / 2 },
-        remind: section.is_set("remind").then(|| section.duration(report, "remind")),
-        group: section.is_set("group").then(|| section.duration(report, "group")),
+        remind: section.configured_duration(report, "remind"),
+        group: section.configured_duration(report, "group"),
         after: section.duration(report, "after"),
         retest: (section.is_set("retest") && mode != Mode::Serf).then(|| section.duration(report, "retest")),
         env: Vec::new(),
@@ -114,8 +93,6 @@ fn handler(
 
 /// Records the effective values that the getters of `Section` cannot know.
 fn show(report: &mut Report, config: &Config) {
-    report.show_list("run", &config.run);
-    report.show("where", config.place.configured().as_str());
     // The values may be secrets.
     report.show_list("// env", config.env.iter().map(|(name, _)| name));
     report.hide("env_file");
@@ -129,42 +106,24 @@ fn show(report: &mut Report, config: &Config) {
 
 /// Warns about the keys that have no effect in this mode, and hides them.
 fn ignore_unused_keys(report: &mut Report, section: &Section<'_>, mode: Mode) {
-    let ignored: &[&str] = match mode {
-        Mode::Sync => &["remind", "group", "after"],
-        Mode::Picored1 => &["resync", "remind", "group", "after"],
-        // A queued event does not change, so there is nothing to debounce.
-        Mode::Event => &["resync", "debounce"],
-        Mode::Fence => &["resync", "debounce", "min_interval", "remind", "group", "after"],
-        Mode::Serf => &["apps", "resync", "debounce", "min_interval", "remind", "group", "after", "retest"],
-    };
-    for spot in ignored.iter().filter_map(|name| section.spot(name)) {
-        report.note(spot.value.at, &spot.path, format!("has no effect for mode \"{}\"", mode.as_str()));
+    for key in HANDLER.iter().filter(|key| !key.is_for(mode.as_str())) {
+        section.warn(report, key.name, &format!("has no effect for mode \"{mode}\""));
+        report.hide(key.name);
     }
-    ignored.iter().for_each(|key| report.hide(key));
-}
-
-fn mode(report: &mut Report, section: &Section<'_>) -> Mode {
-    Mode::parse(section.word(report, "mode")).unwrap_or(Mode::Sync)
 }
 
 /// Which node runs it, and whether that takes a quorum.
 fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
     let place = read_where(report, section, mode);
     let is_off = section.word(report, "quorum") == "off";
-    match section.spot("quorum") {
-        Some(spot) if !matches!(mode, Mode::Event | Mode::Serf) => {
-            report.at(
-                &spot,
-                "applies only to \"mode\": \"event\" or \"serf\"; other handlers follow \
-                 \"safety.quorum\"",
-            );
-        }
-        Some(spot) if place != Place::One => {
-            let text = "has no effect: each node runs this handler itself, with or without a quorum";
-            report.note(spot.value.at, &spot.path, text);
-        }
-        Some(_) if is_off => return Place::OnePerSide,
-        _ => {}
+    if !matches!(mode, Mode::Event | Mode::Serf) {
+        let text = "applies only to \"mode\": \"event\" or \"serf\"; other handlers follow \"safety.quorum\"";
+        section.reject(report, "quorum", text);
+    } else if place != Place::One {
+        let text = "has no effect: each node runs this handler itself, with or without a quorum";
+        section.warn(report, "quorum", text);
+    } else if is_off {
+        return Place::OnePerSide;
     }
     place
 }
@@ -172,37 +131,26 @@ fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
 /// The default depends on the mode.
 fn read_where(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
     match (Where::parse(section.word(report, "where")), mode) {
-        (written, Mode::Fence) => {
-            if let Some(spot) =
-                section.spot("where").filter(|_| matches!(written, Some(Where::One | Where::All)))
-            {
-                report.at(
-                    &spot,
-                    "must be \"self\" for mode \"fence\", because each server closes its own door; remove it",
-                );
-            }
+        (Some(Where::One | Where::All), Mode::Fence) => {
+            let text =
+                "must be \"self\" for mode \"fence\", because each server closes its own door; remove it";
+            section.reject(report, "where", text);
             Place::SelfOnly
         }
-        (Some(Where::One), _) => Place::One,
-        (Some(Where::All), _) => Place::All,
         (Some(Where::SelfOnly), Mode::Sync) => {
-            if let Some(spot) = section.spot("where") {
-                report.at(
-                    &spot,
-                    "\"self\" is not possible for mode \"sync\", which covers the addresses of all nodes; \
-                     use \"one\" or \"all\"",
-                );
-            }
+            let text = "\"self\" is not possible for mode \"sync\", which covers the addresses of all nodes; \
+                 use \"one\" or \"all\"";
+            section.reject(report, "where", text);
             Place::One
         }
         (Some(Where::SelfOnly), _) => Place::SelfOnly,
-        (None, Mode::Sync | Mode::Event) => Place::One,
-        (None, Mode::Picored1 | Mode::Serf) => Place::All,
+        (Some(Where::All), _) => Place::All,
+        (Some(Where::One) | None, _) => Place::One,
     }
 }
 
 fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mode: Mode) -> Vec<Box<str>> {
-    let all = || apps.iter().map(|app| app.check.name.clone());
+    let all = || apps.iter().map(|app| &*app.check.name);
     if mode == Mode::Serf {
         return Vec::new();
     }
@@ -220,31 +168,21 @@ fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mod
             );
             report.note(section.at, &section.path_of("apps"), text);
         }
-        return all().collect();
+        return all().map(Into::into).collect();
     }
     let mut names: Vec<Box<str>> = Vec::new();
-    for spot in section.list(report, "apps") {
-        let Some(name) = spot.text(report, 64) else { continue };
+    for (name, spot) in section.texts(report, "apps", "apps") {
         if names.iter().any(|known| known.as_ref() == name) {
             report.at(&spot, "is the same app again; remove it");
-        } else if apps.iter().any(|app| app.check.name.as_ref() == name) {
+        } else if all().any(|app| app == name) {
             names.push(name.into());
         } else {
             let what = format!("there is no app {} in this file", quoted(name));
-            report.unknown(
-                spot.value.at,
-                &spot.path,
-                &what,
-                name,
-                apps.iter().map(|app| app.check.name.as_ref()),
-            );
+            report.unknown(spot.value.at, &spot.path, &what, name, all());
         }
     }
-    if let Some(spot) = section.spot("apps")
-        && mode.publishes()
-        && matches!(&spot.value.kind, Kind::List(items) if items.is_empty())
-    {
-        report.at(&spot, "names no app, so it would never run; leave it out for all apps");
+    if mode.publishes() && section.is_empty_list("apps") {
+        section.reject(report, "apps", "names no app, so it would never run; leave it out for all apps");
     }
     names.sort_unstable();
     names
@@ -294,8 +232,7 @@ fn chosen<E: Named + PartialEq>(
 fn user(report: &mut Report, section: &Section<'_>) -> Option<Box<str>> {
     let user = section.text(report, "user")?;
     if user.starts_with('-') || !user.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b)) {
-        let spot = section.spot("user")?;
-        report.at(&spot, format!("{} is not the name of a user", quoted(user)));
+        section.reject(report, "user", &format!("{} is not the name of a user", quoted(user)));
     }
     Some(user.into())
 }

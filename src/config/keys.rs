@@ -30,10 +30,7 @@ pub fn read(
             report.at(&spot, "holds no key; `picored keygen` makes one, or leave it out");
         }
     } else if let (Some(path), Some(spot)) = (path, config.spot("keys_file")) {
-        match read_secret(path).and_then(|text| parse_file(&text)) {
-            Ok(read) => ring = read,
-            Err(why) => report.at(&spot, why),
-        }
+        ring = report.ok(&spot, read_secret(path).and_then(|text| parse_file(&text))).unwrap_or_default();
     }
     report.hide("keys_file");
     report.show("// keys", format!("{} (not shown)", ring.keys.len()));

@@ -1,11 +1,9 @@
 //! Lists with one entry for each server.
 
 use super::address;
-use super::file::Spot;
 use super::report::{Report, quoted};
 use super::section::Section;
 use crate::collections::sorted_map::SortedMap;
-use crate::limits::MEMBERS_MAX;
 use crate::membership::Target;
 
 /// Reads a list of node names.
@@ -13,12 +11,8 @@ pub fn node_names(report: &mut Report, section: &Section<'_>, key: &str) -> Vec<
     let mut names: Vec<Box<str>> = Vec::new();
     // Grouped by the lowercase first label, which similar names share.
     let mut known: SortedMap<String, Vec<&str>> = SortedMap::default();
-    for spot in limited(report, section, key) {
-        let Some(text) = spot.text(report, 300) else { continue };
-        if let Err(why) = address::node_name(text) {
-            report.at(&spot, why);
-            continue;
-        }
+    for (text, spot) in section.texts(report, key, "entries") {
+        let Some(()) = report.ok(&spot, address::node_name(text)) else { continue };
         let label = text.split('.').next().unwrap_or_default().to_ascii_lowercase();
         let similar = known.get(&label).map_or(&[][..], Vec::as_slice);
         if similar.contains(&text) {
@@ -31,21 +25,11 @@ pub fn node_names(report: &mut Report, section: &Section<'_>, key: &str) -> Vec<
                 "{text} and {other} count as two servers, because names must match letter for letter; if \
                  they are one, remove the wrong name, or picored waits for a server that never comes"
             );
-            report.note(spot.value.at, &spot.path, text);
+            report.warn(&spot, text);
         }
         known.insert(label, [similar, &[text]].concat());
         names.push(text.into());
     }
     report.show_list(key, &names);
     names
-}
-
-/// Reads a list of at most [`MEMBERS_MAX`] entries.
-pub fn limited<'v>(report: &mut Report, root: &Section<'v>, name: &str) -> Vec<Spot<'v>> {
-    let mut spots = root.list(report, name);
-    if let Some(spot) = spots.get(MEMBERS_MAX) {
-        report.at(spot, format!("there are {} entries; at most {MEMBERS_MAX} are allowed", spots.len()));
-    }
-    spots.truncate(MEMBERS_MAX);
-    spots
 }

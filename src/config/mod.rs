@@ -1,6 +1,6 @@
 //! Parses and validates the configuration. This module does no I/O.
 //!
-//! `file` parses the JSON, `schema` lists the keys, and `section` reads an object according to the schema.
+//! `settings.md` declares the keys, `file` parses the JSON, and `section` reads an object according to its keys.
 //! The other files build the settings of each layer. `report` collects problems and effective values.
 
 pub mod address;
@@ -10,6 +10,7 @@ mod environment;
 mod examples;
 mod file;
 mod handlers;
+pub mod key;
 pub mod keys;
 mod lists;
 mod metadata;
@@ -19,7 +20,7 @@ pub mod reload;
 mod report;
 mod safety;
 pub mod schema;
-pub mod section;
+mod section;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -156,17 +157,11 @@ impl Config {
         secrets_allowed: Result<(), String>,
         read_secret: ReadSecret<'_>,
     ) -> Result<Self, Vec<Problem>> {
-        let value = file::parse(text).map_err(|e| vec![Problem::placed((e.line, e.column), "", e.text)])?;
+        let value = file::parse(text).map_err(|problem| vec![problem])?;
         let mut report = Report::default();
-        let mut programs = Programs(Vec::new());
-        let checked = read(&mut report, &value, default_node, &secrets_allowed, read_secret, &mut programs);
+        let config = read(&mut report, &value, default_node, &secrets_allowed, read_secret);
         examples::note(&mut report, &value);
-        let good = report.is_good();
-        let (problems, notes) = report.finish(text);
-        if !good {
-            return Err(problems);
-        }
-        Ok(Self { notes, programs: programs.placed(text), ..checked })
+        report.finish(text, config)
     }
 }
 
@@ -179,7 +174,7 @@ pub fn effective_values(
     let value = file::parse(text).ok()?;
     let mut report = Report::default();
     report.shown = Some(serde_json::Map::new());
-    read(&mut report, &value, default_node, &Ok(()), read_secret, &mut Programs(Vec::new()));
+    read(&mut report, &value, default_node, &Ok(()), read_secret);
     report.is_good().then(|| report.shown.into())
 }
 
@@ -190,9 +185,9 @@ fn read(
     host_name: &str,
     secrets_allowed: &Result<(), String>,
     read_secret: ReadSecret<'_>,
-    programs: &mut Programs,
 ) -> Config {
-    let root = Section::open(report, &Spot { path: String::new(), value: file }, FILE);
+    let mut root = Section::open(report, &Spot { path: String::new(), value: file }, FILE);
+    root.variant = root.word(report, "profile");
     let nodes = Nodes::read(report, &root);
     let name = cluster::node(report, &root, host_name);
     let mut secrets: Vec<(String, Result<String, String>)> = Vec::new();
@@ -204,22 +199,22 @@ fn read(
         secrets.push((path.into(), text.clone()));
         text
     };
-    let mut read_for = |report: &mut Report, entry: Option<&Node<'_>>, programs: &mut Programs| {
-        let reader = Reader { name: entry.map_or(&name, |entry| entry.name), entry, nodes: &nodes };
-        read_node(report, &root, &reader, secrets_allowed, &mut read_once, programs)
+    let mut read_for = |report: &mut Report, entry: Option<&Node<'_>>| {
+        let name = entry.map_or(name, |entry| entry.name);
+        read_node(report, &root, &Reader { name, entry, nodes: &nodes, secrets_allowed }, &mut read_once)
     };
     // A machine that is not listed shows the first entry's settings.
-    let mut config = read_for(report, nodes.find(&name).or(nodes.iter().next()), programs);
+    let mut config = read_for(report, nodes.find(name).or(nodes.iter().next()));
     for entry in nodes.iter() {
         if report.is_full() {
             break;
         }
         let mut other = Report::default();
-        let its = read_for(&mut other, Some(entry), &mut Programs(Vec::new()));
+        let its = read_for(&mut other, Some(entry));
         config.servers.push(Server::new(entry, &its.agent));
         report.merge(other);
     }
-    config.unlisted = nodes.unlisted(&name).map(|text| Problem::unplaced("nodes", text));
+    config.unlisted = nodes.unlisted(name).map(|text| Problem::unplaced("nodes", text));
     config
 }
 
@@ -228,25 +223,24 @@ struct Reader<'a> {
     name: &'a str,
     entry: Option<&'a Node<'a>>,
     nodes: &'a Nodes<'a>,
+    /// See [`Config::parse`].
+    secrets_allowed: &'a Result<(), String>,
 }
 
 fn read_node(
     report: &mut Report,
     common: &Section<'_>,
     reader: &Reader<'_>,
-    secrets_allowed: &Result<(), String>,
     read_secret: ReadSecret<'_>,
-    programs: &mut Programs,
 ) -> Config {
     let overlaid = reader.entry.map(|entry| common.overlaid(&entry.section));
     let root = overlaid.as_ref().unwrap_or(common);
     let (bind, mut advertise) = cluster::addresses(report, root);
-    let membership = cluster::read(report, root, reader, &bind, &mut advertise, secrets_allowed, read_secret);
-    let apps = report.nested("apps", |report| apps::read(report, root, reader, programs));
-    let handlers =
-        report.nested("handlers", |report| handlers::read(report, root, &apps, programs, read_secret));
+    let membership = cluster::read(report, root, reader, &bind, &mut advertise, read_secret);
+    let apps = report.nested("apps", |report| apps::read(report, root, reader));
+    let handlers = report.nested("handlers", |report| handlers::read(report, root, &apps, read_secret));
     let safety = report.nested("safety", |report| safety::read(report, root));
-    let publish = apps::addresses(report, root, "publish");
+    let publish = apps::publish(report, root);
     let tags = report.nested("tags", |report| tags::read(report, root, reader.entry, &apps));
     let agent = agent::Config {
         membership,
@@ -272,8 +266,7 @@ fn read_node(
         control: root.text_or_default(report, "control"),
         state: root.text_or_default(report, "state"),
         log: report.nested("log", |report| read_log(report, root)),
-        // Any error is already reported.
-        profile: root.word(&mut Report::default(), "profile"),
+        profile: root.variant,
         agent,
         notes: Vec::new(),
         programs: Vec::new(),
@@ -311,22 +304,5 @@ fn read_log(report: &mut Report, root: &Section<'_>) -> Log {
         level: section.word(report, "level").parse().unwrap_or(log::LevelFilter::Info),
         file: section.text(report, "file").map(Into::into),
         max_size: section.size(report, "max_size"),
-    }
-}
-
-/// Programs that the file names, with offsets.
-struct Programs(Vec<(usize, String, Box<str>)>);
-
-impl Programs {
-    fn add(&mut self, spot: &Spot<'_>, program: &str) {
-        self.0.push((spot.value.at, spot.path.clone(), program.into()));
-    }
-
-    fn placed(self, text: &str) -> Vec<Problem> {
-        let mut places = file::Places::new(text);
-        let place = |(at, path, program): (usize, String, Box<str>)| {
-            Problem::placed(places.of(at), &path, program.into())
-        };
-        self.0.into_iter().map(place).collect()
     }
 }

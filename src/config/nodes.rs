@@ -6,11 +6,9 @@ use super::report::{Report, quoted};
 use super::schema::NODE;
 use super::section::Section;
 use super::{address, apps, cluster};
-use crate::limits::NODES_MAX;
 use crate::membership::Target;
 
 /// Empty if the file has no `nodes`.
-#[derive(Default)]
 pub struct Nodes<'v>(Vec<Node<'v>>);
 
 pub struct Node<'v> {
@@ -23,13 +21,8 @@ pub struct Node<'v> {
 
 impl<'v> Nodes<'v> {
     pub fn read(report: &mut Report, root: &Section<'v>) -> Self {
-        let Some(spot) = root.spot("nodes") else { return Self::default() };
-        let entries = spot.members(report).unwrap_or_default();
-        if entries.len() > NODES_MAX {
-            report.at(&spot, format!("there are {} nodes; at most {NODES_MAX} are allowed", entries.len()));
-        }
         let mut nodes: Vec<Node<'v>> = Vec::new();
-        for (name, at, spot) in entries.into_iter().take(NODES_MAX) {
+        for (name, at, spot) in root.map(report, "nodes") {
             if let Err(why) = address::node_name(name) {
                 report.problem(at, &spot.path, why);
                 continue;
@@ -86,12 +79,8 @@ impl<'v> Nodes<'v> {
 
     /// Warns of an address outside the entries, which all servers would take for their own.
     pub fn note_common(&self, report: &mut Report, section: &Section<'_>, key: &str) {
-        if let Some(spot) = section.spot(key).filter(|_| self.0.len() > 1) {
-            report.note(
-                spot.value.at,
-                &spot.path,
-                "is one server's address, but applies to all in \"nodes\"",
-            );
+        if self.0.len() > 1 {
+            section.warn(report, key, "is one server's address, but applies to all in \"nodes\"");
         }
     }
 
@@ -121,7 +110,7 @@ impl<'v> Node<'v> {
     /// Errors in the values are reported later, when the file is read for this node.
     fn new(name: &'v str, section: Section<'v>, root: &Section<'v>) -> Self {
         let quiet = &mut Report::default();
-        let publish = apps::addresses(quiet, &section, "publish");
+        let publish = apps::publish(quiet, &section);
         let (bind, advertise) = cluster::addresses(quiet, &root.overlaid(&section));
         let advertise = advertise.filter(|_| section.is_set("advertise") || section.is_set("bind"));
         let is_heard = |ip: &&IpAddr| ip.is_ipv4() || bind.iter().any(SocketAddr::is_ipv6);
@@ -138,9 +127,9 @@ impl<'v> Node<'v> {
 
     /// The apps that this node serves; `None` means all. Reports names that are not among `known`.
     pub fn apps(&self, report: &mut Report, known: &[&str]) -> Option<Vec<&'v str>> {
-        let mut names = Vec::new();
+        let (mut names, name_max) = (Vec::new(), self.section.key("apps").of.element().length_max());
         for spot in self.section.spot("apps")?.list(report)? {
-            let Some(name) = spot.text(report, 64) else { continue };
+            let Some(name) = spot.text(report, name_max) else { continue };
             if !known.contains(&name) {
                 let text = format!("there is no app {}", quoted(name));
                 report.unknown(spot.value.at, &spot.path, &text, name, known.iter().copied());

@@ -22,8 +22,7 @@ impl Config {
             ("safety", ours.safety != theirs.safety),
             ("log", self.log != new.log),
         ];
-        let changed = looked_at.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.to_owned());
-        let mut changed: Vec<String> = changed.collect();
+        let mut changed = differing(&looked_at);
         if fits {
             changed.extend(parts);
             (ours.tags, ours.publish) = (theirs.tags, theirs.publish);
@@ -79,8 +78,7 @@ impl Config {
 fn parts(ours: &Config, theirs: &Config) -> Vec<String> {
     let (agent, new) = (&ours.agent, &theirs.agent);
     let looked_at = [("tags", agent.tags != new.tags), ("publish", agent.publish != new.publish)];
-    let differ = looked_at.into_iter().filter(|(_, differs)| *differs);
-    let mut names: Vec<String> = differ.map(|(name, _)| name.to_owned()).collect();
+    let mut names = differing(&looked_at);
     names.extend(each("apps", &agent.apps, &new.apps, |app| &app.check.name));
     names.extend(each("handlers", &agent.handlers, &new.handlers, |handler| &handler.name));
     names
@@ -103,17 +101,16 @@ fn differences(ours: &Config, theirs: &Config) -> Vec<String> {
         ("state", ours.state != theirs.state),
         ("control", ours.control != theirs.control),
     ];
-    let mut names: Vec<String> =
-        looked_at.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.to_owned()).collect();
+    let mut names = differing(&looked_at);
     if ours.profile == theirs.profile {
-        names.extend(timing(&member.timing, &new_member.timing).map(str::to_owned));
+        names.extend(timing(&member.timing, &new_member.timing));
     }
     names
 }
 
 /// The single values of the profile that can be set.
-fn timing(ours: &Timing, theirs: &Timing) -> impl Iterator<Item = &'static str> {
-    let looked_at = [
+fn timing(ours: &Timing, theirs: &Timing) -> Vec<String> {
+    differing(&[
         ("probe_interval", ours.probe_interval != theirs.probe_interval),
         ("probe_timeout", ours.probe_timeout != theirs.probe_timeout),
         ("gossip_interval", ours.gossip_interval != theirs.gossip_interval),
@@ -122,24 +119,19 @@ fn timing(ours: &Timing, theirs: &Timing) -> impl Iterator<Item = &'static str> 
         ("indirect_checks", ours.indirect_checks != theirs.indirect_checks),
         ("push_pull_interval", ours.push_pull_interval != theirs.push_pull_interval),
         ("reclaim_after", ours.reclaim_after != theirs.reclaim_after),
-    ];
-    looked_at.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name)
+    ])
+}
+
+fn differing(keys: &[(&str, bool)]) -> Vec<String> {
+    keys.iter().filter(|(_, differs)| *differs).map(|(name, _)| (*name).to_owned()).collect()
 }
 
 /// Returns a path such as `apps.web` for each added, removed or changed entry.
 fn each<T: PartialEq>(part: &str, ours: &[T], theirs: &[T], name: impl Fn(&T) -> &str) -> Vec<String> {
-    let missing = |of: &T, from: &[T]| !from.contains(of);
-    let mut names: Vec<String> = Vec::new();
-    for item in theirs.iter().filter(|item| missing(item, ours)) {
-        names.push(format!("{part}.{}", name(item)));
-    }
-    for item in ours.iter().filter(|item| missing(item, theirs)) {
-        let named = format!("{part}.{}", name(item));
-        if !names.contains(&named) {
-            names.push(named);
-        }
-    }
+    let changed = ours.iter().chain(theirs).filter(|item| !ours.contains(item) || !theirs.contains(item));
+    let mut names: Vec<String> = changed.map(|item| format!("{part}.{}", name(item))).collect();
     names.sort_unstable();
+    names.dedup();
     names
 }
 

@@ -1,12 +1,10 @@
 //! Collects errors, warnings and effective values while the configuration is read.
 
-use std::borrow::Cow;
-
 use serde_json::{Map, Value};
 
-use super::Problem;
 use super::file::{self, Kind, Spot};
 use super::units;
+use super::{Config, Problem};
 use crate::text::passwords;
 
 /// Further problems are only counted, to keep the output readable.
@@ -19,12 +17,14 @@ const QUOTED_MAX: usize = 60;
 pub struct Report {
     problems: Vec<Found>,
     notes: Vec<Found>,
+    /// The programs that the file names. Each `text` is a program's path.
+    pub programs: Vec<Found>,
     /// The effective values of the object that is being read. Only `check-config --show` collects them.
     pub shown: Option<Map<String, Value>>,
 }
 
 #[derive(PartialEq)]
-struct Found {
+pub struct Found {
     at: usize,
     path: String,
     text: String,
@@ -44,6 +44,20 @@ impl Report {
         self.notes.push(Found { at, path: path.into(), text: text.into() });
     }
 
+    /// A note about this value.
+    pub fn warn(&mut self, spot: &Spot<'_>, text: impl Into<String>) {
+        self.note(spot.value.at, &spot.path, text);
+    }
+
+    /// Returns the parsed value, or reports the error.
+    pub fn ok<T>(&mut self, spot: &Spot<'_>, result: Result<T, String>) -> Option<T> {
+        result.map_err(|why| self.at(spot, why)).ok()
+    }
+
+    pub fn program(&mut self, spot: &Spot<'_>, program: &str) {
+        self.programs.push(Found { at: spot.value.at, path: spot.path.clone(), text: program.into() });
+    }
+
     pub fn wrong_type(&mut self, spot: &Spot<'_>, wanted: &str) {
         self.must_be(spot, wanted, "");
     }
@@ -51,11 +65,8 @@ impl Report {
     /// Like [`Report::wrong_type`], for a value that is written without quotes.
     pub fn wrong_bare_type(&mut self, spot: &Spot<'_>, wanted: &str) {
         let is_bare = |text: &str| units::whole(text).is_some() || matches!(text, "true" | "false");
-        self.must_be(
-            spot,
-            wanted,
-            if spot.value.text().is_some_and(is_bare) { "; leave out the quotes" } else { "" },
-        );
+        let instead = if spot.value.text().is_some_and(is_bare) { "; leave out the quotes" } else { "" };
+        self.must_be(spot, wanted, instead);
     }
 
     pub fn not_a_list(&mut self, spot: &Spot<'_>) {
@@ -74,7 +85,7 @@ impl Report {
     fn must_be(&mut self, spot: &Spot<'_>, wanted: &str, instead: &str) {
         let found = match &spot.value.kind {
             Kind::Text(text) => quoted(text),
-            Kind::Number(digits) => shortened(digits).into_owned(),
+            Kind::Number(digits) => shortened(digits),
             Kind::Null => "null (leave the key out for its default)".into(),
             _ => spot.value.kind_name().into(),
         };
@@ -146,9 +157,15 @@ impl Report {
         self.problems.is_empty()
     }
 
-    /// Problems and notes in the order of their places.
-    pub fn finish(self, text: &str) -> (Vec<Problem>, Vec<Problem>) {
-        (placed(self.problems, text), placed(self.notes, text))
+    /// Returns the problems in the order of their places, or else `config` with its notes and programs.
+    pub fn finish(self, text: &str, config: Config) -> Result<Config, Vec<Problem>> {
+        if !self.is_good() {
+            return Err(placed(self.problems, text));
+        }
+        let mut places = file::Places::new(text);
+        let place = |found: Found| Problem::placed(places.of(found.at), &found.path, found.text);
+        let programs = self.programs.into_iter().map(place).collect();
+        Ok(Config { notes: placed(self.notes, text), programs, ..config })
     }
 }
 
@@ -169,7 +186,7 @@ fn placed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
 /// Returns `path.key`, with the key shortened and escaped.
 pub fn join(path: &str, key: &str) -> String {
     let key = shortened(key);
-    if path.is_empty() { key.into_owned() } else { format!("{path}.{key}") }
+    if path.is_empty() { key } else { format!("{path}.{key}") }
 }
 
 /// A string of the file in quotes, short and without control characters.
@@ -177,16 +194,8 @@ pub fn quoted(text: &str) -> String {
     format!("\"{}\"", shortened(&passwords::hidden(text)))
 }
 
-fn shortened(text: &str) -> Cow<'_, str> {
-    if text.len() <= QUOTED_MAX && !text.chars().any(char::is_control) {
-        return Cow::Borrowed(text);
-    }
-    let end = text.char_indices().nth(QUOTED_MAX).map_or(text.len(), |(i, _)| i);
-    let start = text.get(..end).unwrap_or(text);
-    let more = if end < text.len() { "…" } else { "" };
-    Cow::Owned(start.chars().flat_map(escaped).collect::<String>() + more)
-}
-
-fn escaped(letter: char) -> Box<dyn Iterator<Item = char>> {
-    if letter.is_control() { Box::new(letter.escape_default()) } else { Box::new(core::iter::once(letter)) }
+fn shortened(text: &str) -> String {
+    let escaped = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
+    let more = if text.chars().nth(QUOTED_MAX).is_some() { "…" } else { "" };
+    text.chars().take(QUOTED_MAX).map(escaped).collect::<String>() + more
 }

@@ -2,31 +2,22 @@
 
 use core::time::Duration;
 
-use super::file::{Kind, Spot};
+use super::file::Kind;
 use super::report::Report;
 use super::schema::SAFETY;
-use super::section::{Section, duration};
+use super::section::Section;
 use super::{lists, units, url};
 use crate::check::attempt::Target;
-use crate::limits::WITNESSES_MAX;
 use crate::safety::backup::Backup;
 use crate::safety::outside::Outside;
 use crate::safety::{Config, OnNoQuorum};
 
-const SECOND_MILLIS: u64 = 1_000;
-const DAY_MILLIS: u64 = 86_400_000;
 /// The interval of `"outside": "warn"`.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
     let section = file.child(report, "safety", SAFETY);
     let (witness, witness_min) = witness(report, &section);
-    let minority_delay = section.spot("minority_delay").filter(|spot| !is_word(spot, "never"));
-    let minority_delay = minority_delay.and_then(|spot| duration(report, &spot, 0, DAY_MILLIS));
-    report.show("minority_delay", minority_delay.map_or("never".into(), units::show_duration));
-    let max_remove = section.spot("max_remove").filter(|spot| !is_word(spot, "off"));
-    let max_remove = max_remove.and_then(|spot| share(report, &spot));
-    report.show("max_remove", max_remove.map_or("off".into(), |percent| format!("{percent}%")));
     let on_no_quorum = match section.word(report, "on_no_quorum") {
         "withdraw_self" => OnNoQuorum::WithdrawSelf,
         _ => OnNoQuorum::Freeze,
@@ -37,12 +28,12 @@ pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
         witness_min,
         half_delay: section.duration(report, "half_delay"),
         pair_deadtime: !section.is_set("half_delay"),
-        minority_delay,
+        minority_delay: section.duration_unless(report, "minority_delay", "never"),
         on_no_quorum,
         node_down_after: section.duration(report, "node_down_after"),
         deadtime: deadtime(report, &section),
         settle: section.duration(report, "settle"),
-        max_remove,
+        max_remove: max_remove(report, &section),
     }
 }
 
@@ -60,82 +51,68 @@ pub fn note_no_witness(report: &mut Report, file: &Section<'_>, config: &Config,
 
 /// The default is off if the file sets `node_down_after`, because it would shorten that tolerance.
 fn deadtime(report: &mut Report, section: &Section<'_>) -> Option<Duration> {
-    let deadtime = match section.spot("deadtime") {
-        Some(spot) if is_word(&spot, "off") => None,
-        Some(spot) => duration(report, &spot, SECOND_MILLIS, DAY_MILLIS),
-        None => (!section.is_set("node_down_after")).then(|| section.default_duration("deadtime")),
-    };
-    report.show("deadtime", deadtime.map_or("off".into(), units::show_duration));
-    deadtime
+    report.show("deadtime", "off");
+    let is_off = section.is_set("node_down_after") && !section.is_set("deadtime");
+    if is_off { None } else { section.duration_unless(report, "deadtime", "off") }
 }
 
 /// Reads an app's `outside`: `"off"`, `"warn"` or an interval.
 pub fn outside(report: &mut Report, app: &Section<'_>, has_verify: bool) -> Option<Outside> {
-    report.show("outside", "off");
-    let spot = app.spot("outside").filter(|spot| !is_word(spot, "off"))?;
-    if !has_verify {
-        report.at(&spot, "needs an endpoint to try; set \"verify\" to something like \"tcp://{addr}:443\"");
+    let written = app.written("outside");
+    report.show("outside", written);
+    if !has_verify && written != "off" {
+        let text = "needs an endpoint to try; set \"verify\" to something like \"tcp://{addr}:443\"";
+        app.reject(report, "outside", text);
     }
-    if is_word(&spot, "warn") {
-        report.show("outside", "warn");
-        return Some(Outside { interval: WARN_INTERVAL, removes: false });
+    let has_digit = written.starts_with(|c: char| c.is_ascii_digit());
+    match (written, app.spot("outside")) {
+        ("off", _) => None,
+        ("warn", _) => Some(Outside { interval: WARN_INTERVAL, removes: false }),
+        (_, Some(spot)) if !has_digit && !matches!(spot.value.kind, Kind::Number(_)) => {
+            report.wrong_type(&spot, "\"off\", \"warn\" or an interval such as \"60s\"");
+            None
+        }
+        _ => Some(Outside { interval: app.duration(report, "outside"), removes: true }),
     }
-    let is_text_time = spot.value.text().is_some_and(|text| text.starts_with(|it: char| it.is_ascii_digit()));
-    if !is_text_time && !matches!(spot.value.kind, Kind::Number(_)) {
-        report.wrong_type(&spot, "\"off\", \"warn\" or an interval such as \"60s\"");
-        return None;
-    }
-    let interval = duration(report, &spot, SECOND_MILLIS, DAY_MILLIS)?;
-    report.show("outside", units::show_duration(interval));
-    Some(Outside { interval, removes: true })
 }
 
 /// Reads an app's `publish_max` and `prefer`.
 pub fn backup(report: &mut Report, app: &Section<'_>) -> Option<Backup> {
     if !app.is_set("publish_max") {
         let text = "has no effect, because all healthy servers are published; add \"publish_max\": 1";
-        app.spot("prefer").iter().for_each(|spot| report.at(spot, text));
+        app.reject(report, "prefer", text);
         return None;
     }
     let publish_max = usize::try_from(app.whole(report, "publish_max")).unwrap_or(usize::MAX);
     Some(Backup { publish_max, prefer: lists::node_names(report, app, "prefer") })
 }
 
-fn share(report: &mut Report, spot: &Spot<'_>) -> Option<u8> {
-    let share = spot.value.text().and_then(units::percent);
-    if share.is_none() {
-        report.wrong_type(spot, "\"off\" or a share such as \"50%\"");
+fn max_remove(report: &mut Report, section: &Section<'_>) -> Option<u8> {
+    let written = section.written("max_remove");
+    let share = units::percent(written);
+    if share.is_none() && written != "off" {
+        report.wrong_type(&section.spot("max_remove")?, "\"off\" or a share such as \"50%\"");
     }
+    report.show("max_remove", share.map_or("off".into(), |percent| format!("{percent}%")));
     share
-}
-
-fn is_word(spot: &Spot<'_>, word: &str) -> bool {
-    matches!(&spot.value.kind, Kind::Text(text) if text == word)
 }
 
 /// The endpoints, and how many must answer.
 fn witness(report: &mut Report, section: &Section<'_>) -> (Vec<Target>, usize) {
-    let spots = section.list(report, "witness");
-    if let Some(spot) = spots.get(WITNESSES_MAX) {
-        report.at(spot, format!("there are {} witnesses; at most {WITNESSES_MAX} are allowed", spots.len()));
-    }
     let mut witnesses = Vec::new();
-    for spot in spots.iter().take(WITNESSES_MAX) {
-        let Some(text) = spot.text(report, 512) else { continue };
-        match url::witness(text) {
-            Ok(target) => witnesses.push(target),
-            Err(why) => report.at(spot, why),
-        }
+    for (text, spot) in section.texts(report, "witness", "witnesses") {
+        witnesses.extend(report.ok(&spot, url::witness(text)));
     }
-    let needed = section.whole(report, "witness_min");
-    if let Some(spot) = section.spot("witness_min").filter(|_| needed > spots.len() as u64) {
-        report.at(&spot, format!("is {needed}, but \"witness\" lists only {}", spots.len()));
+    let needed = section.whole(report, "witness_min") as usize;
+    let listed = section.list(&mut Report::default(), "witness").len();
+    if needed > listed {
+        section.reject(report, "witness_min", &format!("is {needed}, but \"witness\" lists only {listed}"));
     }
     report.show_list("witness", witnesses.iter().map(show_endpoint));
     if witnesses.is_empty() {
         report.hide("witness_min");
     }
-    (witnesses, usize::try_from(needed).unwrap_or(usize::MAX))
+    (witnesses, needed)
 }
 
 fn show_endpoint(target: &Target) -> String {

@@ -4,43 +4,9 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use super::file::{Kind, Spot};
+use super::key::{Key, Type};
 use super::report::{Report, join, quoted};
 use super::units;
-
-/// One key that an object may have.
-#[derive(Debug)]
-pub struct Key {
-    pub name: &'static str,
-    pub of: Type,
-    /// In the notation of the file, without quotes. Empty if there is no fixed default.
-    pub default: &'static str,
-}
-
-/// What a key's value must be.
-#[derive(Debug)]
-pub enum Type {
-    Flag,
-    /// A string of 1 to `max` bytes without control characters.
-    Text {
-        max: usize,
-    },
-    /// An absolute path.
-    Path {
-        max: usize,
-    },
-    /// The inclusive range in milliseconds.
-    Duration(u64, u64),
-    /// The inclusive range.
-    Whole(u64, u64),
-    /// The inclusive range in bytes.
-    Size(u64, u64),
-    /// One of these.
-    Word(&'static [&'static str]),
-    List,
-    Object,
-    /// A value with its own parser.
-    Other,
-}
 
 impl<'v> Spot<'v> {
     /// Returns the elements, or reports that the value is not a list.
@@ -72,12 +38,26 @@ impl<'v> Spot<'v> {
         Some(members)
     }
 
+    /// Returns any string, or reports that the value is none.
+    pub fn string(&self, report: &mut Report) -> Option<&'v str> {
+        if self.value.text().is_none() {
+            report.wrong_type(self, "a string in double quotes");
+        }
+        self.value.text()
+    }
+
+    /// Returns a string that can be passed to a program, or reports a problem.
+    pub fn argument(&self, report: &mut Report) -> Option<&'v str> {
+        let text = self.string(report)?;
+        report.ok(
+            self,
+            if text.contains('\0') { Err("must not contain a NUL character".into()) } else { Ok(text) },
+        )
+    }
+
     /// Returns a string of 1 to `max` bytes without control characters, or reports a problem.
     pub fn text(&self, report: &mut Report, max: usize) -> Option<&'v str> {
-        let Some(text) = self.value.text() else {
-            report.wrong_type(self, "a string in double quotes");
-            return None;
-        };
+        let text = self.string(report)?;
         let wrong = if text.is_empty() {
             "must not be empty".into()
         } else if text.len() > max {
@@ -92,10 +72,12 @@ impl<'v> Spot<'v> {
     }
 }
 
-/// An object whose keys are known.
+/// An object whose keys are known. Its getters report an invalid value, and go on as if the key were not set.
 pub struct Section<'v> {
     pub path: String,
     pub at: usize,
+    /// The file's profile or the handler's mode. Defaults can depend on it.
+    pub variant: &'static str,
     values: Vec<(&'static str, Spot<'v>)>,
     keys: &'static [Key],
 }
@@ -128,8 +110,8 @@ impl<'v> Section<'v> {
         Self { values: own.chain(&self.values).cloned().collect(), path: self.path.clone(), ..*self }
     }
 
-    fn empty(path: &str, at: usize, keys: &'static [Key]) -> Self {
-        Self { path: path.into(), at, values: Vec::new(), keys }
+    pub fn empty(path: &str, at: usize, keys: &'static [Key]) -> Self {
+        Self { path: path.into(), at, variant: "", values: Vec::new(), keys }
     }
 
     pub fn path_of(&self, name: &str) -> String {
@@ -145,51 +127,67 @@ impl<'v> Section<'v> {
         self.values.iter().any(|(key, _)| *key == name)
     }
 
-    fn key(&self, name: &str) -> Option<&'static Key> {
-        let key = self.keys.iter().find(|key| key.name == name);
-        debug_assert!(key.is_some(), "{name} is in no table");
-        key
+    pub fn is_empty_list(&self, name: &str) -> bool {
+        self.spot(name).is_some_and(|spot| matches!(&spot.value.kind, Kind::List(items) if items.is_empty()))
     }
 
-    fn default(&self, name: &str) -> &'static str {
-        self.key(name).map_or("", |key| key.default)
+    /// Reports a problem at the value of `name`, if the file sets it.
+    pub fn reject(&self, report: &mut Report, name: &str, text: &str) {
+        self.spot(name).iter().for_each(|spot| report.at(spot, text));
     }
 
-    /// Returns `None` if the key is missing or invalid. An invalid value is reported.
+    /// Like [`Section::reject`], for a warning.
+    pub fn warn(&self, report: &mut Report, name: &str, text: &str) {
+        self.spot(name).iter().for_each(|spot| report.warn(spot, text));
+    }
+
+    pub fn key(&self, name: &str) -> &'static Key {
+        self.keys.iter().find(|key| key.name == name).expect("readers ask only for keys of their table")
+    }
+
+    pub fn default(&self, name: &str) -> &'static str {
+        self.key(name).default(self.variant)
+    }
+
+    /// The unchecked string or the default of a key that takes words such as `off`. Empty for other values.
+    pub fn written(&self, name: &str) -> &'v str {
+        self.spot(name).map_or(self.default(name), |spot| spot.value.text().unwrap_or_default())
+    }
+
+    /// Reads a duration without applying a default.
     pub fn configured_duration(&self, report: &mut Report, name: &str) -> Option<Duration> {
-        let (spot, key) = (self.spot(name)?, self.key(name)?);
-        let Type::Duration(from, to) = key.of else { return None };
-        duration(report, &spot, from, to)
+        let spot = self.spot(name)?;
+        let Type::Duration(from, to) = self.key(name).of else { return None };
+        let read =
+            spot.value.whole().map(Duration::from_secs).or_else(|| units::duration(spot.value.text()?));
+        let Some(duration) = read else {
+            report.wrong_type(&spot, "a duration (\"500ms\", \"10s\", \"5m\", \"24h\", or whole seconds)");
+            return None;
+        };
+        let (from, to) = (Duration::from_millis(from), Duration::from_millis(to));
+        if !(from..=to).contains(&duration) {
+            let [shown, from, to] = [duration, from, to].map(units::show_duration);
+            report.at(&spot, format!("must be from {from} to {to}, not {shown}"));
+            return None;
+        }
+        report.show(name, units::show_duration(duration));
+        Some(duration)
     }
 
     pub fn duration(&self, report: &mut Report, name: &str) -> Duration {
-        self.duration_or(report, name, self.default_duration(name))
+        self.duration_or(report, name, units::duration(self.default(name)).unwrap_or_default())
     }
 
     /// Reads a duration whose default depends on other settings.
     pub fn duration_or(&self, report: &mut Report, name: &str, default: Duration) -> Duration {
-        let duration = self.configured_duration(report, name).unwrap_or(default);
-        report.show(name, units::show_duration(duration));
-        duration
+        report.show(name, units::show_duration(default));
+        self.configured_duration(report, name).unwrap_or(default)
     }
 
-    pub fn default_duration(&self, name: &str) -> Duration {
-        units::duration(self.default(name)).unwrap_or_default()
-    }
-
-    /// Returns `None` if the key is missing or invalid. An invalid value is reported.
-    fn configured_whole(&self, report: &mut Report, name: &str) -> Option<u64> {
-        let (spot, key) = (self.spot(name)?, self.key(name)?);
-        let Type::Whole(from, to) = key.of else { return None };
-        let Kind::Number(digits) = spot.value.kind else {
-            report.wrong_bare_type(&spot, "a whole number");
-            return None;
-        };
-        let number = units::whole(digits).filter(|n| (from..=to).contains(n));
-        if number.is_none() {
-            report.at(&spot, format!("must be a whole number from {from} to {to}, not {}", quoted(digits)));
-        }
-        number
+    /// Reads a duration, or the word that turns it off.
+    pub fn duration_unless(&self, report: &mut Report, name: &str, off: &str) -> Option<Duration> {
+        report.show(name, off);
+        (self.written(name) != off).then(|| self.duration(report, name))
     }
 
     pub fn whole(&self, report: &mut Report, name: &str) -> u64 {
@@ -198,37 +196,32 @@ impl<'v> Section<'v> {
 
     /// Reads a number whose default depends on other settings.
     pub fn whole_or(&self, report: &mut Report, name: &str, default: u64) -> u64 {
-        let number = self.configured_whole(report, name).unwrap_or(default);
+        let mut number = default;
+        if let (Some(spot), &Type::Whole(from, to)) = (self.spot(name), &self.key(name).of) {
+            match (spot.value.whole(), &spot.value.kind) {
+                (Some(read), _) if (from..=to).contains(&read) => number = read,
+                (_, Kind::Number(digits)) => {
+                    let digits = quoted(digits);
+                    report.at(&spot, format!("must be a whole number from {from} to {to}, not {digits}"));
+                }
+                _ => report.wrong_bare_type(&spot, "a whole number"),
+            }
+        }
         report.show(name, number);
         number
     }
 
     pub fn size(&self, report: &mut Report, name: &str) -> u64 {
-        let size = self
-            .configured_size(report, name)
-            .or_else(|| units::size(self.default(name)))
-            .unwrap_or_default();
-        report.show(name, units::show_size(size));
-        size
-    }
-
-    fn configured_size(&self, report: &mut Report, name: &str) -> Option<u64> {
-        let (spot, key) = (self.spot(name)?, self.key(name)?);
-        let Type::Size(from, to) = &key.of else { return None };
-        let size = match &spot.value.kind {
-            Kind::Number(digits) => units::whole(digits),
-            Kind::Text(text) => units::size(text),
-            _ => None,
-        };
-        let size = size.filter(|n| (from..=to).contains(&n));
-        if size.is_none() {
-            let (from, to) = (units::show_size(*from), units::show_size(*to));
-            report.at(
-                &spot,
-                format!("must be a size from {from} to {to}, such as \"1MiB\" or \"64KiB\", or bytes"),
-            );
+        let size = self.spot(name).and_then(|spot| spot.value.whole()).or(units::size(self.written(name)));
+        if let Type::Size(from, to) = self.key(name).of
+            && !size.is_some_and(|size| (from..=to).contains(&size))
+        {
+            let (from, to) = (units::show_size(from), units::show_size(to));
+            let text = format!("must be a size from {from} to {to}, such as \"1MiB\" or \"64KiB\", or bytes");
+            self.reject(report, name, &text);
         }
-        size
+        report.show(name, size.map(units::show_size));
+        size.unwrap_or_default()
     }
 
     pub fn flag(&self, report: &mut Report, name: &str) -> bool {
@@ -245,22 +238,18 @@ impl<'v> Section<'v> {
 
     /// One of the words that the table allows.
     pub fn word(&self, report: &mut Report, name: &str) -> &'static str {
-        let configured = match (self.spot(name), self.key(name).map(|key| &key.of)) {
-            (Some(spot), Some(Type::Word(words))) => word(report, &spot, words),
-            _ => None,
-        };
-        let word = configured.unwrap_or(self.default(name));
+        let Type::Word(words) = self.key(name).of else { return "" };
+        let word = self.spot(name).and_then(|spot| word(report, &spot, words)).unwrap_or(self.default(name));
         report.show(name, word);
         word
     }
 
-    /// Returns `None` if the key is missing or invalid. An invalid value is reported.
+    /// Reads a string or a path without applying a default.
     pub fn text(&self, report: &mut Report, name: &str) -> Option<&'v str> {
         let spot = self.spot(name)?;
-        let text = match self.key(name)?.of {
-            Type::Text { max } => spot.text(report, max),
-            Type::Path { max } => path(report, &spot, max),
-            _ => None,
+        let text = match &self.key(name).of {
+            Type::Path(max) => path(report, &spot, *max),
+            other => spot.text(report, other.length_max()),
         }?;
         report.show(name, text);
         Some(text)
@@ -268,36 +257,50 @@ impl<'v> Section<'v> {
 
     /// [`Section::text`], else the default.
     pub fn text_or_default(&self, report: &mut Report, name: &str) -> Box<str> {
-        let text = self.text(report, name).unwrap_or(self.default(name));
-        report.show(name, text);
-        text.into()
+        report.show(name, self.default(name));
+        self.text(report, name).unwrap_or(self.default(name)).into()
+    }
+
+    /// Returns the parsed value, or reports the error at the key `name`.
+    pub fn parsed<T>(&self, report: &mut Report, name: &str, result: Result<T, String>) -> Option<T> {
+        result.map_err(|why| self.reject(report, name, &why)).ok()
     }
 
     /// The elements of a list; none if the file has none.
     pub fn list(&self, report: &mut Report, name: &str) -> Vec<Spot<'v>> {
         self.spot(name).and_then(|spot| spot.list(report)).unwrap_or_default()
     }
+
+    /// The elements up to the limit. The message about further ones calls them `what`.
+    pub fn limited(&self, report: &mut Report, name: &str, what: &str) -> Vec<Spot<'v>> {
+        let (mut spots, max) = (self.list(report, name), self.key(name).of.length_max());
+        if let Some(spot) = spots.get(max) {
+            report.at(spot, too_many(spots.len(), what, max));
+        }
+        spots.truncate(max);
+        spots
+    }
+
+    /// The valid strings of a [limited](Section::limited) list.
+    pub fn texts(&self, report: &mut Report, name: &str, what: &str) -> Vec<(&'v str, Spot<'v>)> {
+        let (spots, max) = (self.limited(report, name, what), self.key(name).of.element().length_max());
+        spots.into_iter().filter_map(|spot| Some((spot.text(report, max)?, spot))).collect()
+    }
+
+    /// The [members](Spot::members) of a map, up to its limit.
+    pub fn map(&self, report: &mut Report, name: &str) -> Vec<(&'v str, usize, Spot<'v>)> {
+        let mut members = self.spot(name).and_then(|spot| spot.members(report)).unwrap_or_default();
+        let max = self.key(name).of.length_max();
+        if members.len() > max {
+            self.reject(report, name, &too_many(members.len(), name, max));
+        }
+        members.truncate(max);
+        members
+    }
 }
 
-/// A duration from `from` to `to` milliseconds.
-pub fn duration(report: &mut Report, spot: &Spot<'_>, from: u64, to: u64) -> Option<Duration> {
-    let read = match &spot.value.kind {
-        Kind::Number(digits) => units::whole(digits).map(Duration::from_secs),
-        Kind::Text(text) => units::duration(text),
-        _ => None,
-    };
-    let Some(duration) = read else {
-        report.wrong_type(spot, "a duration (\"500ms\", \"10s\", \"5m\", \"24h\", or whole seconds)");
-        return None;
-    };
-    let (from, to) = (Duration::from_millis(from), Duration::from_millis(to));
-    if (from..=to).contains(&duration) {
-        return Some(duration);
-    }
-    let (shown, from, to) =
-        (units::show_duration(duration), units::show_duration(from), units::show_duration(to));
-    report.at(spot, format!("must be from {from} to {to}, not {shown}"));
-    None
+fn too_many(count: usize, what: &str, max: usize) -> String {
+    format!("there are {count} {what}; at most {max} are allowed")
 }
 
 /// One of `words`.
@@ -322,21 +325,4 @@ pub fn path<'v>(report: &mut Report, spot: &Spot<'v>, max: usize) -> Option<&'v 
         return None;
     }
     Some(text)
-}
-
-/// Returns the parsed value, or reports the error at the key `name`.
-pub fn parsed<T>(
-    report: &mut Report,
-    section: &Section<'_>,
-    name: &str,
-    result: Result<T, String>,
-) -> Option<T> {
-    match (result, section.spot(name)) {
-        (Ok(value), _) => Some(value),
-        (Err(why), Some(spot)) => {
-            report.at(&spot, why);
-            None
-        }
-        (Err(_), None) => None,
-    }
 }

@@ -19,7 +19,7 @@ pub fn read(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>, a
 
 fn of_section(report: &mut Report, section: &Section<'_>, apps: &[AppConfig]) -> Tags {
     let mut tags = Vec::new();
-    for (name, at, spot) in section.spot("tags").and_then(|spot| spot.members(report)).unwrap_or_default() {
+    for (name, at, spot) in section.map(report, "tags") {
         let usage = usage(name, apps);
         match usage {
             Usage::Reserved(what) => {
@@ -37,16 +37,12 @@ fn of_section(report: &mut Report, section: &Section<'_>, apps: &[AppConfig]) ->
             }
             Usage::Free => {}
         }
-        match spot.value.text() {
-            Some(text) if text.chars().any(char::is_control) => {
-                report.at(&spot, "must not contain control characters")
-            }
-            Some(_) if usage == Usage::Collides => {}
-            Some(text) => {
-                report.show(name, text);
-                tags.push((name.into(), text.into()));
-            }
-            None => report.wrong_type(&spot, "a string in double quotes"),
+        let Some(text) = spot.string(report) else { continue };
+        if text.chars().any(char::is_control) {
+            report.at(&spot, "must not contain control characters");
+        } else if usage != Usage::Collides {
+            report.show(name, text);
+            tags.push((name.into(), text.into()));
         }
     }
     tags

@@ -59,8 +59,7 @@ fn one(inside: &str, mark: &str, want: &str) {
 fn the_shipped_example_is_good_and_sets_every_key() {
     let config = good(&EXAMPLE.replace("example.com", "tiny.test"));
     let all = [FILE, schema::APP, schema::CHECK, schema::HANDLER, schema::SAFETY, LOG].into_iter().flatten();
-    let exceptions = ["keys", "body_equals"];
-    for key in all.filter(|key| !exceptions.contains(&key.name)) {
+    for key in all {
         assert!(EXAMPLE.contains(&format!("{}\":", key.name)), "{} is not in the example", key.name);
     }
     assert_eq!(config.notes, []);

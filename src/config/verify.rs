@@ -1,9 +1,8 @@
 //! An app's `verify` setting, and what it takes from the app's checks.
 
 use super::address::{self, Host};
-use super::file::Spot;
 use super::report::Report;
-use super::section::{Section, parsed};
+use super::section::Section;
 use super::url;
 use crate::check::CheckConfig;
 use crate::check::attempt::{HttpTarget, Target, Tls};
@@ -13,12 +12,7 @@ const NO_SITE: &str = "https takes the site's name from an \"https\" check, and 
     connection instead: \"tcp://{addr}:443\"";
 
 /// `off`, an endpoint, or by default the port of the first check that has one.
-pub fn read(
-    report: &mut Report,
-    spot: &Spot<'_>,
-    section: &Section<'_>,
-    checks: &[CheckConfig],
-) -> Option<Verify> {
+pub fn read(report: &mut Report, section: &Section<'_>, checks: &[CheckConfig]) -> Option<Verify> {
     match section.text(report, "verify") {
         Some("off") => None,
         Some(text) => {
@@ -26,23 +20,18 @@ pub fn read(
                 Verify::Http { host: None, tls: Some(_), .. } => Err(NO_SITE.into()),
                 verify => Ok(verify),
             });
-            parsed(report, section, "verify", verify)
+            section.parsed(report, "verify", verify)
         }
-        None => default_verify(report, spot, section, checks),
+        None => default_verify(report, section, checks),
     }
 }
 
-fn default_verify(
-    report: &mut Report,
-    spot: &Spot<'_>,
-    section: &Section<'_>,
-    checks: &[CheckConfig],
-) -> Option<Verify> {
+fn default_verify(report: &mut Report, section: &Section<'_>, checks: &[CheckConfig]) -> Option<Verify> {
     let port = checks.iter().find_map(|check| public_port(&check.target));
     if port.is_none() {
         let text = "is not set and no check here has a port, so a failed node is removed without testing whether \
              it still serves; set it to something like \"tcp://{addr}:443\", or to \"off\"";
-        report.note(spot.value.at, &section.path_of("verify"), text);
+        report.note(section.at, &section.path_of("verify"), text);
     }
     // Behind a proxy, the app's own port is not reachable from other servers.
     let is_loopback = |check: &CheckConfig| check.target.addr().is_some_and(|addr| addr.ip().is_loopback());
@@ -52,7 +41,7 @@ fn default_verify(
              its public address answers; if visitors use another port, set it, for example \
              \"tcp://{{addr}}:443\""
         );
-        report.note(spot.value.at, &section.path_of("verify"), text);
+        report.note(section.at, &section.path_of("verify"), text);
     }
     port.map(|port| as_checked(Verify::Tcp { port }, checks))
 }

@@ -1,19 +1,20 @@
 //! The settings of `http` and `https` checks.
 
-use super::file::Kind;
+use super::key::Type;
 use super::report::{Report, quoted};
-use super::section::{Section, parsed};
-use super::{address, units, url};
+use super::section::Section;
+use super::{address, url};
 use crate::check::attempt::{Body, HttpTarget, Target};
-use crate::limits::HTTP_BODY_MAX;
 use crate::text::passwords::hidden;
 
 pub fn http(report: &mut Report, section: &Section<'_>) -> Option<Target> {
     let host = section.text(report, "host");
-    if let (Some(text), Some(spot)) = (host, section.spot("host"))
-        && text.bytes().any(|b| !b.is_ascii_graphic() || b == b'/')
-    {
-        report.at(&spot, format!("{} is not a Host header, as in \"www.example.com\"", quoted(text)));
+    if let Some(text) = host.filter(|text| text.bytes().any(|b| !b.is_ascii_graphic() || b == b'/')) {
+        section.reject(
+            report,
+            "host",
+            &format!("{} is not a Host header, as in \"www.example.com\"", quoted(text)),
+        );
     }
     let mut target = request(report, section, "http", url::http)?;
     target.host = host.map_or(target.host, Into::into);
@@ -26,16 +27,19 @@ pub fn https(report: &mut Report, section: &Section<'_>) -> Option<Target> {
     let [ca_file, client_cert] =
         ["ca_file", "client_cert"].map(|key| section.text(report, key).map(Into::into));
     let any_certificate = section.flag(report, "any_certificate");
-    if let Some(spot) = section.spot("ca_file").filter(|_| any_certificate) {
-        report.at(&spot, "cannot be combined with \"any_certificate\"; use only one of them");
+    if any_certificate {
+        section.reject(
+            report,
+            "ca_file",
+            "cannot be combined with \"any_certificate\"; use only one of them",
+        );
     }
     let mut target = request(report, section, "https", url::https)?;
     if let Some(text) = section.text(report, "address") {
-        let at = parsed(report, section, "address", address::literal(text, Some(target.addr.port())))?;
+        let at = section.parsed(report, "address", address::literal(text, Some(target.addr.port())))?;
         (target.addr, target.is_localhost) = (at.addr, at.is_localhost);
     }
-    let url = hidden(section.spot("https")?.value.text()?);
-    report.show("https", url);
+    report.show("https", hidden(section.written("https")));
     report.show("address", target.place());
     let tls = target.tls.as_mut()?;
     (tls.ca_file, tls.client_cert, tls.any_certificate) = (ca_file, client_cert, any_certificate);
@@ -51,23 +55,20 @@ fn request(
 ) -> Option<HttpTarget> {
     let (status, body) = (status(report, section), body(report, section));
     let url = section.text(report, key)?;
-    Some(HttpTarget { status, body, ..parsed(report, section, key, parse(url))? })
+    Some(HttpTarget { status, body, ..section.parsed(report, key, parse(url))? })
 }
 
 fn status(report: &mut Report, section: &Section<'_>) -> Vec<u16> {
-    let spots = section.list(report, "status");
+    let &Type::Whole(from, to) = section.key("status").of.element() else { return Vec::new() };
     let mut codes = Vec::new();
-    for spot in &spots {
-        let number = if let Kind::Number(digits) = spot.value.kind { units::whole(digits) } else { None };
-        match number.and_then(|n| u16::try_from(n).ok()).filter(|n| (100..=599).contains(n)) {
-            Some(code) => codes.push(code),
-            None => report.wrong_bare_type(spot, "a status code from 100 to 599"),
+    for spot in section.list(report, "status") {
+        match spot.value.whole().filter(|code| (from..=to).contains(code)) {
+            Some(code) => codes.push(code as u16),
+            None => report.wrong_bare_type(&spot, &format!("a status code from {from} to {to}")),
         }
     }
-    if let Some(spot) = section.spot("status")
-        && matches!(&spot.value.kind, Kind::List(items) if items.is_empty())
-    {
-        report.at(&spot, "no status would pass; leave it out for 200 to 299");
+    if section.is_empty_list("status") {
+        section.reject(report, "status", "no status would pass; leave it out for 200 to 299");
     }
     codes.sort_unstable();
     codes.dedup();
@@ -80,12 +81,9 @@ fn status(report: &mut Report, section: &Section<'_>) -> Vec<u16> {
 fn body(report: &mut Report, section: &Section<'_>) -> Body {
     let mut text = |name| -> Option<Box<str>> {
         let spot = section.spot(name)?;
-        let Some(text) = spot.value.text() else {
-            report.wrong_type(&spot, "a string in double quotes");
-            return None;
-        };
-        if text.len() > HTTP_BODY_MAX {
-            report.at(&spot, format!("is too long: only the first {HTTP_BODY_MAX} bytes of a body are read"));
+        let (text, max) = (spot.string(report)?, section.key(name).of.length_max());
+        if text.len() > max {
+            report.at(&spot, format!("is too long: only the first {max} bytes of a body are read"));
         }
         report.show(name, text);
         Some(text.into())
@@ -94,15 +92,8 @@ fn body(report: &mut Report, section: &Section<'_>) -> Body {
     if let (true, Some(spot)) = (section.is_set("body_contains"), section.spot("body_equals")) {
         report.at(&spot, "cannot be combined with \"body_contains\"; use only one of them");
     }
-    match (contains, equals) {
-        (Some(text), _) if text.is_empty() => {
-            if let Some(spot) = section.spot("body_contains") {
-                report.at(&spot, "must not be empty: every body contains that");
-            }
-            Body::Any
-        }
-        (Some(text), _) => Body::Contains(text),
-        (None, Some(text)) => Body::Equals(text),
-        (None, None) => Body::Any,
+    if contains.as_deref() == Some("") {
+        section.reject(report, "body_contains", "must not be empty: every body contains that");
     }
+    contains.map(Body::Contains).or(equals.map(Body::Equals)).unwrap_or(Body::Any)
 }

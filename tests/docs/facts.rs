@@ -7,50 +7,8 @@ use std::process::{Command, Stdio};
 
 use picored::cli::OPTIONS;
 use picored::cli::usage::{COMMANDS, Help};
-use picored::config::schema::{APP, CHECK, FILE, HANDLER, LOG, NODE, SAFETY};
-use picored::config::section::{Key, Type};
-use picored::config::units::{show_duration, show_size};
-use std::time::Duration;
 
 use crate::support::skip;
-
-/// One kind of object of the configuration: its heading in the manual, its name in the schema, its keys.
-pub struct Table {
-    pub heading: &'static str,
-    pub name: &'static str,
-    pub keys: &'static [Key],
-}
-
-pub const TABLES: [Table; 7] = [
-    Table { heading: "Top level", name: "", keys: FILE },
-    Table { heading: "Nodes (nodes.NAME)", name: "node", keys: NODE },
-    Table { heading: "Apps (apps.NAME)", name: "app", keys: APP },
-    Table { heading: "Checks (apps.NAME.checks)", name: "check", keys: CHECK },
-    Table { heading: "Handlers (handlers.NAME)", name: "handler", keys: HANDLER },
-    Table { heading: "Safety rules (safety)", name: "safety", keys: SAFETY },
-    Table { heading: "Logging (log)", name: "log", keys: LOG },
-];
-
-/// Returns the manual's expected text for a key's type, range and default, or `None` if that is free-form.
-pub fn in_words(key: &Key) -> Option<String> {
-    let millis = |millis| show_duration(Duration::from_millis(millis));
-    let of = match &key.of {
-        Type::Flag => "true or false".into(),
-        Type::Text { max } => format!("string, at most {max} bytes"),
-        Type::Path { .. } => "path".into(),
-        Type::Duration(from, to) => format!("duration, {} to {}", millis(*from), millis(*to)),
-        Type::Whole(from, to) => format!("number, {from} to {to}"),
-        Type::Size(from, to) => format!("size, {} to {}", show_size(*from), show_size(*to)),
-        Type::Word(words) => format!("one of {}", words.join(", ")),
-        Type::List => "list".into(),
-        Type::Object => "object".into(),
-        Type::Other => return None,
-    };
-    Some(match key.default {
-        "" => of,
-        default => format!("{of}; default {default}"),
-    })
-}
 
 pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -71,7 +29,9 @@ pub fn code(folder: &str) -> String {
             match entry.is_dir() {
                 true if entry.ends_with("tests") => {}
                 true => folders.push(entry),
-                false if entry.ends_with("tests.rs") => {}
+                false
+                    if entry.ends_with("tests.rs")
+                        || entry.extension().is_none_or(|ending| ending != "rs") => {}
                 false => {
                     let file = fs::read_to_string(&entry).expect("text");
                     text.push_str(file.split("\n#[cfg(test)]\nmod ").next().unwrap_or(""));
@@ -122,20 +82,6 @@ pub fn options(command: &str) -> Vec<String> {
 pub fn reads(command: &str) -> bool {
     let help = COMMANDS.iter().find(|help| help.name == command).expect("a command");
     help.arguments.contains("--json") || help.text.contains("--json")
-}
-
-/// Compares the file with `wanted`. With UPDATE=1, writes the file instead.
-pub fn is_up_to_date(path: &str, wanted: &str) {
-    if std::env::var_os("UPDATE").is_some() {
-        fs::write(root().join(path), wanted).expect("the folder can be written to");
-    }
-    let found = fs::read_to_string(root().join(path)).unwrap_or_default();
-    let differs = found.lines().zip(wanted.lines()).position(|(a, b)| a != b);
-    assert!(
-        found == wanted,
-        "{path} is not what the code says (first in line {}); UPDATE=1 cargo test --test docs writes it anew",
-        differs.unwrap_or(found.lines().count().min(wanted.lines().count())) + 1
-    );
 }
 
 /// Runs the program with `probe` to see whether it is installed. Reports it if not.

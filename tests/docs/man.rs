@@ -6,32 +6,31 @@ use std::process::Command;
 use picored::cli::exit;
 use picored::cli::usage::COMMANDS;
 use picored::config::profile;
+use picored::config::schema::FILE;
 use picored::config::units::show_duration;
 use picored::limits::*;
 
-use crate::facts::{
-    TABLES, code, exit_codes, in_words, numbers, options, program, quoted, read, root, variables,
-};
+use crate::facts::{code, exit_codes, numbers, options, program, quoted, read, root, variables};
 
 const PAGES: [&str; 2] = ["etc/man/picored.8", "etc/man/picored.json.5"];
 
 /// A section of a page without roff markup.
-pub struct Part {
-    pub heading: String,
-    pub entries: Vec<Entry>,
+struct Part {
+    heading: String,
+    entries: Vec<Entry>,
     /// All of it, entries included.
-    pub text: String,
+    text: String,
 }
 
 /// A `.TP` entry, with any further `.TQ` headers.
 #[derive(Default)]
-pub struct Entry {
-    pub headers: Vec<String>,
-    pub text: String,
+struct Entry {
+    headers: Vec<String>,
+    text: String,
 }
 
 /// Splits a page at its section and subsection headings.
-pub fn parts(page: &str) -> Vec<Part> {
+fn parts(page: &str) -> Vec<Part> {
     let mut parts: Vec<Part> = Vec::new();
     let mut is_header = false;
     let joined = page.replace("\\\n", "");
@@ -187,52 +186,11 @@ fn every_exit_code_is_explained_and_no_other() {
     assert_same("exit codes", &found, &set(codes.iter().map(u8::to_string)));
 }
 
-#[test]
-fn every_key_has_its_type_range_and_default_and_there_is_no_other() {
-    let all = parts(&read(PAGES[1]));
-    for table in &TABLES {
-        let part = all.iter().find(|part| part.heading == table.heading);
-        let entries = &part.unwrap_or_else(|| panic!("no {}", table.heading)).entries;
-        let split = |entry: &Entry| {
-            let (name, rest) = entry.headers[0].split_once(" (").expect("KEY (TYPE)");
-            (name.to_owned(), rest.strip_suffix(')').expect("KEY (TYPE)").to_owned())
-        };
-        assert_same(
-            table.heading,
-            &entries.iter().map(|entry| split(entry).0).collect(),
-            &set(table.keys.iter().map(|key| key.name)),
-        );
-        for (key, entry) in table.keys.iter().zip(entries) {
-            let (name, said) = split(entry);
-            assert_eq!(name, key.name, "in the order of the code");
-            assert!(!entry.text.trim().is_empty(), "{name}: says nothing");
-            match in_words(key) {
-                Some(wanted) if key.default.is_empty() => {
-                    let rest =
-                        said.strip_prefix(&wanted).unwrap_or_else(|| panic!("{name}: {said}, not {wanted}"));
-                    assert!(
-                        rest.starts_with("; default ") || rest == "; required" || is_optional_kind(&name),
-                        "{name}: {rest}"
-                    );
-                }
-                Some(wanted) => assert_eq!(said, wanted, "{name}"),
-                None if key.default.is_empty() => {}
-                None => assert!(said.ends_with(&format!("; default {}", key.default)), "{name}: {said}"),
-            }
-        }
-    }
-}
-
-/// The four kinds of check and `$schema` need no default.
-fn is_optional_kind(name: &str) -> bool {
-    ["http", "https", "tcp", "unix", "exec", "$schema"].contains(&name)
-}
-
 /// `3s, lan and local 1s, wan 5s`: the value of the profile picored, and of those that differ from it.
 #[test]
 fn the_defaults_of_each_profile_are_those_of_the_code() {
     let page = part(PAGES[1], "Top level");
-    let shown = |key: &str, profile: &str| {
+    let shown = |key: &str, profile: &'static str| {
         let timing = profile::timing(profile);
         match key {
             "probe_interval" => show_duration(timing.probe_interval),
@@ -275,7 +233,7 @@ fn the_reloadable_keys_are_documented() {
     };
     let at_restart = function("differences") + &function("timing");
     let at_restart: Vec<&str> = at_restart.lines().flat_map(quoted).chain(["insecure", "$schema"]).collect();
-    let keys = TABLES[0].keys.iter().map(|key| key.name).filter(|name| !at_restart.contains(name));
+    let keys = FILE.iter().map(|key| key.name).filter(|name| !at_restart.contains(name));
     let text = part(PAGES[1], "RELOAD").text;
     let names =
         text.split("take effect at once:").nth(1).and_then(|rest| rest.split('.').next()).expect("a list");
@@ -394,7 +352,7 @@ fn every_file_is_there() {
 }
 
 /// The limits that operators can reach, with the manual's wording. `{}` stands for the value.
-fn limits() -> Vec<(&'static str, u64, &'static str)> {
+pub fn limits() -> Vec<(&'static str, u64, &'static str)> {
     let n = |n: usize| n as u64;
     vec![
         ("MEMBERS_MAX", n(MEMBERS_MAX), "{} members"),

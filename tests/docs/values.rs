@@ -5,11 +5,12 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use picored::config::Config;
-use picored::config::section::{Key, Type};
 use picored::rng::{Rng, Seed};
 use serde_json::{Value, json};
 
-use crate::facts::{TABLES, Table, quoted, read, root};
+use crate::facts::{quoted, read, root};
+use crate::generated::settings::{self, OBJECTS, Range, Type};
+use crate::generated::table::Row;
 use crate::support::{Folder, skip};
 
 /// Reads one configuration per line and prints 1 if it is valid, otherwise 0.
@@ -145,7 +146,7 @@ fn assert_agreed(texts: &[String]) -> (usize, usize) {
 }
 
 #[test]
-fn shipped_and_generated_configurations_fit_the_schema() {
+fn shipped_and_printed_configurations_fit_the_schema() {
     let shown = crate::support::readme_configuration();
     let manual = read("etc/man/picored.json.5");
     let example =
@@ -216,15 +217,14 @@ fn schema_and_program_agree_on_the_unit_test_fragments() {
 }
 
 /// Returns an otherwise valid configuration with this value for the key.
-fn with(table: &Table, key: &Key, value: &str) -> String {
-    let rest = match (table.name, key.name) {
+fn with(table: &Row, key: &str, value: &str) -> String {
+    let kind = table.rows.iter().find(|row| row.name == key).and_then(|row| row.value("only"));
+    let rest = match (&*table.name, key) {
         ("app", "checks") => "",
         ("app", _) => r#""checks": [{"tcp": "127.0.0.1:1", "interval": "1d", "timeout": "1s"}], "#,
         ("check", "http" | "https" | "tcp" | "unix" | "exec") => "",
-        ("check", "address" | "ca_file" | "client_cert" | "any_certificate") => {
-            r#""https": "https://a.test/", "#
-        }
-        ("check", "warn_ok") => r#""exec": ["/x"], "#,
+        ("check", _) if kind == Some("https") => r#""https": "https://a.test/", "#,
+        ("check", _) if kind == Some("exec") => r#""exec": ["/x"], "#,
         ("check", "interval") => r#""timeout": "10ms", "http": "http://127.0.0.1/", "#,
         ("check", "timeout") => r#""interval": "1d", "http": "http://127.0.0.1/", "#,
         ("check", _) => r#""http": "http://127.0.0.1/", "#,
@@ -232,15 +232,15 @@ fn with(table: &Table, key: &Key, value: &str) -> String {
         ("handler", "events" | "quorum") => r#""run": ["/x"], "mode": "event", "#,
         ("handler", _) => r#""run": ["/x"], "#,
         ("safety", "witness_min") => r#""witness": ["tcp://1.1.1.1:53", "tcp://9.9.9.9:53"], "#,
-        ("", "insecure") => r#""bind": "127.0.0.1", "#,
-        ("", "probe_interval") => r#""probe_timeout": "10ms", "insecure": true, "#,
-        ("", "probe_timeout") => r#""probe_interval": "1h", "insecure": true, "#,
-        ("", _) => r#""insecure": true, "#,
+        ("file", "insecure") => r#""bind": "127.0.0.1", "#,
+        ("file", "probe_interval") => r#""probe_timeout": "10ms", "insecure": true, "#,
+        ("file", "probe_timeout") => r#""probe_interval": "1h", "insecure": true, "#,
+        ("file", _) => r#""insecure": true, "#,
         _ => "",
     };
-    let object = format!("{{{rest}{}: {value}}}", json!(key.name));
-    match table.name {
-        "" => object,
+    let object = format!("{{{rest}{}: {value}}}", json!(key));
+    match &*table.name {
+        "file" => object,
         "app" => format!(r#"{{"insecure": true, "apps": {{"web": {object}}}}}"#),
         "node" => format!(
             r#"{{"insecure": true, "apps": {{"web": {{"checks": []}}}}, "nodes": {{"fra1": {object}}}}}"#
@@ -256,18 +256,20 @@ fn with(table: &Table, key: &Key, value: &str) -> String {
 }
 
 /// Returns valid values to mutate.
-fn good_values(table: &Table, key: &Key) -> Vec<Value> {
+fn good_values(table: &Row, key: &Row) -> Vec<Value> {
     let example: Value = serde_json::from_str(&read("etc/picored.json")).expect("JSON");
-    let places = match table.name {
-        "" => vec![&example],
-        "node" => vec![&example, &example["//nodes"]["par1"]],
+    let places = match &*table.name {
+        "file" => vec![&example],
+        "node" => vec![&example, &example["//nodes"]["fra1"], &example["//nodes"]["par1"]],
         "app" => vec![&example["apps"]["web"]],
         "check" => example["apps"]["web"]["checks"].as_array().expect("checks").iter().collect(),
         "handler" => vec![&example["handlers"]["dns"], &example["handlers"]["mail"]],
         name => vec![&example[name]],
     };
-    let mut values: Vec<Value> = places.iter().filter_map(|object| object.get(key.name)).cloned().collect();
-    values.extend(match key.name {
+    let names = [key.name.clone(), format!("//{}", key.name)];
+    let found = places.iter().flat_map(|object| names.iter().filter_map(|name| object.get(name)));
+    let mut values: Vec<Value> = found.cloned().map(without_comments).collect();
+    values.extend(match &*key.name {
         "keys" => vec![json!(["AAECAwQFBgcICQoLDA0ODw==", "AAECAwQFBgcICQoLDA0ODxAREhMUFRYX"])],
         "allow" => vec![json!(["203.0.113.0/24", "2001:db8::/32", "::1"])],
         "body_equals" => vec![json!("OK"), json!("")],
@@ -282,7 +284,7 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
         "http" => vec![json!("http://localhost:8080?x")],
         "outside" => vec![json!("warn"), json!("60s")],
         "checks" => vec![json!("always_up")],
-        "nodes" => vec![example["//nodes"].clone(), json!({ "fra1": {} })],
+        "nodes" => vec![json!({ "fra1": {} })],
         "publish_max" => vec![json!(1)],
         "prefer" => vec![json!(["fra1", "par1"])],
         "deadtime" => vec![json!("off")],
@@ -297,8 +299,15 @@ fn good_values(table: &Table, key: &Key) -> Vec<Value> {
     values
 }
 
+/// A mutated comment would test nothing.
+fn without_comments(value: Value) -> Value {
+    let Value::Object(members) = value else { return value };
+    let keys = members.into_iter().filter(|(name, _)| !name.starts_with("//"));
+    keys.map(|(name, value)| (name, without_comments(value))).collect()
+}
+
 /// Returns boundary values and values of other types.
-fn edges(key: &Key) -> Vec<Value> {
+fn edges(key: &Row) -> Vec<Value> {
     let mut values: Vec<Value> = [
         "null",
         "true",
@@ -328,8 +337,8 @@ fn edges(key: &Key) -> Vec<Value> {
     .iter()
     .map(|text| serde_json::from_str(text).expect("JSON"))
     .collect();
-    match &key.of {
-        Type::Duration(from, to) => {
+    match &settings::main_type(key) {
+        Type::Duration(Range { min: from, max: to }) => {
             for millis in [from.saturating_sub(1), *from, *to, to + 1] {
                 values.push(json!(format!("{millis}ms")));
             }
@@ -348,10 +357,10 @@ fn edges(key: &Key) -> Vec<Value> {
                 json!("1h30m"),
             ]);
         }
-        Type::Whole(from, to) => {
+        Type::Number(Range { min: from, max: to }) => {
             values.extend([from.saturating_sub(1), *from, *to, to + 1].map(|n| json!(n)))
         }
-        Type::Size(from, to) => {
+        Type::Size(Range { min: from, max: to }) => {
             values.extend([from - 1, *from, *to, to + 1].map(|n| json!(n)));
             values.extend(
                 ["4KiB", "3KiB", "1GiB", "2GiB", "5kB", "4kB", "1073MB", "1074MB", "4096B", "4095B"]
@@ -361,11 +370,12 @@ fn edges(key: &Key) -> Vec<Value> {
         Type::Word(words) => {
             values.extend(words.iter().flat_map(|word| [json!(word), json!(word.to_uppercase())]));
         }
-        Type::Text { max } => values.extend([json!("a".repeat(*max)), json!("a".repeat(max + 1))]),
-        Type::Path { max } => values.extend([
-            json!("/".to_owned() + &"a".repeat(max - 1)),
-            json!("/".to_owned() + &"a".repeat(*max)),
-        ]),
+        Type::Text { length: Range { max, .. }, .. } => {
+            values.extend([*max, max + 1].map(|length| json!("a".repeat(length as usize))))
+        }
+        Type::Path { max } => {
+            values.extend([max - 1, *max].map(|length| json!(format!("/{}", "a".repeat(length as usize)))))
+        }
         _ => {}
     }
     values
@@ -418,24 +428,22 @@ fn schema_and_program_agree_on_each_single_key() {
     let seed = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(7);
     let mut rng = Rng::new(Seed { rng: seed, nonce: [0; 12] }.rng);
     let mut texts = Vec::new();
-    for table in &TABLES {
-        for key in table.keys {
+    for table in OBJECTS.iter() {
+        for key in &table.rows {
             let good = good_values(table, key);
             // Nested objects are covered by their own tables.
             let is_table = matches!(
-                (table.name, key.name),
-                ("", "apps" | "handlers" | "safety" | "log") | ("app", "checks")
+                (&*table.name, &*key.name),
+                ("file", "apps" | "handlers" | "safety" | "log") | ("app", "checks")
             );
             let mut values = if is_table { Vec::new() } else { good.clone() };
             values.extend(edges(key));
             for value in good.iter().filter(|_| !is_table) {
                 values.extend((0..40).map(|_| changed(&mut rng, value)));
             }
-            texts.extend(values.iter().map(|value| with(table, key, &value.to_string())));
+            texts.extend(values.iter().map(|value| with(table, &key.name, &value.to_string())));
         }
-        let stranger = Key { name: "strange", of: Type::Other, default: "" };
-        texts.push(with(table, &stranger, "1"));
-        texts.push(with(table, &Key { name: "//strange", ..stranger }, "1"));
+        texts.extend(["strange", "//strange"].map(|key| with(table, key, "1")));
     }
     let (taken, refused) = assert_agreed(&texts);
     println!("{taken} taken, {refused} refused; SEED={seed}");

@@ -6,7 +6,8 @@ use picored::cli::OPTIONS;
 use picored::cli::usage::{COMMANDS, Help};
 use picored::delivery::EventKind;
 
-use crate::facts::{is_up_to_date, reads};
+use super::{is_up_to_date, settings};
+use crate::facts::reads;
 
 /// The kind of value that an argument takes.
 #[derive(Clone, Copy, PartialEq)]
@@ -373,7 +374,5 @@ fn the_completions_are_up_to_date() {
 
 #[test]
 fn all_levels_are_completed() {
-    let levels = picored::config::schema::LOG.iter().find(|key| key.name == "level").expect("a level");
-    let picored::config::section::Type::Word(words) = levels.of else { panic!("words") };
-    assert_eq!(words.join(" "), LEVELS);
+    assert_eq!(settings::words(settings::key("log", "level")).join(" "), LEVELS);
 }

@@ -1,15 +1,40 @@
 //! Regular expressions of the schema, in what JavaScript and Python have in common.
 
-use std::time::Duration;
-
 /// Checks only the characters of an IPv6 address.
 const V6: &str = r"[0-9A-Fa-f]*:[0-9A-Fa-f:.]*";
-/// No control character.
-pub const PRINTABLE: &str = r"^[^\u0000-\u001f\u007f-\u009f]*$";
-pub const NAME: &str = r"^[A-Za-z0-9_-]{1,64}$";
+
+/// The pattern of a format that `settings.md` names.
+pub fn of(format: &str) -> String {
+    match format {
+        "anything" => String::new(),
+        "printable" => r"^[^\u0000-\u001f\u007f-\u009f]*$".into(),
+        "without_nul" => r"^[^\u0000]*$".into(),
+        "path" => r"^/[^\u0000-\u001f\u007f-\u009f]*[^/\u0000-\u001f\u007f-\u009f]$".into(),
+        "name" => "^[A-Za-z0-9_-]{1,64}$".into(),
+        "node_name" => format!("^[A-Za-z0-9.-]{{1,{}}}$", picored::limits::NAME_MAX),
+        "cluster_name" => "^[A-Za-z0-9._-]+$".into(),
+        "tag_name" => r"^(?!(?:cluster|v|p)$|[aphm]\.|//)[^\u0000-\u001f\u007f-\u009f]+$".into(),
+        "variable" => "^(?!PICORED_)[A-Za-z_][A-Za-z0-9_]*$".into(),
+        "user" => "^[A-Za-z0-9._][A-Za-z0-9._-]*$".into(),
+        "host_header" => "^[!-.0-~]+$".into(),
+        "http_url" => url(),
+        "https_url" => https_url(),
+        "ip" => ip(),
+        "socket" => socket(),
+        "join_target" => join_target(),
+        "network" => network(),
+        "tcp" => tcp(),
+        "check_address" => check_address(),
+        "witness" => witness(),
+        "verify" => verify(),
+        "gossip_key" => gossip_key(),
+        "percent" => percent(),
+        _ => panic!("add the format {format} here"),
+    }
+}
 
 /// One of the whole numbers from `from` to `to`, without leading zeros.
-pub fn range(from: u64, to: u64) -> String {
+fn range(from: u64, to: u64) -> String {
     let (mut parts, mut at) = (Vec::new(), from);
     while at <= to {
         let mut block = 1;
@@ -42,7 +67,7 @@ fn port() -> String {
 }
 
 /// An address.
-pub fn ip() -> String {
+fn ip() -> String {
     format!("^(?:{}|{V6})$", v4())
 }
 
@@ -52,13 +77,13 @@ fn v4() -> String {
 }
 
 /// An address with or without a port.
-pub fn socket() -> String {
+fn socket() -> String {
     let (v4, port) = (v4(), port());
     format!(r"^(?:{v4}(?:{port})?|{V6}|\[{V6}\](?:{port})?)$")
 }
 
 /// The same, or a host name.
-pub fn join_target() -> String {
+fn join_target() -> String {
     let (v4, port) = (v4(), port());
     let label = "[A-Za-z0-9_-]{1,63}";
     // No top-level domain is numeric, so `10.0.0.256` is a typo rather than a name.
@@ -66,7 +91,7 @@ pub fn join_target() -> String {
     format!(r"^(?:{v4}(?:{port})?|{V6}|\[{V6}\](?:{port})?|{name}(?:{port})?)$")
 }
 
-pub fn network() -> String {
+fn network() -> String {
     format!("^(?:{}(?:/{})?|{V6}(?:/{})?)$", v4(), range(0, 32), range(0, 128))
 }
 
@@ -83,15 +108,15 @@ fn url_host() -> String {
     format!(r"(?:{v4}(?:{port})?|{V6}|\[{V6}\](?:{port})?|{LOCALHOST}(?:{port})?)")
 }
 
-pub fn tcp() -> String {
+fn tcp() -> String {
     format!("^{}$", endpoint())
 }
 
-pub fn url() -> String {
+fn url() -> String {
     format!("^[Hh][Tt][Tt][Pp]://{}{PATH}$", url_host())
 }
 
-pub fn https_url() -> String {
+fn https_url() -> String {
     format!(
         r#"^[Hh][Tt][Tt][Pp][Ss]://(?:[!"$-.0->@-~]*@)?(?:{}|[A-Za-z0-9_.-]+(?:{})?){PATH}$"#,
         url_host(),
@@ -100,34 +125,33 @@ pub fn https_url() -> String {
 }
 
 /// The address of a check, with or without a port.
-pub fn check_address() -> String {
+fn check_address() -> String {
     format!("^{}$", url_host())
 }
 
-pub fn witness() -> String {
+fn witness() -> String {
     format!("^(?:tcp://{}|http://{}{PATH})$", endpoint(), url_host())
 }
 
-pub fn verify() -> String {
+fn verify() -> String {
     let port = port();
     format!(r"^(?:off|tcp://\{{addr\}}{port}|https?://\{{addr\}}(?:{port})?{PATH})$")
 }
 
 /// Base64 of 16, 24 or 32 bytes.
-pub fn gossip_key() -> String {
+fn gossip_key() -> String {
     let letter = "[A-Za-z0-9+/]";
     format!("^(?:{letter}{{21}}[AQgw]==|{letter}{{32}}|{letter}{{42}}[AEIMQUYcgkosw048]=)$")
 }
 
-pub fn percent() -> String {
+fn percent() -> String {
     format!("^{}%$", range(1, 100))
 }
 
-/// Matches a duration. The range is checked only for a single unit, not for sums such as `1h30m`.
-pub fn duration(from: Duration, to: Duration) -> String {
+/// Matches a duration. The range, in milliseconds, is not checked for sums such as `1h30m`.
+pub fn duration(from: u64, to: u64) -> String {
     let mut units = Vec::new();
     for (unit, millis) in [("ms", 1), ("s?", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)] {
-        let (from, to) = (from.as_millis() as u64, to.as_millis() as u64);
         let (least, most) = (from.div_ceil(millis), to / millis);
         if least <= most {
             units.push(range(least, most) + unit);

@@ -1,0 +1,193 @@
+//! etc/picored.schema.json. Only the rules that connect several keys are written here.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+
+use picored::delivery::{EventKind, MemberEvent};
+use serde_json::{Value, json};
+
+use super::settings::{self, OBJECTS, OPEN, PATH_MAX, Range, Type};
+use super::table::Row;
+use super::{UPDATE, is_up_to_date, patterns};
+
+/// JSON whose members stay in their order.
+enum Json {
+    Value(Value),
+    Object(Vec<(String, Json)>),
+}
+
+type Members = Vec<(String, Json)>;
+
+fn members<const N: usize>(of: [(&str, Value); N]) -> Members {
+    of.into_iter().map(|(name, value)| (name.to_owned(), Json::Value(value))).collect()
+}
+
+fn string(pattern: &str) -> Value {
+    json!({ "type": "string", "pattern": pattern })
+}
+
+/// The ranges of the durations. Their patterns are long, so each is defined once.
+type Durations = BTreeSet<Range>;
+
+fn of_type(of: &Type<'_>, durations: &mut Durations) -> Value {
+    let integer = |range: &Range| json!({ "type": "integer", "minimum": range.min, "maximum": range.max });
+    match of {
+        Type::Flag => json!({ "type": "boolean" }),
+        Type::Percentage => string(&patterns::of("percent")),
+        Type::Path { max } => limited(string(&patterns::of("path")), "Length", &Range { min: 0, max: *max }),
+        Type::Duration(range) => {
+            durations.insert(*range);
+            json!({ "$ref": format!("#/$defs/duration_{}", of.ends().unwrap_or_default().join("_")) })
+        }
+        Type::Number(range) => integer(range),
+        Type::Size(range) => {
+            json!({ "anyOf": [integer(range), string(&patterns::size(range.min, range.max))] })
+        }
+        Type::Text { length, format } => limited(string(&patterns::of(format)), "Length", length),
+        Type::Word(words) => json!({ "enum": words }),
+        Type::List { length, is_set, of } => {
+            let list = json!({ "type": "array", "uniqueItems": is_set, "items": of_type(of, durations) });
+            limited(list, "Items", length)
+        }
+        // `maxProperties` would count the comments.
+        Type::Map { names, of, .. } => json!({
+            "type": "object",
+            "patternProperties": { "^//": true, patterns::of(names): of_type(of, durations) },
+            "additionalProperties": false,
+        }),
+        Type::Object(name) => json!({ "$ref": format!("#/$defs/{name}") }),
+        Type::Command => json!({
+            "type": "array",
+            "minItems": 1,
+            "prefixItems": [of_type(&Type::Path { max: PATH_MAX }, durations)],
+            "items": string(&patterns::of("without_nul")),
+        }),
+    }
+}
+
+/// Adds keywords such as `minItems` and `maxItems`.
+fn limited(mut schema: Value, what: &str, length: &Range) -> Value {
+    if length.min > 0 {
+        schema[format!("min{what}")] = length.min.into();
+    }
+    if length.max != OPEN {
+        schema[format!("max{what}")] = length.max.into();
+    }
+    schema
+}
+
+fn property(key: &Row, durations: &mut Durations) -> (String, Json) {
+    let mut schema = members([("description", json!(settings::first_sentence(key)))]);
+    schema.extend(settings::default(key).map(|default| ("default".to_owned(), Json::Value(default))));
+    let types: Vec<Value> = settings::types(key).iter().map(|of| of_type(of, durations)).collect();
+    match &types[..] {
+        [Value::Object(one)] => {
+            schema.extend(one.clone().into_iter().map(|(name, value)| (name, Json::Value(value))))
+        }
+        several => schema.extend(members([("anyOf", json!(several))])),
+    }
+    (key.name.clone(), Json::Object(schema))
+}
+
+fn object(object: &Row, durations: &mut Durations) -> Members {
+    let mut all = members([("type", json!("object"))]);
+    let properties = object.rows.iter().map(|key| property(key, durations));
+    all.push(("properties".into(), Json::Object(properties.collect())));
+    let required = object.rows.iter().filter(|key| key.value("unset") == Some("required"));
+    all.extend(members([
+        ("patternProperties", json!({ "^//": true })),
+        ("additionalProperties", json!(false)),
+        ("required", required.map(|key| &*key.name).collect()),
+    ]));
+    all.extend(together(object));
+    all
+}
+
+/// Returns the constraints between the keys of one object.
+fn together(object: &Row) -> Members {
+    match &*object.name {
+        "file" => members([("not", json!({ "required": ["keys", "keys_file"] }))]),
+        "app" => members([("dependentRequired", json!({ "prefer": ["publish_max"] }))]),
+        "check" => {
+            let each =
+                |kinds: Vec<&str>| Value::from_iter(kinds.iter().map(|kind| json!({ "required": [kind] })));
+            let options = object.rows.iter().filter(|key| key.value("only").is_some());
+            let options = options.map(|key| (&key.name, json!({ "anyOf": each(key.words("only")) })));
+            members([
+                ("oneOf", each(settings::kinds_of_check())),
+                ("dependentSchemas", options.collect()),
+                ("not", json!({ "required": ["body_contains", "body_equals"] })),
+            ])
+        }
+        "handler" => {
+            let mode = |of: Value| json!({ "properties": { "mode": of }, "required": ["mode"] });
+            let or_none = |of: Value| json!({ "properties": { "mode": of } });
+            let events = |of: &[&str]| json!({ "properties": { "events": { "items": { "enum": of } } } });
+            members([(
+                "allOf",
+                json!([
+                    { "if": mode(json!({ "const": "event" })), "then": events(EventKind::NAMES) },
+                    { "if": mode(json!({ "const": "serf" })), "then": events(MemberEvent::NAMES) },
+                    { "if": or_none(json!({ "enum": ["sync", "picored1"] })), "then": { "properties": { "events": false, "quorum": false, "apps": { "minItems": 1 } } } },
+                    { "if": mode(json!({ "const": "fence" })), "then": { "properties": { "events": false, "quorum": false, "where": { "const": "self" }, "apps": { "minItems": 1, "maxItems": 1 } } } },
+                    { "if": or_none(json!({ "const": "sync" })), "then": { "properties": { "where": { "enum": ["one", "all"] } } } },
+                ]),
+            )])
+        }
+        _ => Members::new(),
+    }
+}
+
+fn duration(range: Range) -> (String, Json) {
+    let [from, to] = Type::Duration(range).ends().unwrap_or_default();
+    let seconds =
+        json!({ "type": "integer", "minimum": range.min.div_ceil(1_000), "maximum": range.max / 1_000 });
+    let message = format!(
+        r#"must be a duration from {from} to {to}, such as "500ms", "10s", "5m", "24h", or whole seconds"#
+    );
+    let schema = members([
+        ("anyOf", json!([seconds, string(&patterns::duration(range.min, range.max))])),
+        ("errorMessage", json!(message)),
+    ]);
+    (format!("duration_{from}_{to}"), Json::Object(schema))
+}
+
+fn generated() -> String {
+    let mut durations = Durations::new();
+    let mut all = members([
+        ("$schema", json!("https://json-schema.org/draft/2020-12/schema")),
+        ("title", json!("picored.json, the configuration of picored")),
+        ("$comment", json!(format!("Generated from src/config/settings.md by: {UPDATE}"))),
+    ]);
+    let mut objects: Vec<_> =
+        OBJECTS.iter().map(|table| (table.name.to_owned(), object(table, &mut durations))).collect();
+    all.extend(objects.remove(0).1);
+    let mut defs: Members = objects.into_iter().map(|(name, schema)| (name, Json::Object(schema))).collect();
+    defs.extend(durations.into_iter().map(duration));
+    all.push(("$defs".into(), Json::Object(defs)));
+    let mut text = String::new();
+    write(&mut text, &Json::Object(all), 0);
+    text.push('\n');
+    text
+}
+
+/// Writes ordered objects on several lines and other values on one.
+fn write(out: &mut String, json: &Json, depth: usize) {
+    match json {
+        Json::Value(value) => out.push_str(&value.to_string()),
+        Json::Object(all) => {
+            out.push('{');
+            for (i, (name, value)) in all.iter().enumerate() {
+                let comma = if i > 0 { "," } else { "" };
+                let _ = write!(out, "{comma}\n{}{}: ", "  ".repeat(depth + 1), json!(name));
+                write(out, value, depth + 1);
+            }
+            let _ = write!(out, "\n{}}}", "  ".repeat(depth));
+        }
+    }
+}
+
+#[test]
+fn the_schema_is_up_to_date() {
+    is_up_to_date("etc/picored.schema.json", &generated());
+}

@@ -1,0 +1,98 @@
+//! etc/man: the parts between the lines BEGIN GENERATED and END GENERATED.
+
+use super::is_up_to_date;
+use super::settings::{self, OBJECTS};
+use super::table::Row;
+use crate::facts::read;
+
+#[test]
+fn the_keys_in_the_manual_are_up_to_date() {
+    let path = "etc/man/picored.json.5";
+    let mut page = read(path);
+    for object in OBJECTS.iter() {
+        fill(
+            &mut page,
+            &object.name,
+            &object.rows.iter().map(|key| key_entry(object, key)).collect::<String>(),
+        );
+    }
+    let reloaded = settings::object("file").rows.iter().filter(|key| key.value("reload") == Some("yes"));
+    fill(&mut page, "reload", &roff(&format!("{}.", listed(reloaded.map(|key| &*key.name).collect()))));
+    is_up_to_date(path, &page);
+}
+
+fn key_entry(object: &Row, key: &Row) -> String {
+    let mut text = settings::description(key);
+    if object.name == "handler" {
+        text += &about_modes(&key.words("only"));
+    }
+    format!(".TP\n\\fB{}\\fR ({})\n{}", key.name, settings::type_and_default(key), roff(&text))
+}
+
+fn about_modes(only: &[&str]) -> String {
+    let mut others = settings::words(settings::key("handler", "mode"));
+    others.retain(|mode| !only.contains(mode));
+    match (only, &others[..]) {
+        ([], _) => String::new(),
+        ([mode], _) => format!("\nThis key applies only in mode `{mode}`."),
+        (_, [mode]) => format!("\nThis key has no effect in mode `{mode}`."),
+        _ => format!("\nThis key has no effect in the modes {}.", listed(others)),
+    }
+}
+
+fn listed(names: Vec<&str>) -> String {
+    let (last, others) = names.split_last().expect("there are several names");
+    format!("`{}` and `{last}`", others.join("`, `"))
+}
+
+/// Replaces the generated part called `name`.
+fn fill(page: &mut String, name: &str, text: &str) {
+    let mark = format!(".\\\" BEGIN GENERATED {name}\n");
+    let start = page.find(&mark).unwrap_or_else(|| panic!("the page lacks the line {mark}")) + mark.len();
+    let length = page[start..].find(".\\\" END GENERATED\n").expect("each part has an end");
+    page.replace_range(start..start + length, text);
+}
+
+/// Converts the paragraphs and bulleted lists of an entry.
+fn roff(markdown: &str) -> String {
+    let mut out = String::new();
+    for block in markdown.split("\n\n") {
+        let Some(list) = block.strip_prefix("- ") else {
+            out += if out.is_empty() { "" } else { ".IP\n" };
+            out += &(inline(block) + "\n");
+            continue;
+        };
+        let item = |item: &str| format!(".IP \\(bu 2\n{}\n", inline(&item.replace("\n  ", "\n")));
+        let items: Vec<String> = list.split("\n- ").map(item).collect();
+        out += &format!(".RS\n{}.PD 0\n{}.PD\n.RE\n", items[0], items[1..].concat());
+    }
+    out
+}
+
+/// Converts code and strong text to bold, and emphasis to italics.
+fn inline(markdown: &str) -> String {
+    let escaped = markdown.replace("\\*", "\0").replace('\\', "\\e").replace('¦', "\\(bb");
+    let mut text = unbroken(&escaped).replace("\n.", "\n\\&.").replace("\n'", "\n\\&'");
+    for (mark, font) in [("`", 'B'), ("**", 'B'), ("*", 'I')] {
+        assert!(text.matches(mark).count().is_multiple_of(2), "a {mark} is not closed in: {markdown}");
+        let parts = text.split(mark).enumerate().map(|(index, part)| match index % 2 {
+            0 => part.to_owned(),
+            _ => format!("\\f{font}{}\\fR", part.replace('-', "\\-")),
+        });
+        text = parts.collect();
+    }
+    text.replace('\0', "*")
+}
+
+/// Keeps `5 s` and `"where": "one"` on one line.
+fn unbroken(text: &str) -> String {
+    let mut out = String::new();
+    for (index, word) in text.split(' ').enumerate() {
+        let is_seconds = word.split(|c: char| !c.is_alphabetic()).next() == Some("s");
+        if index > 0 {
+            out += if is_seconds || out.ends_with("\":") { "\\ " } else { " " };
+        }
+        out += word;
+    }
+    out
+}
