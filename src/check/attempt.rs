@@ -223,14 +223,8 @@ pub fn exec_outcome(target: &ExecTarget, exit: &Exit, output: &[u8]) -> Outcome 
 pub fn clean(printed: &[u8]) -> String {
     let head = printed.get(..REASON_MAX).unwrap_or(printed);
     let text = String::from_utf8_lossy(head);
-    let mut line = String::new();
     let blank = |c: char| c.is_control() || c.is_whitespace();
-    for word in text.split(blank).filter(|word| !word.is_empty()) {
-        if !line.is_empty() {
-            line.push(' ');
-        }
-        line.push_str(word);
-    }
+    let mut line = text.split(blank).filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
     // Cutting can split a character, and replacing invalid bytes can lengthen the text.
     if printed.get(REASON_MAX..).is_some_and(|rest| !rest.trim_ascii().is_empty()) {
         line.truncate(line.trim_end_matches('\u{FFFD}').len());

@@ -98,7 +98,7 @@ pub struct App {
     /// One for each check of the configuration, in its order.
     checks: Vec<Check>,
     /// Removed checks whose programs have not exited yet.
-    retired: Vec<(Target, Check)>,
+    retired: Vec<Check>,
     next_number: usize,
     grace_until: Instant,
     hold: Hold,
@@ -147,17 +147,16 @@ impl App {
     /// A check with an unchanged target keeps its counters and its current run. Removed checks are aborted.
     /// The state stays until the new checks have results, or becomes unknown if all checks were replaced.
     pub fn reconfigure(&mut self, config: Config, rng: &mut Rng, now: Instant) {
-        let old = core::mem::take(&mut self.config.checks).into_iter().map(|check| check.target);
-        let mut old: Vec<(Target, Check)> = old.zip(core::mem::take(&mut self.checks)).collect();
+        let mut old = core::mem::take(&mut self.checks);
         let mut kept = false;
         for check in &config.checks {
-            let same = |(target, _): &(Target, Check)| *target == check.target;
-            let found = if let Some(at) = old.iter().position(same) {
+            let same = |known: &Check| known.schedule.config().target == check.target;
+            let mut found = if let Some(at) = old.iter().position(same) {
                 kept = true;
-                old.remove(at).1
+                old.remove(at)
             } else if let Some(at) = self.retired.iter().position(same) {
                 // The old program is still running and must exit before the next run.
-                let mut check = self.retired.remove(at).1;
+                let mut check = self.retired.remove(at);
                 check.schedule.forget();
                 check
             } else {
@@ -165,10 +164,8 @@ impl App {
                 let schedule = Schedule::new(check, rng, now);
                 Check { number: self.next_number - 1, schedule, listener: Listener::default() }
             };
+            found.schedule.reconfigure(check, now);
             self.checks.push(found);
-        }
-        for (check, config) in self.checks.iter_mut().zip(&config.checks) {
-            check.schedule.reconfigure(config, now);
         }
         self.retire(old, now);
         if !kept {
@@ -182,7 +179,7 @@ impl App {
     /// Handles the end of an attempt. The outcome of an aborted attempt is ignored.
     pub fn handle_attempt(&mut self, now: Instant, check: usize, outcome: Outcome) {
         let counts = self.failures_count(now);
-        self.retired.retain(|(_, retired)| retired.number != check);
+        self.retired.retain(|retired| retired.number != check);
         if let Some(check) = self.checks.iter_mut().find(|known| known.number == check) {
             check.schedule.handle_report(now, outcome, counts);
         }
@@ -191,14 +188,14 @@ impl App {
 
     pub fn handle_timeout(&mut self, now: Instant) {
         let counts = self.failures_count(now);
-        for (config, check) in self.config.checks.iter().zip(&mut self.checks) {
+        for check in &mut self.checks {
             while let Some(step) = check.schedule.handle_timeout(now, counts) {
-                self.actions.push_back(check.action(step, &config.target));
+                self.actions.push_back(check.action(step));
             }
         }
-        for (target, check) in &mut self.retired {
+        for check in &mut self.retired {
             if let Some(step) = check.schedule.handle_timeout(now, false) {
-                self.actions.push_back(check.action(step, target));
+                self.actions.push_back(check.action(step));
             }
         }
         self.update_state(now);
@@ -224,8 +221,8 @@ impl App {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        let retired = self.retired.iter().map(|(_, check)| check);
-        let checks = self.checks.iter().chain(retired).map(|check| Some(check.schedule.next_deadline()));
+        let checks =
+            self.checks.iter().chain(&self.retired).map(|check| Some(check.schedule.next_deadline()));
         earliest(checks.chain([self.hold.until(), self.forced_until()]))
     }
 
@@ -312,33 +309,25 @@ impl App {
             let left = until.since(now) + Duration::from_millis(999);
             return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }
-        match self.checks.iter().map(|check| &check.schedule).min_by_key(|schedule| weight(schedule)) {
+        match self.checks().min_by_key(|schedule| weight(schedule)) {
             None if self.config.always_up => "always up".into(),
             None => "no checks here".into(),
             Some(schedule) => describe(schedule),
         }
     }
 
-    /// Every check for `status -v`: name of the target, passes and failures in a row, last outcome.
-    pub fn checks(&self) -> impl Iterator<Item = CheckStatus<'_>> {
-        self.config.checks.iter().zip(&self.checks).map(|(config, Check { schedule, .. })| CheckStatus {
-            target: &config.target,
-            state: schedule.state(),
-            passes: schedule.passes(),
-            fails: schedule.fails(),
-            last: schedule.last().map(|(_, outcome)| outcome),
-            last_at: schedule.last().map(|(at, _)| at),
-        })
+    pub fn checks(&self) -> impl Iterator<Item = &Schedule> {
+        self.checks.iter().map(|check| &check.schedule)
     }
 
     /// Aborts removed checks and keeps track of those whose programs still have to exit.
-    fn retire(&mut self, old: Vec<(Target, Check)>, now: Instant) {
-        for (target, mut check) in old {
+    fn retire(&mut self, old: Vec<Check>, now: Instant) {
+        for mut check in old {
             if let Some(step) = check.schedule.abort(now) {
-                self.actions.push_back(check.action(step, &target));
+                self.actions.push_back(check.action(step));
             }
             if check.schedule.is_ending() {
-                self.retired.push((target, check));
+                self.retired.push(check);
             }
         }
         // Unkillable programs could pile up over many reloads, so stop tracking the oldest.
@@ -386,10 +375,11 @@ impl App {
 }
 
 impl Check {
-    fn action(&self, step: Step, target: &Target) -> Action {
+    fn action(&self, step: Step) -> Action {
+        let CheckConfig { target, timeout, .. } = self.schedule.config();
         let check = self.number;
         match step {
-            Step::Start => Action::Start { check, target: target.clone(), timeout: self.schedule.timeout() },
+            Step::Start => Action::Start { check, target: target.clone(), timeout: *timeout },
             Step::Abort => Action::Abort { check },
             Step::Kill => Action::Kill { check },
         }
@@ -411,7 +401,7 @@ fn weight(schedule: &Schedule) -> u8 {
 }
 
 fn describe(schedule: &Schedule) -> String {
-    let (rise, fall) = (schedule.rise(), schedule.fall());
+    let CheckConfig { rise, fall, .. } = *schedule.config();
     match schedule.last() {
         None => "not checked yet".into(),
         Some((_, outcome)) if schedule.is_untried() => outcome.text().into(),
@@ -423,16 +413,6 @@ fn describe(schedule: &Schedule) -> String {
         Some(_) if schedule.state() == AppState::Up => "passed".into(),
         Some(_) => format!("{}/{rise} passed", schedule.passes().min(rise)),
     }
-}
-
-/// One check for `status -v`.
-pub struct CheckStatus<'a> {
-    pub target: &'a Target,
-    pub state: AppState,
-    pub passes: u16,
-    pub fails: u16,
-    pub last: Option<&'a Outcome>,
-    pub last_at: Option<Instant>,
 }
 
 #[cfg(test)]

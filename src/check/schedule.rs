@@ -16,7 +16,8 @@ use crate::time::duration;
 /// Runs never overlap: a program that is over its timeout must be reported as ended before the next starts.
 #[derive(Debug)]
 pub struct Schedule {
-    timing: Timing,
+    /// With the lower limits of [`bounded`].
+    config: CheckConfig,
     phase: Phase,
     state: AppState,
     passes: u16,
@@ -38,17 +39,6 @@ pub enum Step {
     Abort,
     /// Send KILL to the process group.
     Kill,
-}
-
-#[derive(Debug)]
-struct Timing {
-    interval: Duration,
-    fastinter: Duration,
-    timeout: Duration,
-    rise: u16,
-    fall: u16,
-    /// A program has to be waited for after an abort; a connection is gone at once.
-    waits_for_end: bool,
 }
 
 #[derive(Debug)]
@@ -75,13 +65,13 @@ enum Phase {
 impl Schedule {
     /// Schedules the first run within a second, or within the interval if that is shorter.
     pub fn new(config: &CheckConfig, rng: &mut Rng, now: Instant) -> Self {
-        let timing = Timing::new(config);
+        let config = bounded(config);
         Self {
-            phase: Phase::Waiting { run_at: now + rng.duration_below(timing.interval.min(FIRST_RUN_WITHIN)) },
+            phase: Phase::Waiting { run_at: now + rng.duration_below(config.interval.min(FIRST_RUN_WITHIN)) },
             // At most half, so that consecutive runs are still spaced out.
-            spread: rng.duration_below(timing.interval / 2),
+            spread: rng.duration_below(config.interval / 2),
             pause: PAUSE_FIRST,
-            timing,
+            config,
             state: AppState::Unknown,
             passes: 0,
             fails: 0,
@@ -92,12 +82,12 @@ impl Schedule {
 
     /// New settings for the same target: counters, verdict and a run under way stay.
     pub fn reconfigure(&mut self, config: &CheckConfig, now: Instant) {
-        self.timing = Timing::new(config);
+        self.config = bounded(config);
         match &mut self.phase {
-            Phase::Waiting { run_at } => *run_at = (*run_at).min(now + self.timing.interval),
-            Phase::Running { started, give_up_at } => *give_up_at = *started + self.timing.timeout,
+            Phase::Waiting { run_at } => *run_at = (*run_at).min(now + self.config.interval),
+            Phase::Running { started, give_up_at } => *give_up_at = *started + self.config.timeout,
             Phase::Ending { next_at, .. } | Phase::Killed { next_at, .. } => {
-                *next_at = (*next_at).min(now + self.timing.interval);
+                *next_at = (*next_at).min(now + self.config.interval);
             }
         }
     }
@@ -110,11 +100,11 @@ impl Schedule {
         }
         match self.phase {
             Phase::Waiting { .. } => {
-                self.phase = Phase::Running { started: now, give_up_at: now + self.timing.timeout };
+                self.phase = Phase::Running { started: now, give_up_at: now + self.config.timeout };
                 Some(Step::Start)
             }
             Phase::Running { .. } => {
-                let reason = format!("no answer within {}", duration::exact(self.timing.timeout));
+                let reason = format!("no answer within {}", duration::exact(self.config.timeout));
                 self.count(now, Outcome::Fail(reason.into()), counts);
                 self.abort(now)
             }
@@ -143,7 +133,7 @@ impl Schedule {
                 let mut run_at = self.next_run(started, now);
                 // A timeout never gets here. An app that is only slow keeps the full interval to recover.
                 if was_tried && self.is_changing() {
-                    run_at = run_at.min(started + self.timing.fastinter).max(now);
+                    run_at = run_at.min(started + self.config.fastinter).max(now);
                 }
                 if let Some(since) = self.untried_since {
                     run_at = run_at.min(now + UNTRIED_INTERVAL_MAX).min(since + UNTRIED_MAX);
@@ -169,7 +159,8 @@ impl Schedule {
     pub fn abort(&mut self, now: Instant) -> Option<Step> {
         let Phase::Running { started, .. } = self.phase else { return None };
         let next_at = self.next_run(started, now);
-        self.phase = match self.timing.waits_for_end {
+        // A program has to be waited for; a connection is gone at once.
+        self.phase = match self.config.target.is_child() {
             true => Phase::Ending { kill_at: now + KILL_AFTER, next_at },
             false => Phase::Waiting { run_at: next_at },
         };
@@ -211,7 +202,7 @@ impl Schedule {
     }
     /// Whether the last `fall` runs have failed, and the last of them by its status or body.
     pub fn answers_wrongly(&self) -> bool {
-        self.fails >= self.timing.fall
+        self.fails >= self.config.fall
             && matches!(self.last, Some((_, Outcome::Wrong(_) | Outcome::ServerError(_))))
     }
     /// Passes in a row.
@@ -222,16 +213,8 @@ impl Schedule {
     pub fn fails(&self) -> u16 {
         self.fails
     }
-    /// Passes in a row that make it up.
-    pub fn rise(&self) -> u16 {
-        self.timing.rise
-    }
-    /// Failures in a row that make it down.
-    pub fn fall(&self) -> u16 {
-        self.timing.fall
-    }
-    pub fn timeout(&self) -> Duration {
-        self.timing.timeout
+    pub fn config(&self) -> &CheckConfig {
+        &self.config
     }
     /// How the last attempt ended, and when.
     pub fn last(&self) -> Option<(Instant, &Outcome)> {
@@ -248,19 +231,19 @@ impl Schedule {
         if matches!(outcome, Outcome::NoResources(_)) && self.state != AppState::Down {
             match now.since(untried_since) < UNTRIED_MAX {
                 true => self.untried_since = Some(untried_since),
-                false => (self.state, self.passes, self.fails) = (AppState::Down, 0, self.timing.fall),
+                false => (self.state, self.passes, self.fails) = (AppState::Down, 0, self.config.fall),
             }
         } else if outcome.passed() {
             self.passes = self.passes.saturating_add(1);
             self.fails = 0;
-            if self.passes >= self.timing.rise {
+            if self.passes >= self.config.rise {
                 (self.state, self.pause) = (AppState::Up, Duration::MAX);
             }
         } else {
             self.passes = 0;
             if counts {
                 self.fails = self.fails.saturating_add(1);
-                if self.fails >= self.timing.fall {
+                if self.fails >= self.config.fall {
                     self.state = AppState::Down;
                     self.pause = self.pause.saturating_mul(2);
                 }
@@ -273,24 +256,21 @@ impl Schedule {
     ///
     /// A check that has never been up runs sooner. Otherwise a daily check would delay the node for days.
     fn next_run(&mut self, started: Instant, now: Instant) -> Instant {
-        if self.pause < self.timing.interval {
+        if self.pause < self.config.interval {
             return (started + self.pause).max(now);
         }
         let spread = core::mem::take(&mut self.spread);
-        (started + self.timing.interval.saturating_sub(spread)).max(now)
+        (started + self.config.interval.saturating_sub(spread)).max(now)
     }
 }
 
-impl Timing {
-    fn new(config: &CheckConfig) -> Self {
-        Self {
-            interval: config.interval.max(INTERVAL_MIN),
-            fastinter: config.fastinter.max(INTERVAL_MIN),
-            timeout: config.timeout,
-            rise: config.rise.max(1),
-            fall: config.fall.max(1),
-            waits_for_end: config.target.is_child(),
-        }
+fn bounded(config: &CheckConfig) -> CheckConfig {
+    CheckConfig {
+        interval: config.interval.max(INTERVAL_MIN),
+        fastinter: config.fastinter.max(INTERVAL_MIN),
+        rise: config.rise.max(1),
+        fall: config.fall.max(1),
+        ..config.clone()
     }
 }
 

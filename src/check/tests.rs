@@ -140,7 +140,7 @@ fn an_app_is_unknown_until_all_its_checks_have_a_verdict() {
     assert_eq!((world.app.state(), world.summary()), (AppState::Unknown, "not checked yet".into()));
     world.answer(&db, None);
     world.run_for(secs(14));
-    assert_eq!(world.app.checks().next().unwrap().state, AppState::Up);
+    assert_eq!(world.app.checks().next().unwrap().state(), AppState::Up);
     assert_eq!(world.app.state(), AppState::Unknown);
     world.answer(&db, Some(true));
     assert!(world.run_until(AppState::Up, secs(30)) > Duration::ZERO);
@@ -277,11 +277,11 @@ fn an_app_without_checks_has_no_instance_and_nothing_to_do() {
 fn checks_that_stay_keep_their_counters_and_the_state() {
     let (web, db) = (tcp(80), tcp(5432));
     let mut world = World::up_after(vec![web.clone()], secs(20));
-    let passes = world.app.checks().next().unwrap().passes;
+    let passes = world.app.checks().next().unwrap().passes();
     let slower = CheckConfig { interval: secs(20), ..web.clone() };
     world.answer(&db, Some(false));
     world.reconfigure(config(vec![db.clone(), slower]));
-    assert_eq!(world.app.checks().nth(1).unwrap().passes, passes);
+    assert_eq!(world.app.checks().nth(1).unwrap().passes(), passes);
     assert_eq!(world.app.state(), AppState::Up, "a new check has no verdict yet");
     world.run_until(AppState::Down, secs(40));
     assert!(world.log.contains(&"start 1".into()), "a new check has a new number");
@@ -402,10 +402,10 @@ impl World {
 
     /// Runs until the check has failed once. Returns the time from then until the app is down.
     fn time_to_fall(&mut self) -> Duration {
-        while self.app.checks().all(|check| check.fails == 0) {
+        while self.app.checks().all(|check| check.fails() == 0) {
             self.run_for(Duration::from_millis(100));
         }
-        let first = self.app.checks().find_map(|check| check.last_at).expect("it has run");
+        let (first, _) = self.app.checks().find_map(Schedule::last).expect("it has run");
         self.run_for(secs(60));
         assert_eq!(self.app.state(), AppState::Down);
         self.app.since().since(first)
@@ -452,7 +452,7 @@ fn a_listener_that_comes_and_goes_does_not_hasten_the_fall() {
 fn a_check_that_passes_without_a_listener_causes_one_lookup_for_each_run() {
     let mut world = World::up_after(vec![fast()], secs(30));
     world.run_with_listener(secs(10), false);
-    let passes = |world: &World| world.app.checks().map(|check| check.passes).sum::<u16>();
+    let passes = |world: &World| world.app.checks().map(|check| check.passes()).sum::<u16>();
     let before = passes(&world);
     assert_eq!(world.run_with_listener(secs(100), false), 10);
     assert_eq!((world.app.state(), passes(&world) - before), (AppState::Up, 10));

@@ -94,6 +94,7 @@ impl Fence {
         let lapse_secs = confirmed.map_or(0, |began| (began + LAPSE).since(turn.now).as_secs());
         self.lapses_at = turn.now + Duration::from_secs(lapse_secs);
         let call = Call { step: self.step, attempt: self.state.retry.failures + 1, lapse_secs, substitutes };
+        self.state.app = app(config).map(Into::into);
         let started = self.state.start(turn, self.step.as_str(), call.attempt, Vec::new());
         if self.step != Step::Renew {
             turn.out.report(config, app(config), started);
@@ -130,10 +131,10 @@ impl Fence {
                 self.closed_until = Some(self.lapses_at);
                 self.state.retry.succeeded();
             }
-            (_, failure) => return self.state.fail(now, config, app(config), failure, out),
+            (_, failure) => return self.state.fail(now, config, failure, out),
         }
         if self.step != Step::Renew {
-            self.state.report_end(now, config, app(config), out);
+            self.state.report_end(now, config, out);
         }
     }
 
@@ -145,7 +146,7 @@ impl Fence {
 }
 
 /// A fence has exactly one app.
-pub fn app(config: &Config) -> Option<&str> {
+fn app(config: &Config) -> Option<&str> {
     config.apps.first().map(|app| &**app)
 }
 
@@ -169,20 +170,7 @@ impl Call<'_> {
         let Self { step, attempt, lapse_secs, substitutes: publish } = self;
         let app = app(config).and_then(|name| world.app(name));
         let reason = step.as_str();
-        let input = RunInput {
-            config,
-            now,
-            world,
-            app,
-            reason,
-            generation: 0,
-            attempt,
-            publish,
-            guard: "",
-            change: None,
-            about: None,
-        };
-        let mut run = input.run();
+        let mut run = RunInput { attempt, publish, ..RunInput::new(config, now, world, app, reason) }.run();
         // Without substitutes the run opens the door or is a test, and concerns both families.
         let has = |is_ipv4| publish.is_empty() || publish.iter().any(|it| it.addr.is_ipv4() == is_ipv4);
         let families = [has(true).then_some("IPv4"), has(false).then_some("IPv6")];

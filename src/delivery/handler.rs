@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::event::{EventQueue, Findings};
-use super::fence::{self, Fence};
+use super::fence::Fence;
 use super::inputs::config::{Config, Mode, Place};
 use super::inputs::tag::Tag;
 use super::inputs::world::World;
@@ -66,13 +66,11 @@ pub enum Lifecycle {
 }
 
 impl Handler {
-    /// `all` are the configurations of all handlers.
-    pub fn new(me: &Rc<str>, config: &Config, all: &[Config], now: Instant) -> Self {
+    /// [`Handler::reconfigure`] adds the jobs.
+    pub fn new(me: &Rc<str>, config: &Config, now: Instant) -> Self {
         let work = match config.mode {
-            Mode::Sync | Mode::Picored1 => {
-                Work::Jobs(config.apps.iter().map(|app| Job::new(me, config, app, now)).collect())
-            }
-            Mode::Event => Work::Events(Box::new(EventQueue::new(me, config, all, now))),
+            Mode::Sync | Mode::Picored1 => Work::Jobs(Vec::new()),
+            Mode::Event => Work::Events(Box::new(EventQueue::new(me, config, now))),
             Mode::Serf => Work::Serf(Box::new(SerfQueue::new(config))),
             Mode::Fence => Work::Fence(Box::new(Fence::new(config, now))),
         };
@@ -130,7 +128,9 @@ impl Handler {
         };
         let of_job = |job: &Job| SharedRecord { said: job.said().cloned(), ..shared(&job.app, &job.replica) };
         match &self.work {
-            Work::Events(queue) => vec![SharedRecord { words: queue.words(), ..shared("", &queue.replica) }],
+            Work::Events(queue) => {
+                vec![SharedRecord { words: queue.told.saved(), ..shared("", &queue.replica) }]
+            }
             work => work.jobs().iter().map(of_job).collect(),
         }
     }
@@ -181,12 +181,12 @@ impl Handler {
         let started = match &mut self.work {
             Work::Jobs(jobs) => update_jobs(jobs, &mut self.next_job, turn, &mut context),
             Work::Events(queue) => {
-                queue.update(turn, &context, findings).map(|run| (queue.current_app(), run))
+                queue.update(turn, &context, findings).map(|run| (queue.state.app.clone(), run))
             }
             Work::Serf(queue) => queue.update(turn, &context, members).map(|run| (None, run)),
             Work::Fence(fence) => {
                 let run = fence.update(turn, &context, lifecycle != Lifecycle::Running);
-                run.map(|run| (fence::app(&self.config).map(Into::into), run))
+                run.map(|run| (fence.state.app.clone(), run))
             }
         };
         if let Some((app, run)) = started {
@@ -201,8 +201,11 @@ impl Handler {
         self.blocked
     }
 
-    /// Does nothing unless `id` is this handler's run.
+    /// Does nothing unless `id` is this handler's run or dry run.
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: &Exit, output: &[u8], out: &mut Outbox) {
+        if self.retest.child.as_ref().is_some_and(|child| child.id == id) {
+            return self.retest.handle_exit(now, &self.config, exit, output, out);
+        }
         let Some(child) = self.child.take_if(|child| child.id == id) else { return };
         let (result, last) = child.handle_exit(now, exit, output);
         match &mut self.work {
@@ -230,7 +233,7 @@ impl Handler {
     }
 
     /// Applies a reloaded configuration of the same [`Config::kind`]. A handler that had given up may try again.
-    pub fn reconfigure(&mut self, me: &Rc<str>, config: &Config, all: &[Config], now: Instant) {
+    pub fn reconfigure(&mut self, me: &Rc<str>, config: &Config, now: Instant) {
         match &mut self.work {
             Work::Jobs(jobs) => {
                 let mut old = core::mem::take(jobs);
@@ -240,7 +243,7 @@ impl Handler {
                 }
                 jobs.iter_mut().for_each(|job| job.state.retry.resume());
             }
-            Work::Events(queue) => queue.reconfigure(config, all),
+            Work::Events(queue) => queue.reconfigure(config),
             Work::Fence(fence) => fence.state.retry.resume(),
             Work::Serf(_) => {}
         }

@@ -24,7 +24,7 @@ use std::rc::Rc;
 use crate::check::attempt::Exit;
 use crate::collections::queue;
 use crate::encoding::json;
-use crate::membership::{Member, State};
+use crate::membership::Member;
 use crate::rng::Rng;
 use crate::tags::{Entry, Name};
 use crate::time::{Instant, earliest};
@@ -81,11 +81,9 @@ impl Delivery {
 
     /// Loads the state file's part, right after [`Delivery::new`]. Skips what is no longer configured.
     pub fn restore(&mut self, now: Instant, unix_now: u64, saved: Saved) {
-        saved
-            .outages
-            .into_iter()
-            .filter_map(SavedEvent::occurrence)
-            .for_each(|alarm| self.outages.add(alarm));
+        for alarm in saved.outages.into_iter().filter_map(SavedEvent::occurrence) {
+            self.outages.add(alarm);
+        }
         for saved in saved.handlers {
             let is_same = |it: &Config| it.name == saved.name && ["", it.kind()].contains(&&*saved.kind);
             if let Some(handler) = self.handlers.iter_mut().find(|handler| is_same(&handler.config)) {
@@ -148,7 +146,6 @@ impl Delivery {
 
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: Exit, output: &[u8]) {
         for handler in self.handlers.iter_mut().chain(&mut self.retired) {
-            handler.retest.handle_exit(now, &handler.config, id, &exit, output, &mut self.out);
             handler.handle_exit(now, id, &exit, output, &mut self.out);
         }
         self.retired.retain(|handler| handler.child.is_some());
@@ -213,8 +210,8 @@ impl Delivery {
             let is_same = |it: &Handler| it.config.name == config.name && it.config.kind() == config.kind();
             let kept = old.iter().position(is_same).map(|index| old.remove(index));
             adds_a_queue |= kept.is_none() && config.mode == Mode::Event;
-            let mut handler = kept.unwrap_or_else(|| Handler::new(&self.me, config, configs, now));
-            handler.reconfigure(&self.me, config, configs, now);
+            let mut handler = kept.unwrap_or_else(|| Handler::new(&self.me, config, now));
+            handler.reconfigure(&self.me, config, now);
             self.handlers.push(handler);
         }
         old.iter_mut().for_each(|handler| handler.retest.give_way(&mut self.out));
@@ -285,10 +282,7 @@ impl Delivery {
     /// Whether this node would run an `event` handler for `node-failed` if all suspects failed.
     pub fn would_report_failure(&self, world: &World<'_>) -> bool {
         self.handlers.iter().any(|Handler { config, work, .. }| {
-            let Work::Events(queue) = work else { return false };
-            let runner =
-                queue.state.runner_without(config, world, queue.tag(), |it| it.state == State::Suspect);
-            config.place == Place::All || (config.place.is_one() && runner == Some(world.node))
+            matches!(work, Work::Events(queue) if queue.state.would_run(config, world, queue.tag()))
         })
     }
 

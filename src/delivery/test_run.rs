@@ -14,7 +14,7 @@ use super::runs::child::Child;
 use super::runs::context::Turn;
 use super::runs::output::RunId;
 use super::runs::retry::RunResult;
-use super::runs::run::{Run, RunInput};
+use super::runs::run::{Run, RunInput, nodes};
 use super::serf::coalesce::{Batch, Line};
 use super::{Delivery, fence, serf};
 use crate::check::attempt::Exit;
@@ -150,18 +150,14 @@ impl Delivery {
         let job = app.and_then(|app| self.jobs_of(&app.name).find(|(it, _)| it.name == config.name));
         let record = job.map(|(_, job)| job.record());
         let change = record.map(|record| record.change_to(&desired));
+        let app = about.app.as_ref().and(app);
         let input = RunInput {
-            config,
-            now,
-            world,
-            app: app.filter(|_| about.app.is_some()),
-            reason: "manual",
             generation: record.map_or(0, |record| record.greatest_number()) + 1,
-            attempt: 1,
             publish: &desired,
             guard: decision.map_or("", |decision| decision.guard()),
             change: record.zip(change.as_ref()),
-            about: Some(about).filter(|_| config.mode != Mode::Sync),
+            about: (config.mode != Mode::Sync).then_some(about),
+            ..RunInput::new(config, now, world, app, "manual")
         };
         input.run()
     }
@@ -171,9 +167,6 @@ impl Delivery {
 /// handler.
 pub fn without_daemon(config: &Config, node: &str, cluster: &str, app: &str, set: &[Address]) -> Run {
     let now = Instant::ZERO;
-    let mut names: Vec<&str> = set.iter().map(|address| &*address.node).collect();
-    names.sort_unstable();
-    names.dedup();
     let member = |name: &&str| {
         let addrs: Vec<_> = set.iter().filter(|it| *it.node == **name).map(|it| it.addr).collect();
         let publish = Name::Publish.with(&view::publish_tag(&addrs, &[]).unwrap_or_default());
@@ -181,7 +174,7 @@ pub fn without_daemon(config: &Config, node: &str, cluster: &str, app: &str, set
         member.meta = tags::encode(&[Name::App(app).with("up"), publish]).unwrap_or_default().into();
         member
     };
-    let members: Vec<Member> = names.iter().map(member).collect();
+    let members: Vec<Member> = nodes(set).iter().map(member).collect();
     let overall = Decision { desired: Some(set.into()), ..Decision::default() };
     let apps = [AppDecision {
         name: app.into(),
@@ -203,13 +196,8 @@ pub fn without_daemon(config: &Config, node: &str, cluster: &str, app: &str, set
         never_seen: None,
         witness: "",
     };
-    let test = TestRequest {
-        handler: &config.name,
-        event: None,
-        app: Some(app).filter(|it| !it.is_empty()),
-        node: None,
-        sends: false,
-    };
+    let app = (!app.is_empty()).then_some(app);
+    let test = TestRequest { handler: &config.name, event: None, app, node: None, sends: false };
     let delivery = Delivery::new(node.into(), core::slice::from_ref(config), 0, now);
     delivery.test_run(now, &world, test).expect("the handler and its app exist")
 }
@@ -219,9 +207,8 @@ fn consequence(mode: Mode, place: Place, exit: &Exit, timed_out: bool) -> (bool,
     let result = RunResult::of(exit, timed_out);
     let text = match (result, mode) {
         (RunResult::Success, Mode::Sync) => "success: the addresses would count as published",
-        (RunResult::Success, Mode::Event) => "success: the event would count as delivered",
+        (RunResult::Success, Mode::Event | Mode::Serf) => "success: the event would count as delivered",
         (RunResult::Success, Mode::Picored1) => "success: the address would count as updated",
-        (RunResult::Success, Mode::Serf) => "success: the event would count as delivered",
         (RunResult::Success, Mode::Fence) => "success: the door would count as closed",
         // As Serf does it.
         (_, Mode::Serf) if timed_out => "timed out: would not be retried",
@@ -243,27 +230,19 @@ pub fn unknown<'n>(what: &str, name: &str, known: impl Iterator<Item = &'n str>)
 }
 
 fn app_of<'a>(config: &'a Config, test: Option<&str>) -> Result<Option<&'a str>, String> {
-    let Some(name) = test else { return Ok(config.apps.first().map(|app| &**app)) };
     let mut known = config.apps.iter().map(|app| &**app);
-    match known.find(|app| *app == name) {
-        Some(app) => Ok(Some(app)),
-        None => Err(unknown("app", name, config.apps.iter().map(|app| &**app))),
-    }
+    let Some(name) = test else { return Ok(known.next()) };
+    known.clone().find(|app| *app == name).map(Some).ok_or_else(|| unknown("app", name, known))
 }
 
 fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Option<&Member>) -> Occurrence {
-    let is_of_app = kind.is_about_app();
-    let instance = app.and_then(|app| app.instances.iter().find(|there| *there.node == *node));
-    let addrs = match (instance.filter(|_| is_of_app), member) {
-        (Some(instance), _) => instance.addrs.clone(),
-        (None, Some(member)) => view::published_by(member),
-        (None, None) => Vec::new(),
-    };
+    let app = if kind.is_about_app() { app } else { None };
+    let of_instance = app.and_then(|app| app.instance(node)).map(|instance| instance.addrs.clone());
     Occurrence {
         kind,
-        app: app.filter(|_| is_of_app).map(|app| app.name.clone()),
+        app: app.map(|app| app.name.clone()),
         node: node.into(),
-        addrs,
+        addrs: of_instance.or(member.map(view::published_by)).unwrap_or_default(),
         state: kind.state(),
         incarnation: member.map_or(0, |member| member.incarnation),
         outage: None,

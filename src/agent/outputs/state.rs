@@ -103,11 +103,6 @@ impl Saved {
         Ok(Self { delivery: delivery::saved::format1::read(&old, &saved.node)?, ..saved })
     }
 
-    /// The text of a file in the current format.
-    pub fn text(&self) -> String {
-        serde_json::to_string(&Self { v: FORMAT, ..self.clone() }).unwrap_or_default()
-    }
-
     /// Drops the node-specific parts if the file has another node's name, as after a copy or a rename.
     pub(crate) fn keep_for(&mut self, node: &str) {
         if *self.node != *node {

@@ -144,7 +144,7 @@ fn the_success_of_a_run_is_written_at_once() {
         assert!(world.now < Instant::ZERO + secs(60), "nothing ran");
         world.run_for(secs(1));
     }
-    let last = world.last_saved().text();
+    let last = world.writes().pop().expect("something was written");
     assert!(!last.contains(r#""hash":null"#) && last.contains(r#""running_since":null"#), "{last}");
 }
 

@@ -44,6 +44,8 @@ pub struct Queued {
 
 /// An event as a run tells it.
 pub struct Item {
+    /// In the backlog.
+    pub position: usize,
     /// The outage of an alarm that is over has its end.
     pub event: Occurrence,
     /// A later event has replaced it.
@@ -200,18 +202,18 @@ impl Backlog {
             if let (Some(next), Some(outage)) = (next, &mut event.outage) {
                 outage.ended.get_or_insert(next.at_unix);
             }
-            Item { event, is_over: next.is_some(), is_wanted }
+            Item { position: at, event, is_over: next.is_some(), is_wanted }
         };
         positions.iter().map(item).collect()
     }
 
     /// Marks the events of a run. Returns the first one.
-    pub fn begin(&mut self, positions: &[usize]) -> &Queued {
-        for &at in positions {
-            let queued = &mut self.events[at];
+    pub fn begin(&mut self, items: &[Item]) -> &Queued {
+        for item in items {
+            let queued = &mut self.events[item.position];
             (queued.is_running, queued.attempts) = (true, queued.attempts.saturating_add(1));
         }
-        &self.events[positions[0]]
+        &self.events[items[0].position]
     }
 
     pub fn end(&mut self, succeeded: bool) {
@@ -242,12 +244,8 @@ impl Backlog {
             let (at_unix, attempts) = (if saved.at == 0 { unix_now } else { saved.at }, saved.attempts);
             let seen = now - Duration::from_secs(unix_now.saturating_sub(at_unix));
             if let Some(event) = saved.occurrence() {
-                let is_forced = event.is_reminder();
-                self.events.push(Queued {
-                    attempts,
-                    is_forced,
-                    ..Queued::new(seen, at_unix, config.after, event)
-                });
+                let queued = Queued::new(seen, at_unix, config.after, event);
+                self.events.push(Queued { attempts, is_forced: queued.event.is_reminder(), ..queued });
             }
         }
     }

@@ -13,6 +13,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::inputs::config::{Config, Mode, Place};
+use super::inputs::env_file::Variables;
 use super::inputs::event_kind::EventKind;
 use super::inputs::occurrence::{Occurrence, Outage};
 use super::inputs::tag::{Availability, Hash, NUMBER_MAX, Tag};
@@ -56,7 +57,7 @@ pub struct EventQueue {
     pub state: RunState,
     /// The runs of the record. Its published set is unused.
     pub replica: Replica,
-    told: Told,
+    pub told: Told,
     backlog: Backlog,
     current: Option<Current>,
     /// The highest run number in any tag or record.
@@ -72,8 +73,6 @@ pub struct EventQueue {
     behind_since: Option<Instant>,
     /// The reminders that were due up to this Unix time are queued, here or on the runner.
     reminded_until: Option<u64>,
-    /// Apps with exactly one shared `sync` handler, and that handler's name. Events come with its desired set.
-    sync_handlers: Vec<(Box<str>, Box<str>)>,
 }
 
 /// The run that is under way.
@@ -82,7 +81,6 @@ struct Current {
     words: Vec<(Word, bool)>,
     /// The record's runs when it began.
     known: Record,
-    app: Option<Box<str>>,
 }
 
 /// What one pass has found, for all `event` handlers.
@@ -95,7 +93,7 @@ pub struct Findings<'a> {
 }
 
 impl EventQueue {
-    pub fn new(me: &Rc<str>, config: &Config, all: &[Config], now: Instant) -> Self {
+    pub fn new(me: &Rc<str>, config: &Config, now: Instant) -> Self {
         Self {
             state: RunState::new(config, None),
             replica: Replica::new(me.clone(), Record::default(), now),
@@ -109,12 +107,10 @@ impl EventQueue {
             ready_since: None,
             behind_since: None,
             reminded_until: None,
-            sync_handlers: sync_handlers(config, all),
         }
     }
 
-    pub fn reconfigure(&mut self, config: &Config, all: &[Config]) {
-        self.sync_handlers = sync_handlers(config, all);
+    pub fn reconfigure(&mut self, config: &Config) {
         self.backlog.reconfigure(config, &self.replica.me);
         self.state.retry.resume();
     }
@@ -158,10 +154,6 @@ impl EventQueue {
         self.note_number(runs.greatest_number());
     }
 
-    pub fn words(&self) -> Vec<SavedWord> {
-        self.told.saved()
-    }
-
     // Finding what is due.
 
     /// Returns the run to start, if events are ready. `findings` is `None` until this node has heard from its peers.
@@ -202,14 +194,14 @@ impl EventQueue {
             }
             self.compare(turn, config, findings);
             self.remind(turn, config, findings.outages);
-            let (positions, items) = match self.next(turn, handler, findings, runner) {
-                Ok(next) => next,
-                Err(waiting) => return self.wait(turn, handler, waiting),
+            let items = match self.next(turn, handler, findings, runner) {
+                Ok(items) => items,
+                Err(waiting) => return self.wait(turn, config, waiting),
             };
             if items.iter().any(|item| item.is_wanted) {
-                return Some(self.start(turn, handler, findings, &positions, &items));
+                return Some(self.start(turn, handler, findings, &items));
             }
-            self.begin(config, findings, &positions, &items);
+            self.begin(config, findings, &items);
             self.finish(true);
         }
         None
@@ -327,14 +319,14 @@ impl EventQueue {
 
     // Runs.
 
-    /// The events to deliver now, and their positions. Otherwise what they are waiting for, if there are any.
+    /// The events to deliver now. Otherwise what they are waiting for, if there are any.
     fn next(
         &mut self,
         turn: &mut Turn<'_>,
         handler: &HandlerContext<'_>,
         findings: Findings<'_>,
         runner: Option<&str>,
-    ) -> Result<(Vec<usize>, Vec<Item>), Option<Waiting>> {
+    ) -> Result<Vec<Item>, Option<Waiting>> {
         let (now, config) = (turn.now, handler.config);
         let mut positions = self.backlog.next(turn, config, findings.outages);
         let is_ready = !positions.is_empty();
@@ -366,27 +358,18 @@ impl EventQueue {
         let peer = missing.map(|(node, _)| node).or(handler.unasked_peer).filter(|_| !is_local);
         let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
         match Waiting::longest(now, timers).or(fetch).or(handler.busy.clone()) {
-            None => Ok((positions, items)),
+            None => Ok(items),
             waiting => Err(waiting),
         }
     }
 
-    fn wait(
-        &mut self,
-        turn: &mut Turn<'_>,
-        handler: &HandlerContext<'_>,
-        waiting: Option<Waiting>,
-    ) -> Option<Run> {
-        match waiting {
-            Some(waiting) => self.state.wait(turn, handler, None, waiting),
-            None => {
-                let newest = self.replica.record.newest_run();
-                if newest.is_some_and(|(node, run)| *node != self.replica.me && run.hash.is_some()) {
-                    self.state.retry.nothing_due(turn.now, handler.config.place);
-                }
-                self.state.waiting = None;
-            }
+    fn wait(&mut self, turn: &mut Turn<'_>, config: &Config, waiting: Option<Waiting>) -> Option<Run> {
+        let newest = self.replica.record.newest_run();
+        let is_taken_over = newest.is_some_and(|(node, run)| *node != self.replica.me && run.hash.is_some());
+        if waiting.is_none() && is_taken_over {
+            self.state.retry.nothing_due(turn.now, config.place);
         }
+        self.state.wait(turn, config, waiting);
         None
     }
 
@@ -395,14 +378,13 @@ impl EventQueue {
         turn: &mut Turn<'_>,
         handler: &HandlerContext<'_>,
         findings: Findings<'_>,
-        positions: &[usize],
         items: &[Item],
     ) -> Run {
         let (config, world) = (handler.config, turn.world);
         let Findings { outages, publication, .. } = findings;
         let message = Message { config, publication, outages, told: &self.told, items };
         let (event, variables) = (message.main().event.clone(), message.variables());
-        let (attempt, seen) = self.begin(config, findings, positions, items);
+        let (attempt, seen) = self.begin(config, findings, items);
         let reason = match attempt {
             1 if event.is_reminder() => "remind",
             1 if config.place.is_one() && !event.kind.is_local() && self.runner_since > Some(seen) => {
@@ -412,41 +394,24 @@ impl EventQueue {
             _ => "retry",
         };
         let app = event.app.as_deref().and_then(|name| world.app(name));
-        let (set, guard) = app.map(|app| self.addresses(app)).unwrap_or_default();
+        let (set, guard) = app.map(|app| addresses(publication, app)).unwrap_or_default();
         let report =
             self.state.start(turn, reason, attempt, set.iter().map(|address| address.addr).collect());
         turn.out.report(config, event.app.as_deref(), report);
-        self.current.iter_mut().for_each(|current| current.app = event.app.clone());
+        self.state.app = event.app.clone();
         self.update_availability(turn, handler);
-        let (now, generation, publish, about) = (turn.now, self.highest_run_number, &*set, Some(event));
-        let input = RunInput {
-            config,
-            now,
-            world,
-            app,
-            reason,
-            generation,
-            attempt,
-            publish,
-            guard,
-            change: None,
-            about,
-        };
-        let mut run = input.run();
+        let input = RunInput::new(config, turn.now, world, app, reason);
+        let generation = self.highest_run_number;
+        let mut run =
+            RunInput { generation, attempt, publish: &set, guard, about: Some(event), ..input }.run();
         run.env.extend(variables);
         run
     }
 
     /// Enters a run into the record and the tag. Returns the number of the attempt, and when its first event was seen.
-    fn begin(
-        &mut self,
-        config: &Config,
-        findings: Findings<'_>,
-        positions: &[usize],
-        items: &[Item],
-    ) -> (u32, Instant) {
+    fn begin(&mut self, config: &Config, findings: Findings<'_>, items: &[Item]) -> (u32, Instant) {
         let (by, run) = (self.replica.me.clone(), self.add_run());
-        let word = |Item { event, is_over, is_wanted }: &Item| {
+        let word = |Item { event, is_over, is_wanted, .. }: &Item| {
             let is_said = config.group.is_some() && *is_wanted && !is_over;
             let awaits_set = is_said && findings.publication.lags(config, event);
             Word { event: event.clone(), by: by.clone(), run, awaits_set }
@@ -456,8 +421,8 @@ impl EventQueue {
         // After "it was down", people may take the subject for open or closed. Only the next word makes that certain.
         let is_final = |(word, item): (Word, &Item)| (word, !item.is_over);
         let words = words.into_iter().zip(items).map(is_final).collect();
-        self.current = Some(Current { words, known: self.replica.record.clone(), app: None });
-        let first = self.backlog.begin(positions);
+        self.current = Some(Current { words, known: self.replica.record.clone() });
+        let first = self.backlog.begin(items);
         (first.attempts, first.seen)
     }
 
@@ -477,9 +442,9 @@ impl EventQueue {
         self.current = Some(current);
     }
 
-    /// Ends the run in the record. Returns its app.
-    fn finish(&mut self, succeeded: bool) -> Option<Box<str>> {
-        let Current { words, known, app } = self.current.take()?;
+    /// Ends the run in the record.
+    fn finish(&mut self, succeeded: bool) {
+        let Some(Current { words, known }) = self.current.take() else { return };
         self.backlog.end(succeeded);
         if let Some((last, _)) = words.last().filter(|_| succeeded) {
             let run = RunEntry { hash: Some(hash(&last.event)), ..last.run };
@@ -489,7 +454,6 @@ impl EventQueue {
             }
             self.ready_since = None;
         }
-        app
     }
 
     pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
@@ -497,34 +461,23 @@ impl EventQueue {
         if is_late && result != RunResult::Success {
             self.enter_again();
         }
-        let app = self.finish(result == RunResult::Success);
+        self.finish(result == RunResult::Success);
         if result == RunResult::Success {
-            self.state.report_end(now, config, app.as_deref(), out);
-            return self.state.retry.succeeded();
+            self.state.report_end(now, config, out);
+            self.state.retry.succeeded();
+        } else {
+            self.state.fail(now, config, result, out);
         }
-        self.state.fail(now, config, app.as_deref(), result, out);
+        self.state.app = None;
         if self.state.retry.gave_up && !config.place.is_one() {
             self.backlog.drop_all();
         }
-    }
-
-    /// The addresses that come with an event of `app`, and the value of `PICORED_GUARD`.
-    fn addresses(&self, app: &AppDecision) -> (Addresses, &'static str) {
-        let handler = self.sync_handlers.iter().find(|(name, _)| *name == app.name);
-        let decision = handler.map(|(_, handler)| app.decision_for(handler));
-        let desired = decision.and_then(|decision| Some((decision.desired.clone()?, decision.guard())));
-        let is_backup = |it: &Instance| app.overall.backups.iter().any(|(backup, _)| backup.node == it.node);
-        desired.unwrap_or_else(|| (app.addresses(|it| it.is_good() && !is_backup(it)).into(), ""))
     }
 
     // Queries and the state file.
 
     pub fn is_runner(&self) -> bool {
         self.runner_since.is_some()
-    }
-
-    pub fn current_app(&self) -> Option<Box<str>> {
-        self.current.as_ref()?.app.clone()
     }
 
     pub fn tag(&self) -> Tag {
@@ -551,7 +504,7 @@ impl EventQueue {
             running_since: self.state.running_since(),
             events: self.backlog.saved(),
             runs: Some(self.replica.record.clone()),
-            words: self.words(),
+            words: self.told.saved(),
         }
     }
 
@@ -573,13 +526,9 @@ impl EventQueue {
 }
 
 /// The variables of a test run about `event`.
-pub fn test_variables(
-    config: &Config,
-    findings: Findings<'_>,
-    event: Occurrence,
-) -> super::inputs::env_file::Variables {
+pub fn test_variables(config: &Config, findings: Findings<'_>, event: Occurrence) -> Variables {
     let Findings { outages, publication, .. } = findings;
-    let items = [Item { event, is_over: false, is_wanted: true }];
+    let items = [Item { position: 0, event, is_over: false, is_wanted: true }];
     Message { config, publication, outages, told: &Told::default(), items: &items }.variables()
 }
 
@@ -592,14 +541,19 @@ fn group(config: &Config, findings: Findings<'_>, items: &[Item], since: Instant
     Some(Waiting::Group { until: if current().any(is_pending) { until + longer } else { until } })
 }
 
-fn sync_handlers(config: &Config, all: &[Config]) -> Vec<(Box<str>, Box<str>)> {
-    let only_handler = |app: &str| {
-        let mut found =
-            all.iter().filter(|it| it.mode == Mode::Sync && it.place == Place::One && it.has_app(app));
-        let only = found.next().filter(|_| found.next().is_none())?;
-        Some((app.into(), only.name.clone()))
-    };
-    config.apps.iter().filter_map(|app| only_handler(app)).collect()
+/// The addresses that come with an event of `app`, and the value of `PICORED_GUARD`. If the app has exactly one shared
+/// `sync` handler, they are its desired set.
+fn addresses(publication: Publication<'_>, app: &AppDecision) -> (Addresses, &'static str) {
+    let handlers = publication.jobs_of(&app.name).map(|(config, _)| config);
+    let mut shared = handlers.filter(|config| config.mode == Mode::Sync && config.place == Place::One);
+    if let Some(decision) = shared.next().map(|config| app.decision_for(&config.name))
+        && shared.next().is_none()
+        && let Some(desired) = &decision.desired
+    {
+        return (desired.clone(), decision.guard());
+    }
+    let is_backup = |it: &Instance| app.overall.backups.iter().any(|(backup, _)| backup.node == it.node);
+    (app.addresses(|it| it.is_good() && !is_backup(it)).into(), "")
 }
 
 /// The released versions have the same tag, but no record of what they told.

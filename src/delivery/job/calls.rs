@@ -79,12 +79,8 @@ impl Calls {
 
 impl Call {
     pub fn change(&self) -> Change {
-        let one = vec![self.address.clone()];
-        if self.up {
-            Change { add: one, remove: Vec::new() }
-        } else {
-            Change { add: Vec::new(), remove: one }
-        }
+        let one = core::slice::from_ref(&self.address);
+        if self.up { Change::between(&[], one) } else { Change::between(one, &[]) }
     }
 
     pub fn event(self, app: &str) -> Occurrence {

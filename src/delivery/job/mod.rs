@@ -8,7 +8,7 @@ mod verify;
 use core::time::Duration;
 use std::rc::Rc;
 
-use super::inputs::config::{Config, Mode, Place};
+use super::inputs::config::{Config, Mode};
 use super::inputs::occurrence::one_line;
 use super::inputs::tag::{Availability, Tag};
 use super::inputs::world::{AppDecision, World};
@@ -26,7 +26,7 @@ use super::runs::run_state::RunState;
 use super::runs::waiting::{FirstRunWait, Waiting};
 use super::saved::SavedJob;
 use crate::check::AppState;
-use crate::membership::{Member, State};
+use crate::membership::Member;
 use crate::safety::addresses::{Addresses, contains, has_instance};
 use crate::time::Instant;
 use crate::view::Instance;
@@ -169,7 +169,8 @@ impl Job {
         let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
         let runner = self.state.runner_without(config, turn.world, self.tag(), is_silent);
         let plan = self.plan(turn.world, config, app, runner);
-        self.watch_mismatch(turn, config, plan.as_ref(), runner);
+        let differs = plan.as_ref().is_some_and(|plan| self.record().last_published_other(&plan.desired));
+        self.mismatch.update(turn, config, &self.app, if differs { runner } else { None });
 
         if let Some(current) = &self.current {
             if plan.is_some_and(|plan| plan.desired != current.desired) {
@@ -179,12 +180,12 @@ impl Job {
         }
         let Some(plan) = plan else {
             let guard = app.decision_for(&config.name).guard.clone();
-            return self.stand_by(turn, handler, Some(Waiting::Undecided(guard)));
+            return self.stand_by(turn, config, Some(Waiting::Undecided(guard)));
         };
         let Some(reason) = self.due(turn, config, app, &plan) else {
             self.manual.take_if(|manual| manual.started);
             self.state.retry.nothing_due(turn.now, config.place);
-            return self.stand_by(turn, handler, None);
+            return self.stand_by(turn, config, None);
         };
         if let Some(waiting) = self.blocked(turn, config, app, &plan, first_run, runner) {
             if let (Waiting::Runner(Some(runner)), None) = (&waiting, &handler.other_run)
@@ -192,10 +193,10 @@ impl Job {
             {
                 self.overdue.insert(overdue.unwrap_or(Overdue::new(turn.now, config))).update(turn, runner);
             }
-            return self.stand_by(turn, handler, Some(waiting));
+            return self.stand_by(turn, config, Some(waiting));
         }
         if let Some(waiting) = self.delay(turn, handler, app, &plan) {
-            self.state.wait(turn, handler, Some(&self.app), waiting);
+            self.state.wait(turn, config, Some(waiting));
             return None;
         }
         Some(self.start(turn, config, app, plan, reason))
@@ -208,18 +209,10 @@ impl Job {
     }
 
     /// No run is coming up on this node.
-    fn stand_by(
-        &mut self,
-        turn: &mut Turn<'_>,
-        handler: &HandlerContext<'_>,
-        why: Option<Waiting>,
-    ) -> Option<Run> {
+    fn stand_by(&mut self, turn: &mut Turn<'_>, config: &Config, why: Option<Waiting>) -> Option<Run> {
         self.due_since = None;
         self.verify.reset();
-        match why {
-            Some(waiting) => self.state.wait(turn, handler, Some(&self.app), waiting),
-            None => self.state.waiting = None,
-        }
+        self.state.wait(turn, config, why);
         None
     }
 
@@ -381,17 +374,13 @@ impl Job {
         let report = self.state.start(turn, reason, attempt, addrs);
         turn.out.report(config, Some(&self.app), report);
         let input = RunInput {
-            config,
-            now: turn.now,
-            world: turn.world,
-            app: Some(app),
-            reason,
             generation,
             attempt,
             publish: &plan.desired,
             guard: if plan.withdraws { "" } else { app.decision_for(&config.name).guard() },
             change: Some((self.record(), &plan.change)),
             about: call.map(|call| call.event(&self.app)),
+            ..RunInput::new(config, turn.now, turn.world, Some(app), reason)
         };
         input.run()
     }
@@ -438,13 +427,13 @@ impl Job {
         }
         match result {
             RunResult::Success => self.succeed(now, config, &current, out),
-            RunResult::Failure if is_in_backoff => self.state.report_end(now, config, Some(&self.app), out),
+            RunResult::Failure if is_in_backoff => self.state.report_end(now, config, out),
             RunResult::Failure | RunResult::Fatal => self.fail(now, config, result, out),
         }
     }
 
     fn succeed(&mut self, now: Instant, config: &Config, current: &Current, out: &mut Outbox) {
-        self.state.report_end(now, config, Some(&self.app), out);
+        self.state.report_end(now, config, out);
         self.merge(now, config, &current.on_success, out);
         self.manual
             .take_if(|manual| manual.started && self.replica.record.change_to(&current.desired).is_empty());
@@ -454,7 +443,7 @@ impl Job {
     }
 
     fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
-        self.state.fail(now, config, Some(&self.app), result, out);
+        self.state.fail(now, config, result, out);
         // A paused node only runs again if no other node could do it either.
         if self.state.retry.failures == FAILURES_MAX + 1 || self.state.retry.gave_up {
             out.report(config, Some(&self.app), ReportKind::Failing);
@@ -489,10 +478,7 @@ impl Job {
 
     /// Whether this node would make the run that removes another node, if all suspects failed.
     pub fn would_remove(&self, config: &Config, world: &World<'_>) -> bool {
-        let is_suspect = |member: &Member| member.state == State::Suspect;
-        config.place == Place::All
-            || (config.place.is_one()
-                && self.state.runner_without(config, world, self.tag(), is_suspect) == Some(world.node))
+        self.state.would_run(config, world, self.tag())
     }
 
     pub fn record(&self) -> &Record {
@@ -540,29 +526,14 @@ impl Job {
             && self.settings_hash != config.settings_hash()
     }
 
-    fn watch_mismatch(
-        &mut self,
-        turn: &mut Turn<'_>,
-        config: &Config,
-        plan: Option<&Plan>,
-        runner: Option<&str>,
-    ) {
-        let published = self.record().newest_run().and_then(|(_, run)| run.hash);
-        let differs = published.zip(plan).is_some_and(|(published, plan)| published != hash(&plan.desired));
-        let can_judge = config.place == Place::One && turn.world.may_act.is_ok();
-        let with = runner.filter(|&runner| differs && can_judge && runner != turn.world.node);
-        self.mismatch.update(turn, config, &self.app, with);
-    }
-
     pub(super) fn tag(&self) -> Tag {
         self.replica.tag(self.state.availability)
     }
 
     pub(super) fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
-        let config_mismatch_since = self.mismatch.reported_since();
         HandlerStatus {
             app: Some(&self.app),
-            config_mismatch_since,
+            config_mismatch_since: self.mismatch.reported_since(),
             said: self.said(),
             ..self.state.status(config, world, self.tag())
         }

@@ -159,6 +159,11 @@ impl Record {
         self.runs.iter().max_by_key(|(_, run)| run.number)
     }
 
+    /// Whether the newest run has succeeded with another set than `desired`.
+    pub fn last_published_other(&self, desired: &[Address]) -> bool {
+        self.newest_run().and_then(|(_, run)| run.hash).is_some_and(|published| published != hash(desired))
+    }
+
     pub fn greatest_number(&self) -> u32 {
         self.newest_run().map_or(self.known_below, |(_, run)| run.number)
     }

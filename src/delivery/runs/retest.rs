@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::child::Child;
 use super::context::{Outbox, Turn};
-use super::output::{Action, ReportKind, RunId, Signal};
+use super::output::{Action, ReportKind, Signal};
 use super::retry::RunResult;
 use super::run::Run;
 use crate::check::attempt::Exit;
@@ -86,17 +86,15 @@ impl Retest {
         }
     }
 
-    /// Does nothing unless `id` is the dry run.
     pub fn handle_exit(
         &mut self,
         now: Instant,
         config: &Config,
-        id: RunId,
         exit: &Exit,
         output: &[u8],
         out: &mut Outbox,
     ) {
-        let Some(child) = self.child.take_if(|child| child.id == id) else { return };
+        let Some(child) = self.child.take() else { return };
         let (every, (result, run)) =
             (config.retest.unwrap_or_default(), child.handle_exit(now, exit, output));
         if result == RunResult::Success {

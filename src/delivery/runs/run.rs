@@ -69,6 +69,29 @@ pub struct RunInput<'a> {
 }
 
 impl<'a> RunInput<'a> {
+    /// A first attempt that publishes nothing.
+    pub fn new(
+        config: &'a Config,
+        now: Instant,
+        world: &'a World<'a>,
+        app: Option<&'a AppDecision>,
+        reason: &'static str,
+    ) -> Self {
+        Self {
+            config,
+            now,
+            world,
+            app,
+            reason,
+            generation: 0,
+            attempt: 1,
+            publish: &[],
+            guard: "",
+            change: None,
+            about: None,
+        }
+    }
+
     /// Its size is bounded by the members, the addresses of an instance, and [`REASON_MAX`].
     pub fn run(&self) -> Run {
         let mut env = self.config.env.clone();
@@ -108,8 +131,8 @@ impl<'a> RunInput<'a> {
         let mut known: Vec<IpAddr> = instances.iter().flat_map(|i| i.addrs.iter().copied()).collect();
         known.sort_unstable();
         known.dedup();
-        put("PICORED_MODE", self.mode().into());
-        put("PICORED_EVENT", self.event().into());
+        put("PICORED_MODE", self.config.mode.as_str().into());
+        put("PICORED_EVENT", self.about.as_ref().map_or("sync", |about| about.kind.as_str()).into());
         put("PICORED_APP", self.app().unwrap_or_default().into());
         put("PICORED_UP_ADDRS", join(addrs()));
         put("PICORED_UP_ADDRS4", join(addrs().filter(IpAddr::is_ipv4)));
@@ -134,7 +157,7 @@ impl<'a> RunInput<'a> {
         };
         let input = Input {
             v: 1,
-            mode: self.mode(),
+            mode: self.config.mode.as_str(),
             app: self.app(),
             event: self.about.as_ref().map(|about| about.kind.as_str()),
             reason: self.reason,
@@ -174,7 +197,7 @@ impl<'a> RunInput<'a> {
     }
 
     fn member<'b>(&'b self, instance: &'b Instance) -> MemberPart<'b> {
-        let member = self.world.members.iter().find(|m| m.name == instance.node);
+        let member = self.world.member(&instance.node);
         let age = member.map_or(0, |m| self.now.since(m.since).as_secs());
         let why = self.app.and_then(|s| s.why.iter().find(|(node, _)| *node == instance.node));
         MemberPart {
@@ -192,20 +215,8 @@ impl<'a> RunInput<'a> {
         }
     }
 
-    fn mode(&self) -> &'static str {
-        self.config.mode.as_str()
-    }
-
-    fn event(&self) -> &'static str {
-        self.about.as_ref().map_or("sync", |about| about.kind.as_str())
-    }
-
     fn app(&self) -> Option<&str> {
-        match (self.app, self.about.as_ref()) {
-            (Some(app), _) => Some(&app.name),
-            (None, Some(about)) => about.app.as_deref(),
-            _ => None,
-        }
+        self.app.map(|app| &*app.name).or_else(|| self.about.as_ref()?.app.as_deref())
     }
 
     fn instances(&self) -> &[Instance] {
@@ -223,7 +234,7 @@ fn event_env(about: &Occurrence, env: &mut Vec<(Box<str>, Box<str>)>) {
 }
 
 /// The nodes of a set, sorted; fallback addresses have none.
-fn nodes(set: &[Address]) -> Vec<&str> {
+pub fn nodes(set: &[Address]) -> Vec<&str> {
     let mut nodes: Vec<&str> = set.iter().map(|entry| &*entry.node).filter(|node| !node.is_empty()).collect();
     nodes.sort_unstable();
     nodes.dedup();
@@ -231,14 +242,7 @@ fn nodes(set: &[Address]) -> Vec<&str> {
 }
 
 pub fn join(items: impl IntoIterator<Item = impl core::fmt::Display>) -> Box<str> {
-    let mut text = String::new();
-    for item in items {
-        if !text.is_empty() {
-            text.push(' ');
-        }
-        text.push_str(&item.to_string());
-    }
-    text.into()
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(" ").into()
 }
 
 /// The JSON on stdin.

@@ -3,19 +3,21 @@
 use core::net::IpAddr;
 use core::time::Duration;
 
-use super::context::{HandlerContext, Outbox, Turn};
+use super::context::{Outbox, Turn};
 use super::output::{HandlerStatus, LastRun, Phase, ReportKind};
 use super::retry::{RetryState, RunResult};
 use super::waiting::Waiting;
-use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::tag::{self, Availability, Tag};
 use crate::delivery::inputs::world::World;
-use crate::membership::Member;
+use crate::membership::{Member, State};
 use crate::time::Instant;
 
 pub struct RunState {
     /// See [`tag::key`].
     pub key: Box<str>,
+    /// The app that the log names: a job's own, or that of the current run.
+    pub app: Option<Box<str>>,
     pub availability: Availability,
     pub retry: RetryState,
     pub last: Option<LastRun>,
@@ -30,6 +32,7 @@ impl RunState {
     pub fn new(config: &Config, app: Option<&str>) -> Self {
         Self {
             key: tag::key(&config.name, app).into(),
+            app: app.map(Into::into),
             availability: Availability::Unable,
             retry: RetryState::default(),
             last: None,
@@ -70,6 +73,12 @@ impl RunState {
         tag::runner(&config.name, tags.chain([(world.node, own)]))
     }
 
+    /// Whether this node would run the handler about another node, if all suspects failed.
+    pub fn would_run(&self, config: &Config, world: &World<'_>, own: Tag) -> bool {
+        let runner = self.runner_without(config, world, own, |member| member.state == State::Suspect);
+        config.place == Place::All || (config.place.is_one() && runner == Some(world.node))
+    }
+
     /// The reason for leaving a run to `runner`.
     pub fn left_to(&self, now: Instant, runner: Option<&str>) -> Waiting {
         match self.retry.is_paused(now) {
@@ -87,18 +96,12 @@ impl RunState {
     }
 
     /// Notes what the next run is waiting for, and logs an unexpected wait once.
-    pub fn wait(
-        &mut self,
-        turn: &mut Turn<'_>,
-        handler: &HandlerContext<'_>,
-        app: Option<&str>,
-        waiting: Waiting,
-    ) {
-        if waiting.is_logged() && self.waiting.as_ref() != Some(&waiting) {
-            turn.out.report(handler.config, app, ReportKind::Waits(waiting.clone()));
+    pub fn wait(&mut self, turn: &mut Turn<'_>, config: &Config, waiting: Option<Waiting>) {
+        if let Some(new) = waiting.as_ref().filter(|new| new.is_logged() && self.waiting != waiting) {
+            turn.out.report(config, self.app.as_deref(), ReportKind::Waits(new.clone()));
         }
-        turn.wake_at(waiting.until());
-        self.waiting = Some(waiting);
+        turn.wake_at(waiting.as_ref().and_then(Waiting::until));
+        self.waiting = waiting;
     }
 
     /// Returns the report of the start.
@@ -116,17 +119,11 @@ impl RunState {
     }
 
     /// Counts and reports the failure of the last run.
-    pub fn fail(
-        &mut self,
-        now: Instant,
-        config: &Config,
-        app: Option<&str>,
-        result: RunResult,
-        out: &mut Outbox,
-    ) {
+    pub fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         let was_paused = self.retry.is_paused(now);
         self.retry.failed(now, result, &mut out.rng);
-        self.report_end(now, config, app, out);
+        self.report_end(now, config, out);
+        let app = self.app.as_deref();
         if self.retry.gave_up {
             out.report(config, app, ReportKind::Paused { until: None });
         } else if config.place.is_one() && !was_paused && self.retry.is_paused(now) {
@@ -134,16 +131,15 @@ impl RunState {
         }
     }
 
-    pub fn report_end(&self, now: Instant, config: &Config, app: Option<&str>, out: &mut Outbox) {
-        let Some(LastRun { started, exit: Some(exit), ok, output, .. }) = &self.last else { return };
+    pub fn report_end(&self, now: Instant, config: &Config, out: &mut Outbox) {
+        let Some(last @ LastRun { started, exit: Some(exit), ok, output, .. }) = &self.last else { return };
         let report = if *ok {
-            let last_line = output.lines().next_back().unwrap_or_default().trim().into();
-            ReportKind::Succeeded { took: now.since(*started), last_line }
+            ReportKind::Succeeded { took: now.since(*started), last_line: last.last_line().into() }
         } else {
             let retry_in = self.retry.retry_at.map(|at| at.since(now));
             ReportKind::Failed { exit: exit.clone(), output: output.clone(), retry_in }
         };
-        out.report(config, app, report);
+        out.report(config, self.app.as_deref(), report);
     }
 
     /// For the state file: when the run that the tag announces started, in seconds since 1970.

@@ -15,13 +15,8 @@ pub struct Secrets(Vec<Box<str>>);
 impl Secrets {
     pub fn of(config: &Config) -> Self {
         let names = env_file::set(&mut config.secrets.iter().map(|name| &**name));
-        Self::new(
-            config
-                .env
-                .iter()
-                .filter(|(name, _)| names.contains(&**name) || is_secret(name))
-                .map(|(_, value)| &**value),
-        )
+        let secrets = config.env.iter().filter(|(name, _)| names.contains(&**name) || is_secret(name));
+        Self::new(secrets.map(|(_, value)| &**value))
     }
 
     /// Also masks the part after a value's last colon, because programs print it alone (`user:password`, a named TSIG
@@ -38,22 +33,20 @@ impl Secrets {
     pub fn mask(&self, output: &[u8]) -> Vec<u8> {
         let is_cut = output.len() >= OUTPUT_MAX;
         let mut is_hidden = vec![false; output.len()];
-        let mut hide = |from: usize, len: usize| {
-            is_hidden.iter_mut().skip(from).take(len).for_each(|hidden| *hidden = true);
-        };
         // There may be thousands of secrets, so compare only those whose prefix has the same checksum.
         let sum = |text: &[u8]| text.iter().take(SECRET_MIN).fold(0u8, |sum, byte| sum.wrapping_add(*byte));
         let mut by_sum = vec![Vec::new(); 256];
         for secret in self.0.iter().map(|secret| secret.as_bytes()) {
-            by_sum.get_mut(usize::from(sum(secret))).into_iter().for_each(|some| some.push(secret));
+            by_sum[usize::from(sum(secret))].push(secret);
             let is_rest = |len: &usize| output.get(..*len).is_some_and(|start| secret.ends_with(start));
-            let rest = (1..secret.len().min(OUTPUT_MAX)).rev().find(is_rest).filter(|_| is_cut);
-            hide(0, rest.unwrap_or(0));
+            if is_cut && let Some(len) = (1..secret.len().min(OUTPUT_MAX)).rev().find(is_rest) {
+                is_hidden[..len].fill(true);
+            }
         }
         for at in 0..output.len() {
-            let rest = output.get(at..).unwrap_or_default();
-            let some = by_sum.get(usize::from(sum(rest))).into_iter().flatten();
-            some.filter(|secret| rest.starts_with(secret)).for_each(|secret| hide(at, secret.len()));
+            let rest = &output[at..];
+            let found = by_sum[usize::from(sum(rest))].iter().filter(|secret| rest.starts_with(secret));
+            found.for_each(|secret| is_hidden[at..at + secret.len()].fill(true));
         }
         let mut masked = Vec::with_capacity(output.len());
         let mut was_hidden = false;

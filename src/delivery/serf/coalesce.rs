@@ -74,18 +74,7 @@ impl Coalescer {
     pub fn push(&mut self, now: Instant, event: MemberEvent, node: &str, text: Option<Rc<[u8]>>) {
         let number = self.next;
         if let Some(known) = self.known.get_mut(node) {
-            if let Some(text) = text {
-                let was_reported_alive =
-                    matches!(known.delivered, Some(MemberEvent::Join | MemberEvent::Update));
-                if was_reported_alive
-                    && known.line_before_move.is_none()
-                    && address(&text) != address(&known.text)
-                {
-                    known.line_before_move = Some(known.text.clone());
-                }
-                known.text = text;
-            }
-            known.push(number, event);
+            known.push(number, event, text);
         } else {
             let Some(text) = text else { return };
             if self.known.len() >= SERF_KNOWN_MAX {
@@ -112,7 +101,8 @@ impl Coalescer {
             return Flushed::default();
         }
         self.window = None;
-        let (mut changes, mut moved): (Vec<(u64, MemberEvent, Line)>, Vec<Line>) = Default::default();
+        let mut changes = Vec::new();
+        let mut moved = Vec::new();
         for (node, known) in self.known.iter_mut() {
             let Some((number, mut event)) = known.pending.take() else { continue };
             if let Some(text) = known.line_before_move.take() {
@@ -149,8 +139,12 @@ fn address(line: &[u8]) -> Option<&[u8]> {
 }
 
 impl Known {
-    fn push(&mut self, number: u64, event: MemberEvent) {
+    fn push(&mut self, number: u64, event: MemberEvent, text: Option<Rc<[u8]>>) {
         let was_reported_alive = matches!(self.delivered, Some(MemberEvent::Join | MemberEvent::Update));
+        let before = text.map(|text| core::mem::replace(&mut self.text, text));
+        if was_reported_alive && self.line_before_move.is_none() {
+            self.line_before_move = before.filter(|before| address(before) != address(&self.text));
+        }
         let keeps_join = event == MemberEvent::Update
             && !was_reported_alive
             && matches!(self.pending, Some((_, MemberEvent::Join)));

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::inputs::config::{Config, Place};
+use super::inputs::env_file::Variables;
 use super::inputs::tag::{Hash, Tag};
 use super::inputs::world::World;
 use super::runs::context::{HandlerContext, Outbox, Turn};
@@ -86,7 +87,7 @@ impl SerfQueue {
     pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         let failures = &mut self.state.retry.failures;
         *failures = if result == RunResult::Success { 0 } else { failures.saturating_add(1) };
-        self.state.report_end(now, config, None, out);
+        self.state.report_end(now, config, out);
     }
 
     pub fn is_empty(&self) -> bool {
@@ -155,14 +156,8 @@ pub fn run(config: &Config, world: &World<'_>, call: &Batch, generation: u32) ->
 }
 
 /// Serf's variables and picored's. As in Serf, they show this node's current tags.
-fn environment(
-    config: &Config,
-    world: &World<'_>,
-    call: &Batch,
-    generation: u32,
-) -> Vec<(Box<str>, Box<str>)> {
-    let own = world.members.iter().find(|member| &*member.name == world.node);
-    let meta = own.map_or(&[][..], |own| &own.meta);
+fn environment(config: &Config, world: &World<'_>, call: &Batch, generation: u32) -> Variables {
+    let meta = world.member(world.node).map_or(&[][..], |own| &own.meta);
     // Two tags may have one variable.
     let mut variables: SortedMap<String, String> =
         serf::tags(meta).map(|(name, value)| (tag_variable(name), value.into())).collect();

@@ -7,8 +7,7 @@ use crate::agent::OwnApp;
 use crate::agent::VERSION;
 use crate::agent::operator::maintenance::maint_elsewhere;
 use crate::agent::operator::overrides::Override;
-use crate::check::CheckStatus;
-use crate::check::attempt::Outcome;
+use crate::check::schedule::Schedule;
 use crate::control;
 use crate::delivery::{AppDecision, HandlerStatus, LastRun};
 use crate::membership::{Member, State};
@@ -120,7 +119,7 @@ impl View<'_> {
             publish: publish.map(|publish| publish.iter().map(|address| address.addr.to_string()).collect()),
             guard: decision.overall.guard.as_ref().map(|guard| self.explain(guard)),
             instances: instances.collect(),
-            checks: checks.map(|check| check_status(self.now, &check)).collect(),
+            checks: checks.map(|check| check_status(self.now, check)).collect(),
         }
     }
 
@@ -184,15 +183,15 @@ fn count(members: &[&Member]) -> control::MemberCounts {
     }
 }
 
-fn check_status(now: Instant, check: &CheckStatus<'_>) -> control::Check {
+fn check_status(now: Instant, check: &Schedule) -> control::Check {
     control::Check {
-        target: check.target.to_string(),
-        state: check.state.into(),
-        passes: check.passes,
-        fails: check.fails,
-        last: check.last.map(|outcome| outcome.text().to_owned()),
-        last_passed: check.last.map(Outcome::passed),
-        last_secs_ago: check.last_at.map(|at| now.since(at).as_secs()),
+        target: check.config().target.to_string(),
+        state: check.state().into(),
+        passes: check.passes(),
+        fails: check.fails(),
+        last: check.last().map(|(_, outcome)| outcome.text().to_owned()),
+        last_passed: check.last().map(|(_, outcome)| outcome.passed()),
+        last_secs_ago: check.last().map(|(at, _)| now.since(at).as_secs()),
     }
 }
 
