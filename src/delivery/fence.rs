@@ -70,7 +70,8 @@ impl Fence {
         handler: &HandlerContext<'_>,
         is_ending: bool,
     ) -> Option<Run> {
-        let (config, is_off) = (handler.config, is_ending || self.state.retry.gave_up);
+        let config = handler.config;
+        let is_off = is_ending || self.state.retry.gave_up;
         let substitutes = if is_off { &[] } else { substitutes(config, turn.world) };
         self.closed_until.take_if(|until| turn.has_reached(*until));
         if substitutes.is_empty() {
@@ -118,7 +119,8 @@ impl Fence {
         }
         let position = self.next_substitute % peers.len();
         turn.out.actions.push_back(Action::Confirm { app: app(config)?.into(), peer: peers[position] });
-        (self.round, self.next_substitute) = (Some(Round { began: turn.now, answer: None }), position + 1);
+        self.round = Some(Round { began: turn.now, answer: None });
+        self.next_substitute = position + 1;
         turn.wake_at(Some(turn.now + ROUND));
         None
     }

@@ -162,7 +162,8 @@ impl Handler {
     ) {
         let blocked = self.update_blocked(turn);
         let child = self.child.as_ref().or(replaced);
-        let (stuck, ends) = (child.is_some_and(Child::is_stuck), !self.starts_runs(lifecycle));
+        let stuck = child.is_some_and(Child::is_stuck);
+        let ends = !self.starts_runs(lifecycle);
         // A node that only stops will be back soon, so it stays the runner.
         let leaves = ends && lifecycle == Lifecycle::Leaving;
         let orphans =
@@ -174,7 +175,7 @@ impl Handler {
             run_is_stuck: stuck,
             busy: if ends { Some(Waiting::Shutdown) } else { child.map(|_| Waiting::OwnRun) },
             other_run: Waiting::longest(turn.now, self.peer_runs.waits().chain(orphans)),
-            unasked_peer: unasked_peer.filter(|_| self.config.place.is_one()),
+            unasked_peer: if self.config.place.is_one() { unasked_peer } else { None },
             alert_waited_too_long: is_alert
                 && blocked.is_some_and(|it| turn.has_reached(it.since + ALERT_DELAY_MAX)),
         };
@@ -340,11 +341,13 @@ fn update_jobs(
     turn: &mut Turn<'_>,
     context: &mut HandlerContext<'_>,
 ) -> Option<(Option<Box<str>>, Run)> {
-    let (mut started, count) = (None, jobs.len());
+    let mut started = None;
+    let count = jobs.len();
     for index in (*next..*next + count).map(|index| index % count) {
         if let Some(run) = jobs[index].update(turn, context) {
             started = Some((Some(jobs[index].app.clone()), run));
-            (*next, context.busy) = (index + 1, Some(Waiting::OwnRun));
+            *next = index + 1;
+            context.busy = Some(Waiting::OwnRun);
         }
     }
     started

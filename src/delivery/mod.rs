@@ -205,7 +205,8 @@ impl Delivery {
 
     /// Applies a reloaded configuration. Handlers keep their records and queues, and current runs go on.
     pub fn reconfigure(&mut self, configs: &[Config], now: Instant) {
-        let (mut old, mut adds_a_queue) = (core::mem::take(&mut self.handlers), false);
+        let mut old = core::mem::take(&mut self.handlers);
+        let mut adds_a_queue = false;
         for config in configs {
             let is_same = |it: &Handler| it.config.name == config.name && it.config.kind() == config.kind();
             let kept = old.iter().position(is_same).map(|index| old.remove(index));

@@ -70,7 +70,10 @@ impl Delivery {
                 continue;
             }
             let due = retest.poll(&mut Turn { now, world, out: &mut self.out }, config);
-            let Some(app) = due.filter(|_| child.is_none() && world.is_past_settle) else { continue };
+            let Some(app) = due else { continue };
+            if child.is_some() || !world.is_past_settle {
+                continue;
+            }
             let config = &self.handlers[index].config;
             let app = config.apps.get(app).map(|app| &**app);
             let desired = app.and_then(|app| world.app(app)?.decision_for(&config.name).desired.as_ref());

@@ -64,7 +64,7 @@ impl Backlog {
         event: Occurrence,
         is_forced: bool,
     ) {
-        let (now, world) = (turn.now, turn.world);
+        let world = turn.world;
         let is_open = |this: &Self| match this.events.iter().rfind(|it| event.replaces(&it.event)) {
             Some(last) => last.event.is_alarm(),
             None => told.open(&event).next().is_some(),
@@ -76,7 +76,7 @@ impl Backlog {
             return;
         }
         if !event.is_alarm()
-            && self.take_back(now, &event)
+            && self.take_back(turn.now, &event)
             && event.kind != EventKind::NodeLeft
             && !is_open(self)
         {
@@ -89,7 +89,7 @@ impl Backlog {
         let is_first =
             event.kind == EventKind::NoQuorum && config.group.is_some() && world.never_seen.is_some();
         let after = if is_first { config.after.max(FIRST_QUORUM_WITHIN) } else { config.after };
-        self.events.push(Queued { is_forced, ..Queued::new(now, world.unix_now, after, event) });
+        self.events.push(Queued { is_forced, ..Queued::new(turn.now, world.unix_now, after, event) });
     }
 
     /// Drops the waiting alarms of the outage that `recovery` ends, if it was too short, or if only this node was cut
@@ -99,9 +99,9 @@ impl Backlog {
         let was_cut =
             |alarm: &Occurrence| alarm.outage.as_ref().is_some_and(|it| Some(it.since) == cut_since);
         let before = self.events.len();
-        self.events.retain(|it| {
-            let is_void = now < it.counts_from || (it.event.is_alarm() && was_cut(&it.event));
-            it.is_running || !is_void || !recovery.replaces(&it.event)
+        self.events.retain(|queued| {
+            let is_void = now < queued.counts_from || (queued.event.is_alarm() && was_cut(&queued.event));
+            queued.is_running || !is_void || !recovery.replaces(&queued.event)
         });
         self.events.len() < before
     }
@@ -111,14 +111,14 @@ impl Backlog {
         // People still want to hear of last night's outage. A handler that moves an address must not replay it.
         let age_max = if config.place == Place::OnePerSide { ALERT_AGE_MAX } else { HANDLER_QUEUE_AGE_MAX };
         let mut index = 0;
-        while let Some(it) = self.events.get(index) {
-            let is_first = || !self.events[..index].iter().any(|before| it.event.replaces(&before.event));
-            let is_known = !it.is_forced
-                && (told.is_ahead_of(turn.world, &it.event)
-                    || (told.has(&it.event) && is_first())
-                    || told.is_told_for_all(turn.world, config, &it.event));
-            let is_old = turn.has_reached(it.seen.max(it.counts_from) + age_max);
-            if it.is_running || !(is_known || is_old) {
+        while let Some(queued) = self.events.get(index) {
+            let is_first = || !self.events[..index].iter().any(|before| queued.event.replaces(&before.event));
+            let is_known = !queued.is_forced
+                && (told.is_ahead_of(turn.world, &queued.event)
+                    || (told.has(&queued.event) && is_first())
+                    || told.is_told_for_all(turn.world, config, &queued.event));
+            let is_old = turn.has_reached(queued.seen.max(queued.counts_from) + age_max);
+            if queued.is_running || !(is_known || is_old) {
                 index += 1;
                 continue;
             }
@@ -131,12 +131,12 @@ impl Backlog {
     /// Drops what has been over for more than `time`, except local events. The runner has told it, or never saw it.
     pub fn drop_ended(&mut self, turn: &mut Turn<'_>, time: Duration) {
         let is_old: Vec<bool> = self.events.iter().map(|it| turn.has_reached(it.seen + time)).collect();
-        let is_over = |(at, it): (usize, &Queued)| {
-            let is_replaced =
-                (at + 1..is_old.len()).any(|later| is_old[later] && self.event(later).replaces(&it.event));
-            !it.is_running
-                && !it.event.kind.is_local()
-                && (is_replaced || (is_old[at] && !it.event.is_alarm()))
+        let is_over = |(at, queued): (usize, &Queued)| {
+            let is_replaced = (at + 1..is_old.len())
+                .any(|later| is_old[later] && self.event(later).replaces(&queued.event));
+            !queued.is_running
+                && !queued.event.kind.is_local()
+                && (is_replaced || (is_old[at] && !queued.event.is_alarm()))
         };
         let mut is_over = self.events.iter().enumerate().map(is_over).collect::<Vec<_>>().into_iter();
         self.events.retain(|_| is_over.next() == Some(false));
@@ -153,10 +153,13 @@ impl Backlog {
 
     /// The positions of the events that are ready to be told.
     pub fn next(&self, turn: &mut Turn<'_>, config: &Config, outages: &Outages) -> Vec<usize> {
-        let mut is_held = |it: &Queued| {
-            let in_maint = || outages.iter().any(|alarm| alarm.node == it.event.node && alarm.is_planned());
-            let awaits_end = config.group.is_some() && it.event.is_planned() && !it.is_forced && in_maint();
-            !turn.has_reached(it.counts_from) || (awaits_end && !turn.has_reached(it.seen + MAINT_TOLD_AFTER))
+        let mut is_held = |queued: &Queued| {
+            let in_maint =
+                || outages.iter().any(|alarm| alarm.node == queued.event.node && alarm.is_planned());
+            let awaits_end =
+                config.group.is_some() && queued.event.is_planned() && !queued.is_forced && in_maint();
+            !turn.has_reached(queued.counts_from)
+                || (awaits_end && !turn.has_reached(queued.seen + MAINT_TOLD_AFTER))
         };
         let held: Vec<bool> = self.events.iter().map(&mut is_held).collect();
         // An event that is free takes the earlier ones of its subject along.
@@ -189,13 +192,11 @@ impl Backlog {
             };
             let next = self.events[at + 1..].iter().find(|it| it.event.replaces(event) && ends(&it.event));
             let mut event = event.clone();
+            let began_before = |alarm: &Occurrence, at| alarm.outage.as_ref().is_some_and(|it| it.since < at);
             // The node that told the alarm may have seen more of the outage.
             if let Some(alarm) =
                 open.filter(|it| queued.is_none() && it.has_subject_of(&event) && !event.is_alarm())
-                && event
-                    .outage
-                    .as_ref()
-                    .is_none_or(|own| alarm.outage.as_ref().is_some_and(|it| it.since < own.since))
+                && event.outage.as_ref().is_none_or(|own| began_before(alarm, own.since))
             {
                 event.outage = alarm.ended(self.events[at].at_unix);
             }
@@ -211,7 +212,8 @@ impl Backlog {
     pub fn begin(&mut self, items: &[Item]) -> &Queued {
         for item in items {
             let queued = &mut self.events[item.position];
-            (queued.is_running, queued.attempts) = (true, queued.attempts.saturating_add(1));
+            queued.is_running = true;
+            queued.attempts = queued.attempts.saturating_add(1);
         }
         &self.events[items[0].position]
     }
@@ -241,7 +243,8 @@ impl Backlog {
     pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: Vec<SavedEvent>) {
         let excess = saved.len().saturating_sub(HANDLER_QUEUE_MAX);
         for saved in saved.into_iter().skip(excess) {
-            let (at_unix, attempts) = (if saved.at == 0 { unix_now } else { saved.at }, saved.attempts);
+            let at_unix = if saved.at == 0 { unix_now } else { saved.at };
+            let attempts = saved.attempts;
             let seen = now - Duration::from_secs(unix_now.saturating_sub(at_unix));
             if let Some(event) = saved.occurrence() {
                 let queued = Queued::new(seen, at_unix, config.after, event);
@@ -259,7 +262,7 @@ impl Backlog {
 
 impl Queued {
     fn new(seen: Instant, at_unix: u64, after: Duration, event: Occurrence) -> Self {
-        let alarm = event.outage.as_ref().filter(|_| event.is_alarm());
+        let alarm = if event.is_alarm() { event.outage.as_ref() } else { None };
         let wait =
             alarm.map(|it| after.saturating_sub(Duration::from_secs(at_unix.saturating_sub(it.since))));
         let counts_from = seen + wait.unwrap_or_default();

@@ -163,7 +163,8 @@ impl EventQueue {
         handler: &HandlerContext<'_>,
         findings: Option<Findings<'_>>,
     ) -> Option<Run> {
-        let (now, config, world) = (turn.now, handler.config, turn.world);
+        let config = handler.config;
+        let world = turn.world;
         self.update_availability(turn, handler);
         let runner = self.state.runner(config, world, self.tag());
         let is_runner = match world.allows(config.place) {
@@ -171,7 +172,7 @@ impl EventQueue {
             Err(_) => handler.alert_waited_too_long && runner.is_none_or(|runner| runner == world.node),
         };
         let was_runner = self.is_runner();
-        self.runner_since = is_runner.then(|| self.runner_since.unwrap_or(now));
+        self.runner_since = is_runner.then(|| self.runner_since.unwrap_or(turn.now));
         let findings = findings?;
         // An app's first result is news only to the node that saw the app start.
         let is_first_up = |it: &Occurrence| it.kind == EventKind::AppUp && it.outage.is_none();
@@ -223,7 +224,8 @@ impl EventQueue {
     /// Forgets the past once the runner has had its chance to tell it.
     fn stand_by(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>, runner: Option<&str>) {
         self.backlog.drop_forced();
-        let (config, member) = (handler.config, runner.and_then(|runner| turn.world.member(runner)));
+        let config = handler.config;
+        let member = runner.and_then(|runner| turn.world.member(runner));
         let tag = member.filter(|it| it.state == State::Alive).and_then(|it| Tag::of(it, &self.state.key));
         let is_idle = |tag: &Tag| tag.state == Availability::Idle && tag.hash != Hash::Unknown;
         self.idle_runner = tag
@@ -232,7 +234,8 @@ impl EventQueue {
         if self.idle_runner.is_some() && core::mem::take(&mut self.has_old_queue) {
             self.backlog.drop_ended(turn, Duration::ZERO);
         }
-        if let Some((_, since)) = self.idle_runner.filter(|_| !self.backlog.is_empty())
+        if let Some((_, since)) = self.idle_runner
+            && !self.backlog.is_empty()
             && turn.has_reached(since + RUNNER_IDLE_AFTER)
         {
             let group = config.group.map(|group| group + RECOVERY_WAIT_MAX).unwrap_or_default();
@@ -242,7 +245,8 @@ impl EventQueue {
 
     /// Queues what is true and was not told, and a correction for what was told and is not true.
     fn compare(&mut self, turn: &mut Turn<'_>, config: &Config, findings: Findings<'_>) {
-        let (Findings { outages, publication, .. }, world) = (findings, turn.world);
+        let Findings { outages, publication, .. } = findings;
+        let world = turn.world;
         let is_open = |word: &&Word| {
             word.event.is_alarm()
                 || word.awaits_set
@@ -327,19 +331,19 @@ impl EventQueue {
         findings: Findings<'_>,
         runner: Option<&str>,
     ) -> Result<Vec<Item>, Option<Waiting>> {
-        let (now, config) = (turn.now, handler.config);
+        let config = handler.config;
         let mut positions = self.backlog.next(turn, config, findings.outages);
         let is_ready = !positions.is_empty();
         positions.retain(|&at| self.is_mine(config, self.backlog.event(at)));
         positions.truncate(if config.group.is_some() { GROUP_MAX } else { 1 });
-        let ready_since = *self.ready_since.get_or_insert(now);
+        let ready_since = *self.ready_since.get_or_insert(turn.now);
         self.ready_since.take_if(|_| positions.is_empty());
         if !is_ready || self.state.retry.gave_up {
             return Err(is_ready.then_some(Waiting::GaveUp));
         }
         if positions.is_empty() {
             turn.world.allows(config.place).map_err(|reason| Waiting::Safety(reason.clone()))?;
-            return Err(Some(self.state.left_to(now, runner)));
+            return Err(Some(self.state.left_to(turn.now, runner)));
         }
         let items = self.backlog.items(config, &self.told, &positions);
         let is_local = items.iter().all(|item| item.event.kind.is_local());
@@ -353,11 +357,11 @@ impl EventQueue {
             self.state.min_interval(config),
             group(config, findings, &items, ready_since),
         ];
-        let timers = of_run.into_iter().filter(|_| is_run).chain([other_run]);
+        let timers = is_run.then_some(of_run).into_iter().flatten().chain([other_run]);
         let missing = self.replica.missing.iter().find(|(_, missing)| !turn.has_reached(missing.lost_at));
-        let peer = missing.map(|(node, _)| node).or(handler.unasked_peer).filter(|_| !is_local);
+        let peer = if is_local { None } else { missing.map(|(node, _)| node).or(handler.unasked_peer) };
         let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
-        match Waiting::longest(now, timers).or(fetch).or(handler.busy.clone()) {
+        match Waiting::longest(turn.now, timers).or(fetch).or(handler.busy.clone()) {
             None => Ok(items),
             waiting => Err(waiting),
         }
@@ -380,10 +384,12 @@ impl EventQueue {
         findings: Findings<'_>,
         items: &[Item],
     ) -> Run {
-        let (config, world) = (handler.config, turn.world);
+        let config = handler.config;
+        let world = turn.world;
         let Findings { outages, publication, .. } = findings;
         let message = Message { config, publication, outages, told: &self.told, items };
-        let (event, variables) = (message.main().event.clone(), message.variables());
+        let event = message.main().event.clone();
+        let variables = message.variables();
         let (attempt, seen) = self.begin(config, findings, items);
         let reason = match attempt {
             1 if event.is_reminder() => "remind",
@@ -410,11 +416,11 @@ impl EventQueue {
 
     /// Enters a run into the record and the tag. Returns the number of the attempt, and when its first event was seen.
     fn begin(&mut self, config: &Config, findings: Findings<'_>, items: &[Item]) -> (u32, Instant) {
-        let (by, run) = (self.replica.me.clone(), self.add_run());
+        let run = self.add_run();
         let word = |Item { event, is_over, is_wanted, .. }: &Item| {
             let is_said = config.group.is_some() && *is_wanted && !is_over;
             let awaits_set = is_said && findings.publication.lags(config, event);
-            Word { event: event.clone(), by: by.clone(), run, awaits_set }
+            Word { event: event.clone(), by: self.replica.me.clone(), run, awaits_set }
         };
         let words: Vec<Word> = items.iter().map(word).collect();
         words.iter().for_each(|word| self.told.begin(word.clone()));
@@ -446,7 +452,7 @@ impl EventQueue {
     fn finish(&mut self, succeeded: bool) {
         let Some(Current { words, known }) = self.current.take() else { return };
         self.backlog.end(succeeded);
-        if let Some((last, _)) = words.last().filter(|_| succeeded) {
+        if succeeded && let Some((last, _)) = words.last() {
             let run = RunEntry { hash: Some(hash(&last.event)), ..last.run };
             self.replica.record.add_run(&last.by, run);
             for (word, holds) in words {
@@ -511,7 +517,8 @@ impl EventQueue {
     pub fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedQueue) {
         self.has_old_queue = saved.runs.is_none() && !saved.events.is_empty();
         if let Some(runs) = saved.runs.filter(Record::is_valid) {
-            (self.told, self.replica.record) = (Told::restore(&saved.words, &runs), runs);
+            self.told = Told::restore(&saved.words, &runs);
+            self.replica.record = runs;
         }
         let own = RunEntry { number: saved.number.min(NUMBER_MAX), hash: saved.delivered };
         if own.number > 0 {

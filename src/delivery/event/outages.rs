@@ -74,7 +74,8 @@ impl Outages {
             }
         }
         for index in 0..self.own.len() {
-            let (topic, app) = (self.own[index].kind.topic(), self.own[index].app.clone());
+            let topic = self.own[index].kind.topic();
+            let app = self.own[index].app.clone();
             world.member(world.node).into_iter().for_each(|me| review(self, me, topic, app.as_deref()));
         }
         events
@@ -118,20 +119,15 @@ impl Outages {
     pub fn current(&self, world: &World<'_>, about: &Occurrence) -> Option<Occurrence> {
         let Some(member) = world.member(&about.node) else {
             // This node may just not have heard of it yet. The incarnation 0 lets any word of another node go first.
-            let (kind, incarnation) = (EventKind::NodeLeft, 0);
-            return Some(Occurrence {
-                kind,
-                app: None,
-                state: kind.state(),
-                incarnation,
-                outage: None,
-                ..about.clone()
-            });
+            let kind = EventKind::NodeLeft;
+            let left = Occurrence { kind, state: kind.state(), incarnation: 0, ..about.clone() };
+            return Some(Occurrence { app: None, outage: None, ..left });
         };
         let kind = self.state_of(world, member, about.kind.topic(), about.app.as_deref())?;
         match kind.role() {
             Role::Alarm(_) => self.iter().find(|alarm| alarm.has_subject_of(about)).cloned(),
-            _ => Some(Occurrence::new(kind, member, about.app.as_deref().filter(|_| kind.is_about_app()))),
+            _ if kind.is_about_app() => Some(Occurrence::new(kind, member, about.app.as_deref())),
+            _ => Some(Occurrence::new(kind, member, None)),
         }
     }
 
@@ -172,7 +168,8 @@ impl Outages {
             open.missed_start.get_or_insert_with(|| start_of(member));
         }
         if open.alarm.agrees_with(&alarm) {
-            (open.alarm.incarnation, open.alarm.addrs) = (alarm.incarnation, alarm.addrs);
+            open.alarm.incarnation = alarm.incarnation;
+            open.alarm.addrs = alarm.addrs;
             return None;
         }
         continue_outage(&open.alarm, &mut alarm);
@@ -189,7 +186,8 @@ impl Outages {
         kind: EventKind,
         app: Option<&str>,
     ) -> Occurrence {
-        let (world, mut since) = (turn.world, turn.world.unix_now);
+        let world = turn.world;
+        let mut since = world.unix_now;
         let (plan, why) = match (kind, app) {
             (EventKind::NodeFailed, _) => {
                 since = since.saturating_sub(turn.now.since(member.since).as_secs());
@@ -227,7 +225,7 @@ impl Outages {
             Some(_) => None,
             None => of_kind(EventKind::NoQuorum).find(|it| it.is_planned()).map(|it| it.why().into()),
         };
-        plan.filter(|_| failed.all(Occurrence::is_planned))
+        if failed.all(Occurrence::is_planned) { plan } else { None }
     }
 
     pub fn add(&mut self, alarm: Occurrence) {
@@ -248,20 +246,23 @@ impl Outages {
 
 /// Carries the start and the cause of an outage over to its next alarm.
 fn continue_outage(before: &Occurrence, alarm: &mut Occurrence) {
-    let (kind, is_planned) = (alarm.kind, alarm.is_planned());
-    let (Some(old), Some(new)) = (&before.outage, &mut alarm.outage) else { return };
+    let is_planned = alarm.is_planned();
+    let Some(old) = &before.outage else { return };
+    let Some(new) = &mut alarm.outage else { return };
     match before.fault() {
-        Some(fault) => (new.since, new.fault) = (old.since, if is_planned { fault } else { "" }.into()),
-        None if kind == EventKind::NodeFailed => {
-            (new.since, new.why) = (old.since, one_line(&format!("not back in time; {}", old.why)));
+        Some(fault) => new.fault = if is_planned { fault } else { "" }.into(),
+        None if alarm.kind == EventKind::NodeFailed => {
+            new.why = one_line(&format!("not back in time; {}", old.why));
         }
-        None => {}
+        None => return,
     }
+    new.since = old.since;
 }
 
 /// Why a failed member is expected to be off, if it is.
 fn plan_of_node(turn: &mut Turn<'_>, withdrawals: &[Withdrawal<'_>], member: &Member) -> Option<String> {
-    let (world, tags) = (turn.world, member.tags());
+    let world = turn.world;
+    let tags = member.tags();
     let end = [Name::MaintEnd, Name::Until].into_iter().find_map(|name| tags.get(name)?.parse::<u64>().ok());
     let left = end.map(|end| Duration::from_secs(end.saturating_sub(world.unix_now)));
     let mut lasts = || !turn.has_reached(left.map_or(member.since + MAINT_ASSUMED, |left| turn.now + left));

@@ -117,7 +117,7 @@ impl<'a> Server<'a> {
     /// Whether its site answers although its picored has failed. `None` without a probe.
     pub fn site_answers(&self) -> Option<bool> {
         let probe = self.app.sites.iter().find(|(node, _)| *node == self.instance.node);
-        probe.map(|(_, answered)| *answered).filter(|_| !self.instance.member.is_running())
+        if self.instance.member.is_running() { None } else { probe.map(|(_, answered)| *answered) }
     }
 
     /// Whether visitors should be sent there, as far as its node and its checks go.

@@ -25,7 +25,8 @@ pub struct Contents {
 const NAME: &str = "names of variables are letters, digits and _, and do not begin with a digit";
 
 pub fn read(text: &str) -> Contents {
-    let (mut contents, mut names) = (Contents::default(), BTreeSet::new());
+    let mut contents = Contents::default();
+    let mut names = BTreeSet::new();
     for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
         let line = line.trim();
         if line.is_empty() || line.starts_with(['#', ';']) {
@@ -36,7 +37,8 @@ pub fn read(text: &str) -> Contents {
             contents.wrong.push(at("is not NAME=value"));
             continue;
         };
-        let (name, value) = (without_export(name.trim_end()), value.trim_start());
+        let name = without_export(name.trim_end());
+        let value = value.trim_start();
         if let Err(why) = check_name(name) {
             contents.wrong.push(at(&why));
         } else if !names.insert(name) {

@@ -20,14 +20,15 @@ pub fn wait(
     app: &AppDecision,
     created: Instant,
 ) -> Option<FirstRunWait> {
-    let (is_new, world) = (!turn.has_reached(created + ROLLOUT_TIME), turn.world);
+    let is_new = !turn.has_reached(created + ROLLOUT_TIME);
+    let world = turn.world;
     match config.place {
         Place::One | Place::OnePerSide => {
             for_voters_and_checks(world, app).or_else(|| without_app(world, config, &app.name, is_new))
         }
         // Such a handler serves its own machine, which may not work without it.
-        Place::All => for_voters_and_checks(world, app).filter(|_| is_new),
-        Place::SelfOnly => None,
+        Place::All if is_new => for_voters_and_checks(world, app),
+        Place::All | Place::SelfOnly => None,
     }
 }
 

@@ -161,11 +161,13 @@ impl Job {
 
     /// Returns the run to start, if one is due here and has nothing left to wait for.
     pub(super) fn update(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) -> Option<Run> {
-        let (config, app) = (handler.config, turn.world.app(&self.app)?);
+        let config = handler.config;
+        let app = turn.world.app(&self.app)?;
         if self.manual.take_if(|manual| turn.has_reached(manual.until)).is_some() {
             self.calls.requested_by_sync.clear();
         }
-        let (first_run, overdue) = (self.update_availability(turn, handler, app), self.overdue.take());
+        let first_run = self.update_availability(turn, handler, app);
+        let overdue = self.overdue.take();
         let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
         let runner = self.state.runner_without(config, turn.world, self.tag(), is_silent);
         let plan = self.plan(turn.world, config, app, runner);
@@ -244,7 +246,8 @@ impl Job {
         let decision = app.decision_for(&config.name);
         // A runner that can see this node would add its addresses again.
         let is_alone = runner.is_none() || !config.place.is_one();
-        if let Some(rest) = decision.withdrawal.clone().filter(|_| config.mode == Mode::Sync && is_alone) {
+        let may_withdraw = config.mode == Mode::Sync && is_alone;
+        if may_withdraw && let Some(rest) = decision.withdrawal.clone() {
             let change = Change::between(self.record().addresses(), &rest);
             return Some(Plan { desired: rest, change, withdraws: true });
         }
@@ -312,7 +315,7 @@ impl Job {
         if self.state.retry.gave_up {
             return Some(Waiting::GaveUp);
         }
-        let node_rule = turn.world.may_act.as_ref().err().filter(|_| !plan.withdraws);
+        let node_rule = if plan.withdraws { None } else { turn.world.may_act.as_ref().err() };
         if let Some(reason) = node_rule.or(app.awaits_checks.as_ref()) {
             return Some(Waiting::Safety(reason.clone()));
         }
@@ -331,7 +334,8 @@ impl Job {
         app: &AppDecision,
         plan: &Plan,
     ) -> Option<Waiting> {
-        let (config, due_since) = (handler.config, *self.due_since.get_or_insert(turn.now));
+        let config = handler.config;
+        let due_since = *self.due_since.get_or_insert(turn.now);
         // A retry or the next `picored1` call continues the work of the last run.
         let continues = self.state.last.as_ref().is_some_and(|last| due_since <= last.started);
         let is_call = config.mode == Mode::Picored1;
@@ -340,9 +344,9 @@ impl Job {
         let debounce = if is_urgent { config.removal_debounce } else { config.debounce };
         let debounce = Waiting::Debounce { until: due_since + debounce };
         let timers = [
-            Some(debounce).filter(|_| !continues && !self.is_sync_pending()),
-            self.state.backoff().filter(|_| !is_untried_call && !self.is_sync_pending()),
-            self.state.min_interval(config).filter(|_| !(is_call && continues)),
+            if continues || self.is_sync_pending() { None } else { Some(debounce) },
+            if is_untried_call || self.is_sync_pending() { None } else { self.state.backoff() },
+            if is_call && continues { None } else { self.state.min_interval(config) },
             handler.other_run.clone(),
         ];
         let peer = self.replica.missing.keys().next().or(handler.unasked_peer);
@@ -397,7 +401,8 @@ impl Job {
         on_success.succeed(me, &change, set);
         self.current =
             Some(Current { desired: plan.desired.clone(), call, has_change: !change.is_empty(), on_success });
-        (self.state.availability, self.due_since) = (Availability::Running, None);
+        self.state.availability = Availability::Running;
+        self.due_since = None;
         self.verify.reset();
         if let Some(manual) = &mut self.manual {
             manual.started = true;
@@ -415,7 +420,8 @@ impl Job {
             true => text.as_str().into(),
             false => self.said.as_ref().map(|said| said.changed.clone()).unwrap_or_default(),
         };
-        let (number, node) = (current.on_success.generation, (*self.replica.me).into());
+        let number = current.on_success.generation;
+        let node = (*self.replica.me).into();
         self.handle_said(&Said { number, node, ok: succeeded, text: text.into(), changed });
         if current.call.is_some() || !succeeded {
             self.due_since = self.state.last.as_ref().map(|last| last.started);
@@ -457,7 +463,8 @@ impl Job {
         if !self.state.retry.gave_up {
             let force = force || self.is_forced(now);
             self.manual = Some(Manual { until: now + MANUAL_MAX, force, started: false });
-            (self.state.retry.retry_at, self.state.retry.paused_until) = (None, None);
+            self.state.retry.retry_at = None;
+            self.state.retry.paused_until = None;
         }
     }
 
@@ -551,7 +558,8 @@ impl Job {
 
     pub(super) fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedJob) {
         self.settings_hash = saved.settings.unwrap_or(self.settings_hash);
-        (self.replica.record, self.calls.requested_by_sync) = (saved.record, saved.repeat);
+        self.replica.record = saved.record;
+        self.calls.requested_by_sync = saved.repeat;
         if let Some(started) = saved.running_since {
             self.state.adopt_orphan(now, unix_now, config, started);
         }

@@ -38,9 +38,9 @@ impl Resync {
         // Until this side writes, a member that withdraws leaves the same addresses as ours, except for its own.
         let may_undo_withdrawal =
             world.peers_withdraw && desired.iter().any(|it| it.member == State::Dead && it.since > last);
-        let Some(since) = doubted_since(world, key).filter(|_| config.place.is_one() && !may_undo_withdrawal)
-        else {
-            return Some(last + config.resync);
+        let since = match doubted_since(world, key) {
+            Some(since) if config.place.is_one() && !may_undo_withdrawal => since,
+            _ => return Some(last + config.resync),
         };
         let longest = if world.is_later_half { config.later_half_resync } else { config.resync };
         let at_once = world.acts_since.filter(|at| *at > last && was_missing_at(world, key, *at));
@@ -55,7 +55,7 @@ impl Resync {
 /// Since when another node may have written unnoticed. `None` if no node that can run the job is missing.
 fn doubted_since(world: &World<'_>, key: &str) -> Option<Instant> {
     let lost_at = failed(world, key).map(|member| member.since).max();
-    lost_at.max(world.acts_since).filter(|_| lost_at.is_some() || world.never_seen.is_some())
+    if lost_at.is_some() || world.never_seen.is_some() { lost_at.max(world.acts_since) } else { None }
 }
 
 /// Whether a node that is missing now was already missing at `at`. The others have shown their records since.
@@ -71,7 +71,8 @@ fn failed<'a>(world: &World<'a>, key: &str) -> impl Iterator<Item = &'a Member> 
 /// The first run after `last` in the schedule that began at `since`. The two halves of a split keep half a pause apart,
 /// because runs that overlap could delete each other's DNS records.
 fn scheduled(since: Instant, last: Instant, longest: Duration, is_later_half: bool) -> Instant {
-    let (mut at, mut pause) = (since + if is_later_half { PAUSE } else { PAUSE / 2 }, PAUSE);
+    let mut at = since + if is_later_half { PAUSE } else { PAUSE / 2 };
+    let mut pause = PAUSE;
     while at < last + GAP_MIN && pause < longest {
         if at.since(since) >= FREQUENT_FOR {
             pause *= 2;

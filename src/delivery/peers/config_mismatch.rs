@@ -30,6 +30,6 @@ impl ConfigMismatch {
     }
 
     pub fn reported_since(&self) -> Option<Instant> {
-        self.since.filter(|_| self.reported)
+        if self.reported { self.since } else { None }
     }
 }

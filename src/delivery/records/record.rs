@@ -88,7 +88,8 @@ impl Record {
     pub fn succeed(&mut self, node: &str, change: &Change, set: Addresses) {
         let Some(run) = self.runs.get_mut(node) else { return };
         run.hash = Some(hash(&set));
-        (self.published, self.generation) = (Some(set), run.number);
+        self.published = Some(set);
+        self.generation = run.number;
         self.doubtful = difference(&self.doubtful, &change.addresses());
         self.certain = self.doubtful.is_empty();
     }

@@ -65,13 +65,14 @@ impl Replica {
         let mut merged = self.record.merge(other);
         let overlapped = !merged.certain && !other.knows_all(&self.record);
         let unknown = other.runs.iter().find(|(node, run)| run.number > self.record.run_of(node).number);
-        let with = unknown.filter(|_| overlapped).map(|(node, _)| node.clone());
+        let with = if overlapped { unknown.map(|(node, _)| node.clone()) } else { None };
         // The Forgotten run rule: this node lost its state file, so it may have made later runs that nobody saw.
         if merged.run_of(&self.me).number > self.own_run().number {
             merged.begin(&self.me, &Change::between(&[], merged.addresses()));
         }
         if merged != self.record {
-            (self.record, self.changed_at) = (merged, now);
+            self.record = merged;
+            self.changed_at = now;
         }
         self.missing.retain(|node, missing| !self.record.knows(node, missing.run));
         with
@@ -92,7 +93,7 @@ impl Replica {
     pub fn recognize(&self, desired: Option<&Addresses>) -> Option<Addresses> {
         let newest = self.newest_missing()?.1.run;
         let overlaps = |other: &MissingRun| other.run.number == newest.number && other.run != newest;
-        let wanted = newest.hash.filter(|_| !self.missing.values().any(overlaps))?;
+        let wanted = if self.missing.values().any(overlaps) { return None } else { newest.hash? };
         desired.into_iter().chain(&self.record.published).find(|set| hash(set) == wanted).cloned()
     }
 

@@ -44,8 +44,8 @@ objects! {
 impl Told {
     /// A run begins to tell this. The earlier words stay until it succeeds.
     pub fn begin(&mut self, word: Word) {
-        let is_retried = |it: &Word| {
-            !it.is_sure() && it.event.has_subject_of(&word.event) && it.event.agrees_with(&word.event)
+        let is_retried = |old: &Word| {
+            !old.is_sure() && old.event.has_subject_of(&word.event) && old.event.agrees_with(&word.event)
         };
         self.0.retain(|it| !is_retried(it));
         self.add(word);
@@ -125,10 +125,10 @@ impl Told {
 
     /// A provider's fault makes a handler fail on every node. With `group`, the first one speaks for all.
     pub fn is_told_for_all(&self, world: &World<'_>, config: &Config, event: &Occurrence) -> bool {
-        let is_alike = |it: &Occurrence| {
-            (it.kind, it.why()) == (event.kind, event.why())
-                && it.node != event.node
-                && world.member(&it.node).is_some_and(|member| member.state.is_running())
+        let is_alike = |other: &Occurrence| {
+            (other.kind, other.why()) == (event.kind, event.why())
+                && other.node != event.node
+                && world.member(&other.node).is_some_and(|member| member.state.is_running())
         };
         event.kind == EventKind::HandlerFailing
             && config.group.is_some()
@@ -153,7 +153,8 @@ impl Told {
     pub fn restore(saved: &[SavedWord], runs: &Record) -> Self {
         let mut told = Self::default();
         for SavedWord { event, by, run, awaits_set } in saved.iter().take(WORDS_MAX).cloned() {
-            if let Some(event) = event.occurrence().filter(|_| by.len() <= NAME_MAX && runs.knows(&by, run)) {
+            let is_known = by.len() <= NAME_MAX && runs.knows(&by, run);
+            if is_known && let Some(event) = event.occurrence() {
                 told.add(Word { event, by: by.into(), run, awaits_set });
             }
         }

@@ -43,7 +43,8 @@ enum Stage {
 
 impl Child {
     pub fn start(now: Instant, out: &mut Outbox, config: &Config, app: Option<Box<str>>, run: Run) -> Self {
-        let (id, term_at) = (out.next_id, now + config.timeout);
+        let id = out.next_id;
+        let term_at = now + config.timeout;
         out.next_id = id.wrapping_add(1);
         out.actions.push_back(Action::Run { id, run: Box::new(run) });
         out.deadline = earliest([out.deadline, Some(term_at)]);
@@ -51,7 +52,8 @@ impl Child {
     }
 
     pub fn enforce_timeout(&mut self, turn: &mut Turn<'_>, config: &Config) {
-        let (next, app) = (turn.now + GRACE, self.app.as_deref());
+        let next = turn.now + GRACE;
+        let app = self.app.as_deref();
         match self.stage {
             Stage::Running { term_at } if turn.has_reached(term_at) => {
                 self.signal(turn, Signal::Term);

@@ -55,11 +55,12 @@ objects! {
 impl Retest {
     /// Returns the position of the app to test now, if a dry run is due.
     pub fn poll(&mut self, turn: &mut Turn<'_>, config: &Config) -> Option<usize> {
-        let (Some(every), settings) = (config.retest, settings_hash(config)) else {
+        let Some(every) = config.retest else {
             self.give_way(turn.out);
             *self = Self::default();
             return None;
         };
+        let settings = settings_hash(config);
         if settings != self.last.settings {
             self.give_way(turn.out);
             let failure = self.last.failure.take();
@@ -95,13 +96,14 @@ impl Retest {
         out: &mut Outbox,
     ) {
         let Some(child) = self.child.take() else { return };
-        let (every, (result, run)) =
-            (config.retest.unwrap_or_default(), child.handle_exit(now, exit, output));
+        let every = config.retest.unwrap_or_default();
+        let (result, run) = child.handle_exit(now, exit, output);
         if result == RunResult::Success {
             let apps = if config.mode.publishes() { config.apps.len().max(1) } else { 1 };
             self.next_app = (self.next_app + 1) % apps;
             if self.next_app == 0 {
-                (self.failures, self.last.passed) = (0, Some(self.started_unix));
+                self.failures = 0;
+                self.last.passed = Some(self.started_unix);
                 // The nodes drift apart, and none is late.
                 self.due = Some(now + (every - out.rng.duration_below(every / 10)));
                 if self.last.failure.take().is_some() {
@@ -116,7 +118,9 @@ impl Retest {
             _ => &PAUSES_TEMPORARY,
         };
         let pause = pauses.get(self.failures).copied();
-        (self.failures, self.next_app, self.last.passed) = (self.failures + 1, 0, None);
+        self.failures = self.failures + 1;
+        self.next_app = 0;
+        self.last.passed = None;
         self.due = Some(now + pause.unwrap_or(WHILE_FAILING).min(every));
         let words = one_line(&run.last_line());
         if pause.is_none() && self.last.failure.replace(words.clone()).is_none() {

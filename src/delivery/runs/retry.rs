@@ -55,9 +55,11 @@ impl RetryState {
     }
 
     pub fn failed(&mut self, now: Instant, result: RunResult, rng: &mut Rng) {
-        (self.failures, self.is_overtaken) = (self.failures.saturating_add(1), false);
+        self.failures = self.failures.saturating_add(1);
+        self.is_overtaken = false;
         if result == RunResult::Fatal {
-            (self.gave_up, self.retry_at) = (true, None);
+            self.gave_up = true;
+            self.retry_at = None;
             return;
         }
         let backoff = (BACKOFF_FIRST * (1 << (self.failures - 1).min(6))).min(BACKOFF_MAX);

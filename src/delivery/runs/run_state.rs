@@ -114,7 +114,8 @@ impl RunState {
     ) -> ReportKind {
         self.last =
             Some(LastRun { started: turn.now, ended: None, exit: None, ok: false, output: Box::default() });
-        (self.waiting, self.started_unix) = (None, turn.world.unix_now);
+        self.waiting = None;
+        self.started_unix = turn.world.unix_now;
         ReportKind::Started { reason, attempt, publish }
     }
 
@@ -151,7 +152,8 @@ impl RunState {
     pub fn adopt_orphan(&mut self, now: Instant, unix_now: u64, config: &Config, started_unix: u64) {
         let age = Duration::from_secs(unix_now.saturating_sub(started_unix));
         self.orphan_until = Some(now + config.patience().saturating_sub(age));
-        (self.availability, self.started_unix) = (Availability::Running, started_unix);
+        self.availability = Availability::Running;
+        self.started_unix = started_unix;
     }
 
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>, own: Tag) -> HandlerStatus<'a> {
@@ -159,7 +161,11 @@ impl RunState {
         HandlerStatus {
             config,
             app: None,
-            runner: self.runner(config, world, own).filter(|_| config.place.is_one()).map(Into::into),
+            runner: if config.place.is_one() {
+                self.runner(config, world, own).map(Into::into)
+            } else {
+                None
+            },
             phase: if is_running {
                 Phase::Running
             } else {

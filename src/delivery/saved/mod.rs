@@ -64,7 +64,8 @@ impl Saved {
             handler.jobs.iter_mut().for_each(|job| job.running_since = None);
             handler.retest = None;
             if let Some(queue) = &mut handler.queue {
-                (queue.number, queue.delivered, queue.running_since, queue.events) = Default::default();
+                let SavedQueue { greatest, runs, words, .. } = core::mem::take(queue);
+                *queue = SavedQueue { greatest, runs, words, ..SavedQueue::default() };
             }
         }
     }

@@ -43,7 +43,8 @@ impl SerfQueue {
         handler: &HandlerContext<'_>,
         new: &Flushed,
     ) -> Option<Run> {
-        let (config, world) = (handler.config, turn.world);
+        let config = handler.config;
+        let world = turn.world;
         self.state.update_availability(turn, false, handler.hands_over);
         // Only the current runner queues events. No other node takes over what it leaves undone.
         let is_runner = || {
