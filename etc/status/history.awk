@@ -57,6 +57,7 @@ function number(json, key) {
 
 function until_quote(json) { return substr(json, 1, index(json, "\"") - 1) }
 function is_listed(item, list) { return index("," list ",", "," item ",") > 0 }
+function has_flag(entry, flag) { return entry ~ ("\"flags\":\\[[a-z\",]*\"" flag "\"") }
 function is_sample(position) { return record[position] ~ /^\{"at":[0-9]+,"members":/ }
 function min(a, b) { return a < b ? a : b }
 
@@ -133,8 +134,8 @@ function replay(line,    time, exact, row) {
 }
 
 function learn_sample(line, why, time,    row, part, count, i) {
-    # "waiting: " means that the quorum is still undecided, as in every failover between two servers.
-    if (text(why, "waiting") ~ /^(waiting: |$)/) is_blind = 0
+    # The quorum is pending in every failover between two servers.
+    if (text(why, "waiting") == "" || text(why, "blocked_by") == "pending-quorum") is_blind = 0
     else go_blind(time, time)
     forget_facts()
     is_sampled = 1
@@ -188,9 +189,9 @@ function read_addresses(name, json, is_complete,    part, count, i, site, server
     count = split(json, part, /\{"address":"/)
     for (i = 2; i <= count; i++) {
         server = text(part[i], "node") == "" ? 0 : row_of(name, text(part[i], "node"))
-        if (text(part[i], "why") ~ /^failed .*; its public address answers /) fact[server, "serves"] = 1
+        if (has_flag(part[i], "serves")) fact[server, "serves"] = 1
         # A running server has taken over this address, and has its own entry.
-        if (!site || text(part[i], "why") ~ /^(failed|left) .* has this address, so its checks decide/) continue
+        if (!site || has_flag(part[i], "reassigned")) continue
         address[++addresses] = until_quote(part[i])
         site_of[addresses] = site
         server_of[addresses] = server
@@ -200,13 +201,14 @@ function read_addresses(name, json, is_complete,    part, count, i, site, server
 
 function may_be_published(entry) {
     if (entry !~ /"shown":null/) return entry ~ /"shown":true/
-    return entry !~ /"publish":false/ || text(entry, "why") ~ /; not yet applied by /
+    return entry !~ /"publish":false/ || has_flag(entry, "pending")
 }
 
-function learn_event(line, event, time,    its_app, its_node, row) {
+function learn_event(line, event, time,    block, its_app, its_node, row) {
     if (event == "no-quorum" || event == "waiting") {
+        block = text(line, "blocked_by")
         # A stall is reported when it is over.
-        if (line !~ /no changes: waiting: /) go_blind(line ~ /picored stalled/ ? sampled_at : time, time)
+        if (block != "pending-quorum") go_blind(block == "stall" ? sampled_at : time, time)
         return
     }
     its_app = text(line, "app")

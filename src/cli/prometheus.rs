@@ -31,7 +31,9 @@ impl Metrics {
         self.one("status", "0 is OK, 1 is degraded, 2 is critical.", Some(status.code.into()));
         self.one("may_act", "Whether this node may make changes.", Some(status.waiting.is_none().into()));
         self.one("quorum", "Whether this node has quorum.", status.quorum.as_ref().map(|it| it.has.into()));
-        let witnesses = status.witness.as_ref().and_then(|text| text.split('/').next()?.parse().ok());
+        // A daemon of version 0.3 or earlier has the number only in `witness`.
+        let of_old_daemon = || status.witness.as_ref()?.split('/').next()?.parse().ok();
+        let witnesses = status.witnesses_answering.or_else(of_old_daemon);
         self.one("witnesses_answering", "Witnesses that answer this node.", witnesses);
         let members =
             status.members.by_state().map(|(state, count)| (vec![state.as_str()], Some(count as u64))).into();

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use crate::cli::table::{Table, Tone, WIDTH, wrap};
-use crate::control::{Counters, EventLine, Handler, Joined, Members, NOT_SERVED, Pinged, Status, Word};
+use crate::control::{Counters, EventLine, Handler, Joined, Members, NOT_SERVED, Pinged, Status, Word, by};
 use crate::delivery::{Phase, Where};
 use crate::membership::State;
 use crate::text::{columns, duration, visible};
@@ -269,7 +269,7 @@ fn overrides(out: &mut String, status: &Status, colour: bool) {
         table.cell(&entry.node);
         table.word(&entry.state);
         table.cell(&entry.for_secs.map_or("never".into(), secs));
-        table.cell(&[entry.operator().unwrap_or("-"), ", ", &secs(entry.since_secs), " ago"].concat());
+        table.cell(&[by::name(&entry.by).unwrap_or("-"), ", ", &secs(entry.since_secs), " ago"].concat());
         table.cell(&entry.reason);
     }
     if !status.overrides.is_empty() {

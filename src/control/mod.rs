@@ -6,6 +6,7 @@
 //!
 //! Times are seconds since 1970, or 0 while the date is unknown.
 
+pub mod by;
 mod request;
 mod word;
 
@@ -17,6 +18,7 @@ use crate::delivery::{Door, Mode, Phase, Where};
 use crate::encoding::json::objects;
 use crate::encoding::names::names;
 use crate::membership::State;
+use crate::safety::Reason;
 
 pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, Switch, event, level, target_text, targets};
 pub use word::Word;
@@ -142,6 +144,8 @@ objects! {
         pub node: String,
         /// Why settle, self-check, witness or quorum keeps this node from making changes.
         pub waiting: Option<String>,
+        /// The same for programs.
+        pub blocked_by: Option<Word<Block>>,
         /// Describes anything that was omitted to limit the reply's size.
         pub short: Option<String>,
         pub apps: Vec<WhyApp>,
@@ -169,6 +173,8 @@ objects! {
         pub publish: Option<bool>,
         /// Whether the address is in the published set, if that is known.
         pub shown: Option<bool>,
+        /// What `why` says, for programs.
+        pub flags: Vec<Word<Flag>>,
         pub why: String,
     }
 
@@ -303,6 +309,7 @@ objects! {
         pub quorum: Option<Quorum>,
         /// How many witnesses respond, such as `2/3`. It is `null` if none are configured.
         pub witness: Option<String>,
+        pub witnesses_answering: Option<u64>,
         /// The active overrides that were set on this node.
         pub overrides: Vec<Override>,
         /// Why the state file cannot be written. New overrides are then kept in memory only.
@@ -359,7 +366,7 @@ objects! {
         /// Seconds since 1970.
         pub since: u64,
         pub since_secs: u64,
-        /// Empty if not known.
+        /// See [`by`].
         pub by: String,
         pub reason: String,
         /// It belongs to a turn of `maint on --wait`, and the app was down when that began.
@@ -489,14 +496,6 @@ objects! {
     }
 }
 
-impl Override {
-    /// The operator's name, without the uid that `by` ends with.
-    pub fn operator(&self) -> Option<&str> {
-        let name = self.by.rsplit_once(" (uid ").map_or(&*self.by, |(name, _)| name);
-        Some(if name == "uid 0" { "root" } else { name }).filter(|name| !name.is_empty())
-    }
-}
-
 impl MemberCounts {
     pub fn by_state(&self) -> [(State, usize); 4] {
         [
@@ -510,6 +509,40 @@ impl MemberCounts {
 
 pub const NOT_SERVED: Word<AppState> = Word::other("none");
 pub const FORGOTTEN: Word<State> = Word::other("forgotten");
+
+names! {
+    /// What keeps a node from making changes.
+    pub enum Block {
+        NoQuorum = "no-quorum",
+        /// A delay, a suspicion or a probe is not over yet.
+        PendingQuorum = "pending-quorum",
+        Stall = "stall",
+        Other = "other",
+    }
+}
+
+impl From<&Reason> for Block {
+    fn from(reason: &Reason) -> Self {
+        match reason {
+            Reason::Stalled => Self::Stall,
+            _ if reason.is_no_quorum() => Self::NoQuorum,
+            _ if reason.is_quorum() => Self::PendingQuorum,
+            _ => Self::Other,
+        }
+    }
+}
+
+names! {
+    /// A fact about an address. picored(8) explains them under `why`, and the status page reads them.
+    pub enum Flag {
+        Well = "well",
+        Unreachable = "unreachable",
+        Serves = "serves",
+        Reassigned = "reassigned",
+        Backup = "backup",
+        Pending = "pending",
+    }
+}
 
 names! {
     /// What the daemon is doing.

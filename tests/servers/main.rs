@@ -11,3 +11,4 @@ mod install;
 mod machines;
 mod package;
 mod recipes;
+mod reworded;

@@ -13,6 +13,8 @@ const REPORT_AFTER: Duration = Duration::from_secs(600);
 pub struct Witnesses {
     /// `2/3`; empty without witnesses.
     answering: String,
+    /// The first of those two numbers.
+    pub answered: Option<u64>,
     needed: usize,
     /// Fewer than `needed` answer.
     too_few: bool,
@@ -27,6 +29,7 @@ impl Witnesses {
     pub fn new(now: Instant) -> Self {
         Self {
             answering: String::new(),
+            answered: None,
             needed: 0,
             too_few: false,
             since: now,
@@ -44,6 +47,7 @@ impl Witnesses {
         if too_few != self.too_few {
             (self.too_few, self.since) = (too_few, now);
         }
+        self.answered = (all > 0).then_some(answered as u64);
         self.answering = if all == 0 { String::new() } else { format!("{answered}/{all}") };
     }
 

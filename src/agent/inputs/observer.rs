@@ -151,21 +151,27 @@ pub fn unreachable_text(
     reports: &Reports<'_>,
     instance: &Instance,
 ) -> Option<String> {
-    let verdict = instance.is_up().then(|| reports.verdict(&instance.node))?;
-    let is_removed = instance.fault == Some(Fault::Unreachable);
-    let (first, advice) =
-        (*instance.addrs.first()?, "check the firewall, and the address that the app listens on");
-    let (who, addr, advice) = match (reports.unreached_address(instance), reports.complaint(&instance.node)) {
-        _ if is_removed || matches!(verdict, Verdict::Warn | Verdict::Remove) => {
-            ("the others", first, advice)
-        }
-        (_, Some(observer)) => (observer, first, "check the firewalls of both servers"),
-        (addr, None) => ("the others", addr?, advice),
+    let (observer, addr) = unreached(reports, instance)?;
+    let (who, advice) = match observer {
+        Some(observer) => (observer, "check the firewalls of both servers"),
+        None => ("the others", "check the firewall, and the address that the app listens on"),
     };
     let target = own.policy.outside.and(own.policy.verify.as_ref())?.target(addr);
     Some(match *instance.node == *me {
         true => format!("{who} cannot reach {target} here; {advice}"),
         false => format!("{who} cannot reach {} at {target}", instance.node),
+    })
+}
+
+/// The observer that alone cannot reach the instance, or `None` for all of them, and the address.
+pub fn unreached<'a>(reports: &'a Reports<'_>, instance: &Instance) -> Option<(Option<&'a str>, IpAddr)> {
+    let verdict = instance.is_up().then(|| reports.verdict(&instance.node))?;
+    let is_removed = instance.fault == Some(Fault::Unreachable);
+    let first = *instance.addrs.first()?;
+    Some(match reports.complaint(&instance.node) {
+        _ if is_removed || matches!(verdict, Verdict::Warn | Verdict::Remove) => (None, first),
+        Some(observer) => (Some(observer), first),
+        None => (None, reports.unreached_address(instance)?),
     })
 }
 

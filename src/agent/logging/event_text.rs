@@ -11,8 +11,7 @@ use crate::agent::logging::names::{EventName, LogEvent};
 use crate::agent::logging::throttle::Kind;
 use crate::agent::operator::overrides::Override;
 use crate::check::AppState;
-use crate::control::Level;
-use crate::control::Reloaded;
+use crate::control::{Block, Level, Reloaded};
 use crate::delivery::{EventKind, Occurrence};
 use crate::limits::REASON_MAX;
 use crate::membership::{self, KeyChange};
@@ -295,6 +294,7 @@ pub fn still_serves(now: Instant, app: &str, node: &str) -> Event {
 
 pub fn may_not_act(now: Instant, reason: &Reason) -> Event {
     Event::new(now, Level::Warn, LogEvent::Waiting, format!("this node makes no changes: {reason}"))
+        .with("blocked_by", Block::from(reason).as_str())
 }
 
 pub fn stopping(now: Instant, is_running: bool) -> Event {

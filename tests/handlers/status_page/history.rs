@@ -8,6 +8,9 @@ use super::site::{Site, row};
 use super::story::{DAY, DOWN, FAILED, HOUR, Node, REMOVED, START, Story, UP};
 use crate::support::{shells, text};
 
+const SERVING: Node =
+    Node { flags: &["serves"], why: "failed 9s ago; its public address answers (tested 1s ago)", ..FAILED };
+
 #[test]
 fn a_published_address_that_is_down_counts_against_the_site_until_it_is_removed() {
     for shell in shells() {
@@ -39,7 +42,7 @@ fn a_planned_reboot_is_no_outage_unless_the_address_stays_published() {
         story.run(0, &[UP, UP]);
         story.event(10, "app-maint", json!({ "app": "web", "node": "n1" }));
         story.event(30, "node-failed", json!({ "node": "n1" }));
-        story.run(60, &[UP, Node { check: "maint", shown, ..FAILED }]);
+        story.run(60, &[UP, Node { check: "maint", shown: Some(shown), ..FAILED }]);
         assert_eq!(story.spans("n1"), "0-10 up, 10-60 maintenance");
         assert_eq!(story.spans(""), site);
     }
@@ -47,13 +50,12 @@ fn a_planned_reboot_is_no_outage_unless_the_address_stays_published() {
 
 #[test]
 fn a_server_that_serves_without_its_picored_is_up() {
-    let serving = Node { why: "failed 9s ago; its public address answers (tested 1s ago)", ..FAILED };
     let mut story = Story::new();
     story.run(0, &[UP, UP]);
     story.event(10, "node-suspect", json!({ "node": "n1" }));
     story.event(14, "node-failed", json!({ "node": "n1" }));
     story.event(15, "unreachable-but-serving", json!({ "app": "web", "node": "n1" }));
-    story.run(60, &[UP, serving]);
+    story.run(60, &[UP, SERVING]);
     story.run(120, &[UP, FAILED]);
     story.run(180, &[UP, FAILED]);
     assert_eq!(story.spans(""), "0-120 up, 120-180 partly down");
@@ -69,13 +71,39 @@ fn a_server_that_is_cut_off_takes_back_only_the_failures_that_led_to_it() {
     story.run(60, &[UP, FAILED, UP]);
     story.event(62, "node-failed", json!({ "node": "n2" }));
     story.event(63, "no-quorum", json!({ "message": "no quorum" }));
-    story.waiting = Some("no quorum: 1 of 3 alive");
+    story.waiting = Some(("no quorum: 1 of 3 alive", "no-quorum"));
     story.run(120, &[UP, FAILED, FAILED]);
     story.waiting = None;
     story.run(180, &[UP; 3]);
     story.run(240, &[UP; 3]);
     assert_eq!(story.spans("n1"), "0-10 up, 10-20 failed, 20-55 up, 180-240 up");
     assert_eq!(story.spans(""), "0-10 up, 10-20 partly down, 20-55 up, 180-240 up");
+}
+
+#[test]
+fn reworded_replies_and_those_of_version_0_3_give_the_same_history() {
+    let silent = Node { flags: &["unreachable"], why: "silent: the server answers no pings", ..UP };
+    let why = "failed 9s ago; a running node now has this address, so its checks decide";
+    let reassigned = Node { flags: &["reassigned"], why, ..FAILED };
+    let pending = Node { shown: None, flags: &["pending"], why: "down; not yet applied by dns", ..DOWN };
+    let waiting = |block: &str, why: &str| json!({ "blocked_by": block, "message": format!("this node makes no changes: {why}") });
+    for new in [Story::new, Story::of_version_0_3] {
+        for shell in shells() {
+            let mut story = new();
+            story.shell = shell;
+            story.run(0, &[UP, SERVING]);
+            story.event(50, "waiting", waiting("pending-quorum", "waiting: 1 of 2 alive"));
+            story.waiting = Some(("waiting: 1 of 2 alive", "pending-quorum"));
+            story.run(60, &[UP, silent]);
+            story.waiting = None;
+            story.run(120, &[UP, pending]);
+            story.run(180, &[UP, reassigned]);
+            story.run(240, &[UP, UP]);
+            story.event(290, "waiting", waiting("stall", "self-check failed: picored stalled"));
+            story.run(300, &[UP, UP]);
+            assert_eq!(story.spans(""), "0-60 up, 60-180 partly down, 180-240 up", "{}", story.shell.name);
+        }
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod browser;
 mod history;
+mod reworded;
 mod site;
 mod story;
 

@@ -1,4 +1,5 @@
 //! Runs the real script with stand-ins for picored and the clock, so that a test knows every time to the second.
+//! The stand-in rewords all sentences, unless it plays version 0.3.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -8,6 +9,7 @@ use serde_json::{Value, json};
 use super::site::SCRIPT;
 use crate::support::{Folder, Shell, executable, shells, text};
 
+pub const REWORD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/reword.awk");
 /// 2028-02-29 00:00:00 UTC. The times of a story are seconds since then.
 pub const START: i64 = 1_835_395_200;
 pub const HOUR: i64 = 3600;
@@ -18,20 +20,21 @@ pub const DAY: i64 = 24 * HOUR;
 pub struct Node {
     pub member: &'static str,
     pub check: &'static str,
-    pub shown: bool,
+    pub shown: Option<bool>,
+    pub flags: &'static [&'static str],
     pub why: &'static str,
 }
 
-pub const UP: Node = Node { member: "alive", check: "up", shown: true, why: "up" };
+pub const UP: Node = Node { member: "alive", check: "up", shown: Some(true), flags: &[], why: "up" };
 pub const DOWN: Node = Node { check: "down", why: "down", ..UP };
-pub const REMOVED: Node = Node { shown: false, ..DOWN };
+pub const REMOVED: Node = Node { shown: Some(false), ..DOWN };
 pub const FAILED: Node = Node { member: "failed", why: "failed 9s ago", ..UP };
 
 pub struct Story {
     pub folder: Folder,
     pub shell: Shell,
-    /// Why picored makes no changes.
-    pub waiting: Option<&'static str>,
+    /// Why picored makes no changes: the sentence and `blocked_by`.
+    pub waiting: Option<(&'static str, &'static str)>,
     events: String,
 }
 
@@ -39,10 +42,18 @@ impl Story {
     pub fn new() -> Self {
         let folder = Folder::new();
         fs::create_dir(folder.file("picored")).expect("own folder");
-        executable(&folder.file("replies"), "#!/bin/sh\ncat \"${0%/*}/$1\"\n");
+        executable(&folder.file("replies"), &format!("#!/bin/sh\nawk -f '{REWORD}' \"${{0%/*}}/$1\"\n"));
         folder.write("status", r#"{"ok":true,"code":0,"problems":[],"node":"n0"}"#);
         let mut story = Self { folder, shell: shells().remove(0), waiting: None, events: String::new() };
         story.event(0, "started", json!({ "node": "n0" }));
+        story
+    }
+
+    /// That version has only the sentences.
+    pub fn of_version_0_3() -> Self {
+        let story = Self::new();
+        let script = r#"sed -E 's/"blocked_by":[^,]*,|"flags":[^]]*\],//g' "${0%/*}/$1""#;
+        executable(&story.folder.file("replies"), &format!("#!/bin/sh\n{script}\n"));
         story
     }
 
@@ -111,13 +122,14 @@ fn members(nodes: &[Node]) -> String {
     format!(r#""members":[{list}]"#)
 }
 
-fn why(nodes: &[Node], waiting: Option<&str>) -> String {
-    let list = join(nodes, |index, Node { shown, why, .. }| {
-        let sets = format!(r#""publish":{},"shown":{shown}"#, why == "up");
+fn why(nodes: &[Node], waiting: Option<(&str, &str)>) -> String {
+    let list = join(nodes, |index, Node { shown, flags, why, .. }| {
+        let sets = format!(r#""publish":{},"shown":{},"flags":{}"#, why == "up", json!(shown), json!(flags));
         format!(r#"{{"address":"192.0.2.{index}","node":"n{index}",{sets},"why":"{why}"}}"#)
     });
     let app = format!(r#"{{"name":"web","addresses":[{list}],"jobs":[{{"handler":"dns"}}]}}"#);
-    format!(r#"{{"ok":true,"waiting":{},"apps":[{app}]}}"#, json!(waiting))
+    let (waiting, block) = waiting.unzip();
+    format!(r#"{{"ok":true,"waiting":{},"blocked_by":{},"apps":[{app}]}}"#, json!(waiting), json!(block))
 }
 
 fn join(nodes: &[Node], each: impl Fn(usize, Node) -> String) -> String {

@@ -224,7 +224,7 @@ fn of_override(f: &mut fmt::Formatter<'_>, entry: &control::Override) -> fmt::Re
     let state = if entry.state == AppState::Maint { "in maintenance" } else { "forced up (checks ignored)" };
     write!(f, "{} at {}: {state}", entry.app.as_deref().unwrap_or("all apps"), entry.node)?;
     optional(f, " for another ", entry.for_secs.map(|secs| duration(Duration::from_secs(secs))).as_deref())?;
-    optional(f, ", set by ", entry.operator())?;
+    optional(f, ", set by ", control::by::name(&entry.by))?;
     optional(f, ": ", Some(&*entry.reason).filter(|reason| !reason.is_empty()))
 }
 

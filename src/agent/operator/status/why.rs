@@ -4,11 +4,11 @@ use super::problem::untried_text;
 use super::view::View;
 use crate::agent::OwnApp;
 use crate::agent::decisions::sets::app_input;
-use crate::agent::inputs::observer::unreachable_text;
+use crate::agent::inputs::observer::{unreachable_text, unreached};
 use crate::agent::logging::event_text::SILENT;
 use crate::agent::operator::rolling::turn_ends;
 use crate::check::AppState;
-use crate::control::{Why, WhyAddress, WhyApp, WhyJob, reply_line};
+use crate::control::{Block, Flag, Why, WhyAddress, WhyApp, WhyJob, reply_line};
 use crate::delivery::inputs::tag;
 use crate::delivery::{AppDecision, Config, Door, HandlerStatus, Job, Place, Verified};
 use crate::limits::REPLY_MAX;
@@ -23,6 +23,9 @@ use crate::view::Instance;
 /// The most addresses in a shortened reply. With the longest names and reasons they fill half of [`REPLY_MAX`].
 const ADDRESSES_MAX: usize = 500;
 
+/// A part of an explanation, and the flag that tells programs the same.
+type Flagged = (String, Option<Flag>);
+
 impl View<'_> {
     /// Returns the reply line.
     pub fn why(&self, app: Option<&str>) -> Result<String, String> {
@@ -36,6 +39,7 @@ impl View<'_> {
         Ok(reply_within_limit(Why {
             node: self.identity.node.to_string(),
             waiting: self.waiting(),
+            blocked_by: self.rules.may_act.as_ref().err().map(|reason| Block::from(reason).into()),
             short: None,
             apps: asked.map(|(own, decision)| self.why_app(own, decision)).collect(),
         }))
@@ -96,31 +100,47 @@ impl View<'_> {
         known.extend(decision.instances.iter().flat_map(addresses::of));
         known.sort_unstable();
         let reports = Reports::read(&own.app.config().name, self.membership.members());
-        let why = |entry: &Address| {
-            let (publish, by_handler) = (
-                publish.map(|set| contains(set, entry.addr)),
-                self.published_by_handlers(&decision.name, entry),
-            );
-            let shown = same(by_handler.iter().map(|(_, shown)| *shown));
-            let mut why = self.why_address(own, decision, entry, publish);
-            let instance = decision.instance(&entry.node);
-            if let Some(text) =
-                instance.and_then(|it| unreachable_text(&self.identity.node, own, &reports, it))
-            {
-                why.push_str(&format!("; {text}"));
+        known.iter().map(|entry| self.why_address(own, decision, &reports, entry)).collect()
+    }
+
+    fn why_address(&self, own: &OwnApp, app: &AppDecision, reports: &Reports, entry: &Address) -> WhyAddress {
+        let publish = app.overall.desired.as_deref().map(|set| contains(set, entry.addr));
+        let mut flags = Vec::new();
+        // The text is the state, followed by remarks.
+        let (state, mut remarks) = match app.instance(&entry.node) {
+            None if entry.node.is_empty() => ("a fallback address of `all_down`".into(), String::new()),
+            None => (format!("{} no longer has this app", entry.node), String::new()),
+            Some(instance) => {
+                let (state, of_state) = self.why_state(own, app, instance);
+                let (mut remarks, of_rule) = self.why_rule(app, instance, entry);
+                flags.extend(of_state.into_iter().chain(of_rule));
+                if let Some(text) = unreachable_text(&self.identity.node, own, reports, instance) {
+                    remarks += &format!("; {text}");
+                    let is_for_all = matches!(unreached(reports, instance), Some((None, _)));
+                    flags.extend((is_for_all && !instance.is_silent()).then_some(Flag::Unreachable));
+                }
+                (state, remarks)
             }
-            if entry.node == self.identity.node {
-                why.push_str(self.door_text(own, decision, entry));
-            }
-            let late = by_handler.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
-            let late: Vec<&str> = late.map(|(name, _)| *name).collect();
-            if !late.is_empty() {
-                why.push_str(&format!("; not yet applied by {}", late.join(", ")));
-            }
-            let (address, node) = (entry.addr.to_string(), entry.node.to_string());
-            WhyAddress { address, node, publish, shown, why }
         };
-        known.iter().map(why).collect()
+        if entry.node == self.identity.node {
+            remarks += self.door_text(own, app, entry);
+        }
+        let by_handler = self.published_by_handlers(&app.name, entry);
+        let late = by_handler.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
+        let late: Vec<&str> = late.map(|(name, _)| *name).collect();
+        if !late.is_empty() {
+            remarks += &format!("; not yet applied by {}", late.join(", "));
+            flags.push(Flag::Pending);
+        }
+        flags.retain(|flag| *flag != Flag::Well || remarks.is_empty());
+        WhyAddress {
+            address: entry.addr.to_string(),
+            node: entry.node.to_string(),
+            publish,
+            shown: same(by_handler.iter().map(|(_, shown)| *shown)),
+            flags: flags.into_iter().map(Into::into).collect(),
+            why: state + &remarks,
+        }
     }
 
     /// What the app's fence does at an address of this node, while the app is down.
@@ -142,54 +162,45 @@ impl View<'_> {
         }
     }
 
-    fn why_address(
-        &self,
-        own: &OwnApp,
-        decision: &AppDecision,
-        entry: &Address,
-        publish: Option<bool>,
-    ) -> String {
-        let Some(instance) = decision.instance(&entry.node) else {
-            return match entry.node.is_empty() {
-                true => "a fallback address of `all_down`".into(),
-                false => format!("{} no longer has this app", entry.node),
-            };
-        };
-        let state = self.why_state(own, decision, instance);
+    /// What decides about the address, if the instance's state alone does not.
+    fn why_rule(&self, decision: &AppDecision, instance: &Instance, entry: &Address) -> Flagged {
         let is_others = || {
             let running = |there: &&Instance| there.node != entry.node && there.member.is_running();
             decision.instances.iter().filter(running).any(|there| there.addrs.contains(&entry.addr))
         };
         if let Some((_, reason)) = decision.overall.held.iter().find(|(held, _)| held.addr == entry.addr) {
-            return format!("{state}: {}", self.explain(reason));
+            return (format!(": {}", self.explain(reason)), None);
         }
         if let Some((_, reason)) = decision.overall.backups.iter().find(|(backup, _)| backup == entry) {
-            return format!("{state}; {reason}");
+            return (format!("; {reason}"), Some(Flag::Backup));
         }
-        match (implied_by_state(instance), publish) {
-            _ if !instance.member.is_running() && is_others() => {
-                format!("{state}; a running node now has this address, so its checks decide")
-            }
-            (Some(wanted), Some(publish)) if wanted != publish => match &decision.overall.guard {
-                Some(guard) => format!("{state}, but {}", self.explain(guard)),
-                None => state,
-            },
-            (None, Some(publish)) => {
-                format!("{state}: stays {}", if publish { "published" } else { "unpublished" })
-            }
-            _ => state,
+        if !instance.member.is_running() && is_others() {
+            return (
+                "; a running node now has this address, so its checks decide".into(),
+                Some(Flag::Reassigned),
+            );
         }
+        let publish = decision.overall.desired.as_deref().map(|set| contains(set, entry.addr));
+        let text = match (implied_by_state(instance), publish, &decision.overall.guard) {
+            (Some(wanted), Some(publish), Some(guard)) if wanted != publish => {
+                format!(", but {}", self.explain(guard))
+            }
+            (None, Some(true), _) => ": stays published".into(),
+            (None, Some(false), _) => ": stays unpublished".into(),
+            _ => String::new(),
+        };
+        (text, None)
     }
 
     /// Describes the instance's state and who set it.
-    fn why_state(&self, own: &OwnApp, decision: &AppDecision, instance: &Instance) -> String {
+    fn why_state(&self, own: &OwnApp, decision: &AppDecision, instance: &Instance) -> Flagged {
         let is_own = instance.node == self.identity.node;
         let age = duration(self.now.since(instance.since));
         if instance.member == State::Left {
-            return format!("left the cluster {age} ago");
+            return (format!("left the cluster {age} ago"), None);
         }
         if let Some(by) = &instance.withdrawn_by {
-            return format!("in maintenance, set on {by}");
+            return (format!("in maintenance, set on {by}"), None);
         }
         let found = self.operator.overrides.of_own(&decision.name).filter(|_| is_own);
         let by = found.map(|entry| &*entry.by).filter(|by| !by.is_empty());
@@ -212,16 +223,14 @@ impl View<'_> {
             }
         };
         match instance.member {
-            _ if instance.is_silent() => format!("silent: {SILENT}"),
+            _ if instance.is_silent() => (format!("silent: {SILENT}"), Some(Flag::Unreachable)),
             State::Dead => {
                 let tried = decision.verified.iter().find(|tried| tried.node == instance.node);
-                format!(
-                    "failed {age} ago, last known state: {app}{}",
-                    tried.map_or_else(String::new, |tried| verify_text(self.now, tried))
-                )
+                let (probe, flag) = tried.map(|tried| verify_text(self.now, tried)).unwrap_or_default();
+                (format!("failed {age} ago, last known state: {app}{probe}"), flag)
             }
-            State::Suspect => format!("{app}, suspected"),
-            _ => app,
+            State::Suspect => (format!("{app}, suspected"), None),
+            _ => (app, (instance.app == AppState::Up && !instance.forced).then_some(Flag::Well)),
         }
     }
 
@@ -283,15 +292,11 @@ fn shorten(why: &mut Why) {
 }
 
 /// Describes the last probe of the verify rule.
-fn verify_text(now: Instant, tried: &Verified) -> String {
-    match tried.last {
-        None => "; its public address is being tested".into(),
-        Some((_, ended)) => {
-            let age = duration(now.since(ended));
-            let what = if tried.answered { "answers" } else { "does not answer" };
-            format!("; its public address {what} (tested {age} ago)")
-        }
-    }
+fn verify_text(now: Instant, tried: &Verified) -> Flagged {
+    let Some((_, ended)) = tried.last else { return ("; its public address is being tested".into(), None) };
+    let (what, flag) =
+        if tried.answered { ("answers", Some(Flag::Serves)) } else { ("does not answer", None) };
+    (format!("; its public address {what} (tested {} ago)", duration(now.since(ended))), flag)
 }
 
 #[cfg(test)]
@@ -305,6 +310,7 @@ mod tests {
             node: "n".repeat(128),
             publish: Some(true),
             shown: Some(n != 3_000),
+            flags: vec![Flag::Pending.into()],
             why: "y".repeat(300),
         };
         let job = WhyJob { records: vec![("n".into(), "i:1:00000000".into()); 1_000], ..WhyJob::default() };

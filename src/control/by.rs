@@ -1,0 +1,16 @@
+//! The field `by` of replies, events and the state file, such as `anna (uid 1000)`. Other versions read this format.
+
+/// Combines the name that the client claims with the uid that the kernel reports. It is empty without either.
+pub fn encode(name: Option<&str>, uid: Option<u32>) -> String {
+    match (name.unwrap_or_default(), uid) {
+        (name, None) => name.into(),
+        ("", Some(uid)) => format!("uid {uid}"),
+        (name, Some(uid)) => format!("{name} (uid {uid})"),
+    }
+}
+
+/// The operator's name.
+pub fn name(by: &str) -> Option<&str> {
+    let name = by.rsplit_once(" (uid ").map_or(by, |(name, _)| name);
+    Some(if name == "uid 0" { "root" } else { name }).filter(|name| !name.is_empty())
+}
