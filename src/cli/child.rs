@@ -7,9 +7,8 @@
 //! All descriptors that picored opens are close-on-exec. Inherited ones, such as a shell's `3>file`, reach
 //! the child, because safe Rust cannot close them.
 
-use core::fmt;
 use std::ffi::{OsStr, OsString};
-use std::io;
+use std::io::{self, Read, Write};
 use std::os::unix::process::{CommandExt, parent_id};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,9 +17,11 @@ use rustix::fs::Mode;
 use rustix::io::Errno;
 use rustix::process::{Gid, Signal, Uid, getgid, getuid};
 
+use super::{client, fail, print};
 use crate::check::attempt::EXIT_NO_RESOURCES;
 use crate::check::https;
 use crate::config::keys;
+use crate::driver::Failure;
 use crate::driver::children::{EXEC, KEYS, READ, SECRETS, TRY};
 use crate::driver::disk::Disk;
 use crate::driver::disk::statefile::StateFile;
@@ -39,17 +40,12 @@ const CANNOT_RUN: u8 = 126;
 /// The shell's exit code for a missing program.
 const NOT_FOUND: u8 = 127;
 /// The size limit for `/etc/passwd` and `/etc/group`.
-const PASSWD_MAX: u64 = 1 << 20;
+const PASSWD_MAX: usize = 1 << 20;
 
 /// Runs [`EXEC`]. Returns an exit code only if the program could not be executed.
 pub fn exec(args: impl Iterator<Item = OsString>) -> u8 {
-    let failure = match parse(args) {
-        Ok(job) => exec_program(&job),
-        Err(failure) => failure,
-    };
-    // If the parent has closed the pipe, the error cannot be reported anywhere.
-    let _ = io::Write::write_all(&mut io::stderr(), format!("picored: {failure}\n").as_bytes());
-    failure.code
+    let (Ok(failure) | Err(failure)) = parse(args).map(|job| exec_program(&job));
+    fail(failure.code, &failure.text)
 }
 
 struct Job {
@@ -57,17 +53,6 @@ struct Job {
     is_check: bool,
     user: Option<OsString>,
     argv: Vec<OsString>,
-}
-
-struct Failure {
-    code: u8,
-    text: String,
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
 }
 
 fn failure(text: String) -> Failure {
@@ -199,18 +184,13 @@ fn find(name: &Path) -> PathBuf {
     found.unwrap_or_else(|| name.to_owned())
 }
 
-/// For `doctor`: this process goes on as `user`.
-pub fn become_user(user: &OsStr) -> Result<(), String> {
-    switch_user(Some(user)).map(drop).map_err(|failure| failure.text)
-}
-
 pub fn user_name(uid: u32) -> Option<String> {
     let passwd = read_limited("/etc/passwd").ok()?;
     accounts(&passwd).find(|account| account.uid.as_raw() == uid).map(|account| account.name.to_owned())
 }
 
 /// Switches to the user and the user's groups. Returns the home directory.
-fn switch_user(user: Option<&OsStr>) -> Result<OsString, Failure> {
+pub fn switch_user(user: Option<&OsStr>) -> Result<OsString, Failure> {
     let own = Account { name: "", uid: getuid(), gid: getgid(), home: "/" };
     let passwd = read_limited("/etc/passwd")?;
     let Some(user) = user.map(OsStr::to_string_lossy) else {
@@ -272,14 +252,11 @@ fn number(text: &str) -> Option<u32> {
 
 /// Returns an empty string if the file is missing.
 fn read_limited(path: &str) -> Result<String, Failure> {
-    let mut bytes = Vec::new();
-    let read = std::fs::File::open(path)
-        .and_then(|file| io::Read::read_to_end(&mut io::Read::take(file, PASSWD_MAX), &mut bytes));
-    match read {
+    match client::head_of(Path::new(path), PASSWD_MAX) {
         Err(error) if is_temporary(&error) => {
             Err(Failure { code: TEMPORARY_FAILURE, text: format!("cannot read {path} now: {error}") })
         }
-        _ => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        read => Ok(String::from_utf8_lossy(&read.unwrap_or_default()).into_owned()),
     }
 }
 
@@ -291,29 +268,22 @@ pub fn store(mut args: impl Iterator<Item = OsString>) -> u8 {
     // limit into an ordinary write error.
     let ends = [Signal::TERM, Signal::INT, Signal::HUP, Signal::XFSZ].map(Signal::as_raw);
     core::mem::forget(signal_hook_mio::v1_0::Signals::new(ends));
-    match args.next() {
-        Some(word) if word == LOG => {
-            logwriter::run(args);
-            0
-        }
-        Some(word) if word == SOCKET => {
-            remove_file(args);
-            0
-        }
-        Some(word) if word == TRY => {
-            try_file(args);
-            0
-        }
-        Some(word) if word == READ => read(args),
-        Some(word) if word == SECRETS => {
+    let first = args.next().unwrap_or_default();
+    match first.to_str() {
+        Some(LOG) => logwriter::run(args),
+        Some(SOCKET) => remove_file(args),
+        Some(TRY) => try_file(args),
+        Some(READ) => return read(args),
+        Some(SECRETS) => {
             let path = args.next().unwrap_or_default();
             let mut disk = Disk::Noted(Vec::new());
             let _ = disk.ask(|| files::read_secret(&path.to_string_lossy()));
-            print_notes(disk)
+            return print_notes(disk);
         }
-        Some(word) if word == KEYS => write_keys(args),
-        daemon => store_state(daemon.into_iter().chain(args)),
+        Some(KEYS) => return write_keys(args),
+        _ => return store_state([first].into_iter().chain(args)),
     }
+    0
 }
 
 /// Opens `log FILE` or `state FILE` as the daemon will, to find out whether that blocks.
@@ -339,7 +309,7 @@ fn read(mut args: impl Iterator<Item = OsString>) -> u8 {
 
 fn print_notes(disk: Disk) -> u8 {
     match disk {
-        Disk::Noted(notes) if io::Write::write_all(&mut io::stdout(), &notes).is_ok() => 0,
+        Disk::Noted(notes) if io::stdout().write_all(&notes).is_ok() => 0,
         _ => 1,
     }
 }
@@ -347,7 +317,7 @@ fn print_notes(disk: Disk) -> u8 {
 /// Writes the key file `FILE`. Standard input holds the new keys, a NUL and the expected old keys.
 fn write_keys(mut args: impl Iterator<Item = OsString>) -> u8 {
     let mut text = String::new();
-    let _ = io::Read::read_to_string(&mut io::Read::take(io::stdin(), CONFIG_FILE_MAX as u64), &mut text);
+    let _ = io::stdin().take(CONFIG_FILE_MAX as u64).read_to_string(&mut text);
     let Some((keys, known)) = text.split_once('\0') else { return 1 };
     // `parse_file` rejects an empty list.
     let ring = |text| keys::parse_file(text).unwrap_or_default();
@@ -362,7 +332,7 @@ fn report_write(written: Result<Option<String>, String>) -> u8 {
         Err(why) => (why, 1),
     };
     if !message.is_empty() {
-        print(&message);
+        print(&(message + "\n"));
     }
     code
 }
@@ -378,17 +348,12 @@ fn store_state(mut args: impl Iterator<Item = OsString>) -> u8 {
     }
     let (length, unread, path) = (word(), word() == "true", word());
     let mut text = String::new();
-    let _ = io::Read::read_to_string(&mut io::Read::take(io::stdin(), STATE_FILE_MAX as u64 + 1), &mut text);
+    let _ = io::stdin().take(STATE_FILE_MAX as u64 + 1).read_to_string(&mut text);
     // Keep the old state if the input is incomplete.
     if *text.len().to_string() != *length.to_string_lossy() {
         return 1;
     }
     report_write(StateFile::found(path.into(), unread).write(&text))
-}
-
-/// Unlike `println!`, this does not panic on a closed pipe.
-pub(super) fn print(line: &str) {
-    let _ = io::Write::write_all(&mut io::stdout(), format!("{line}\n").as_bytes());
 }
 
 #[cfg(test)]
@@ -434,7 +399,7 @@ mod tests {
     #[test]
     fn options_end_at_two_dashes() {
         let args = ["--user", "web", "--", "/bin/x", "--user", "y"].map(OsString::from);
-        let job = parse(args.into_iter()).ok().expect("well-formed");
+        let job = parse(args.into_iter()).expect("well-formed");
         assert_eq!((job.is_check, job.user), (false, Some("web".into())));
         assert_eq!(job.argv, ["/bin/x", "--user", "y"]);
         assert!(parse(["x"].map(OsString::from).into_iter()).is_err());

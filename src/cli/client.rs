@@ -34,10 +34,7 @@ pub struct DaemonPaths {
 
 /// Reads the paths without validating the file. Returns the defaults if the file is unreadable.
 pub fn named(config: &Path) -> DaemonPaths {
-    let mut bytes = Vec::new();
-    if let Ok(file) = std::fs::File::open(config) {
-        let _ = file.take(CONFIG_FILE_MAX as u64).read_to_end(&mut bytes);
-    }
+    let bytes = head_of(config, CONFIG_FILE_MAX).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let text = text.trim_start_matches('\u{feff}');
     let found = json::read::<Value>(text).ok().filter(Value::is_object);
@@ -63,9 +60,7 @@ pub fn require_config(config: &Path) -> Result<(), String> {
     if !metadata.is_file() {
         return Err(if metadata.is_dir() { "is a directory" } else { "is not a regular file" }.into());
     }
-    let mut head = Vec::new();
-    let file = std::fs::File::open(config).map_err(reason)?;
-    file.take(CONFIG_FILE_MAX as u64).read_to_end(&mut head).map_err(reason)?;
+    let head = head_of(config, CONFIG_FILE_MAX).map_err(reason)?;
     let text = head.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&head).trim_ascii_start();
     match text {
         [b'{', ..] => Ok(()),
@@ -75,6 +70,13 @@ pub fn require_config(config: &Path) -> Result<(), String> {
         ),
         _ => Err("is not a configuration: it must begin with {".into()),
     }
+}
+
+/// Reads at most `max` bytes of a file.
+pub fn head_of(path: &Path, max: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?.take(max as u64).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// Formats an error without Rust's "(os error 2)".

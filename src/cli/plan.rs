@@ -4,13 +4,12 @@
 //! of output is shown. A handler that does not mention PICORED_DRY_RUN is skipped, because it would make real
 //! changes.
 
-use std::fs::{self, File};
-use std::io::Read;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::cli::client::{Failure, reply_to};
+use crate::cli::client::{Failure, head_of, reply_to};
 use crate::cli::{has_colour, print, render};
 use crate::control::{Request, SyncJob, Synced, TestResult};
 use crate::delivery;
@@ -21,7 +20,7 @@ use crate::text::escape_controls;
 
 const DRY_RUN: &[u8] = b"PICORED_DRY_RUN";
 /// How much of a program is searched for the variable.
-const PROGRAM_MAX: u64 = 64 << 20;
+const PROGRAM_MAX: usize = 64 << 20;
 
 /// Prints the plan, even if a dry run fails.
 pub fn show(socket: &Path, request: &Request, json: bool, config: &Path) -> Result<u8, Failure> {
@@ -109,13 +108,7 @@ pub fn is_shipped(handler: &delivery::Config) -> bool {
 
 /// Returns nothing unless `path` is a readable file.
 fn bytes(path: &Path) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    if path.is_file()
-        && let Ok(file) = File::open(path)
-    {
-        let _ = file.take(PROGRAM_MAX).read_to_end(&mut bytes);
-    }
-    bytes
+    if path.is_file() { head_of(path, PROGRAM_MAX).unwrap_or_default() } else { Vec::new() }
 }
 
 fn has(text: &[u8], word: &[u8]) -> bool {

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::cli::screen::{indented, labelled, or_dash, padded, phase_text, push_line, safety};
+use crate::cli::screen::{indented, labelled, optional, or_dash, padded, phase_text, push_line, safety};
 use crate::cli::table::{Table, Tone};
 use crate::control::{Done, Reloaded, Synced, TestResult, Why, WhyApp, WhyJob};
 use crate::text::{duration, visible};
@@ -11,9 +11,7 @@ use crate::text::{duration, visible};
 pub fn why(why: &Why, colour: bool) -> String {
     let mut out = String::new();
     safety(&mut out, why.waiting.as_deref());
-    if let Some(short) = &why.short {
-        labelled(&mut out, "note", short);
-    }
+    optional(&mut out, "note", why.short.as_ref());
     for app in &why.apps {
         why_app(&mut out, app, colour);
     }
@@ -39,9 +37,7 @@ fn why_app(out: &mut String, app: &WhyApp, colour: bool) {
     } else {
         out.push_str(&table.render(colour));
     }
-    if let Some(guard) = &app.guard {
-        labelled(out, "  safety", guard);
-    }
+    optional(out, "  safety", app.guard.as_ref());
     if let Some(holds) = app.holds {
         labelled(out, "  holds", if holds { "yes, on this server" } else { "not on this server" });
     }
@@ -55,9 +51,7 @@ fn why_job(out: &mut String, job: &WhyJob) {
     let (colon, waits) = job.waits.as_deref().map_or(("", ""), |waits| (": ", waits));
     let text = [&job.handler, of, runner, ", ", phase_text(&job.phase), colon, waits];
     labelled(out, "  handler", &text.concat());
-    if let Some(said) = &job.said {
-        labelled(out, "  said", said);
-    }
+    optional(out, "  said", job.said.as_ref());
 }
 
 fn yes_or_no(table: &mut Table, value: Option<bool>) {
@@ -84,15 +78,9 @@ pub fn synced(synced: &Synced, dry_runs: &[String], colour: bool) -> String {
             Some(absent) => format!("any other address that is published, such as {}", listed(absent)),
         };
         labelled(&mut out, "  remove", &remove);
-        if let Some(said) = &job.said {
-            labelled(&mut out, "  before", said);
-        }
-        if let Some(guard) = &job.guard {
-            labelled(&mut out, "  safety", guard);
-        }
-        if let Some(records) = dry_runs.get(index) {
-            labelled(&mut out, "  records", records);
-        }
+        optional(&mut out, "  before", job.said.as_ref());
+        optional(&mut out, "  safety", job.guard.as_ref());
+        optional(&mut out, "  records", dry_runs.get(index));
     }
     out
 }
@@ -106,9 +94,7 @@ pub fn test_result(result: &TestResult, colour: bool) -> String {
     let mut out = String::new();
     labelled(&mut out, "handler", &result.handler);
     labelled(&mut out, "program", &result.argv.join(" "));
-    if let Some(user) = &result.user {
-        labelled(&mut out, "user", user);
-    }
+    optional(&mut out, "user", result.user.as_ref());
     push_line(&mut out, "environment");
     for (name, value) in &result.env {
         push_line(&mut out, &["  ", &*visible(name), "=", &*visible(value)].concat());
@@ -137,9 +123,7 @@ pub fn done(done: &Done) -> String {
 
 /// What changed, and what a restart would change.
 pub fn reloaded(reloaded: &Reloaded) -> String {
-    let mut out = String::new();
-    reloaded.sentences().iter().for_each(|line| push_line(&mut out, &visible(line)));
-    out
+    reloaded.sentences().iter().map(|line| visible(line) + "\n").collect()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use core::net::IpAddr;
 use std::net::ToSocketAddrs;
 use std::process::{Command, Stdio};
 
-use super::child::print;
+use super::{print, print_then};
 use crate::driver::disk::files::host_name;
 use crate::driver::net::advertise::is_own;
 use crate::limits::MEMBERS_MAX;
@@ -17,13 +17,9 @@ pub fn resolve(host: &str) -> u8 {
         Ok(found) => {
             let own = is_own_name(host, &found);
             let lines: Vec<String> = in_order(found, own).iter().map(IpAddr::to_string).collect();
-            print(&lines.join("\n"));
-            0
+            print(&(lines.join("\n") + "\n"))
         }
-        Err(text) => {
-            print(&text);
-            1
-        }
+        Err(text) => print_then(&(text + "\n"), 1),
     }
 }
 

@@ -16,7 +16,7 @@ use crate::agent::Agent;
 use crate::agent::LogEvent;
 use crate::agent::state::Saved;
 use crate::cli::client::{self, DaemonPaths};
-use crate::cli::stuck_daemon::{answers, ask, end_hanging, hanging, silent, still_holds};
+use crate::cli::stuck_daemon::{ANSWER_MAX, PROMPT_MAX, answers, end_hanging, hanging, silent, still_holds};
 use crate::cli::{complain, exit, fail};
 use crate::config::address::is_private;
 use crate::config::{self, Config};
@@ -27,7 +27,6 @@ use crate::driver::disk::statefile::{Found, StateFile};
 use crate::driver::log::Level;
 use crate::driver::log::logwriter;
 use crate::driver::os::{clock, notify};
-use crate::driver::tasks::control::connect;
 use crate::driver::{
     Driver, End, Failure, Opened, Poller, Reader, Reloader, Sources, children, log, program,
 };
@@ -262,7 +261,7 @@ fn seed() -> Result<Seed, getrandom::Error> {
 fn run_for_cron(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
     let named = client::named(config_path);
     // Ask before touching the lock, because its disk may hang while the daemon is healthy.
-    if answers(&named) {
+    if answers(&named, PROMPT_MAX) {
         return Ok(exit::DONE);
     }
     // The path may be a guess, so do not create the lock file. A free lock is released again for the daemon.
@@ -273,7 +272,7 @@ fn run_for_cron(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
     {
         let Some(pid) = hanging(&named, pid) else { return Ok(exit::DONE) };
         hung = Some(pid);
-    } else if connect(&named.control).and_then(ask).is_ok_and(|answered| answered) {
+    } else if answers(&named, ANSWER_MAX) {
         return Ok(exit::DONE); // a daemon runs without this lock: its state was removed or moved
     }
     let config = load(config_path, socket).inspect_err(|_| {
@@ -324,7 +323,7 @@ fn watch_start(mut child: Child, named: &DaemonPaths) -> u8 {
                 return forward_failure(child, code);
             }
             // Wait for an answer, because the control socket opens before the gossip port does.
-            Ok(None) if connect(&named.control).and_then(ask).is_ok_and(|answered| answered) => break,
+            Ok(None) if answers(named, ANSWER_MAX) => break,
             _ => thread::sleep(START_POLL),
         }
     }

@@ -391,13 +391,17 @@ fn traffic(out: &mut String, counters: &Counters) {
 }
 
 /// Appends a label and its wrapped text.
-pub fn labelled(out: &mut String, label: &str, text: &str) {
+pub fn labelled(out: &mut String, mut label: &str, text: &str) {
     const LABEL: usize = 10;
-    let mut label = label;
     for line in wrap(&visible(text), WIDTH - LABEL) {
         push_line(out, [&padded(label, LABEL), &*line].concat().trim_end());
         label = "";
     }
+}
+
+/// Like [`labelled`], if there is a text.
+pub fn optional(out: &mut String, label: &str, text: Option<&String>) {
+    text.into_iter().for_each(|text| labelled(out, label, text));
 }
 
 /// Pads `text` with spaces to `width` columns.

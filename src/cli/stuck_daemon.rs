@@ -4,7 +4,6 @@
 
 use std::fs;
 use std::io::{self, Read, Write};
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,15 +11,15 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal};
 
 use crate::cli::client::DaemonPaths;
-use crate::cli::{complain, exit, print};
+use crate::cli::{exit, fail, print};
 use crate::driver::disk::lock::{self, Lock};
 use crate::driver::tasks::control::connect;
 
 /// A daemon is stuck if it misses this timeout `ANSWER_TRIES` times in a row.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+pub const ANSWER_MAX: Duration = Duration::from_secs(10);
 const ANSWER_TRIES: u32 = 2;
 /// A healthy daemon responds within this time.
-const PROMPT_MAX: Duration = Duration::from_secs(2);
+pub const PROMPT_MAX: Duration = Duration::from_secs(2);
 /// How long to wait for the exit after KILL.
 const KILL_MAX: Duration = Duration::from_secs(3);
 /// How long to wait for the exit after TERM. The daemon may be waiting for a handler.
@@ -35,10 +34,7 @@ pub fn stop(named: &DaemonPaths) -> u8 {
     if let Some(pid) = hanging(named, Some(holder)) {
         return match end_hanging(named, pid) {
             true => print(&format!("{}; it was killed\n", silent(pid))),
-            false => {
-                complain(&format!("{}, and it cannot be killed", silent(pid)));
-                exit::SYSTEM
-            }
+            false => fail(exit::SYSTEM, &format!("{}, and it cannot be killed", silent(pid))),
         };
     }
     let Some(pid) = process(Some(holder)).filter(|_| has_lost_socket(holder, &named.control)) else {
@@ -51,8 +47,7 @@ pub fn stop(named: &DaemonPaths) -> u8 {
     if end_hanging(named, pid) {
         return print(&format!("process {holder} ignored SIGTERM for {secs} s; it was killed\n"));
     }
-    complain(&format!("process {holder} ignored SIGTERM for {secs} s, and it cannot be killed"));
-    exit::SYSTEM
+    fail(exit::SYSTEM, &format!("process {holder} ignored SIGTERM for {secs} s, and it cannot be killed"))
 }
 
 /// Whether the process listens at `control`, even if the socket file was deleted. This excludes daemons that
@@ -91,7 +86,7 @@ fn listens_at(pid: u32) -> Option<String> {
 pub fn hanging(named: &DaemonPaths, pid: Option<u32>) -> Option<Pid> {
     for _ in 0..ANSWER_TRIES {
         let asked = Instant::now();
-        match connect(&named.control).and_then(ask) {
+        match ping(named, ANSWER_MAX) {
             Err(error) if is_silence(&error) => {
                 // A full backlog or an interruption fails early. Give the daemon its full time anyway.
                 thread::sleep(ANSWER_MAX.saturating_sub(asked.elapsed()));
@@ -146,17 +141,14 @@ pub fn silent(pid: Pid) -> String {
     format!("the daemon (process {pid}) did not answer for {secs} s, {ANSWER_TRIES} times")
 }
 
-/// Sends a ping. Returns false if the daemon closes the connection without replying.
-pub fn ask(socket: UnixStream) -> io::Result<bool> {
-    ask_for(socket, ANSWER_MAX)
+/// Whether a daemon responds in time.
+pub fn answers(named: &DaemonPaths, timeout: Duration) -> bool {
+    ping(named, timeout).is_ok_and(|answered| answered)
 }
 
-/// Whether a daemon responds promptly.
-pub fn answers(named: &DaemonPaths) -> bool {
-    connect(&named.control).and_then(|socket| ask_for(socket, PROMPT_MAX)).is_ok_and(|answered| answered)
-}
-
-fn ask_for(mut socket: UnixStream, timeout: Duration) -> io::Result<bool> {
+/// Returns false if the daemon closes the connection without replying.
+fn ping(named: &DaemonPaths, timeout: Duration) -> io::Result<bool> {
+    let mut socket = connect(&named.control)?;
     socket.set_read_timeout(Some(timeout))?;
     socket.set_write_timeout(Some(timeout))?;
     socket.write_all(b"{\"cmd\":\"ping\"}\n")?;

@@ -15,9 +15,8 @@ const GAP: usize = 2;
 const COLUMN_MIN: usize = 8;
 
 /// The severity of a cell, which selects its colour.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
-    #[default]
     Plain,
     Good,
     Warning,
@@ -127,7 +126,17 @@ impl Table {
                 row.iter().zip(&widths).map(|(cell, &width)| wrap(&cell.text, width)).collect();
             let height = cells.iter().map(Vec::len).max().unwrap_or(0);
             for line in 0..height {
-                push_line(&mut out, row, &cells, &widths, line, colour);
+                let mut pending = 0; // deferred, to avoid trailing spaces
+                for ((cell, lines), &width) in row.iter().zip(&cells).zip(&widths) {
+                    let text = lines.get(line).map_or("", String::as_str);
+                    if !text.is_empty() {
+                        out.extend(core::iter::repeat_n(' ', pending));
+                        out.push_str(&cell.tone.paint(text, colour));
+                        pending = 0;
+                    }
+                    pending += width.saturating_sub(columns(text)) + GAP;
+                }
+                out.push('\n');
             }
         }
         out
@@ -155,27 +164,6 @@ impl Table {
         }
         widths
     }
-}
-
-fn push_line(
-    out: &mut String,
-    row: &[Cell],
-    cells: &[Vec<String>],
-    widths: &[usize],
-    line: usize,
-    colour: bool,
-) {
-    let mut pending = 0; // deferred, to avoid trailing spaces
-    for ((cell, lines), &width) in row.iter().zip(cells).zip(widths) {
-        let text = lines.get(line).map_or("", String::as_str);
-        if !text.is_empty() {
-            out.extend(core::iter::repeat_n(' ', pending));
-            out.push_str(&cell.tone.paint(text, colour));
-            pending = 0;
-        }
-        pending += width.saturating_sub(columns(text)) + GAP;
-    }
-    out.push('\n');
 }
 
 /// `text` in lines of at most `room` columns, broken after spaces and commas where there are any.

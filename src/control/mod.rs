@@ -37,30 +37,35 @@ pub fn error_line(error: &str) -> String {
     serde_json::to_string(&Refused { error: error.into() }).unwrap_or_default()
 }
 
-objects! {
+/// Declares structs that the daemon writes and the command line reads.
+macro_rules! replies {
+    ($($(#[$doc:meta])* pub struct $name:ident $(requires $($required:ident),+)? { $($fields:tt)+ })+) => {
+        objects! {$(
+            $(#[$doc])*
+            #[derive(Clone, Debug, PartialEq, Serialize)]
+            pub struct $name $(requires $($required),+)? { $($fields)+ }
+        )+}
+    };
+}
+
+replies! {
     /// The request was not carried out.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Refused requires error {
         /// Why, and what to do instead.
         pub error: String,
     }
 
     /// The request was carried out (or, for `stop` and `leave`, has begun).
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Done requires message {
         pub message: String,
     }
-}
 
-/// The reply to `take-turn` while the node has to wait.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct NotYet {
-    pub waiting: String,
-}
+    /// The reply to `take-turn` while the node has to wait.
+    pub struct NotYet {
+        pub waiting: String,
+    }
 
-objects! {
     /// The reply to `reload`.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Reloaded {
         /// Keys of the file whose new values are in effect.
         pub changed: Vec<String>,
@@ -68,35 +73,14 @@ objects! {
         pub at_restart: Vec<String>,
         pub notes: Vec<String>,
     }
-}
 
-impl Reloaded {
-    pub fn sentences(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        if !self.changed.is_empty() {
-            lines.push(format!("now in effect: {}", self.changed.join(", ")));
-        }
-        if !self.at_restart.is_empty() {
-            lines.push(format!("takes effect at a restart: {}", self.at_restart.join(", ")));
-        }
-        if lines.is_empty() {
-            lines.push("nothing changed".into());
-        }
-        lines.extend(self.notes.iter().cloned());
-        lines
-    }
-}
-
-objects! {
     /// The reply to `sync`.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Synced {
         pub dry_run: bool,
         pub jobs: Vec<SyncJob>,
     }
 
     /// One app of one `sync` or `picored1` handler.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct SyncJob {
         pub handler: String,
         pub app: String,
@@ -121,7 +105,6 @@ objects! {
     }
 
     /// The result of `test-handler`.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct TestResult {
         pub handler: String,
         pub argv: Vec<String>,
@@ -139,7 +122,6 @@ objects! {
     }
 
     /// Why each address is published or not.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Why {
         pub node: String,
         /// Why settle, self-check, witness or quorum keeps this node from making changes.
@@ -151,7 +133,6 @@ objects! {
         pub apps: Vec<WhyApp>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct WhyApp {
         pub name: String,
         /// The safety rule that changed the desired set.
@@ -164,7 +145,6 @@ objects! {
         pub jobs: Vec<WhyJob>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct WhyAddress {
         pub address: String,
         /// Empty if the address belongs to no member.
@@ -179,7 +159,6 @@ objects! {
     }
 
     /// A handler that publishes the app.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct WhyJob {
         pub handler: String,
         pub runner: Option<String>,
@@ -192,20 +171,17 @@ objects! {
     }
 
     /// First line of the reply to `events`; that many event lines follow ([`EventLine`]), and more when following.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Events requires events {
         pub events: usize,
     }
 
     /// The first line of the reply to `ping-members` and `join`. `count` lines of [`Pinged`] or [`Joined`]
     /// follow. A refusal ends them early if the request times out.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Trying requires count {
         pub count: usize,
     }
 
     /// The ping results for one member. Each path has a round-trip time or a reason for its failure.
-    #[derive(Clone, Debug, PartialEq, Serialize)]
     pub struct Pinged {
         pub node: String,
         pub address: String,
@@ -228,7 +204,6 @@ objects! {
     }
 
     /// The result for one target of `join`.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Joined {
         /// With its port.
         pub target: String,
@@ -237,7 +212,6 @@ objects! {
     }
 
     /// One event as a line of JSON. Beside these fields it has those of its kind: `node`, `app`, `handler`, `from`, ….
-    #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct EventLine requires time, level, event, message {
         /// RFC 3339, UTC, with milliseconds; empty as long as the date is not known.
         pub time: String,
@@ -247,12 +221,10 @@ objects! {
         pub message: String,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Members {
         pub members: Vec<Member>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Member {
         pub name: String,
         pub address: String,
@@ -274,7 +246,6 @@ objects! {
         pub tags: SortedMap<String, String>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct MaintElsewhere {
         /// The node on which the operator ran the command.
         pub held_by: String,
@@ -282,14 +253,12 @@ objects! {
         pub apps: String,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct MemberApp {
         pub name: String,
         pub state: Word<AppState>,
         pub forced: bool,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Status {
         /// The exit code of `picored status`: 0 healthy, 1 degraded, 2 critical.
         pub code: u8,
@@ -330,7 +299,6 @@ objects! {
         pub counters: Option<Counters>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Server {
         pub node: String,
         pub state: Word<State>,
@@ -346,7 +314,6 @@ objects! {
         pub obstacle: Option<String>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Quorum {
         pub has: bool,
         /// The number of voters that are alive.
@@ -355,7 +322,6 @@ objects! {
     }
 
     /// A forced state or maintenance that an operator has set.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Override {
         /// `null` means all apps of the node.
         pub app: Option<String>,
@@ -373,7 +339,6 @@ objects! {
         pub was_down: bool,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct MemberCounts {
         pub known: usize,
         pub alive: usize,
@@ -383,7 +348,6 @@ objects! {
     }
 
     /// Delays of the event loop.
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Late {
         /// The longest in the last one to two minutes.
         pub recent_max_ms: u64,
@@ -393,7 +357,6 @@ objects! {
         pub count: u64,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct App {
         pub name: String,
         /// [`NOT_SERVED`] for an app that has no checks here, hence no instance.
@@ -414,7 +377,6 @@ objects! {
         pub checks: Vec<Check>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Instance {
         pub node: String,
         pub member: Word<State>,
@@ -426,7 +388,6 @@ objects! {
         pub published: bool,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Check {
         /// `tcp 127.0.0.1:80`, `http://127.0.0.1:80/health`, `exec /usr/lib/…`.
         pub target: String,
@@ -439,7 +400,6 @@ objects! {
         pub last_secs_ago: Option<u64>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Handler {
         pub name: String,
         pub app: Option<String>,
@@ -466,7 +426,6 @@ objects! {
         pub door: Option<Word<Door>>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct LastRun {
         pub started: u64,
         pub started_secs_ago: u64,
@@ -480,7 +439,6 @@ objects! {
         pub output: Option<String>,
     }
 
-    #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Counters {
         pub packets_in: u64,
         pub packets_out: u64,
@@ -493,6 +451,23 @@ objects! {
         pub bad: SortedMap<String, u64>,
         pub not_allowed: u64,
         pub refused: u64,
+    }
+}
+
+impl Reloaded {
+    pub fn sentences(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if !self.changed.is_empty() {
+            lines.push(format!("now in effect: {}", self.changed.join(", ")));
+        }
+        if !self.at_restart.is_empty() {
+            lines.push(format!("takes effect at a restart: {}", self.at_restart.join(", ")));
+        }
+        if lines.is_empty() {
+            lines.push("nothing changed".into());
+        }
+        lines.extend(self.notes.iter().cloned());
+        lines
     }
 }
 

@@ -2,30 +2,49 @@
 
 use log::LevelFilter;
 use serde::Serialize;
-use serde::de::{DeserializeOwned, IntoDeserializer};
+use serde::de::{DeserializeOwned, Error};
+use serde_json::Value;
 
 use crate::delivery::EventKind;
-use crate::encoding::json::{self, objects};
+use crate::encoding::json;
 use crate::encoding::names::names;
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::membership::Target;
 use crate::text;
 
-/// One JSON object, such as `{"cmd":"why","app":"web"}`. Unknown fields are ignored.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(tag = "cmd", rename_all = "kebab-case")]
-pub enum Request {
-    Status {
+/// Declares [`Request`] and its reader. `#[derive(Deserialize)]` would make the binary much larger.
+macro_rules! requests {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal $({ $($(#[$meta:meta])* $field:ident: $type:ty,)+ })?,)+) => {
+        /// One JSON object, such as `{"cmd":"why","app":"web"}`. Unknown fields are ignored.
+        #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+        #[serde(tag = "cmd")]
+        pub enum Request {
+            $($(#[$doc])* #[serde(rename = $name)] $variant $({ $($(#[$meta])* $field: $type,)+ })?,)+
+        }
+
+        impl Request {
+            fn read(line: &Value) -> serde_json::Result<Self> {
+                match &*field::<String>(line, "cmd")? {
+                    $($name => Ok(Self::$variant $({ $($field: field(line, stringify!($field))?,)+ })?),)+
+                    other => Err(Error::unknown_variant(other, &[$($name),+])),
+                }
+            }
+        }
+    };
+}
+
+requests! {
+    Status = "status" {
         verbose: bool,
     },
-    Members,
+    Members = "members",
     /// Lists the newest `n` events, or all. With `follow`, new events are sent as they happen.
-    Events {
+    Events = "events" {
         n: Option<usize>,
         follow: bool,
     },
     /// Overrides the state of an app on this node.
-    App {
+    App = "app" {
         app: String,
         to: ForceTo,
         for_secs: Option<u64>,
@@ -33,7 +52,7 @@ pub enum Request {
         by: Option<String>,
     },
     /// Starts or ends maintenance. The defaults are all apps and this node.
-    Maint {
+    Maint = "maint" {
         to: Switch,
         /// Ends only the override with exactly this app and node.
         exact: bool,
@@ -44,22 +63,22 @@ pub enum Request {
         by: Option<String>,
     },
     /// `maint on --wait`. The client repeats it until the reply is no longer [`super::NotYet`].
-    TakeTurn {
+    TakeTurn = "take-turn" {
         app: Option<String>,
         for_secs: Option<u64>,
         reason: Option<String>,
         by: Option<String>,
     },
     /// Ends the maintenance that `take-turn` began.
-    CancelTurn {
+    CancelTurn = "cancel-turn" {
         app: Option<String>,
     },
     /// Explains why each address of one app, or of all apps, is or is not published.
-    Why {
+    Why = "why" {
         app: Option<String>,
     },
     /// Runs one `sync` handler, or all of them, now.
-    Sync {
+    Sync = "sync" {
         handler: Option<String>,
         /// Only reports what would be published.
         dry_run: bool,
@@ -67,7 +86,7 @@ pub enum Request {
         force: bool,
     },
     /// Runs the handler with PICORED_DRY_RUN=1.
-    TestHandler {
+    TestHandler = "test-handler" {
         handler: String,
         /// If set, the request is refused unless the handler runs this program.
         program: Option<String>,
@@ -80,29 +99,29 @@ pub enum Request {
         send: bool,
     },
     /// Tests UDP and TCP to one member, or to all that have not left.
-    PingMembers {
+    PingMembers = "ping-members" {
         node: Option<String>,
     },
     /// Tries each of the [`targets`] once.
-    Join {
+    Join = "join" {
         targets: Vec<String>,
     },
     /// Removes a member that has failed or left.
-    Forget {
+    Forget = "forget" {
         node: String,
     },
-    Leave,
-    Stop,
+    Leave = "leave",
+    Stop = "stop",
     /// Stops the daemon and replaces it with the program that is on disk.
-    Restart,
+    Restart = "restart",
     /// Reads the configuration again.
-    Reload,
+    Reload = "reload",
     /// Sets the log [`level`].
-    LogLevel {
+    LogLevel = "log-level" {
         level: String,
     },
     /// Tests whether the daemon responds.
-    Ping,
+    Ping = "ping",
 }
 
 impl Request {
@@ -111,8 +130,11 @@ impl Request {
         let invalid = |why: &str| {
             format!("not a request ({}); send one line like {{\"cmd\":\"status\"}}", text::visible(why))
         };
-        let line: Line = json::read(line).map_err(|error| invalid(&error.to_string()))?;
-        let mut request = line.request().map_err(|error| invalid(&error.to_string()))?;
+        let line: Value = json::read(line).map_err(|error| invalid(&error.to_string()))?;
+        if !line.is_object() {
+            return Err(invalid("expected a JSON object"));
+        }
+        let mut request = Self::read(&line).map_err(|error| invalid(&error.to_string()))?;
         if let Self::App { for_secs, by, .. }
         | Self::Maint { for_secs, by, .. }
         | Self::TakeTurn { for_secs, by, .. } = &mut request
@@ -160,111 +182,14 @@ names! {
     }
 }
 
-objects! {
-    /// A request as it was written, with the fields of all commands.
-    struct Line {
-        cmd: Option<Command>,
-        app: Option<String>,
-        by: Option<String>,
-        dry_run: bool,
-        event: Option<String>,
-        exact: bool,
-        follow: bool,
-        for_secs: Option<u64>,
-        force: bool,
-        handler: Option<String>,
-        level: Option<String>,
-        n: Option<usize>,
-        node: Option<String>,
-        program: Option<String>,
-        reason: Option<String>,
-        send: bool,
-        targets: Option<Vec<String>>,
-        to: Option<String>,
-        verbose: bool,
+/// Reads a field of a request. If it is missing or `null`, an option is `None` and a flag is false.
+fn field<T: DeserializeOwned>(line: &Value, name: &'static str) -> serde_json::Result<T> {
+    match T::deserialize(&line[name]) {
+        Err(_) if line[name].is_null() => {
+            T::deserialize(&Value::Bool(false)).map_err(|_| Error::missing_field(name))
+        }
+        read => read,
     }
-}
-
-names! {
-    enum Command {
-        Status = "status",
-        Members = "members",
-        Events = "events",
-        App = "app",
-        Maint = "maint",
-        TakeTurn = "take-turn",
-        CancelTurn = "cancel-turn",
-        Why = "why",
-        Sync = "sync",
-        TestHandler = "test-handler",
-        PingMembers = "ping-members",
-        Join = "join",
-        Forget = "forget",
-        Leave = "leave",
-        Stop = "stop",
-        Restart = "restart",
-        Reload = "reload",
-        LogLevel = "log-level",
-        Ping = "ping",
-    }
-}
-
-impl Line {
-    fn request(self) -> serde_json::Result<Request> {
-        let Self {
-            app,
-            by,
-            dry_run,
-            event,
-            exact,
-            follow,
-            for_secs,
-            force,
-            handler,
-            n,
-            node,
-            program,
-            reason,
-            ..
-        } = self;
-        Ok(match required(self.cmd, "cmd")? {
-            Command::Status => Request::Status { verbose: self.verbose },
-            Command::Members => Request::Members,
-            Command::Events => Request::Events { n, follow },
-            Command::App => Request::App { app: required(app, "app")?, to: to(self.to)?, for_secs, by },
-            Command::Maint => Request::Maint { to: to(self.to)?, exact, app, node, for_secs, reason, by },
-            Command::TakeTurn => Request::TakeTurn { app, for_secs, reason, by },
-            Command::CancelTurn => Request::CancelTurn { app },
-            Command::Why => Request::Why { app },
-            Command::Sync => Request::Sync { handler, dry_run, force },
-            Command::TestHandler => Request::TestHandler {
-                handler: required(handler, "handler")?,
-                program,
-                event,
-                app,
-                node,
-                send: self.send,
-            },
-            Command::PingMembers => Request::PingMembers { node },
-            Command::Join => Request::Join { targets: required(self.targets, "targets")? },
-            Command::Forget => Request::Forget { node: required(node, "node")? },
-            Command::Leave => Request::Leave,
-            Command::Stop => Request::Stop,
-            Command::Restart => Request::Restart,
-            Command::Reload => Request::Reload,
-            Command::LogLevel => Request::LogLevel { level: required(self.level, "level")? },
-            Command::Ping => Request::Ping,
-        })
-    }
-}
-
-fn required<T>(value: Option<T>, field: &'static str) -> serde_json::Result<T> {
-    value.ok_or_else(|| serde::de::Error::missing_field(field))
-}
-
-/// The type of `to` depends on the command.
-fn to<T: DeserializeOwned>(word: Option<String>) -> serde_json::Result<T> {
-    T::deserialize(required(word, "to")?.into_deserializer())
 }
 
 /// The longest time for which a state can be forced, or maintenance lasts: a year.

@@ -3,17 +3,16 @@
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
-use crate::agent::Identity;
-use crate::agent::VERSION;
 use crate::agent::inputs::transitions::Change;
 use crate::agent::logging::events::Event;
 use crate::agent::logging::names::{EventName, LogEvent};
 use crate::agent::logging::throttle::Kind;
 use crate::agent::operator::overrides::Override;
+use crate::agent::{Identity, VERSION};
 use crate::check::AppState;
 use crate::control::{Block, Level, Reloaded};
 use crate::delivery::{EventKind, Occurrence};
-use crate::limits::REASON_MAX;
+use crate::limits::{MEMBERS_MAX, REASON_MAX};
 use crate::membership::{self, KeyChange};
 use crate::safety::{Address, Reason};
 use crate::text::duration;
@@ -55,7 +54,7 @@ pub fn affects_decisions(event: &membership::Event) -> bool {
 pub fn of_membership(now: Instant, event: &membership::Event) -> LogAs {
     use membership::Event as Gossip;
     let about = |node: &str, kind: EventName, what: &str| {
-        Event::new(now, Level::Info, kind, format!("{node} {what}")).with("node", node)
+        Event::info(now, kind, format!("{node} {what}")).with("node", node)
     };
     LogAs::Event(match event {
         Gossip::Joined { node, returned: true } => about(node, EventKind::NodeJoined.into(), "is back"),
@@ -67,10 +66,9 @@ pub fn of_membership(now: Instant, event: &membership::Event) -> LogAs {
                 .with("from", from)
         }
         Gossip::Recovered { node } => about(node, LogEvent::NodeRecovered.into(), "answers again"),
-        Gossip::Failed { node, from } => Event {
-            level: Level::Warn,
-            ..about(node, EventKind::NodeFailed.into(), "failed").with("from", from)
-        },
+        Gossip::Failed { node, from } => Event::warn(now, EventKind::NodeFailed, format!("{node} failed"))
+            .with("node", node)
+            .with("from", from),
         Gossip::FoundFailed { node } => {
             about(node, LogEvent::NodeFailedBefore.into(), "had failed before this node heard of it")
         }
@@ -85,11 +83,10 @@ pub fn of_membership(now: Instant, event: &membership::Event) -> LogAs {
         }
         Gossip::Refuted { incarnation } => {
             let text = "other nodes had this node listed as failed or out of date; corrected that";
-            Event::new(now, Level::Info, LogEvent::Refuted, text)
-                .with("incarnation", &incarnation.to_string())
+            Event::info(now, LogEvent::Refuted, text).with("incarnation", &incarnation.to_string())
         }
         Gossip::Synced { addr, join: true, error: None } => {
-            Event::new(now, Level::Info, LogEvent::Join, format!("joined the cluster through {addr}"))
+            Event::info(now, LogEvent::Join, format!("joined the cluster through {addr}"))
                 .with("addr", &addr.to_string())
         }
         Gossip::UdpBlocked { node, addr } => udp_blocked(now, node, *addr),
@@ -107,9 +104,7 @@ fn udp_blocked(now: Instant, node: &str, addr: SocketAddr) -> Event {
         "UDP to or from {node} is blocked; open UDP port {port} in both directions, and test with \
                  `picored ping {node}`"
     );
-    Event::new(now, Level::Warn, LogEvent::UdpBlocked, text)
-        .with("node", node)
-        .with("addr", &addr.to_string())
+    Event::warn(now, LogEvent::UdpBlocked, text).with("node", node).with("addr", &addr.to_string())
 }
 
 fn key_changed(now: Instant, change: &KeyChange, fingerprint: &str, from: &str) -> Event {
@@ -118,7 +113,7 @@ fn key_changed(now: Instant, change: &KeyChange, fingerprint: &str, from: &str) 
         KeyChange::Use => (LogEvent::KeysUse, "encrypts from now on"),
         KeyChange::Remove => (LogEvent::KeysRemove, "is removed"),
     };
-    Event::new(now, Level::Info, kind, format!("key {fingerprint} {what}; {from} asked for it"))
+    Event::info(now, kind, format!("key {fingerprint} {what}; {from} asked for it"))
         .with("key", fingerprint)
         .with("from", from)
 }
@@ -147,7 +142,8 @@ fn throttled(event: &membership::Event) -> LogAs {
             format!("refused {node} at {addr}, which belongs to the cluster {cluster}"),
         ),
         Gossip::TableFull { node } => {
-            (Kind::TableFull, format!("the member list is full; {node} is refused"))
+            let limit = format!("this node keeps {MEMBERS_MAX} members at most");
+            (Kind::TableFull, format!("the member list is full; {node} is refused: {limit}"))
         }
         Gossip::KeysRefused { change, from, error } => {
             (Kind::KeysRefused, format!("refused a key change ({}) from {from}: {error}", change.as_str()))
@@ -193,12 +189,12 @@ pub fn of_fault(now: Instant, app: &str, instance: &Instance) -> Event {
             format!("{app} is up at {node}, but its observers cannot reach it"),
         ),
     };
-    Event::new(now, Level::Warn, kind, text).with("app", app).with("node", node)
+    Event::warn(now, kind, text).with("app", app).with("node", node)
 }
 
 /// One observer cannot reach this node's instance.
 pub fn not_reached(now: Instant, app: &str, text: &str) -> Event {
-    Event::new(now, Level::Warn, LogEvent::OutsideFailed, format!("{app}: {text}")).with("app", app)
+    Event::warn(now, LogEvent::OutsideFailed, format!("{app}: {text}")).with("app", app)
 }
 
 /// The observers cannot reach this node's instance, which `why` describes, or they can again.
@@ -213,18 +209,15 @@ pub fn of_reachability(now: Instant, event: &Occurrence, why: Option<&str>) -> E
 
 /// A different safety rule, or none, now restricts the app's desired set.
 pub fn of_guard(now: Instant, app: &str, guard: Option<&Reason>) -> Event {
-    match guard {
-        Some(reason) => {
-            Event::new(now, Level::Warn, LogEvent::Guard, format!("{app}: {reason}")).with("app", app)
-        }
-        None => Event::new(
+    let event = match guard {
+        Some(reason) => Event::warn(now, LogEvent::Guard, format!("{app}: {reason}")),
+        None => Event::info(
             now,
-            Level::Info,
             LogEvent::GuardOver,
             format!("{app}: the published addresses follow the checks again"),
-        )
-        .with("app", app),
-    }
+        ),
+    };
+    event.with("app", app)
 }
 
 pub fn published(now: Instant, app: &str, publish: &[Address]) -> Event {
@@ -233,26 +226,20 @@ pub fn published(now: Instant, app: &str, publish: &[Address]) -> Event {
         0 => format!("{app} should have no address"),
         _ => format!("{app} should point to {}", addrs.replace(',', ", ")),
     };
-    Event::new(now, Level::Info, LogEvent::Publish, text).with("app", app).with("addrs", &addrs)
+    Event::info(now, LogEvent::Publish, text).with("app", app).with("addrs", &addrs)
 }
 
 /// The first log line. It summarizes the configuration.
 pub fn started(now: Instant, identity: &Identity, apps: usize, handlers: usize, keys: usize) -> Event {
     let Identity { node, cluster, advertise, .. } = identity;
-    Event::new(
-        now,
-        Level::Info,
-        LogEvent::Started,
-        format!(
-            "picored {VERSION} started as {node} in the cluster {cluster}, {}",
-            if keys == 0 { "not encrypted" } else { "encrypted" }
-        ),
-    )
-    .with("node", node)
-    .with("addr", &advertise.to_string())
-    .with("apps", &apps.to_string())
-    .with("handlers", &handlers.to_string())
-    .with("keys", &keys.to_string())
+    let how = if keys == 0 { "not encrypted" } else { "encrypted" };
+    let text = format!("picored {VERSION} started as {node} in the cluster {cluster}, {how}");
+    Event::info(now, LogEvent::Started, text)
+        .with("node", node)
+        .with("addr", &advertise.to_string())
+        .with("apps", &apps.to_string())
+        .with("handlers", &handlers.to_string())
+        .with("keys", &keys.to_string())
 }
 
 /// `joined` is false if `settle` expired before all peers were reached. `first` is true once per process.
@@ -268,18 +255,16 @@ pub fn may_act(now: Instant, joined: bool, first: bool) -> Event {
 
 pub fn of_quorum(now: Instant, quorum: &Result<(), Reason>) -> Event {
     match quorum {
-        Ok(()) => Event::new(now, Level::Info, EventKind::Quorum, "this node has a quorum again"),
-        Err(reason) => {
-            Event::new(now, Level::Warn, EventKind::NoQuorum, format!("this node makes no changes: {reason}"))
-        }
+        Ok(()) => Event::info(now, EventKind::Quorum, "this node has a quorum again"),
+        Err(reason) => Event::warn(now, EventKind::NoQuorum, format!("this node makes no changes: {reason}")),
     }
 }
 
 /// The witnesses began to fail, or recovered, while this node has a majority.
 pub fn of_witnesses(now: Instant, problem: Option<String>) -> Event {
     match problem {
-        None => Event::new(now, Level::Info, LogEvent::Witness, "the witnesses answer again"),
-        Some(problem) => Event::new(now, Level::Warn, EventKind::WitnessFailing, problem),
+        None => Event::info(now, LogEvent::Witness, "the witnesses answer again"),
+        Some(problem) => Event::warn(now, EventKind::WitnessFailing, problem),
     }
 }
 
@@ -289,27 +274,27 @@ pub fn still_serves(now: Instant, app: &str, node: &str) -> Event {
         "{node} failed, but {app} still answers there and stays published; check picored and the gossip \
          port on {node}"
     );
-    Event::new(now, Level::Warn, LogEvent::UnreachableButServing, text).with("app", app).with("node", node)
+    Event::warn(now, LogEvent::UnreachableButServing, text).with("app", app).with("node", node)
 }
 
 pub fn may_not_act(now: Instant, reason: &Reason) -> Event {
-    Event::new(now, Level::Warn, LogEvent::Waiting, format!("this node makes no changes: {reason}"))
+    Event::warn(now, LogEvent::Waiting, format!("this node makes no changes: {reason}"))
         .with("blocked_by", Block::from(reason).as_str())
 }
 
 pub fn stopping(now: Instant, is_running: bool) -> Event {
     let text = if is_running { "stopping after the running handler has finished" } else { "stopping" };
-    Event::new(now, Level::Info, LogEvent::Stopping, text)
+    Event::info(now, LogEvent::Stopping, text)
 }
 
 pub fn restarting(now: Instant, is_running: bool) -> Event {
     let text = if is_running { "restarting after the running handler has finished" } else { "restarting" };
-    Event::new(now, Level::Info, LogEvent::Restarting, text)
+    Event::info(now, LogEvent::Restarting, text)
 }
 
 pub fn restored(now: Instant, from: &str, members: usize) -> Event {
     let text = format!("loaded the state saved by {from}, with {members} other members");
-    Event::new(now, Level::Info, LogEvent::StateRestored, text).with("from", from)
+    Event::info(now, LogEvent::StateRestored, text).with("from", from)
 }
 
 pub fn state_not_stored(now: Instant, problem: &str) -> Event {
@@ -321,11 +306,11 @@ pub fn log_not_written(now: Instant, why: &str) -> Event {
 }
 
 pub fn state_stored(now: Instant) -> Event {
-    Event::new(now, Level::Info, LogEvent::StateStored, "the state file can be written again")
+    Event::info(now, LogEvent::StateStored, "the state file can be written again")
 }
 
 pub fn leaving(now: Instant) -> Event {
-    Event::new(now, Level::Info, LogEvent::Leaving, "withdrawing this node's apps and leaving the cluster")
+    Event::info(now, LogEvent::Leaving, "withdrawing this node's apps and leaving the cluster")
 }
 
 /// `is_clean` is false if the operator must remove addresses by hand.
@@ -340,7 +325,7 @@ pub fn forced(now: Instant, app: &str, to: &str, until: Option<Duration>, by: &s
         (_, Some(time)) => format!("{app} is forced {to} for {}, set by {operator}", duration(time)),
         (_, None) => format!("{app} is forced {to} until further notice, set by {operator}"),
     };
-    Event::new(now, Level::Info, LogEvent::AppForced, text).with("app", app).with("to", to).with("by", by)
+    Event::info(now, LogEvent::AppForced, text).with("app", app).with("to", to).with("by", by)
 }
 
 /// `own` is this node's name.
@@ -353,18 +338,17 @@ pub fn maint_on(now: Instant, entry: &Override, own: &str) -> Event {
         apps_of(node, entry.app.as_deref()),
         operator(&entry.by)
     );
-    about_apps(Event::new(now, Level::Info, LogEvent::Maint, text), node, entry.app.as_deref())
-        .with("by", &entry.by)
+    about_apps(Event::info(now, LogEvent::Maint, text), node, entry.app.as_deref()).with("by", &entry.by)
 }
 
 pub fn maint_off(now: Instant, node: &str, app: Option<&str>, by: &str) -> Event {
     let text = format!("{} no longer in maintenance, ended by {}", apps_of(node, app), operator(by));
-    about_apps(Event::new(now, Level::Info, LogEvent::MaintOver, text), node, app).with("by", by)
+    about_apps(Event::info(now, LogEvent::MaintOver, text), node, app).with("by", by)
 }
 
 pub fn turn_over(now: Instant, entry: &Override, own: &str, why: &str) -> Event {
     let text = format!("{} no longer in maintenance: {why}", apps_of(own, entry.app.as_deref()));
-    about_apps(Event::new(now, Level::Info, LogEvent::MaintOver, text), own, entry.app.as_deref())
+    about_apps(Event::info(now, LogEvent::MaintOver, text), own, entry.app.as_deref())
 }
 
 pub fn override_expired(now: Instant, entry: &Override, own: &str) -> Event {
@@ -378,7 +362,7 @@ pub fn override_expired(now: Instant, entry: &Override, own: &str) -> Event {
             (LogEvent::AppForced, format!("{what} no longer forced {}: the time has expired", state.as_str()))
         }
     };
-    about_apps(Event::new(now, Level::Info, kind, text), node, entry.app.as_deref())
+    about_apps(Event::info(now, kind, text), node, entry.app.as_deref())
 }
 
 /// An override was dropped because this node no longer serves its app.
@@ -390,7 +374,7 @@ pub fn override_dropped(now: Instant, entry: &Override, own: &str) -> Event {
     };
     let what = apps_of(own, entry.app.as_deref());
     let text = format!("{what} no longer {state}: this node does not serve the app any more");
-    about_apps(Event::new(now, Level::Warn, kind, text), own, entry.app.as_deref())
+    about_apps(Event::warn(now, kind, text), own, entry.app.as_deref())
 }
 
 fn about_apps(event: Event, node: &str, app: Option<&str>) -> Event {
@@ -410,13 +394,8 @@ fn operator(by: &str) -> &str {
 
 pub fn log_level(now: Instant, level: log::LevelFilter) -> Event {
     let name = level.as_str().to_ascii_lowercase();
-    Event::new(
-        now,
-        Level::Info,
-        LogEvent::LogLevel,
-        format!("the log level is {name} until the next restart or reload"),
-    )
-    .with("to", &name)
+    Event::info(now, LogEvent::LogLevel, format!("the log level is {name} until the next restart or reload"))
+        .with("to", &name)
 }
 
 pub fn reloaded(now: Instant, reloaded: &Reloaded) -> Event {
@@ -438,7 +417,7 @@ pub fn not_reloaded(now: Instant, error: &str) -> Event {
 /// Names keys by their fingerprints only.
 pub fn keys_reloaded(now: Instant, before: &KeyRing, after: &KeyRing) -> Event {
     let text = format!("gossip keys reloaded: {}", key_changes(before, after));
-    Event::new(now, Level::Info, LogEvent::KeysReload, text).with("keys", &after.keys.len().to_string())
+    Event::info(now, LogEvent::KeysReload, text).with("keys", &after.keys.len().to_string())
 }
 
 /// Describes the difference between two key rings, for example `1a2b3c4d encrypts`.
@@ -462,7 +441,7 @@ pub fn keys_not_stored(now: Instant, why: &str) -> Event {
 
 /// The keys were written, but might not survive a power cut.
 pub fn keys_stored_with_warning(now: Instant, why: &str) -> Event {
-    Event::new(now, Level::Warn, LogEvent::KeysStored, format!("the keys are stored: {why}"))
+    Event::warn(now, LogEvent::KeysStored, format!("the keys are stored: {why}"))
 }
 
 /// Joins as many whole addresses as fit into a field, and counts the rest.

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use serde::ser::{Serialize, SerializeMap, Serializer};
+use serde::Serializer;
 
 use crate::agent::logging::names::EventName;
 use crate::control::Level;
@@ -59,6 +59,14 @@ impl Event {
         Self { at, level, kind: kind.into(), fields: Vec::new(), text: cut(text.as_ref(), TEXT_MAX).into() }
     }
 
+    pub fn info(at: Instant, kind: impl Into<EventName>, text: impl AsRef<str>) -> Self {
+        Self::new(at, Level::Info, kind, text)
+    }
+
+    pub fn warn(at: Instant, kind: impl Into<EventName>, text: impl AsRef<str>) -> Self {
+        Self::new(at, Level::Warn, kind, text)
+    }
+
     /// Adds a field. The key must not be `time`, `level`, `event` or `message`.
     pub fn with(mut self, key: &'static str, value: &str) -> Self {
         self.fields.push((key, cut(value, REASON_MAX).into()));
@@ -73,7 +81,14 @@ impl Event {
 
     /// The JSON line of the control socket ([`crate::control::EventLine`]).
     pub fn json_line(&self, wall: WallClock) -> String {
-        serde_json::to_string(&Dated { event: self, wall }).unwrap_or_default()
+        let time = wall.unix(self.at).map(rfc3339).unwrap_or_default();
+        let mut fields =
+            vec![("time", &*time), ("level", self.level.as_str()), ("event", self.kind.as_str())];
+        fields.extend(self.fields.iter().map(|(key, value)| (*key, &**value)));
+        fields.push(("message", &self.text));
+        let mut line = Vec::new();
+        let _ = serde_json::Serializer::new(&mut line).collect_map(fields);
+        String::from_utf8(line).unwrap_or_default()
     }
 }
 
@@ -83,26 +98,6 @@ pub fn log_head(name: EventName, fields: &mut dyn Iterator<Item = (&str, &str)>)
     push_field(&mut head, "event", name.as_str());
     fields.for_each(|(key, value)| push_field(&mut head, key, value));
     head
-}
-
-struct Dated<'a> {
-    event: &'a Event,
-    wall: WallClock,
-}
-
-impl Serialize for Dated<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        let time = self.wall.unix(self.event.at).map(rfc3339).unwrap_or_default();
-        map.serialize_entry("time", &time)?;
-        map.serialize_entry("level", &self.event.level)?;
-        map.serialize_entry("event", self.event.kind.as_str())?;
-        for (key, value) in &self.event.fields {
-            map.serialize_entry(key, value)?;
-        }
-        map.serialize_entry("message", &self.event.text)?;
-        map.end()
-    }
 }
 
 /// The last [`EVENTS_MAX`] events.

@@ -8,8 +8,9 @@ mod similar_names;
 pub mod throttle;
 
 use crate::agent::logging::events::Event;
-use crate::agent::logging::throttle::{Counted, Kind};
+use crate::agent::logging::throttle::Kind;
 use crate::agent::{Action, Agent, ClientId, UNKNOWN_SOURCE};
+use crate::membership::Membership;
 use crate::time::Instant;
 use crate::wire;
 use core::net::SocketAddr;
@@ -39,49 +40,30 @@ impl Agent {
     /// recent events.
     pub(crate) fn log_bad_input(&mut self, now: Instant, peer: SocketAddr) {
         let counters = self.membership.counters();
-        let counted = Counted {
-            bad_packets_by_kind: counters.bad,
-            not_allowed: counters.not_allowed,
-            refused: counters.refused,
-            send_errors: counters.send_errors,
-        };
-        if counted == self.log_throttle.counted {
-            return;
-        }
-        let before = core::mem::replace(&mut self.log_throttle.counted, counted);
-        let bad = wire::Error::KINDS.iter().enumerate().map(|(kind, name)| {
-            let (now, before) = (counted.bad_packets_by_kind.get(kind), before.bad_packets_by_kind.get(kind));
-            (Kind::Bad(kind), now.copied(), before.copied(), *name)
-        });
-        let refusal = self.membership.last_refusal().to_string();
+        let bad = counters.bad.into_iter().enumerate().map(|(kind, count)| (Kind::Bad(kind), count));
         let others = [
-            (Kind::NotAllowed, counted.not_allowed, before.not_allowed, "the source is not in \"allow\""),
-            (Kind::Refused, counted.refused, before.refused, &*refusal),
-            (Kind::SendError, counted.send_errors, before.send_errors, "a datagram could not be sent"),
+            (Kind::NotAllowed, counters.not_allowed),
+            (Kind::Refused, counters.refused),
+            (Kind::SendError, counters.send_errors),
         ];
-        let others =
-            others.into_iter().map(|(kind, now, before, text)| (kind, Some(now), Some(before), text));
-        for (kind, after, before, text) in bad.chain(others) {
-            let grown = after.unwrap_or(0).saturating_sub(before.unwrap_or(0));
+        for (index, (kind, count)) in bad.chain(others).enumerate() {
+            let grown =
+                count.saturating_sub(core::mem::replace(&mut self.log_throttle.counted[index], count));
             if grown > 0 {
-                let event = self
-                    .log_throttle
-                    .hit_by(now, kind, grown, Some(peer), &|| bad_input_text(kind, peer, text));
+                let text = || bad_input_text(kind, peer, &self.membership);
+                let event = self.log_throttle.hit_by(now, kind, grown, Some(peer), &text);
                 self.log_throttled(event);
             }
         }
     }
 }
 
-fn bad_input_text(kind: Kind, peer: SocketAddr, text: &str) -> String {
-    let place = match kind {
-        _ if peer == UNKNOWN_SOURCE => String::new(),
-        Kind::SendError => format!(" (to {peer})"),
-        _ => format!(" (from {peer})"),
+fn bad_input_text(kind: Kind, peer: SocketAddr, membership: &Membership) -> String {
+    let (text, way) = match kind {
+        Kind::Bad(kind) => (format!("dropped a message: {}", wire::Error::KINDS[kind]), "from"),
+        Kind::SendError => ("a datagram could not be sent".into(), "to"),
+        Kind::NotAllowed => ("refused: the source is not in \"allow\"".into(), "from"),
+        _ => (format!("refused: {}", membership.last_refusal()), "from"),
     };
-    match kind {
-        Kind::Bad(_) => format!("dropped a message: {text}{place}"),
-        Kind::SendError => format!("{text}{place}"),
-        _ => format!("refused: {text}{place}"),
-    }
+    if peer == UNKNOWN_SOURCE { text } else { format!("{text} ({way} {peer})") }
 }

@@ -12,23 +12,18 @@ use crate::limits::OUTPUT_MAX;
 use crate::text::{cut, duration, printable};
 use crate::time::Instant;
 
-fn job_name(report: &Report) -> String {
+pub fn of_report(now: Instant, report: &Report) -> Event {
+    let event = |name: &str| of_report_kind(now, name, &report.what).with("handler", &report.handler);
     match &report.app {
-        Some(app) => format!("{} for {app}", report.handler),
-        None => report.handler.to_string(),
+        Some(app) => event(&format!("{} for {app}", report.handler)).with("app", app),
+        None => event(&report.handler),
     }
 }
 
-pub fn of_report(now: Instant, report: &Report) -> Event {
-    let event = of_report_kind(now, &job_name(report), &report.what).with("handler", &report.handler);
-    if let Some(app) = &report.app { event.with("app", app) } else { event }
-}
-
 fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
-    let new = |level, kind: LogEvent, text: String| Event::new(now, level, kind, text);
     match kind {
-        ReportKind::Started { reason, attempt, publish } => new(
-            Level::Info,
+        ReportKind::Started { reason, attempt, publish } => Event::info(
+            now,
             LogEvent::HandlerStarted,
             format!("{name} started ({reason}, attempt {attempt})"),
         )
@@ -37,12 +32,12 @@ fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
         .with("addrs", &list(publish.iter())),
         ReportKind::Succeeded { took, last_line: printed } => {
             let text = with_output(format!("{name} succeeded after {}", duration(*took)), printed);
-            new(Level::Info, LogEvent::HandlerDone, text).with("took_ms", &took.as_millis().to_string())
+            Event::info(now, LogEvent::HandlerDone, text).with("took_ms", &took.as_millis().to_string())
         }
         ReportKind::Failed { exit, output, retry_in } => run_failed(now, name, exit, output, *retry_in),
         ReportKind::TimedOut { after } => {
             let text = format!("{name} timed out after {}; terminating its process group", duration(*after));
-            new(Level::Warn, LogEvent::HandlerTimeout, text)
+            Event::warn(now, LogEvent::HandlerTimeout, text)
         }
         ReportKind::Paused { until } => paused(now, name, *until),
         ReportKind::Failing => {
@@ -53,27 +48,24 @@ fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
             let text = with_output(format!("the dry run of {name} fails"), words);
             Event::new(now, Level::Error, EventKind::RetestFailing, text)
         }
-        ReportKind::Retested { failure: None } => Event::new(
-            now,
-            Level::Info,
-            EventKind::RetestRecovered,
-            format!("the dry run of {name} passes again"),
-        ),
+        ReportKind::Retested { failure: None } => {
+            Event::info(now, EventKind::RetestRecovered, format!("the dry run of {name} passes again"))
+        }
         ReportKind::Dropped { count } => {
-            new(Level::Warn, LogEvent::HandlerDropped, format!("{name} missed events: {count} dropped"))
+            Event::warn(now, LogEvent::HandlerDropped, format!("{name} missed events: {count} dropped"))
                 .with("count", &count.to_string())
         }
-        ReportKind::Waits(waiting) => new(Level::Info, LogEvent::HandlerWaits, format!("{name}: {waiting}")),
+        ReportKind::Waits(waiting) => Event::info(now, LogEvent::HandlerWaits, format!("{name}: {waiting}")),
         ReportKind::Overlapped { with } => {
             let text = format!("{name}: a run on {with} overlapped with another run; it will run once more");
-            new(Level::Warn, LogEvent::HandlerOverlap, text).with("node", with)
+            Event::warn(now, LogEvent::HandlerOverlap, text).with("node", with)
         }
         ReportKind::Differs { with } => {
             let text = format!(
                 "{name}: {with} published different addresses than this node would; compare the \
                  configuration and `picored why` on both"
             );
-            new(Level::Warn, LogEvent::HandlerDiffers, text).with("node", with)
+            Event::warn(now, LogEvent::HandlerDiffers, text).with("node", with)
         }
     }
 }
@@ -85,7 +77,7 @@ fn run_failed(now: Instant, name: &str, exit: &Exit, output: &str, retry_in: Opt
     };
     let exit = exit.to_string();
     let text = with_output(format!("{name} failed with {exit}, {next}"), last_line(output));
-    Event::new(now, Level::Warn, LogEvent::HandlerFailed, text).with("exit", &exit)
+    Event::warn(now, LogEvent::HandlerFailed, text).with("exit", &exit)
 }
 
 fn paused(now: Instant, name: &str, until: Option<Instant>) -> Event {
@@ -93,7 +85,7 @@ fn paused(now: Instant, name: &str, until: Option<Instant>) -> Event {
         Some(until) => format!("{name} is paused on this node for {}", duration(until.since(now))),
         None => format!("{name} is disabled on this node until `picored reload`"),
     };
-    Event::new(now, Level::Warn, LogEvent::HandlerStandsBack, text)
+    Event::warn(now, LogEvent::HandlerStandsBack, text)
 }
 
 /// Appends a run's output to `text`. Long output is cut in the middle, because its start names the error and its end
@@ -106,10 +98,8 @@ fn with_output(text: String, printed: &str) -> String {
         true => format!("{text}: {printed}"),
         false => {
             let half = room.saturating_sub(CUT.len()) / 2;
-            let (start, end) = (
-                cut(printed, half),
-                (printed.len() - half..).find_map(|at| printed.get(at..)).unwrap_or_default(),
-            );
+            let start = cut(printed, half);
+            let end = (printed.len() - half..).find_map(|at| printed.get(at..)).unwrap_or_default();
             // Cut between words, because a truncated address looks like a different one.
             let start = start.rsplit_once(' ').map_or(start, |(words, _)| words);
             let end = end.split_once(' ').map_or(end, |(_, words)| words);
@@ -121,10 +111,10 @@ fn with_output(text: String, printed: &str) -> String {
 /// Returns the run's output if `event` holds only a part of it, so that the log can have the rest.
 pub fn output_of<'r>(report: &'r Report, event: &Event) -> Option<(Level, &'r str)> {
     match &report.what {
-        ReportKind::Failed { output, .. } if !event.text.ends_with(output.trim()) => {
+        ReportKind::Failed { output, .. } if !event.text.contains(output.trim()) => {
             Some((Level::Warn, cut(output, OUTPUT_MAX)))
         }
-        ReportKind::Succeeded { last_line: printed, .. } if !event.text.ends_with(&**printed) => {
+        ReportKind::Succeeded { last_line: printed, .. } if !event.text.contains(&**printed) => {
             Some((Level::Info, printed))
         }
         _ => None,
@@ -139,13 +129,12 @@ pub fn output_line(report: &Report, output: &str) -> String {
 
 pub fn test_started(now: Instant, handler: &str, sends: bool) -> Event {
     let how = if sends { "a real message" } else { "PICORED_DRY_RUN=1" };
-    Event::new(now, Level::Info, LogEvent::HandlerTest, format!("testing {handler} with {how}"))
-        .with("handler", handler)
+    Event::info(now, LogEvent::HandlerTest, format!("testing {handler} with {how}")).with("handler", handler)
 }
 
 pub fn test_ended(now: Instant, handler: &str, exit: &Exit) -> Event {
     let exit = exit.to_string();
-    Event::new(now, Level::Info, LogEvent::HandlerTest, format!("the test of {handler} ended with {exit}"))
+    Event::info(now, LogEvent::HandlerTest, format!("the test of {handler} ended with {exit}"))
         .with("handler", handler)
         .with("exit", &exit)
 }

@@ -1,9 +1,8 @@
 //! Warns about member names that look like one server: `fra1` and `FRA1`, or `fra1` and `fra1.example.com`.
 
-use std::rc::Rc;
-
 use crate::agent::Agent;
 use crate::agent::logging::throttle::Kind;
+use crate::encoding::hash::Fnv;
 use crate::membership::{Member, State, Target};
 use crate::time::Instant;
 
@@ -19,11 +18,12 @@ impl Agent {
         let mut names: Vec<(u32, &Member)> = there.map(|member| (key(&member.name), member)).collect();
         names.sort_unstable_by_key(|(key, _)| *key);
         let alike = names.windows(2).find_map(|pair| match pair {
-            [(key, a), (other, b)] if key == other && Target::are_alike(&a.name, &b.name) => Some([a, b]),
+            [(key, a), (other, b)] if key == other && Target::are_alike(&a.name, &b.name) => {
+                Some([&a.name, &b.name])
+            }
             _ => None,
         });
         let Some([a, b]) = alike else { return };
-        let (a, b): (Rc<str>, Rc<str>) = (a.name.clone(), b.name.clone());
         let event = self.log_throttle.hit(now, Kind::Conflict, 1, || {
             format!(
                 "{a} and {b} count as two members, because names must match letter for letter. If they are \
@@ -37,8 +37,5 @@ impl Agent {
 
 /// Hashes the lower-case first label with FNV-1a, so that similar names sort together.
 fn key(name: &str) -> u32 {
-    let first = name.bytes().take_while(|byte| *byte != b'.');
-    first.fold(0x811C_9DC5, |hash, byte| {
-        (hash ^ u32::from(byte.to_ascii_lowercase())).wrapping_mul(0x0100_0193)
-    })
+    Fnv::start().write(name.split('.').next().unwrap_or_default().to_ascii_lowercase().as_bytes()).hash()
 }

@@ -4,9 +4,8 @@ use core::net::SocketAddr;
 
 use crate::agent::logging::events::Event;
 use crate::agent::logging::names::LogEvent;
-use crate::control::Level;
-use crate::limits::{LOG_REPEAT, MEMBERS_MAX};
-use crate::time::{Instant, earliest};
+use crate::limits::LOG_REPEAT;
+use crate::time::Instant;
 use crate::wire;
 
 /// A kind of throttled event. [`Kind::Bad`] holds a [`wire::Error::kind`].
@@ -45,14 +44,6 @@ impl Kind {
             Self::KeysRefused => LogEvent::KeysRefused,
         }
     }
-
-    /// Adds the member limit to the message about a full table.
-    fn with_limit(self, text: String) -> String {
-        match self {
-            Self::TableFull => format!("{text}: this node keeps {MEMBERS_MAX} members at most"),
-            _ => text,
-        }
-    }
 }
 
 struct Slot {
@@ -78,15 +69,6 @@ struct Target {
     logged: Instant,
 }
 
-/// The membership counters whose increases are logged.
-#[derive(Clone, Copy, Default, PartialEq)]
-pub struct Counted {
-    pub bad_packets_by_kind: [u64; 8],
-    pub not_allowed: u64,
-    pub refused: u64,
-    pub send_errors: u64,
-}
-
 #[derive(Default)]
 pub struct LogThrottle {
     /// One slot for each kind that has occurred.
@@ -94,8 +76,8 @@ pub struct LogThrottle {
     targets: Vec<Target>,
     /// The number of members when their names were last compared.
     pub members_at_name_check: usize,
-    /// The counters at the last comparison.
-    pub counted: Counted,
+    /// Membership's error counters at the last comparison: the kinds of bad input, and three more.
+    pub counted: [u64; wire::Error::KINDS.len() + 3],
 }
 
 impl LogThrottle {
@@ -128,7 +110,7 @@ impl LogThrottle {
         slot.pending = slot.pending.saturating_add(count);
         // Format the message about once a second, so that a flood stays cheap.
         if slot.seen.is_none_or(|seen| now.since(seen).as_secs() >= 1) || slot.is_due(now) {
-            slot.text = kind.with_limit(text()).into();
+            slot.text = text().into();
             (slot.seen, slot.peer) = (Some(now), peer);
         }
         slot.is_due(now).then(|| slot.flush(now))
@@ -151,7 +133,7 @@ impl LogThrottle {
             None if is_full => return self.hit(now, kind, 1, || text.into()),
             None => self.targets.push(Target { kind, name: name.into(), error: error.into(), logged: now }),
         }
-        Some(Event::new(now, Level::Warn, kind.name(), text))
+        Some(Event::warn(now, kind.name(), text))
     }
 
     /// Forgets the target's error, so that its next failure is logged.
@@ -171,12 +153,8 @@ impl LogThrottle {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        earliest(
-            self.slots
-                .iter()
-                .filter(|slot| slot.pending > 0)
-                .map(|slot| slot.logged.map(|at| at + LOG_REPEAT)),
-        )
+        let pending = self.slots.iter().filter(|slot| slot.pending > 0);
+        pending.filter_map(|slot| Some(slot.logged? + LOG_REPEAT)).min()
     }
 
     /// Returns the last message of `kind` from the past five minutes, for `status`.
@@ -203,7 +181,7 @@ impl Slot {
     fn flush(&mut self, now: Instant) -> Event {
         let count = core::mem::take(&mut self.pending);
         self.logged = Some(now);
-        let event = Event::new(now, Level::Warn, self.kind.name(), &*self.text);
+        let event = Event::warn(now, self.kind.name(), &*self.text);
         let event = match self.kind {
             Kind::Bad(kind) => event.with("kind", wire::Error::KINDS.get(kind).unwrap_or(&"other")),
             _ => event,

@@ -23,14 +23,14 @@ pub fn become_user(report: &mut Report, config: &Path, named: Option<&str>) -> O
     if user == own {
         return Some(user);
     }
-    match child::become_user(OsStr::new(&user)) {
-        Ok(()) => Some(user),
+    match child::switch_user(Some(OsStr::new(&user))) {
+        Ok(_) => Some(user),
         Err(_) if named.is_none() && !geteuid().is_root() => {
             report.note(&format!("picored runs as {user}, but these tests run as {own}; use sudo"));
             Some(own)
         }
-        Err(why) => {
-            report.fail(&why, "");
+        Err(failure) => {
+            report.fail(&failure.text, "");
             None
         }
     }
