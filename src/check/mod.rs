@@ -1,6 +1,7 @@
 //! Runs the checks of the local apps and combines their results.
 
 pub mod attempt;
+pub mod cause;
 mod hold;
 pub mod http;
 pub mod https;
@@ -408,7 +409,9 @@ fn describe(schedule: &Schedule) -> String {
         Some((_, outcome)) if !outcome.passed() => match schedule.fails() {
             // Within `grace`.
             0 => format!("does not count yet: {}", outcome.text()),
-            fails => format!("{}/{fall} failed: {}", fails.min(fall), outcome.text()),
+            fails => {
+                cause::Cause::Check { fails: fails.min(fall), fall, outcome: outcome.text() }.to_string()
+            }
         },
         Some(_) if schedule.state() == AppState::Up => "passed".into(),
         Some(_) => format!("{}/{rise} passed", schedule.passes().min(rise)),

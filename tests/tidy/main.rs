@@ -3,6 +3,7 @@
 //! and strings.
 
 mod circles;
+mod sentences;
 mod tokens;
 
 use std::collections::BTreeMap;

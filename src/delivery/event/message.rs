@@ -5,6 +5,7 @@ use core::time::Duration;
 use super::backlog::Item;
 use super::outages::Outages;
 use super::publication::{Publication, Server};
+use crate::check::cause::Cause;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::env_file::Variables;
 use crate::delivery::inputs::event_kind::EventKind;
@@ -16,6 +17,24 @@ use crate::view::Instance;
 
 /// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them whole.
 const CAUSE_MAX: usize = 90;
+
+/// A statement about some apps, or about none.
+struct Sentence {
+    apps: Vec<String>,
+    text: String,
+}
+
+impl Sentence {
+    fn new(app: Option<&str>, text: String) -> Self {
+        Self { apps: app.into_iter().map(Into::into).collect(), text }
+    }
+
+    /// Such as `api, web: par1 is down`.
+    fn line(&self) -> String {
+        let colon = if self.apps.is_empty() { "" } else { ": " };
+        visible(&[&self.apps.join(", "), colon, &self.text].concat()).into()
+    }
+}
 
 /// What one run tells.
 pub struct Message<'a> {
@@ -102,7 +121,8 @@ impl<'a> Message<'a> {
                     .any(|it| it.has_subject_of(alarm));
                 closed.extend((!has_line).then_some(alarm));
             }
-            let sentence = self.config.group.map(|_| self.sentences(item).join("; ")).unwrap_or_default();
+            let sentences = if self.config.group.is_some() { self.sentences(item) } else { Vec::new() };
+            let sentence = sentences.iter().map(Sentence::line).collect::<Vec<_>>().join("; ");
             for (index, it) in closed.iter().enumerate() {
                 let (app, node) = (visible(it.app.as_deref().unwrap_or_default()), visible(&it.node));
                 let (state, sentence) = if index == 0 { (state, &*sentence) } else { ("closed", "") };
@@ -166,35 +186,27 @@ impl<'a> Message<'a> {
     }
 
     /// One sentence for each published app that the event concerns, or else a single one.
-    fn sentences(&self, item: &Item) -> Vec<String> {
+    fn sentences(&self, item: &Item) -> Vec<Sentence> {
         let event = &item.event;
         let is_past = item.is_over && event.is_alarm();
         let servers = if item.is_over { Vec::new() } else { self.publication.servers(self.config, event) };
         if event.outage.as_ref().is_some_and(|outage| outage.was_cut) {
             let after = self.length(event).map(|secs| format!(" after {}", spoken(secs))).unwrap_or_default();
-            return vec![
-                visible(&format!("{} reaches {} again{after}", self.publication.world.node, event.node))
-                    .into(),
-            ];
+            let text = format!("{} reaches {} again{after}", self.publication.world.node, event.node);
+            return vec![Sentence::new(None, text)];
         }
-        let mut sentences: Vec<String> = servers
-            .iter()
-            .map(|server| match server.site_answers() {
-                Some(true) if !event.is_planned() => format!(
-                    "{}: picored on {} does not answer, but its site still serves{}",
-                    server.app.name,
-                    event.node,
-                    if server.is_removed() { "" } else { " and stays published" }
-                ),
-                _ => format!("{}: {}{}", server.app.name, self.state(item), self.outcome(event, server)),
-            })
-            .collect();
-        if sentences.is_empty() {
-            let app = event.app.as_ref().map(|app| format!("{app}: ")).unwrap_or_default();
+        if servers.is_empty() {
             let state = if is_past { self.past(event) } else { self.state(item) };
-            sentences.push(app + &state);
+            return vec![Sentence::new(event.app.as_deref(), state)];
         }
-        sentences.iter().map(|sentence| visible(sentence).into_owned()).collect()
+        let text = |server: &Server<'_>| match server.site_answers() {
+            Some(true) if !event.is_planned() => {
+                let stays = if server.is_removed() { "" } else { " and stays published" };
+                format!("picored on {} does not answer, but its site still serves{stays}", event.node)
+            }
+            _ => self.state(item) + &self.outcome(event, server),
+        };
+        servers.iter().map(|server| Sentence::new(Some(&server.app.name), text(server))).collect()
     }
 
     /// Such as `par1 is down (HTTP 502)`.
@@ -229,10 +241,12 @@ impl<'a> Message<'a> {
             EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
             EventKind::RetestFailing => format!("{node} {is} unable to take over{so_far} ({cause})"),
-            EventKind::AppMaint => {
-                let reason = cause.strip_prefix("maintenance: ").map(|reason| format!(" ({reason})"));
-                format!("{node} {is} in maintenance{so_far}{}", reason.unwrap_or_default())
-            }
+            EventKind::AppMaint => match Cause::decode(&cause) {
+                Some(Cause::Maintenance { reason }) => {
+                    format!("{node} {is} in maintenance{so_far} ({reason})")
+                }
+                _ => format!("{node} {is} in maintenance{so_far}"),
+            },
             EventKind::NodeFailed if event.is_planned() => format!("{node} is off as planned ({cause})"),
             EventKind::NodeFailed if is_cut => format!("{node} {is} unreachable from {}{so_far}", world.node),
             EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far} ({cause})"),
@@ -293,29 +307,27 @@ fn urgency(item: &Item) -> (bool, bool, bool) {
     (is_open && !event.is_planned(), is_open && event.kind == EventKind::NoQuorum, !event.kind.is_local())
 }
 
-/// Makes `api, web: par1 is down` of two sentences that differ only in the app.
-fn join_apps(sentences: Vec<String>) -> Vec<String> {
-    let mut joined: Vec<(Vec<&str>, &str)> = Vec::new();
-    for sentence in &sentences {
-        let split = sentence.split_once(": ").filter(|(app, _)| !app.contains(' '));
-        let (app, rest) = split.unwrap_or(("", sentence));
-        match joined.iter_mut().find(|(_, known)| *known == rest && !app.is_empty()) {
-            Some((apps, _)) => apps.insert(apps.partition_point(|it| *it < app), app),
-            None => joined.push((vec![app], rest)),
+/// Makes one line of the sentences that differ only in the app.
+fn join_apps(sentences: Vec<Sentence>) -> Vec<String> {
+    let mut joined: Vec<Sentence> = Vec::new();
+    for sentence in sentences {
+        match (joined.iter_mut().find(|known| known.text == sentence.text), &sentence.apps[..]) {
+            (Some(Sentence { apps, .. }), [app]) => {
+                apps.insert(apps.partition_point(|it| it < app), app.clone())
+            }
+            _ => joined.push(sentence),
         }
     }
-    let line = |(apps, rest): &(Vec<&str>, &str)| match apps[..] {
-        [""] => rest.to_string(),
-        _ => format!("{}: {rest}", apps.join(", ")),
-    };
-    joined.iter().map(line).collect()
+    joined.iter().map(Sentence::line).collect()
 }
 
-/// The cause without the count that a check's tag begins with, such as `3/3 failed: `.
+/// The cause, without the count of a check's failures.
 fn cause(event: &Occurrence) -> String {
-    let is_count = |count: &str| count.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'/'));
-    let rest = event.why().split_once(" failed: ").filter(|(count, _)| is_count(count));
-    shortened(rest.map_or(event.why(), |(_, rest)| rest), CAUSE_MAX).into()
+    let text = match Cause::decode(event.why()) {
+        Some(Cause::Check { outcome, .. }) => outcome,
+        _ => event.why(),
+    };
+    shortened(text, CAUSE_MAX).into()
 }
 
 /// A length of time as one would say it.

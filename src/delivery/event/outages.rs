@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use crate::check::AppState;
+use crate::check::cause::Cause;
 use crate::delivery::inputs::event_kind::{EventKind, Role};
 use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
 use crate::delivery::inputs::world::World;
@@ -293,7 +294,7 @@ fn all_withdrawals<'a>(world: &World<'a>) -> Vec<Withdrawal<'a>> {
 }
 
 fn maintenance(reason: Option<String>) -> String {
-    reason.map_or("maintenance".into(), |reason| format!("maintenance: {reason}"))
+    reason.map_or("maintenance".into(), |reason| Cause::Maintenance { reason: &reason }.to_string())
 }
 
 /// Why `app` is down or in maintenance on `member`. The tag may lack room, so this node's own cause is not read from it.

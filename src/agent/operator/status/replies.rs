@@ -56,6 +56,7 @@ impl View<'_> {
             waiting: self.waiting(),
             quorum: self.rules.quorum(),
             witness: self.rules.witnesses().answering().map(Into::into),
+            witnesses_answering: self.rules.witnesses().answered,
             overrides: self.overrides(),
             state_problem: self.store.problem(),
             members: count(&members),
