@@ -35,10 +35,10 @@ impl<'a> View<'a> {
             let worst = problems.iter().map(Problem::severity).max().unwrap_or(Severity::Degraded);
             problems.insert(0, Problem::Mismatch(mismatch, worst));
         }
-        let apps = || status.apps.iter().zip(self.apps);
+        let apps = || status.apps.iter().zip(&self.apps);
         problems
             .extend(all_down(&mut apps().filter(|(_, own)| !own.app.config().always_up).map(|(app, _)| app)));
-        for (app, decision) in status.apps.iter().zip(self.decisions) {
+        for (app, decision) in status.apps.iter().zip(&self.decisions) {
             problems.extend(
                 decision.overall.guard.clone().map(|reason| Problem::Safety { app: &app.name, reason }),
             );
@@ -54,7 +54,7 @@ impl<'a> View<'a> {
         summarize(status, worded);
     }
 
-    fn of_cluster(&self, problems: &mut Vec<Problem<'a>>) {
+    fn of_cluster(&'a self, problems: &mut Vec<Problem<'a>>) {
         problems.extend(self.rules.may_act.as_ref().err().map(Problem::MayNotAct));
         for member in self.membership.members().filter(|member| member.state == State::Dead) {
             problems.push(Problem::Failed { node: &member.name, age: self.now.since(member.since) });
@@ -66,14 +66,15 @@ impl<'a> View<'a> {
         }
         if self.rules.is_past_settle() && !self.membership.is_joined() {
             // The mismatch reports the servers that answer but cannot be joined.
-            problems.push(Problem::NotJoined(unreached(self.membership).filter(|it| !refuses(it)).collect()));
+            problems
+                .push(Problem::NotJoined(unreached(&self.membership).filter(|it| !refuses(it)).collect()));
         }
-        for (own, app) in self.apps.iter().zip(self.decisions) {
+        for (own, app) in self.apps.iter().zip(&self.decisions) {
             self.faults(own, app, problems);
         }
     }
 
-    fn of_node(&self, overrides: &'a [control::Override], problems: &mut Vec<Problem<'a>>) {
+    fn of_node(&'a self, overrides: &'a [control::Override], problems: &mut Vec<Problem<'a>>) {
         problems.extend(self.rules.witnesses().problem().map(|it| Problem::Logged(it.to_string())));
         problems.extend(self.published_by_others());
         problems.extend(self.store.problem().map(Problem::Logged));
@@ -91,10 +92,10 @@ impl<'a> View<'a> {
     }
 
     /// Until all of `join` are reached, a missing server is already a problem of its own.
-    fn unknown_names(&self, problems: &mut Vec<Problem<'a>>) {
+    fn unknown_names(&'a self, problems: &mut Vec<Problem<'a>>) {
         let mut names: Vec<(String, &str)> =
             self.rules.expected.iter().map(|it| ("members".into(), &**it)).collect();
-        for own in self.apps {
+        for own in &self.apps {
             let prefer = own.policy.backup.iter().flat_map(|backup| &backup.prefer);
             names.extend(prefer.map(|name| (format!("apps.{}.prefer", own.app.config().name), &**name)));
         }
@@ -107,7 +108,7 @@ impl<'a> View<'a> {
     }
 
     /// Adds the instances that are neither down nor well.
-    fn faults(&self, own: &OwnApp, decision: &'a AppDecision, problems: &mut Vec<Problem<'a>>) {
+    fn faults(&'a self, own: &OwnApp, decision: &'a AppDecision, problems: &mut Vec<Problem<'a>>) {
         let (app, overall) = (&*decision.name, &decision.overall);
         let reports = Reports::read(app, self.membership.members());
         for instance in &decision.instances {
@@ -132,7 +133,7 @@ impl<'a> View<'a> {
 
     /// Detects a `publish` setting that was copied to other servers. They would keep its address published while its
     /// owner is down.
-    fn published_by_others(&self) -> Option<Problem<'a>> {
+    fn published_by_others(&'a self) -> Option<Problem<'a>> {
         let gossip = |i: &Instance| {
             let member = self.membership.member(&i.node).filter(|member| member.state.is_running())?;
             Some(member.addr.ip().to_canonical())

@@ -37,7 +37,7 @@ impl View<'_> {
             apps: apps.collect(),
             version: member.tags().get(Name::Version).map(str::to_owned),
             udp_blocked: member.udp_blocked && member.state.is_running(),
-            maint: maint_elsewhere(self.membership, &member.name),
+            maint: maint_elsewhere(&self.membership, &member.name),
             is_self: member.name == self.identity.node,
             tags: member.tags().all().map(|(name, value)| (name.into(), value.into())).collect(),
         }
@@ -45,14 +45,14 @@ impl View<'_> {
 
     pub fn status(&self, verbose: bool) -> control::Status {
         let members: Vec<&Member> = self.membership.members().collect();
-        let apps = self.apps.iter().zip(self.decisions);
+        let apps = self.apps.iter().zip(&self.decisions);
         let mut status = control::Status {
             node: self.identity.node.to_string(),
             cluster: self.identity.cluster.to_string(),
             version: VERSION.into(),
             address: self.identity.advertise.to_string(),
             uptime_secs: self.now.since(self.started).as_secs(),
-            phase: self.phase.into(),
+            phase: self.shutdown.phase().into(),
             waiting: self.waiting(),
             quorum: self.rules.quorum(),
             witness: self.rules.witnesses().answering().map(Into::into),

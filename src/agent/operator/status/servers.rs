@@ -67,7 +67,7 @@ impl<'a> View<'a> {
     }
 
     /// The node, the handler and its words, for each dry run that fails.
-    pub fn failed_retests(&self) -> Vec<(&'a str, &'a str, String)> {
+    pub fn failed_retests(&'a self) -> Vec<(&'a str, &'a str, String)> {
         let others =
             self.membership.members().filter(|it| it.state.is_running() && it.name != self.identity.node);
         let mut failed: Vec<_> = self

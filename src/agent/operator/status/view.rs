@@ -2,66 +2,36 @@
 
 use core::fmt::Display;
 use core::net::SocketAddr;
+use core::ops::Deref;
 
 use super::problem::Mismatch;
-use crate::agent::decisions::rule_state::NodeRules;
-use crate::agent::inputs::evidence::Evidence;
-use crate::agent::inputs::lateness::Lateness;
-use crate::agent::logging::events::WallClock;
+use crate::agent::Agent;
 use crate::agent::logging::throttle::{Kind, LogThrottle};
-use crate::agent::operator::Operator;
-use crate::agent::operator::keys::KeySource;
-use crate::agent::outputs::state::Store;
-use crate::agent::{Agent, Identity, OwnApp};
-use crate::control::Lifecycle;
-use crate::delivery::{AppDecision, Delivery, HandlerStatus, Phase};
+use crate::delivery::{HandlerStatus, Phase};
 use crate::membership::{JoinEntry, Membership, State};
 use crate::tags::{Name, to_text};
 use crate::time::Instant;
 use crate::wire;
 
 pub struct View<'a> {
+    agent: &'a Agent,
     pub now: Instant,
-    pub started: Instant,
-    pub wall: WallClock,
-    pub phase: Lifecycle,
-    pub identity: &'a Identity,
-    pub membership: &'a Membership,
-    pub delivery: &'a Delivery,
     pub handlers: Vec<HandlerStatus<'a>>,
-    pub apps: &'a [OwnApp],
-    /// In the order of `apps`.
-    pub decisions: &'a [AppDecision],
-    pub rules: &'a NodeRules,
-    pub operator: &'a Operator,
-    pub store: &'a Store,
-    pub key_source: &'a KeySource,
-    pub log_throttle: &'a LogThrottle,
-    pub lateness: &'a Lateness,
     pub mismatch: Option<Mismatch<'a>>,
+}
+
+impl Deref for View<'_> {
+    type Target = Agent;
+
+    fn deref(&self) -> &Agent {
+        self.agent
+    }
 }
 
 impl<'a> View<'a> {
     pub fn of(agent: &'a Agent, now: Instant) -> Self {
-        Self {
-            now,
-            started: agent.started,
-            wall: agent.wall,
-            phase: agent.shutdown.phase(),
-            identity: &agent.identity,
-            membership: &agent.membership,
-            delivery: &agent.delivery,
-            handlers: agent.handlers(now),
-            apps: &agent.apps,
-            decisions: &agent.decisions,
-            rules: &agent.rules,
-            operator: &agent.operator,
-            store: &agent.store,
-            key_source: &agent.key_source,
-            log_throttle: &agent.log_throttle,
-            lateness: &agent.lateness,
-            mismatch: mismatch(now, &agent.membership, &agent.log_throttle),
-        }
+        let mismatch = mismatch(now, &agent.membership, &agent.log_throttle);
+        Self { agent, now, handlers: agent.handlers(now), mismatch }
     }
 
     /// Words a reason. During a mismatch it leaves out the advice, because forgetting a missing server would then split
@@ -89,10 +59,6 @@ impl<'a> View<'a> {
             true => self.decisions.iter().find(|it| *it.name == *app)?.cause.clone(),
             false => self.membership.member(node)?.tags().get(Name::Why(app)).map(to_text),
         }
-    }
-
-    pub fn evidence(&self) -> Evidence<'a> {
-        Evidence { now: self.now, me: &self.identity.node, membership: self.membership, rules: self.rules }
     }
 }
 

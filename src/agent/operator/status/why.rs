@@ -34,7 +34,7 @@ impl View<'_> {
             let near = nearest(name, known()).map_or(String::new(), |near| format!("; did you mean {near}?"));
             return Err(format!("no app {} here{near}", printable(name)));
         }
-        let pairs = self.apps.iter().zip(self.decisions);
+        let pairs = self.apps.iter().zip(&self.decisions);
         let asked = pairs.filter(|(_, decision)| app.is_none_or(|app| *decision.name == *app));
         Ok(reply_within_limit(Why {
             node: self.identity.node.to_string(),
@@ -61,7 +61,7 @@ impl View<'_> {
     fn holds(&self, own: &OwnApp, app: &AppDecision) -> bool {
         let me = &self.identity.node;
         let has_me = |set: &[Address]| set.iter().any(|address| address.node == *me);
-        let is_published = match own.shared_record(self.delivery) {
+        let is_published = match own.shared_record(&self.delivery) {
             Some(record) => {
                 // A run may have added the successor, and failed to remove this server.
                 let desired = app.overall.desired.as_deref().unwrap_or_default();
@@ -71,8 +71,9 @@ impl View<'_> {
             }
             // Other records differ between the nodes, so they do not count.
             None => {
-                let desired =
-                    app_input(self.evidence(), self.delivery, own, &app.instances).overall(&[]).desired;
+                let desired = app_input(self.evidence(self.now), &self.delivery, own, &app.instances)
+                    .overall(&[])
+                    .desired;
                 app.instance(me).is_some_and(Instance::is_good) && has_me(&desired.unwrap_or_default())
             }
         };
@@ -93,7 +94,7 @@ impl View<'_> {
 
     /// Explains the addresses of all instances, of the published set and of the desired set.
     fn why_addresses(&self, own: &OwnApp, decision: &AppDecision) -> Vec<WhyAddress> {
-        let published = own.published(self.delivery);
+        let published = own.published(&self.delivery);
         let (shown, publish) = (published.as_deref(), decision.overall.desired.as_deref());
         let in_sets = union(shown.unwrap_or_default(), publish.unwrap_or_default());
         let mut known = difference(&in_sets, &decision.addresses(|_| true));
