@@ -141,6 +141,7 @@ mod tests {
 
     fn long_why() -> Why {
         let address = WhyAddress {
+            flags: Vec::new(),
             address: "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".into(),
             node: "amsterdam-with-a-long-name-1\x1b".into(),
             publish: Some(true),
@@ -163,7 +164,7 @@ mod tests {
             addresses: vec![address],
             jobs: vec![job],
         };
-        Why { node: "fra1".into(), waiting: None, short: None, apps: vec![app] }
+        Why { node: "fra1".into(), waiting: None, blocked_by: None, short: None, apps: vec![app] }
     }
 
     #[test]
