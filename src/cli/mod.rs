@@ -14,8 +14,9 @@ mod resolve;
 pub mod run;
 mod screen;
 pub mod stuck_daemon;
+pub mod syntax;
 mod table;
-pub mod usage;
+mod usage;
 mod withdraw;
 
 use core::time::Duration;
@@ -32,6 +33,7 @@ use crate::control::{self, FOR_MAX_SECS, ForceTo, Request, Switch, target_text};
 use crate::driver::children::{EXEC, RESOLVE, STORE};
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::text::{parse_duration, shortened, typed};
+use syntax::{COMMANDS, OPTIONS, USAGES, WITH_JSON};
 
 /// The exit codes. See picored(8) and sysexits(3).
 pub mod exit {
@@ -258,43 +260,6 @@ impl RawArgs {
     }
 }
 
-/// The options of each command: command, long name, short name, and whether it takes a value. Tests compare
-/// the manual and the completions with this table.
-pub const OPTIONS: [(&str, &str, Option<char>, bool); 30] = [
-    ("run", "cron", None, false),
-    ("init", "node", None, true),
-    ("init", "join", None, true),
-    ("init", "nodes", None, true),
-    ("init", "dns", None, true),
-    ("init", "dns-server", None, true),
-    ("init", "zone", None, true),
-    ("init", "mail", None, true),
-    ("init", "refuse", None, false),
-    ("check-config", "show", None, false),
-    ("doctor", "user", None, true),
-    ("doctor", "staged", None, false),
-    ("doctor", "listen", None, false),
-    ("status", "verbose", Some('v'), false),
-    ("status", "prometheus", None, false),
-    ("events", "follow", Some('f'), false),
-    ("events", "lines", Some('n'), true),
-    ("app", "for", None, true),
-    ("maint", "app", None, true),
-    ("maint", "node", None, true),
-    ("maint", "for", None, true),
-    ("maint", "reason", None, true),
-    ("maint", "wait", None, true),
-    ("sync", "dry-run", None, false),
-    ("sync", "force", None, false),
-    ("test-handler", "event", None, true),
-    ("test-handler", "app", None, true),
-    ("test-handler", "node", None, true),
-    ("test-handler", "send", None, false),
-    ("keygen", "from-raw", None, true),
-];
-
-const WITH_JSON: [&str; 8] = ["status", "members", "events", "why", "sync", "test-handler", "ping", "doctor"];
-
 fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
     let mut args = RawArgs::default();
     let wrong = |error: lexopt::Error| format!("{error}; see `picored --help`");
@@ -307,17 +272,13 @@ fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
             Short('V') | Long("version") => args.version = true,
             Value(word) => args.words.push(text(word)?),
             Short(_) | Long(_) => {
-                let found = OPTIONS.into_iter().find(|&(command, long, short, _)| {
-                    args.words.first().is_none_or(|word| word == command)
-                        && match arg {
-                            Short(c) => short == Some(c),
-                            Long(name) => name == long,
-                            Value(_) => false,
-                        }
+                let found = OPTIONS.iter().find(|option| {
+                    args.words.first().is_none_or(|word| word == option.command)
+                        && (arg == Long(option.long) || option.short.is_some_and(|short| arg == Short(short)))
                 });
-                let Some((_, long, _, has_value)) = found else { return Err(wrong(arg.unexpected())) };
-                let value = if has_value { text(parser.value().map_err(wrong)?)? } else { String::new() };
-                args.options.push((long, value));
+                let Some(option) = found else { return Err(wrong(arg.unexpected())) };
+                let value = if option.has_value { parser.value().map_err(wrong)? } else { OsString::new() };
+                args.options.push((option.long, text(value)?));
             }
         }
     }
@@ -334,14 +295,9 @@ fn validate(args: RawArgs) -> Result<Invocation, String> {
         _ if args.version => Command::Version,
         None if args.help => Command::Help(None),
         None => return Err("no command; see `picored --help`".into()),
-        Some("help") => match args.words.get(1) {
-            None => Command::Help(None),
-            Some(word) => Command::Help(Some(usage::command(word).ok_or_else(|| unknown(word))?.name)),
-        },
-        Some(name) => {
-            let known = usage::command(name).ok_or_else(|| unknown(name))?.name;
-            if args.help { Command::Help(Some(known)) } else { command(known, &args)? }
-        }
+        Some("help") => Command::Help(args.words.get(1).map(|word| known(word)).transpose()?),
+        Some(name) if args.help => Command::Help(Some(known(name)?)),
+        Some(name) => command(known(name)?, &args)?,
     };
     let has_json = matches!(command, Command::Help(_) | Command::Version)
         || name.is_some_and(|name| WITH_JSON.contains(&name));
@@ -357,20 +313,17 @@ fn validate(args: RawArgs) -> Result<Invocation, String> {
     })
 }
 
-fn unknown(name: &str) -> String {
-    let names = usage::COMMANDS.iter().map(|help| help.name);
-    match units::nearest(name, names) {
-        Some(near) => format!("unknown command {}; did you mean {near}?", typed(name)),
-        None => format!("unknown command {}; see `picored --help`", typed(name)),
+fn known(name: &str) -> Result<&'static str, String> {
+    match units::nearest(name, COMMANDS.iter().map(|help| help.name)) {
+        Some(same) if same == name => Ok(same),
+        Some(near) => Err(format!("unknown command {}; did you mean {near}?", typed(name))),
+        None => Err(format!("unknown command {}; see `picored --help`", typed(name))),
     }
 }
 
 fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
-    let foreign = args
-        .options
-        .iter()
-        .find(|(long, _)| !OPTIONS.iter().any(|&(command, option, ..)| command == name && option == *long));
-    if let Some((long, _)) = foreign {
+    let is_own = |long| OPTIONS.iter().any(|option| option.command == name && option.long == long);
+    if let Some((long, _)) = args.options.iter().find(|(long, _)| !is_own(*long)) {
         return Err(format!("{name} has no option --{long}; see `picored {name} --help`"));
     }
     let words = args.words.get(1..).unwrap_or_default();
@@ -435,22 +388,17 @@ fn request(name: &str, words: &[String], args: &RawArgs) -> Result<Request, Stri
 
 /// The message for a command with too many or too few words.
 fn wrong_words(name: &str, first: &str) -> String {
-    let arguments = match name {
-        "test-handler" => "NAME [--send] [--event E] [--app A] [--node N]",
-        "maint" => "on|off [--app A] [--node N] [--for TIME] [--reason TEXT] [--wait TIME]",
-        "app" | "why" | "sync" | "log-level" | "holds" | "ping" | "join" | "forget" => {
-            usage::command(name).map_or("", |help| help.arguments)
-        }
-        _ => return format!("{name} takes no {}; see `picored {name} --help`", typed(first)),
-    };
-    format!("usage: picored {name} {arguments}")
+    match USAGES.iter().find(|(command, _)| *command == name) {
+        Some((_, arguments)) => format!("usage: picored {name} {arguments}"),
+        None => format!("{name} takes no {}; see `picored {name} --help`", typed(first)),
+    }
 }
 
 fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, String> {
     let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
     let needs_site = !words.is_empty() || has_any(&["dns", "dns-server", "zone", "mail", "refuse"]);
     if needs_site && (words.len() != 1 || has_any(&["node", "join"])) {
-        return Err("usage: picored init SITE --dns PROVIDER --nodes NAME=ADDR,... [--mail ADDRESS]".into());
+        return Err(wrong_words("init", ""));
     }
     if args.value("node").is_some_and(|name| name.contains('=')) {
         return Err("--node takes one name; did you mean --nodes?".into());

@@ -5,8 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use picored::cli::OPTIONS;
-use picored::cli::usage::{COMMANDS, Help};
+use picored::cli::syntax::{COMMANDS, CommandOption, OPTIONS, WITH_JSON};
 
 use crate::support::skip;
 
@@ -56,8 +55,8 @@ pub fn quoted(line: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The numbers behind "Exit codes:" in a command's help.
-pub fn exit_codes(help: &Help) -> BTreeSet<u8> {
-    let (_, codes) = help.text.split_once("Exit codes: ").expect("every help names its exit codes");
+pub fn exit_codes(help: &str) -> BTreeSet<u8> {
+    let (_, codes) = help.split_once("Exit codes: ").expect("every help names its exit codes");
     numbers(codes)
 }
 
@@ -68,20 +67,14 @@ pub fn numbers(text: &str) -> BTreeSet<u8> {
 /// All options of a command, as they are typed: those of [`OPTIONS`], and `--json` where the command reads.
 pub fn options(command: &str) -> Vec<String> {
     let mut all = Vec::new();
-    for (_, long, short, _) in OPTIONS.iter().filter(|(of, ..)| *of == command) {
+    for CommandOption { long, short, .. } in OPTIONS.iter().filter(|option| option.command == command) {
         all.push(format!("--{long}"));
         all.extend(short.map(|short| format!("-{short}")));
     }
-    if reads(command) {
+    if WITH_JSON.contains(&command) {
         all.push("--json".into());
     }
     all
-}
-
-/// Whether the command takes `--json`.
-pub fn reads(command: &str) -> bool {
-    let help = COMMANDS.iter().find(|help| help.name == command).expect("a command");
-    help.arguments.contains("--json") || help.text.contains("--json")
 }
 
 /// Runs the program with `probe` to see whether it is installed. Reports it if not.
@@ -99,8 +92,8 @@ pub fn program(name: &str, probe: &[&str], package: &str) -> Option<PathBuf> {
 fn every_option_is_in_the_help_of_its_command() {
     for help in &COMMANDS {
         let said = format!("{} {}", help.arguments, help.text);
-        for option in OPTIONS.iter().filter(|(of, ..)| *of == help.name) {
-            let (_, long, short, _) = option;
+        for option in OPTIONS.iter().filter(|option| option.command == help.name) {
+            let CommandOption { long, short, .. } = option;
             let short = short.map(|short| format!("-{short}"));
             assert!(
                 said.contains(&format!("--{long}")) || short.is_some_and(|short| said.contains(&short)),

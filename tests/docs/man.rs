@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use picored::cli::exit;
-use picored::cli::usage::COMMANDS;
+use picored::cli::syntax::COMMANDS;
 use picored::config::profile;
 use picored::config::schema::FILE;
 use picored::config::units::show_duration;
@@ -157,7 +157,7 @@ fn every_command_has_its_synopsis_options_and_exit_codes_and_there_is_no_other()
         let found = said.split(|c| !is_of_option(c)).filter(|word| word.starts_with('-') && word.len() > 1);
         assert_same(help.name, &set(found), &set(options(help.name)));
         let (_, codes) = entry.text.split_once("Exit status:").expect("each entry ends with its codes");
-        assert_eq!(numbers(codes), exit_codes(help), "{}", help.name);
+        assert_eq!(numbers(codes), exit_codes(help.text), "{}", help.name);
     }
 }
 
@@ -181,7 +181,7 @@ fn every_exit_code_is_explained_and_no_other() {
         exit::ALREADY_RUNNING,
         exit::SYSTEM,
     ]);
-    codes.extend(COMMANDS.iter().flat_map(exit_codes));
+    codes.extend(COMMANDS.iter().flat_map(|help| exit_codes(help.text)));
     let found = headers(&part(PAGES[0], "EXIT STATUS").entries);
     assert_same("exit codes", &found, &set(codes.iter().map(u8::to_string)));
 }

@@ -1,13 +1,12 @@
-//! etc/completions: made from the tables of commands and options.
+//! etc/completions: made from `src/cli/commands.md`.
 
 use std::fmt::Write;
 
-use picored::cli::OPTIONS;
-use picored::cli::usage::{COMMANDS, Help};
 use picored::delivery::EventKind;
 
-use super::{is_up_to_date, settings};
-use crate::facts::reads;
+use super::commands::{TABLE, long_name, spellings, value_name};
+use super::table::{Field, Row};
+use super::{UPDATE, is_up_to_date, settings};
 
 /// The kind of value that an argument takes.
 #[derive(Clone, Copy, PartialEq)]
@@ -16,86 +15,35 @@ enum What {
     Members,
     Apps,
     Handlers,
-    /// One of these words.
+    /// One of these words, which are separated by `|`.
     Words(&'static str),
     Events,
+    Levels,
     Files,
     /// Free text, which is not completed.
     Anything,
 }
 
-const LEVELS: &str = "off error warn info debug trace";
-const TIMES: &str = "15m 1h 8h 1d";
-
-/// Returns the kinds of a command's positional arguments, taken from its help.
-fn places(help: &Help) -> Vec<What> {
-    let mut places = Vec::new();
-    let mut rest = help.arguments;
-    while let Some(word) = rest.split(' ').next().filter(|word| !word.is_empty()) {
-        if word.starts_with("[-") || word == "[...]" {
-            rest = rest.split_once(']').map_or("", |(_, rest)| rest).trim_start();
-            continue;
-        }
-        places.push(match (help.name, word.trim_matches(['[', ']', '.'])) {
-            (_, "NODE") => What::Members,
-            (_, "APP") => What::Apps,
-            (_, "HANDLER") | ("test-handler", "NAME") => What::Handlers,
-            (_, "up|down|auto") => What::Words("up down auto"),
-            (_, "on|off") => What::Words("on off"),
-            (_, "LEVEL") => What::Words(LEVELS),
-            (_, "ADDR" | "SITE") => What::Anything,
-            (name, word) => panic!("{name} {word}: say here how that is completed"),
-        });
-        rest = rest.get(word.len()..).unwrap_or("").trim_start();
-    }
-    places
+/// Returns the kinds of a command's positional arguments.
+fn places(command: &'static Row) -> Vec<What> {
+    let place = |word: &'static str| match word.contains('|') {
+        true => What::Words(word),
+        false => offered(command, word.trim_matches(['[', ']', '.'])),
+    };
+    command.words("words").into_iter().map(place).collect()
 }
 
-/// Returns the kind of an option's value, if it takes one.
-fn value(command: &str, long: &str, has_value: bool) -> Option<What> {
-    has_value.then(|| match (command, long) {
-        ("init", _) | (_, "lines" | "reason" | "from-raw" | "user") => What::Anything,
-        (_, "node") => What::Members,
-        (_, "app") => What::Apps,
-        (_, "event") => What::Events,
-        (_, "for" | "wait") => What::Words(TIMES),
-        (command, long) => panic!("{command} --{long}: say here how its value is completed"),
-    })
-}
-
-/// The text that zsh shows beside an option. The text of `--help` can span several lines, so it does not fit.
-fn description(command: &str, long: &str) -> &'static str {
-    match (command, long) {
-        ("run", "cron") => "start in the background unless already running",
-        ("init", "node") => "set the name of this node",
-        ("init", "join") => "list the nodes to join",
-        ("init", "nodes") => "list the names and addresses of all servers",
-        ("init", "dns") => "name the DNS provider",
-        ("init", "dns-server") => "name the server of nsupdate or powerdns",
-        ("init", "zone") => "name the DNS zone",
-        ("init", "mail") => "list who gets the alerts",
-        ("init", "refuse") => "close the port of a server that answers with errors",
-        ("doctor", "user") => "test as this user",
-        ("doctor", "staged") => "test the files that scripts/deploy has brought",
-        ("doctor", "listen") => "only answer at the gossip port",
-        ("check-config", "show") => "print the effective configuration",
-        ("status", "verbose") => "add checks, instances, counters and handler output",
-        ("status", "prometheus") => "print figures for Prometheus",
-        ("events", "follow") => "keep printing new events",
-        ("events", "lines") => "show only this many events",
-        ("app" | "maint", "for") => "end automatically after this time",
-        ("maint", "app") => "apply to this app only",
-        ("maint", "node") => "apply to another node",
-        ("maint", "reason") => "set the reason that status shows",
-        ("maint", "wait") => "take turns with the other servers, and wait this long",
-        ("sync", "dry-run") => "only show what would change",
-        ("sync", "force") => "override max_remove once",
-        ("test-handler", "event") => "pass this event to the handler",
-        ("test-handler", "app") => "pass this app to the handler",
-        ("test-handler", "send") => "send a real test message",
-        ("test-handler", "node") => "pass this node to the handler",
-        ("keygen", "from-raw") => "convert a key of the original PicoRed",
-        _ => panic!("{command} --{long}: add its description here"),
+/// Reads the field `complete` of a word or an option.
+fn offered(command: &Row, argument: &str) -> What {
+    match command.all("complete").find(|field| field.qualifiers == [argument]).map(|field| &*field.value) {
+        None => What::Anything,
+        Some("members") => What::Members,
+        Some("apps") => What::Apps,
+        Some("handlers") => What::Handlers,
+        Some("events") => What::Events,
+        Some("levels") => What::Levels,
+        Some("times") => What::Words("15m|1h|8h|1d"),
+        Some(other) => panic!("{} {argument}: cannot complete {other}", command.name),
     }
 }
 
@@ -125,21 +73,14 @@ fn global() -> Vec<Option_> {
     ]
 }
 
-fn of(help: &Help) -> Vec<Option_> {
-    let mut all = Vec::new();
-    for (_, long, short, has_value) in OPTIONS.iter().filter(|(command, ..)| *command == help.name) {
-        let mut typed: Vec<String> = short.iter().map(|short| format!("-{short}")).collect();
-        typed.push(format!("--{long}"));
-        let said = description(help.name, long);
-        all.push(Option_ { typed, value: value(help.name, long, *has_value), said: said.into() });
-    }
-    if reads(help.name) {
-        all.push(Option_ { typed: vec!["--json".into()], value: None, said: "print JSON".into() });
-    }
-    all
+fn of(command: &Row) -> Vec<Option_> {
+    let option = |field: &Field| Option_ {
+        typed: spellings(field).into_iter().map(String::from).collect(),
+        value: value_name(field).map(|_| offered(command, &format!("--{}", long_name(field)))),
+        said: field.value.clone(),
+    };
+    command.all("option").map(option).collect()
 }
-
-const MADE: &str = "Generated by: UPDATE=1 cargo test --test docs";
 
 /// Returns the bash code for the candidates.
 fn in_bash(what: What) -> String {
@@ -148,38 +89,42 @@ fn in_bash(what: What) -> String {
         What::Apps => "$(_picored_names apps)".into(),
         What::Handlers => "$(_picored_names handlers)".into(),
         What::Events => events(),
-        What::Words(words) => words.into(),
+        What::Words(words) => words.replace('|', " "),
+        What::Levels => settings::words(settings::key("log", "level")).join(" "),
         What::Files | What::Anything => String::new(),
     }
 }
 
 fn bash() -> String {
-    let names: Vec<&str> = COMMANDS.iter().map(|help| help.name).collect();
+    let names: Vec<&str> = TABLE.rows.iter().map(|command| &*command.name).collect();
     let typed =
         |options: &[Option_]| options.iter().flat_map(|option| option.typed.clone()).collect::<Vec<_>>();
     let mut with_value: Vec<String> = Vec::new();
     let (mut values, mut options, mut places_of) = (String::new(), String::new(), String::new());
-    for help in &COMMANDS {
-        let own = of(help);
+    for command in &TABLE.rows {
+        let own = of(command);
         for option in own.iter().filter(|option| option.value.is_some()) {
             with_value.extend(option.typed.clone());
             let words = in_bash(option.value.expect("filtered"));
             if !words.is_empty() {
                 let cases: Vec<_> =
-                    option.typed.iter().map(|typed| format!("{}:{typed}", help.name)).collect();
+                    option.typed.iter().map(|typed| format!("{}:{typed}", command.name)).collect();
                 let _ = writeln!(values, "    {}) all=\"{words}\" ;;", cases.join(" | "));
             }
         }
         if !own.is_empty() {
-            let _ = writeln!(options, "        {}) all=\"{} $global\" ;;", help.name, typed(&own).join(" "));
+            let _ =
+                writeln!(options, "        {}) all=\"{} $global\" ;;", command.name, typed(&own).join(" "));
         }
-        for (i, what) in places(help).into_iter().enumerate().filter(|(_, what)| !in_bash(*what).is_empty()) {
-            let _ = writeln!(places_of, "        {}:{}) all=\"{}\" ;;", help.name, i + 1, in_bash(what));
+        for (i, what) in
+            places(command).into_iter().enumerate().filter(|(_, what)| !in_bash(*what).is_empty())
+        {
+            let _ = writeln!(places_of, "        {}:{}) all=\"{}\" ;;", command.name, i + 1, in_bash(what));
         }
     }
     with_value.sort();
     with_value.dedup();
-    BASH.replace("@MADE@", MADE)
+    BASH.replace("@UPDATE@", UPDATE)
         .replace("@COMMANDS@", &names.join(" "))
         .replace("@GLOBAL@", &typed(&global()).join(" "))
         .replace("@WITH_VALUE@", &with_value.join(" | "))
@@ -189,7 +134,7 @@ fn bash() -> String {
 }
 
 const BASH: &str = r#"# shellcheck shell=bash
-# bash completion for picored. @MADE@
+# bash completion for picored. Generated by: @UPDATE@
 
 # Asks the daemon for the names of its members, apps or handlers. Gives up silently after one second.
 # Names with special characters are skipped, because compgen would run commands embedded in them.
@@ -260,7 +205,7 @@ fn in_zsh(what: What) -> String {
         What::Apps => "application:_picored_names apps".into(),
         What::Handlers => "handler:_picored_names handlers".into(),
         What::Events => format!("event:({})", events()),
-        What::Words(words) => format!("word:({words})"),
+        What::Words(_) | What::Levels => format!("word:({})", in_bash(what)),
         What::Files => "file:_files".into(),
         What::Anything => "value:".into(),
     }
@@ -285,31 +230,31 @@ fn zsh_option(option: &Option_) -> String {
 
 fn zsh() -> String {
     let (mut commands, mut cases) = (String::new(), String::new());
-    for help in &COMMANDS {
+    for command in &TABLE.rows {
         let _ = writeln!(
             commands,
             "        '{}:{}'",
-            help.name,
-            help.summary.replace('\'', r"'\''").replace(':', " -")
+            command.name,
+            command.required("summary").replace('\'', r"'\''").replace(':', " -")
         );
-        let mut arguments: Vec<String> = of(help).iter().map(zsh_option).collect();
+        let mut arguments: Vec<String> = of(command).iter().map(zsh_option).collect();
         arguments.extend(
-            places(help).iter().enumerate().map(|(i, what)| format!("'{}:{}'", i + 1, in_zsh(*what))),
+            places(command).iter().enumerate().map(|(i, what)| format!("'{}:{}'", i + 1, in_zsh(*what))),
         );
         let arguments =
             arguments.iter().map(|argument| format!(" \\\n            {argument}")).collect::<String>();
-        let _ = writeln!(cases, "    {}) _arguments $global{arguments} && ret=0 ;;", help.name);
+        let _ = writeln!(cases, "    {}) _arguments $global{arguments} && ret=0 ;;", command.name);
     }
     let global =
         global().iter().map(|option| format!("        {}\n", zsh_option(option))).collect::<String>();
-    ZSH.replace("@MADE@", MADE)
+    ZSH.replace("@UPDATE@", UPDATE)
         .replace("@GLOBAL@", global.trim_end())
         .replace("@COMMANDS@", commands.trim_end())
         .replace("@CASES@", cases.trim_end())
 }
 
 const ZSH: &str = r#"#compdef picored
-# zsh completion for picored. @MADE@
+# zsh completion for picored. Generated by: @UPDATE@
 
 # Asks the daemon for names, and gives up silently after one second.
 # The last argument is members, apps or handlers. The others are passed to compadd.
@@ -370,9 +315,4 @@ _picored "$@"
 fn the_completions_are_up_to_date() {
     is_up_to_date("etc/completions/picored.bash", &bash());
     is_up_to_date("etc/completions/_picored", &zsh());
-}
-
-#[test]
-fn all_levels_are_completed() {
-    assert_eq!(settings::words(settings::key("log", "level")).join(" "), LEVELS);
 }

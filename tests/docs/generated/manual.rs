@@ -1,9 +1,10 @@
 //! etc/man: the parts between the lines BEGIN GENERATED and END GENERATED.
 
+use super::commands::{self, TABLE};
 use super::is_up_to_date;
 use super::settings::{self, OBJECTS};
 use super::table::Row;
-use crate::facts::read;
+use crate::facts::{exit_codes, read};
 
 #[test]
 fn the_keys_in_the_manual_are_up_to_date() {
@@ -43,6 +44,44 @@ fn about_modes(only: &[&str]) -> String {
 fn listed(names: Vec<&str>) -> String {
     let (last, others) = names.split_last().expect("there are several names");
     format!("`{}` and `{last}`", others.join("`, `"))
+}
+
+#[test]
+fn the_commands_in_the_manual_are_up_to_date() {
+    let path = "etc/man/picored.8";
+    let (mut page, mut text) = (read(path), String::new());
+    for section in TABLE.all("section") {
+        text += &format!(".SS {}\n", section.qualifiers.join(" "));
+        for name in section.value.split(' ') {
+            text += &command_entry(TABLE.rows.iter().find(|command| command.name == name).expect(name));
+        }
+    }
+    fill(&mut page, "commands", &text);
+    is_up_to_date(path, &page);
+}
+
+fn command_entry(command: &Row) -> String {
+    let (help, text) = commands::texts(command);
+    let synopsis = with_fonts(format!("{} {}", command.name, commands::synopsis(command)).trim_end());
+    let mut entry = format!(".TP\n{}\n{}", inline(&synopsis), roff(text));
+    if !text.contains("\nExit status: ") {
+        let codes: Vec<String> = exit_codes(help).iter().map(u8::to_string).collect();
+        entry += &format!(".IP\nExit status: {}.\n", codes.join(", "));
+    }
+    entry
+}
+
+/// Marks placeholders as emphasis, and the other words of a synopsis as code.
+fn with_fonts(synopsis: &str) -> String {
+    let is_separator = |c: char| !c.is_ascii_alphabetic() && c != '-';
+    let marked = synopsis.split_inclusive(is_separator).map(|part| {
+        match part.split_at(part.find(is_separator).unwrap_or(part.len())) {
+            ("", rest) => rest.to_owned(),
+            (word, rest) if word.starts_with(char::is_uppercase) => format!("*{word}*{rest}"),
+            (word, rest) => format!("`{word}`{rest}"),
+        }
+    });
+    marked.collect()
 }
 
 /// Replaces the generated part called `name`.

@@ -1,5 +1,7 @@
-//! Generates files from `src/config/settings.md`, and tests that the committed copies are current.
+//! Generates files from `src/config/settings.md` and `src/cli/commands.md`, and tests that the committed copies
+//! are current.
 
+mod commands;
 mod completions;
 mod example;
 mod json_schema;
