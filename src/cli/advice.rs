@@ -200,14 +200,10 @@ fn variables(handler: &delivery::Config, note: Note<'_>) {
 
 /// Predicts why the log file cannot be opened, without creating it.
 fn no_log(file: &Path) -> Option<String> {
-    let folder = file.parent().filter(|folder| !folder.is_dir());
-    match folder {
-        Some(folder) => Some(format!(
-            "the directory {} does not exist; create it, or nothing is logged",
-            folder.display()
-        )),
-        None => file.is_dir().then(|| format!("{} is a directory; name a file in it", file.display())),
+    if let Some(folder) = file.parent().filter(|folder| !folder.is_dir()).map(Path::display) {
+        return Some(format!("the directory {folder} does not exist; create it, or nothing is logged"));
     }
+    file.is_dir().then(|| format!("{} is a directory; name a file in it", file.display()))
 }
 
 #[cfg(test)]

@@ -22,14 +22,11 @@ pub enum Host<'a> {
 
 /// Parses an address or a name with an optional port. An IPv4-mapped address becomes IPv4.
 pub fn host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
-    let read = read_host_port(text).map(|(host, port)| match host {
-        Host::Ip(ip) => (Host::Ip(ip.to_canonical()), port),
-        name => (name, port),
-    });
-    read.map_err(|why| match meant(text) {
-        Some(meant) => format!("{why}; write \"{meant}\""),
-        None => why,
-    })
+    match read_host_port(text) {
+        Ok((Host::Ip(ip), port)) => Ok((Host::Ip(ip.to_canonical()), port)),
+        Err(why) => Err(meant(text).map(|meant| format!("{why}; write \"{meant}\"")).unwrap_or(why)),
+        name => name,
+    }
 }
 
 /// Suggests a correction for common mistakes, such as blanks, `http://`, `/24`, leading zeros or a second
@@ -266,10 +263,10 @@ pub fn show_addr(addr: &SocketAddr) -> String {
     }
 }
 
-pub fn show_target(target: &crate::membership::Target) -> String {
+pub fn show_target(target: &Target) -> String {
     match target {
-        crate::membership::Target::Addr(addr) => show_addr(addr),
-        crate::membership::Target::Name { host, port } => format!("{host}:{port}"),
+        Target::Addr(addr) => show_addr(addr),
+        Target::Name { host, port } => format!("{host}:{port}"),
     }
 }
 

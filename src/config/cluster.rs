@@ -12,10 +12,8 @@ use crate::membership::{Cidr, Config, Target};
 
 pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, Option<SocketAddr>) {
     let any = |ip: IpAddr| SocketAddr::new(ip, address::GOSSIP_PORT);
-    let mut bind = vec![any(Ipv6Addr::UNSPECIFIED.into()), any(Ipv4Addr::UNSPECIFIED.into())];
-    if let Some(addr) = socket(report, root, "bind", address::GOSSIP_PORT) {
-        bind = vec![addr];
-    }
+    let dual_stack = vec![any(Ipv6Addr::UNSPECIFIED.into()), any(Ipv4Addr::UNSPECIFIED.into())];
+    let bind = socket(report, root, "bind", address::GOSSIP_PORT).map_or(dual_stack, |addr| vec![addr]);
     let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
     let Some(advertise) = socket(report, root, "advertise", port) else {
         // A specific `bind` address is the default for `advertise`.

@@ -156,15 +156,11 @@ impl<'a> Places<'a> {
         if at < self.at {
             *self = Self::new(self.text);
         }
-        let (line, column) = self.place;
         let passed = self.text.get(self.at..at).or(self.text.get(self.at..)).unwrap_or_default();
-        self.place = match passed.rfind('\n') {
-            None => (line, column + passed.chars().count()),
-            Some(end) => {
-                let lines = passed.bytes().filter(|&b| b == b'\n').count();
-                (line + lines, passed.get(end + 1..).unwrap_or_default().chars().count() + 1)
-            }
-        };
+        self.place = passed.chars().fold(self.place, |(line, column), letter| match letter {
+            '\n' => (line + 1, 1),
+            _ => (line, column + 1),
+        });
         self.at += passed.len();
         self.place
     }

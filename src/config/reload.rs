@@ -13,7 +13,7 @@ impl Config {
         let fits = self.new_tags_fit(&new);
         let (ours, theirs) = (&mut self.agent, new.agent);
         let membership = Changeable::of(&theirs.membership);
-        let before = Changeable::of(&ours.membership);
+        let before = &mut ours.membership;
         let looked_at = [
             ("join", before.join != membership.join),
             ("members", before.members != membership.members),
@@ -31,11 +31,10 @@ impl Config {
             at_restart.extend(parts);
         }
         ours.safety = theirs.safety;
-        let of_membership = &mut ours.membership;
-        of_membership.join.clone_from(&membership.join);
-        of_membership.members.clone_from(&membership.members);
-        of_membership.allow.clone_from(&membership.allow);
-        of_membership.forget_after = membership.forget_after;
+        before.join.clone_from(&membership.join);
+        before.members.clone_from(&membership.members);
+        before.allow.clone_from(&membership.allow);
+        before.forget_after = membership.forget_after;
         self.log = new.log;
         let before = core::mem::replace(&mut self.notes, new.notes);
         // Ignore the position, which may have moved.

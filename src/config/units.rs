@@ -8,14 +8,8 @@ pub use crate::time::duration::exact as show_duration;
 
 /// `1MiB`, `64KiB`, or bytes.
 pub fn size(text: &str) -> Option<u64> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at_checked(digits)?;
-    let factor = match SIZE_UNITS.iter().find(|(name, _)| *name == unit) {
-        Some((_, factor)) => *factor,
-        None if unit.is_empty() => 1,
-        None => return None,
-    };
-    whole(number)?.checked_mul(factor)
+    let with_unit = |(unit, factor): &(&str, u64)| whole(text.strip_suffix(unit)?)?.checked_mul(*factor);
+    whole(text).or_else(|| SIZE_UNITS.iter().find_map(with_unit))
 }
 
 /// `50%`: 1 to 100.
@@ -26,10 +20,7 @@ pub fn percent(text: &str) -> Option<u8> {
 
 /// Parses digits only. `str::parse` would also accept a sign.
 pub fn whole(text: &str) -> Option<u64> {
-    if text.is_empty() || !text.bytes().all(|b| b.is_ascii_digit()) {
-        return None;
-    }
-    text.parse().ok()
+    if text.starts_with('+') { None } else { text.parse().ok() }
 }
 
 /// The inverse of [`size`].

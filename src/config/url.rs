@@ -18,8 +18,9 @@ pub fn http(text: &str) -> Result<HttpTarget, String> {
     if host.contains('@') {
         return Err("a user name in the URL is supported only by \"https\" checks".into());
     }
+    let Literal { addr, is_localhost } = literal(bracketed(host)?, Some(80))?;
     // Omit port 80, as browsers and curl do.
-    Ok(target(literal(bracketed(host)?, Some(80))?, host.strip_suffix(":80").unwrap_or(host), &path))
+    Ok(HttpTarget { is_localhost, ..HttpTarget::new(addr, host.strip_suffix(":80").unwrap_or(host), &path) })
 }
 
 /// The URL of an https check. A host name is not looked up: the request goes to `localhost`.
@@ -30,34 +31,21 @@ pub fn https(text: &str) -> Result<HttpTarget, String> {
     let (authority, path) = split(text, "https")?;
     let (login, host) =
         authority.rsplit_once('@').map_or((None, authority), |(login, host)| (Some(login), host));
-    let found = host_port(bracketed(host)?).map_err(|why| match path.contains('@') {
+    let (name, port) = host_port(bracketed(host)?).map_err(|why| match path.contains('@') {
         // The message would quote a part of the password.
         true => "in a password, write / as %2F and ? as %3F".into(),
         false => why,
     })?;
-    let (ip, port) = match found {
-        (Host::Ip(ip), port) => (Some(ip), port),
-        (Host::Name(_), port) => (None, port),
-    };
+    let ip = if let Host::Ip(ip) = name { Some(ip) } else { None };
     let addr = (ip.unwrap_or(Ipv4Addr::LOCALHOST.into()), port.unwrap_or(HTTPS_PORT)).into();
-    let plain = target(
-        Literal { addr, is_localhost: ip.is_none() },
-        host.strip_suffix(":443").unwrap_or(host),
-        &path,
-    );
-    Ok(HttpTarget {
-        tls: Some(Box::new(Tls { credentials: login.map(credentials), ..Tls::default() })),
-        ..plain
-    })
+    let plain = HttpTarget::new(addr, host.strip_suffix(":443").unwrap_or(host), &path);
+    let tls = Tls { credentials: login.map(credentials), ..Tls::default() };
+    Ok(HttpTarget { is_localhost: ip.is_none(), tls: Some(Box::new(tls)), ..plain })
 }
 
 /// The port at which visitors reach the site of an https check. The check itself may use another `address`.
 pub fn public_port(https: &HttpTarget) -> u16 {
     host_port(&https.host).ok().and_then(|(_, port)| port).unwrap_or(HTTPS_PORT)
-}
-
-fn target(at: Literal, host: &str, path: &str) -> HttpTarget {
-    HttpTarget { is_localhost: at.is_localhost, ..HttpTarget::new(at.addr, host, path) }
 }
 
 fn has_scheme(text: &str, scheme: &str) -> bool {

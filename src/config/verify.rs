@@ -1,6 +1,6 @@
 //! An app's `verify` setting, and what it takes from the app's checks.
 
-use super::address::{self, Host};
+use super::address;
 use super::report::Report;
 use super::section::Section;
 use super::url;
@@ -97,12 +97,7 @@ fn of_probe(tls: &Tls) -> Box<Tls> {
 
 /// Returns the check's Host header, unless it is an IP address or `localhost`.
 fn site(http: &HttpTarget) -> Option<Box<str>> {
-    let is_address = match address::host_port(&http.host) {
-        Ok((Host::Ip(_), _)) => true,
-        Ok((Host::Name(name), _)) => name.eq_ignore_ascii_case("localhost"),
-        Err(_) => false,
-    };
-    (!is_address).then(|| http.host.clone())
+    address::literal(&http.host, Some(http.addr.port())).is_err().then(|| http.host.clone())
 }
 
 pub fn show(verify: Option<&Verify>) -> String {
