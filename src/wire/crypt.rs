@@ -189,27 +189,12 @@ impl KeyRing {
 
     /// Like [`KeyRing::seal`], of `out[start + HEAD..]`; the first [`HEAD`] bytes are filled in.
     pub(super) fn seal_in_place(&self, nonce: [u8; 12], aad: &[u8], out: &mut Vec<u8>, start: usize) {
-        self.seal_as(1, nonce, aad, out, start);
-    }
-
-    /// Like [`KeyRing::seal`], in version 0 (padded), which only peers of protocol version 1 send. We
-    /// understand it and never send it; this exists so that tests can.
-    pub fn seal_version_0(&self, nonce: [u8; 12], aad: &[u8], plain: &[u8], out: &mut Vec<u8>) {
-        let start = out.len();
-        out.extend_from_slice(&[0; HEAD]);
-        out.extend_from_slice(plain);
-        let padding = BLOCK - plain.len() % BLOCK;
-        out.resize(out.len() + padding, padding as u8);
-        self.seal_as(0, nonce, aad, out, start);
-    }
-
-    fn seal_as(&self, version: u8, nonce: [u8; 12], aad: &[u8], out: &mut Vec<u8>, start: usize) {
         let Some(key) = self.keys.first() else {
             debug_assert!(false, "sealing needs a key");
             return out.truncate(start);
         };
         let (head, text) = out[start..].split_at_mut(HEAD);
-        head[0] = version;
+        head[0] = 1; // the version
         head[1..].copy_from_slice(&nonce);
         let tag = key.encrypt(&nonce, aad, text);
         out.extend_from_slice(&tag);
@@ -280,7 +265,8 @@ mod tests {
         let keys = ring(&[&[1; 16]]);
         let (mut one, mut zero) = (Vec::new(), Vec::new());
         keys.seal([0; 12], b"", b"", &mut one);
-        keys.seal_version_0([0; 12], b"", b"", &mut zero);
+        keys.seal([0; 12], b"", &[BLOCK as u8; BLOCK], &mut zero);
+        zero[0] = 0; // in version 0, all of that block is padding
         assert_eq!(keys.open(b"", &mut one), Err(Error::Malformed));
         assert_eq!(keys.open(b"", &mut zero), Err(Error::Malformed));
     }

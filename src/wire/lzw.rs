@@ -6,7 +6,8 @@ use core::ops::Range;
 
 use weezl::{BitOrder, LzwStatus, decode, encode};
 
-use super::msgpack::{self, Reader};
+use super::msgpack::Reader;
+use super::structs::{Value, go_struct};
 use super::{COMPRESSED, Error};
 
 /// Go's `compress/lzw` with LSB order; the only algorithm there is.
@@ -15,17 +16,16 @@ const ALGO_LZW: u8 = 0;
 /// a declared size.
 const PIECE: usize = 4 * 1024;
 
+go_struct! {
+    struct Compressed<'a> {
+        algo as "Algo": u8,
+        buf as "Buf": &'a [u8],
+    }
+}
+
 /// Reads the map of a compress message (after its type byte) and returns `Buf`.
 pub fn read_map<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Error> {
-    let (mut algo, mut buf): (u8, &[u8]) = (ALGO_LZW, &[]);
-    reader.fields(&mut |key, value| {
-        match key {
-            b"Algo" => algo = value.u8()?,
-            b"Buf" => buf = value.bytes()?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    })?;
+    let Compressed { algo, buf } = Compressed::read(reader)?;
     if algo == ALGO_LZW { Ok(buf) } else { Err(Error::Unsupported(algo)) }
 }
 
@@ -87,31 +87,11 @@ fn inflate_onto(input: &Input<'_>, out: &mut Vec<u8>, limit: usize) -> Result<()
 /// Appends the compress message (type byte and map) that holds `body`, which must not be empty: old Serf
 /// agents crash on an empty one.
 pub fn write(body: &[u8], out: &mut Vec<u8>) {
-    let buf = deflate(body);
-    out.push(COMPRESSED);
-    msgpack::write_map(out, 2);
-    msgpack::write_str(out, "Algo");
-    msgpack::write_uint(out, u64::from(ALGO_LZW));
-    msgpack::write_str(out, "Buf");
-    msgpack::write_raw_head(out, buf.len());
-    out.extend_from_slice(&buf);
+    Compressed { algo: ALGO_LZW, buf: &deflate(body) }.write_as(COMPRESSED, out);
 }
 
 fn deflate(body: &[u8]) -> Vec<u8> {
-    let mut encoder = encode::Encoder::new(BitOrder::Lsb, 8);
-    encoder.finish();
-    let (mut out, mut consumed) = (Vec::new(), 0);
-    loop {
-        let end = out.len();
-        out.resize(end + PIECE.min(body.len() + 16), 0);
-        let step = encoder.encode_bytes(&body[consumed..], &mut out[end..]);
-        consumed += step.consumed_in;
-        out.truncate(end + step.consumed_out);
-        match step.status {
-            Ok(LzwStatus::Ok) => {}
-            Ok(LzwStatus::Done | LzwStatus::NoProgress) | Err(_) => return out,
-        }
-    }
+    encode::Encoder::new(BitOrder::Lsb, 8).encode(body).expect("every byte is a symbol of 8 bits")
 }
 
 #[cfg(test)]

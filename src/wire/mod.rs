@@ -8,10 +8,12 @@ pub mod msgpack;
 pub mod packet;
 pub mod serf;
 pub mod stream;
+mod structs;
 
 use core::fmt;
 
 use msgpack::Reader;
+use structs::{Value, field, go_struct};
 
 // Type bytes.
 const PING: u8 = 0;
@@ -148,34 +150,37 @@ pub struct IndirectPing<'a> {
     pub source: Source<'a>,
 }
 
-/// See [`Message::Ack`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ack<'a> {
-    pub seq: u32,
-    /// Set by memberlist's ping delegate. Serf puts a network coordinate here.
-    pub payload: &'a [u8],
+go_struct! {
+    /// See [`Message::Ack`].
+    pub struct Ack<'a> {
+        /// Set by memberlist's ping delegate. Serf puts a network coordinate here.
+        pub payload as "Payload": &'a [u8],
+        pub seq as "SeqNo": u32,
+    }
 }
 
-/// The content of [`Message::Suspect`] and [`Message::Dead`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Claim<'a> {
-    pub node: &'a str,
-    /// The member that makes the claim.
-    pub from: &'a str,
-    pub incarnation: u32,
+go_struct! {
+    /// The content of [`Message::Suspect`] and [`Message::Dead`].
+    pub struct Claim<'a> {
+        /// The member that makes the claim.
+        pub from as "From": &'a str,
+        pub incarnation as "Incarnation": u32,
+        pub node as "Node": &'a str,
+    }
 }
 
-/// See [`Message::Alive`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Alive<'a> {
-    pub node: &'a str,
-    /// As received: 4 or 16 bytes, compared as bytes.
-    pub addr: &'a [u8],
-    pub port: u16,
-    pub incarnation: u32,
-    pub meta: &'a [u8],
-    /// Six bytes; empty from very old peers.
-    pub vsn: &'a [u8],
+go_struct! {
+    /// See [`Message::Alive`].
+    pub struct Alive<'a> {
+        /// As received: 4 or 16 bytes, compared as bytes.
+        pub addr as "Addr": &'a [u8],
+        pub incarnation as "Incarnation": u32,
+        pub meta as "Meta": &'a [u8],
+        pub node as "Node": &'a str,
+        pub port as "Port": u16,
+        /// Six bytes; empty from very old peers.
+        pub vsn as "Vsn": &'a [u8] where checked_vsn,
+    }
 }
 
 impl<'a> Message<'a> {
@@ -196,20 +201,26 @@ impl<'a> Message<'a> {
         })
     }
 
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.encode(&mut bytes);
+        bytes
+    }
+
     /// Appends type byte and body. Empty byte fields are written as nil.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Self::Ping(ping) => ping.write(out),
-            Self::IndirectPing(ping) => ping.write(out),
-            Self::Ack(ack) => ack.write(out),
+            Self::Ping(ping) => ping.write_as(PING, out),
+            Self::IndirectPing(ping) => ping.write_as(INDIRECT_PING, out),
+            Self::Ack(ack) => ack.write_as(ACK, out),
             Self::Nack { seq } => {
                 out.push(NACK);
                 msgpack::write_map(out, 1);
-                field_uint(out, "SeqNo", *seq);
+                field(out, "SeqNo", *seq);
             }
-            Self::Suspect(claim) => claim.write(SUSPECT, out),
-            Self::Dead(claim) => claim.write(DEAD, out),
-            Self::Alive(alive) => alive.write(out),
+            Self::Suspect(claim) => claim.write_as(SUSPECT, out),
+            Self::Dead(claim) => claim.write_as(DEAD, out),
+            Self::Alive(alive) => alive.write_as(ALIVE, out),
             Self::User(payload) => {
                 out.push(USER);
                 out.extend_from_slice(payload);
@@ -223,7 +234,7 @@ impl<'a> Source<'a> {
         match key {
             b"SourceAddr" => self.addr = value.bytes()?,
             b"SourceNode" => self.node = value.str()?,
-            b"SourcePort" => self.port = value.u16()?,
+            b"SourcePort" => self.port = value.uint()?,
             _ => return Ok(false),
         }
         Ok(true)
@@ -236,24 +247,24 @@ impl<'a> Source<'a> {
 
     fn write_fields(&self, out: &mut Vec<u8>) {
         if !self.addr.is_empty() {
-            field_bytes(out, "SourceAddr", self.addr);
+            field(out, "SourceAddr", self.addr);
         }
         if !self.node.is_empty() {
-            field_str(out, "SourceNode", self.node);
+            field(out, "SourceNode", self.node);
         }
         if self.port != 0 {
-            field_uint(out, "SourcePort", self.port);
+            field(out, "SourcePort", self.port);
         }
     }
 }
 
-impl<'a> Ping<'a> {
+impl<'a> Value<'a> for Ping<'a> {
     fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
         let mut ping = Self::default();
         reader.fields(&mut |key, value| {
             match key {
                 b"Node" => ping.node = value.str()?,
-                b"SeqNo" => ping.seq = value.u32()?,
+                b"SeqNo" => ping.seq = value.uint()?,
                 _ => return ping.source.read_field(key, value),
             }
             Ok(true)
@@ -262,23 +273,22 @@ impl<'a> Ping<'a> {
     }
 
     fn write(&self, out: &mut Vec<u8>) {
-        out.push(PING);
         msgpack::write_map(out, 2 + self.source.fields());
-        field_str(out, "Node", self.node);
-        field_uint(out, "SeqNo", self.seq);
+        field(out, "Node", self.node);
+        field(out, "SeqNo", self.seq);
         self.source.write_fields(out);
     }
 }
 
-impl<'a> IndirectPing<'a> {
+impl<'a> Value<'a> for IndirectPing<'a> {
     fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
         let mut ping = Self::default();
         reader.fields(&mut |key, value| {
             match key {
                 b"Nack" => ping.nack = value.bool()?,
                 b"Node" => ping.node = value.str()?,
-                b"Port" => ping.port = value.u16()?,
-                b"SeqNo" => ping.seq = value.u32()?,
+                b"Port" => ping.port = value.uint()?,
+                b"SeqNo" => ping.seq = value.uint()?,
                 b"Target" => ping.target = value.bytes()?,
                 _ => return ping.source.read_field(key, value),
             }
@@ -288,118 +298,19 @@ impl<'a> IndirectPing<'a> {
     }
 
     fn write(&self, out: &mut Vec<u8>) {
-        out.push(INDIRECT_PING);
         msgpack::write_map(out, 5 + self.source.fields());
-        msgpack::write_str(out, "Nack");
-        msgpack::write_bool(out, self.nack);
-        field_str(out, "Node", self.node);
-        field_uint(out, "Port", self.port);
-        field_uint(out, "SeqNo", self.seq);
+        field(out, "Nack", self.nack);
+        field(out, "Node", self.node);
+        field(out, "Port", self.port);
+        field(out, "SeqNo", self.seq);
         self.source.write_fields(out);
-        field_bytes(out, "Target", self.target);
+        field(out, "Target", self.target);
     }
 }
 
-impl<'a> Ack<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
-        let mut ack = Self::default();
-        reader.fields(&mut |key, value| {
-            match key {
-                b"Payload" => ack.payload = value.bytes()?,
-                b"SeqNo" => ack.seq = value.u32()?,
-                _ => return Ok(false),
-            }
-            Ok(true)
-        })?;
-        Ok(ack)
-    }
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.push(ACK);
-        msgpack::write_map(out, 2);
-        field_bytes(out, "Payload", self.payload);
-        field_uint(out, "SeqNo", self.seq);
-    }
-}
-
-impl<'a> Claim<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
-        let mut claim = Self::default();
-        reader.fields(&mut |key, value| {
-            match key {
-                b"From" => claim.from = value.str()?,
-                b"Incarnation" => claim.incarnation = value.u32()?,
-                b"Node" => claim.node = value.str()?,
-                _ => return Ok(false),
-            }
-            Ok(true)
-        })?;
-        Ok(claim)
-    }
-
-    fn write(&self, kind: u8, out: &mut Vec<u8>) {
-        out.push(kind);
-        msgpack::write_map(out, 3);
-        field_str(out, "From", self.from);
-        field_uint(out, "Incarnation", self.incarnation);
-        field_str(out, "Node", self.node);
-    }
-}
-
-impl<'a> Alive<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
-        let mut alive = Self::default();
-        reader.fields(&mut |key, value| {
-            match key {
-                b"Addr" => alive.addr = value.bytes()?,
-                b"Incarnation" => alive.incarnation = value.u32()?,
-                b"Meta" => alive.meta = value.bytes()?,
-                b"Node" => alive.node = value.str()?,
-                b"Port" => alive.port = value.u16()?,
-                b"Vsn" => alive.vsn = read_vsn(value)?,
-                _ => return Ok(false),
-            }
-            Ok(true)
-        })?;
-        Ok(alive)
-    }
-
-    fn write(&self, out: &mut Vec<u8>) {
-        out.push(ALIVE);
-        msgpack::write_map(out, 6);
-        field_bytes(out, "Addr", self.addr);
-        field_uint(out, "Incarnation", self.incarnation);
-        field_bytes(out, "Meta", self.meta);
-        field_str(out, "Node", self.node);
-        field_uint(out, "Port", self.port);
-        field_bytes(out, "Vsn", sendable_vsn(self.vsn));
-    }
-}
-
-/// Reads a version vector. One of 1 to 5 bytes is malformed, because forwarding it would crash old peers.
-fn read_vsn<'a>(value: &mut Reader<'a>) -> Result<&'a [u8], Error> {
-    let vsn = value.bytes()?;
+/// Returns six bytes or none. A vector of 1 to 5 bytes is malformed, because forwarding it would crash old peers.
+fn checked_vsn(vsn: &[u8]) -> Result<&[u8], Error> {
     if vsn.is_empty() { Ok(vsn) } else { vsn.get(..6).ok_or(Error::Malformed) }
-}
-
-/// Returns six bytes or none; see [`read_vsn`].
-fn sendable_vsn(vsn: &[u8]) -> &[u8] {
-    vsn.get(..6).unwrap_or_default()
-}
-
-fn field_str(out: &mut Vec<u8>, key: &str, value: &str) {
-    msgpack::write_str(out, key);
-    msgpack::write_str(out, value);
-}
-
-fn field_bytes(out: &mut Vec<u8>, key: &str, value: &[u8]) {
-    msgpack::write_str(out, key);
-    msgpack::write_bytes(out, value);
-}
-
-fn field_uint(out: &mut Vec<u8>, key: &str, value: impl Into<u64>) {
-    msgpack::write_str(out, key);
-    msgpack::write_uint(out, value.into());
 }
 
 #[cfg(test)]

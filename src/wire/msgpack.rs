@@ -77,33 +77,12 @@ impl<'a> Reader<'a> {
 
     /// Reads a nil if that is what comes next.
     pub fn nil(&mut self) -> bool {
-        match self.rest.split_first() {
-            Some((&byte, rest)) if byte == Marker::Null.to_u8() => {
-                self.rest = rest;
-                true
-            }
-            _ => false,
-        }
+        self.rest.first() == Some(&Marker::Null.to_u8()) && self.take(1).is_ok()
     }
 
-    /// Reads a non-negative number in any integer format; nil is 0.
-    pub fn uint(&mut self) -> Result<u64, Error> {
-        u64::try_from(self.int()?).map_err(|_| Error::Malformed)
-    }
-
-    /// Like [`Reader::uint`], but refuses a number that does not fit the type.
-    pub fn u32(&mut self) -> Result<u32, Error> {
-        u32::try_from(self.int()?).map_err(|_| Error::Malformed)
-    }
-
-    /// See [`Reader::u32`].
-    pub fn u16(&mut self) -> Result<u16, Error> {
-        u16::try_from(self.int()?).map_err(|_| Error::Malformed)
-    }
-
-    /// See [`Reader::u32`].
-    pub fn u8(&mut self) -> Result<u8, Error> {
-        u8::try_from(self.int()?).map_err(|_| Error::Malformed)
+    /// Reads a number that must fit the unsigned type `T`.
+    pub fn uint<T: TryFrom<i128>>(&mut self) -> Result<T, Error> {
+        T::try_from(self.int()?).map_err(|_| Error::Malformed)
     }
 
     /// Reads a number in any integer format; nil is 0. An `i128` can hold all of them.
@@ -143,19 +122,12 @@ impl<'a> Reader<'a> {
     /// each is encoded as its own value, so the bytes can be borrowed. Other arrays are refused. Go accepts
     /// them, but no peer sends them.
     pub fn bytes(&mut self) -> Result<&'a [u8], Error> {
-        let before = self.rest;
-        match self.marker()? {
-            Marker::FixArray(_) | Marker::Array16 | Marker::Array32 => {
-                self.rest = before;
-                let n = self.array()?;
-                let elements = self.take(n as usize)?;
-                if elements.iter().all(|&byte| byte < 0x80) { Ok(elements) } else { Err(Error::Malformed) }
-            }
-            _ => {
-                self.rest = before;
-                self.raw()
-            }
+        if !matches!(self.clone().marker()?, Marker::FixArray(_) | Marker::Array16 | Marker::Array32) {
+            return self.raw();
         }
+        let n = self.array()?;
+        let elements = self.take(n as usize)?;
+        if elements.iter().all(|&byte| byte < 0x80) { Ok(elements) } else { Err(Error::Malformed) }
     }
 
     /// Skips one value and all that it contains. It does not recurse: an array or map only raises the count
@@ -241,20 +213,12 @@ impl<'a> Reader<'a> {
 
 /// Appends the head of a map of `entries` entries.
 pub fn write_map(out: &mut Vec<u8>, entries: usize) {
-    if entries < 16 {
-        out.push(Marker::FixMap(entries as u8).to_u8());
-    } else {
-        write_sized(out, Marker::Map16, Marker::Map32, entries);
-    }
+    write_head(out, entries, 16, [Marker::FixMap(entries as u8), Marker::Map16, Marker::Map32]);
 }
 
 /// Appends the head of an array of `elements` elements.
 pub fn write_array(out: &mut Vec<u8>, elements: usize) {
-    if elements < 16 {
-        out.push(Marker::FixArray(elements as u8).to_u8());
-    } else {
-        write_sized(out, Marker::Array16, Marker::Array32, elements);
-    }
+    write_head(out, elements, 16, [Marker::FixArray(elements as u8), Marker::Array16, Marker::Array32]);
 }
 
 /// Appends a text: fixstr, raw16 or raw32, never `str8` (go-msgpack 0.5.5 does not write it).
@@ -271,26 +235,15 @@ pub fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     }
 }
 
-/// Appends the header for `len` raw bytes. The caller then appends the bytes.
-pub fn write_raw_head(out: &mut Vec<u8>, len: usize) {
-    if len < 32 {
-        out.push(Marker::FixStr(len as u8).to_u8());
-    } else {
-        write_sized(out, Marker::Str16, Marker::Str32, len);
-    }
-}
-
 /// Appends a number in the shortest unsigned form.
 pub fn write_uint(out: &mut Vec<u8>, n: u64) {
-    let (marker, width) = match n {
-        0..=0x7F => return out.push(n as u8),
-        0x80..=0xFF => (Marker::U8, 1),
-        0x100..=0xFFFF => (Marker::U16, 2),
-        0x1_0000..=0xFFFF_FFFF => (Marker::U32, 4),
-        _ => (Marker::U64, 8),
-    };
-    out.push(marker.to_u8());
-    out.extend_from_slice(&n.to_be_bytes()[8 - width..]);
+    match n {
+        0..=0x7F => out.push(n as u8),
+        0x80..=0xFF => write_be(out, Marker::U8, n, 1),
+        0x100..=0xFFFF => write_be(out, Marker::U16, n, 2),
+        0x1_0000..=0xFFFF_FFFF => write_be(out, Marker::U32, n, 4),
+        _ => write_be(out, Marker::U64, n, 8),
+    }
 }
 
 /// Appends true or false.
@@ -299,21 +252,22 @@ pub fn write_bool(out: &mut Vec<u8>, value: bool) {
 }
 
 fn write_raw(out: &mut Vec<u8>, bytes: &[u8]) {
-    write_raw_head(out, bytes.len());
+    write_head(out, bytes.len(), 32, [Marker::FixStr(bytes.len() as u8), Marker::Str16, Marker::Str32]);
     out.extend_from_slice(bytes);
 }
 
-fn write_sized(out: &mut Vec<u8>, short: Marker, long: Marker, n: usize) {
-    match u16::try_from(n) {
-        Ok(n) => {
-            out.push(short.to_u8());
-            out.extend_from_slice(&n.to_be_bytes());
-        }
-        Err(_) => {
-            out.push(long.to_u8());
-            out.extend_from_slice(&(n as u32).to_be_bytes());
-        }
+/// Appends the shortest of three markers that can hold `len`.
+fn write_head(out: &mut Vec<u8>, len: usize, fixed_below: usize, [fixed, short, long]: [Marker; 3]) {
+    match len {
+        _ if len < fixed_below => out.push(fixed.to_u8()),
+        ..=0xFFFF => write_be(out, short, len as u64, 2),
+        _ => write_be(out, long, len as u64, 4),
     }
+}
+
+fn write_be(out: &mut Vec<u8>, marker: Marker, n: u64, width: usize) {
+    out.push(marker.to_u8());
+    out.extend_from_slice(&n.to_be_bytes()[8 - width..]);
 }
 
 #[cfg(test)]
@@ -365,7 +319,7 @@ mod tests {
         Reader::new(&bytes)
             .fields(&mut |key, value| {
                 if key == b"a" {
-                    a = value.u32()?;
+                    a = value.uint()?;
                 }
                 Ok(key == b"a")
             })

@@ -3,8 +3,9 @@
 
 pub mod query;
 
+use super::Error;
 use super::msgpack::{self, Reader};
-use super::{Error, field_str, field_uint};
+use super::structs::{Value, field};
 use crate::limits::STREAM_NODES_MAX;
 use query::{Query, Relay, UserEvent};
 
@@ -43,15 +44,16 @@ impl<'a> SerfMessage<'a> {
     /// Reads the payload of a user message.
     pub fn decode(payload: &'a [u8]) -> Result<Self, Error> {
         let (&kind, body) = payload.split_first().ok_or(Error::Truncated)?;
+        let reader = &mut Reader::new(body);
         match kind {
             LEAVE | JOIN => {}
-            USER_EVENT => return UserEvent::read(body).map(Self::UserEvent),
-            QUERY => return Query::read(body).map(Self::Query),
-            RELAY => return Relay::read(body).map(Self::Relay),
+            USER_EVENT => return UserEvent::read(reader).map(Self::UserEvent),
+            QUERY => return Query::read(reader).map(Self::Query),
+            RELAY => return Relay::read(reader).map(Self::Relay),
             _ => return Ok(Self::Other(kind)),
         }
         let (mut ltime, mut node, mut prune) = (0, "", false);
-        Reader::new(body).fields(&mut |key, value| {
+        reader.fields(&mut |key, value| {
             match key {
                 b"LTime" => ltime = value.uint()?,
                 b"Node" => node = value.str()?,
@@ -73,11 +75,10 @@ impl<'a> SerfMessage<'a> {
         };
         out.push(kind);
         msgpack::write_map(out, 2 + usize::from(prune.is_some()));
-        field_uint(out, "LTime", ltime);
-        field_str(out, "Node", node);
+        field(out, "LTime", ltime);
+        field(out, "Node", node);
         if let Some(prune) = prune {
-            msgpack::write_str(out, "Prune");
-            msgpack::write_bool(out, prune);
+            field(out, "Prune", prune);
         }
     }
 }
@@ -119,38 +120,27 @@ impl<'a> UserState<'a> {
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(PUSH_PULL);
         msgpack::write_map(out, 6);
-        field_uint(out, "EventLTime", self.event_ltime);
+        field(out, "EventLTime", self.event_ltime);
         msgpack::write_str(out, "Events");
         msgpack::write_array(out, 0);
-        field_uint(out, "LTime", self.ltime);
+        field(out, "LTime", self.ltime);
         msgpack::write_str(out, "LeftMembers");
         msgpack::write_array(out, self.left_members.len());
         self.left_members.iter().for_each(|name| msgpack::write_str(out, name));
-        field_uint(out, "QueryLTime", self.query_ltime);
+        field(out, "QueryLTime", self.query_ltime);
         msgpack::write_str(out, "StatusLTimes");
         msgpack::write_map(out, self.status_ltimes.len());
-        self.status_ltimes.iter().for_each(|&(name, ltime)| field_uint(out, name, ltime));
+        self.status_ltimes.iter().for_each(|&(name, ltime)| field(out, name, ltime));
     }
 }
 
 fn read_names<'a>(value: &mut Reader<'a>) -> Result<Vec<&'a str>, Error> {
-    let count = value.array()?;
-    let mut names = Vec::new();
-    for _ in 0..bounded(count)? {
-        names.push(value.str()?);
-    }
-    Ok(names)
+    (0..bounded(value.array()?)?).map(|_| value.str()).collect()
 }
 
 fn read_ltimes<'a>(value: &mut Reader<'a>) -> Result<Vec<(&'a str, u64)>, Error> {
-    let mut ltimes = Vec::new();
-    if value.nil() {
-        return Ok(ltimes);
-    }
-    for _ in 0..bounded(value.map()?)? {
-        ltimes.push((value.str()?, value.uint()?));
-    }
-    Ok(ltimes)
+    let count = if value.nil() { 0 } else { bounded(value.map()?)? };
+    (0..count).map(|_| Ok((value.str()?, value.uint()?))).collect()
 }
 
 fn bounded(count: u32) -> Result<u32, Error> {
@@ -166,21 +156,13 @@ pub fn tags(meta: &[u8]) -> impl Iterator<Item = (&str, &str)> {
 /// Iterates over the tags in a member's metadata, and stops at the first malformed one. As in Serf, metadata
 /// without the leading 0xFF is the value of the single tag `role`.
 pub fn raw_tags(meta: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
-    let (role, mut reader, mut left) = match meta.split_first() {
-        Some((&TAGS, map)) => {
-            let mut reader = Reader::new(map);
-            let left = reader.map().unwrap_or(0);
-            (None, reader, left)
-        }
-        _ => (Some(meta), Reader::new(&[]), 0),
-    };
-    let map = core::iter::from_fn(move || {
-        left = left.checked_sub(1)?;
-        let tag = reader.raw().and_then(|key| Ok((key, reader.raw()?)));
-        // The position of the next tag is unknown after an error.
-        tag.inspect_err(|_| left = 0).ok()
-    });
-    role.map(|role| (&b"role"[..], role)).into_iter().chain(map)
+    let map = meta.strip_prefix(&[TAGS]);
+    let role = map.is_none().then_some((&b"role"[..], meta));
+    let mut reader = Reader::new(map.unwrap_or_default());
+    let count = reader.map().unwrap_or(0);
+    // The position of the next tag is unknown after an error.
+    let tags = (0..count).map_while(move |_| Some((reader.raw().ok()?, reader.raw().ok()?)));
+    role.into_iter().chain(tags.fuse())
 }
 
 /// Returns the value of a tag. The last duplicate wins, as in Go's map.
@@ -193,7 +175,7 @@ pub fn tag<'a>(meta: &'a [u8], name: &str) -> Option<&'a str> {
 pub fn encode_tags<'a>(tags: impl ExactSizeIterator<Item = (&'a str, &'a str)>) -> Vec<u8> {
     let mut out = vec![TAGS];
     msgpack::write_map(&mut out, tags.len());
-    tags.for_each(|(key, value)| field_str(&mut out, key, value));
+    tags.for_each(|(key, value)| field(&mut out, key, value));
     out
 }
 

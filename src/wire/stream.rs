@@ -6,6 +6,7 @@ mod message;
 use super::lzw::{self, Input};
 use super::msgpack::Reader as Msgpack;
 use super::packet::Envelope;
+use super::structs::Value;
 use super::{ACK, Ack, COMPRESSED, ENCRYPTED, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER};
 use crate::limits::{STREAM_MAX, STREAM_VALUES_MAX};
 pub use message::{
@@ -83,23 +84,24 @@ impl Reader {
             return Ok(None);
         }
         let fits = data.len().min(STREAM_MAX - self.held.len());
-        self.hold(&data[..fits]);
+        self.held.reserve_exact(self.held_with(fits) - self.held.len());
+        self.held.extend_from_slice(&data[..fits]);
         let result = loop {
             match self.step(envelope) {
                 Ok(None) => {}
                 // In the middle of a stage: more may come, unless there is no room for more.
-                Err((Error::Truncated, _)) if !matches!(self.stage, Stage::Done) => {
+                Err(StreamError { error: Error::Truncated, .. }) if !matches!(self.stage, Stage::Done) => {
                     if fits == data.len() {
                         return Ok(None);
                     }
-                    break Err((Error::TooLong, None));
+                    break Err(Error::TooLong.into());
                 }
                 other => break other,
             }
         };
         self.stage = Stage::Done;
         self.held = Vec::new();
-        result.map_err(|(error, reply)| StreamError { error, reply: reply.filter(|_| self.accepted) })
+        result.map_err(|failure| if self.accepted { failure } else { failure.error.into() })
     }
 
     /// Bytes held at the moment, for the budget of all streams.
@@ -113,16 +115,11 @@ impl Reader {
         if needed > held { needed.max((2 * held).min(STREAM_MAX)) } else { held }
     }
 
-    fn hold(&mut self, data: &[u8]) {
-        self.held.reserve_exact(self.held_with(data.len()) - self.held.len());
-        self.held.extend_from_slice(data);
-    }
-
     /// Advances one stage. Returns [`Error::Truncated`] and changes nothing while the stage is incomplete.
-    fn step(&mut self, envelope: &Envelope) -> Result<Option<Received>, Failure> {
+    fn step(&mut self, envelope: &Envelope) -> Result<Option<Received>, StreamError> {
         match self.stage {
             Stage::Label => {
-                let header = envelope.check_label(&self.held).map_err(silent)?;
+                let header = envelope.check_label(&self.held)?;
                 self.held.drain(..header);
                 self.stage = Stage::Frame;
                 Ok(None)
@@ -131,22 +128,18 @@ impl Reader {
                 self.stage = self.read_frame_head(envelope)?;
                 Ok(None)
             }
-            Stage::Sealed { length } => {
-                if self.held.len() < FRAME_HEAD + length {
-                    return Err((Error::Truncated, None));
-                }
-                self.open_frame(envelope, length).map(Some)
-            }
+            Stage::Sealed { length } if self.held.len() < FRAME_HEAD + length => Err(Error::Truncated.into()),
+            Stage::Sealed { length } => self.open_frame(envelope, length).map(Some),
             Stage::Compressed => self.read_compressed().map(Some),
             Stage::Message(progress) => {
-                let progress = advance(&self.held, progress).map_err(silent)?;
+                let progress = advance(&self.held, progress)?;
                 self.stage = Stage::Message(progress);
                 match progress {
                     Progress::Rest { end } if self.held.len() >= end => {
                         self.held.truncate(end);
                         Ok(Some(Received { bytes: core::mem::take(&mut self.held) }))
                     }
-                    Progress::Rest { .. } => Err((Error::Truncated, None)),
+                    Progress::Rest { .. } => Err(Error::Truncated.into()),
                     _ => Ok(None),
                 }
             }
@@ -154,31 +147,30 @@ impl Reader {
         }
     }
 
-    fn read_frame_head(&self, envelope: &Envelope) -> Result<Stage, Failure> {
-        let kind = *self.held.first().ok_or((Error::Truncated, None))?;
+    fn read_frame_head(&self, envelope: &Envelope) -> Result<Stage, StreamError> {
+        let kind = *self.held.first().ok_or(Error::Truncated)?;
         match (kind, envelope.keys.is_empty()) {
-            (ENCRYPTED, true) => Err((Error::NotAuthentic, Some(ENCRYPTED_REPLY))),
+            (ENCRYPTED, true) => Err(answered(Error::NotAuthentic, ENCRYPTED_REPLY)),
             (ENCRYPTED, false) => {
-                let length = self.held[1..].first_chunk().ok_or((Error::Truncated, None))?;
+                let length = self.held[1..].first_chunk().ok_or(Error::Truncated)?;
                 let length = u32::from_be_bytes(*length) as usize;
                 if length > STREAM_MAX - FRAME_HEAD {
-                    return Err((Error::TooLong, Some(TOO_LONG_REPLY)));
+                    return Err(answered(Error::TooLong, TOO_LONG_REPLY));
                 }
                 Ok(Stage::Sealed { length })
             }
-            (_, false) => Err((Error::NotAuthentic, Some(PLAIN_REPLY))),
+            (_, false) => Err(answered(Error::NotAuthentic, PLAIN_REPLY)),
             (COMPRESSED, true) => Ok(Stage::Compressed),
             (_, true) => Ok(Stage::Message(Progress::Head)),
         }
     }
 
     /// Decrypts the complete frame, in place.
-    fn open_frame(&mut self, envelope: &Envelope, length: usize) -> Result<Received, Failure> {
+    fn open_frame(&mut self, envelope: &Envelope, length: usize) -> Result<Received, StreamError> {
         self.stage = Stage::Done;
-        let mut aad = [0; FRAME_HEAD + 255];
-        let aad = frame_aad(&mut aad, length, envelope.label());
+        let aad = &frame_aad(length, envelope.label());
         let frame = &mut self.held[FRAME_HEAD..FRAME_HEAD + length];
-        let plain = envelope.keys.open(aad, frame).map_err(|error| (error, Some(WRONG_KEY_REPLY)))?.len();
+        let plain = envelope.keys.open(aad, frame).map_err(|error| answered(error, WRONG_KEY_REPLY))?.len();
         // The plaintext lies where the ciphertext was: behind version and nonce.
         self.held.truncate(FRAME_HEAD + super::crypt::HEAD + plain);
         self.held.drain(..FRAME_HEAD + super::crypt::HEAD);
@@ -188,24 +180,26 @@ impl Reader {
         }
     }
 
-    fn read_compressed(&mut self) -> Result<Received, Failure> {
+    fn read_compressed(&mut self) -> Result<Received, StreamError> {
         let body = self.held.get(1..).unwrap_or_default();
         let mut reader = Msgpack::with_limit(body, STREAM_VALUES_MAX);
-        let buf = lzw::read_map(&mut reader).map_err(|error| (error, Some(COMPRESSION_REPLY)))?;
+        let buf = lzw::read_map(&mut reader).map_err(|error| answered(error, COMPRESSION_REPLY))?;
         self.stage = Stage::Done;
         let mut inflated = Vec::new();
         lzw::inflate(Input::Apart(buf), &mut inflated, STREAM_MAX)
-            .map_err(|error| (error, Some(COMPRESSION_REPLY)))?;
+            .map_err(|error| answered(error, COMPRESSION_REPLY))?;
         complete(inflated)
     }
 }
 
-/// An error, and the text that memberlist replies with.
-type Failure = (Error, Option<&'static str>);
+impl From<Error> for StreamError {
+    fn from(error: Error) -> Self {
+        Self { error, reply: None }
+    }
+}
 
-/// An error on which memberlist closes without a reply.
-fn silent(error: Error) -> Failure {
-    (error, None)
+fn answered(error: Error, reply: &'static str) -> StreamError {
+    StreamError { error, reply: Some(reply) }
 }
 
 // The texts of the newest memberlist (old ones begin with a capital, or say it a little differently).
@@ -216,12 +210,12 @@ const WRONG_KEY_REPLY: &str = "no installed keys could decrypt the message";
 const COMPRESSION_REPLY: &str = "failed to decompress the message";
 
 /// Checks a decrypted or decompressed message, which must be complete.
-fn complete(bytes: Vec<u8>) -> Result<Received, Failure> {
+fn complete(bytes: Vec<u8>) -> Result<Received, StreamError> {
     let mut progress = Progress::Head;
     loop {
-        progress = advance(&bytes, progress).map_err(silent)?;
+        progress = advance(&bytes, progress)?;
         if let Progress::Rest { end } = progress {
-            return if end <= bytes.len() { Ok(Received { bytes }) } else { Err((Error::Truncated, None)) };
+            return if end <= bytes.len() { Ok(Received { bytes }) } else { Err(Error::Truncated.into()) };
         }
     }
 }
@@ -287,8 +281,7 @@ pub fn seal(envelope: &Envelope, opener: bool, nonce: [u8; 12], body: &[u8]) -> 
         return out;
     }
     let length = body.len() + envelope.keys.overhead();
-    let mut aad = [0; FRAME_HEAD + 255];
-    let aad = frame_aad(&mut aad, length, envelope.label());
+    let aad = &frame_aad(length, envelope.label());
     out.reserve_exact(FRAME_HEAD + length);
     out.extend_from_slice(&aad[..FRAME_HEAD]);
     envelope.keys.seal(nonce, aad, body, &mut out);
@@ -296,12 +289,8 @@ pub fn seal(envelope: &Envelope, opener: bool, nonce: [u8; 12], body: &[u8]) -> 
 }
 
 /// Builds the additional authenticated data. In both directions it is the frame header and the label.
-fn frame_aad<'a>(aad: &'a mut [u8; FRAME_HEAD + 255], length: usize, label: &[u8]) -> &'a [u8] {
-    let end = FRAME_HEAD + label.len();
-    aad[0] = ENCRYPTED;
-    aad[1..FRAME_HEAD].copy_from_slice(&(length as u32).to_be_bytes());
-    aad[FRAME_HEAD..end].copy_from_slice(label);
-    &aad[..end]
+fn frame_aad(length: usize, label: &[u8]) -> Vec<u8> {
+    [&[ENCRYPTED][..], &(length as u32).to_be_bytes(), label].concat()
 }
 
 #[cfg(test)]

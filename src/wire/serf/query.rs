@@ -1,10 +1,11 @@
 //! Serf's user events and queries, and the responses about keys and name conflicts.
 
-use super::{Error, field_str, field_uint, tags};
+use super::{Error, tags};
+use crate::wire::Vsn;
 use crate::wire::base64;
 use crate::wire::crypt::Key;
 use crate::wire::msgpack::{self, Reader};
-use crate::wire::{Vsn, field_bytes};
+use crate::wire::structs::{Value, field, go_struct, read_field};
 
 // Serf's own type bytes.
 const QUERY_RESPONSE: u8 = 5;
@@ -17,71 +18,35 @@ const FILTER_NODES: u8 = 0;
 const FLAG_ACK: u32 = 1;
 const FLAG_DO_NOT_PASS_ON: u32 = 2;
 
-/// A user event, as sent by `serf event`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct UserEvent<'a> {
-    pub ltime: u64,
-    pub name: &'a str,
-    pub payload: &'a [u8],
-    /// Whether events of one name may be merged.
-    pub coalesce: bool,
-}
-
-impl<'a> UserEvent<'a> {
-    pub(super) fn read(body: &'a [u8]) -> Result<Self, Error> {
-        let mut event = Self::default();
-        Reader::new(body).fields(&mut |key, value| {
-            match key {
-                b"CC" => event.coalesce = value.bool()?,
-                b"LTime" => event.ltime = value.uint()?,
-                b"Name" => event.name = value.str()?,
-                b"Payload" => event.payload = value.bytes()?,
-                _ => return Ok(false),
-            }
-            Ok(true)
-        })?;
-        Ok(event)
+go_struct! {
+    /// A user event, as sent by `serf event`.
+    pub struct UserEvent<'a> {
+        /// Whether events of one name may be merged.
+        pub coalesce as "CC": bool,
+        pub ltime as "LTime": u64,
+        pub name as "Name": &'a str,
+        pub payload as "Payload": &'a [u8],
     }
 }
 
-/// A query. `Timeout` and `RelayFactor` are not read, because picored answers directly and at once.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Query<'a> {
-    pub ltime: u64,
-    /// With `ltime` it is the query's identity.
-    pub id: u32,
-    /// Where the answers go: 4 or 16 bytes, and a port.
-    pub addr: &'a [u8],
-    pub port: u16,
-    pub source_node: &'a str,
-    pub flags: u32,
-    pub name: &'a str,
-    pub payload: &'a [u8],
-    /// The encoded array of filters.
-    filters: &'a [u8],
+go_struct! {
+    /// A query. `Timeout` and `RelayFactor` are not read, because picored answers directly and at once.
+    pub struct Query<'a> {
+        /// Where the answers go: 4 or 16 bytes, and a port.
+        pub addr as "Addr": &'a [u8],
+        filters as "Filters": Filters<'a>,
+        pub flags as "Flags": u32,
+        /// With `ltime` it is the query's identity.
+        pub id as "ID": u32,
+        pub ltime as "LTime": u64,
+        pub name as "Name": &'a str,
+        pub payload as "Payload": &'a [u8],
+        pub port as "Port": u16,
+        pub source_node as "SourceNode": &'a str,
+    }
 }
 
-impl<'a> Query<'a> {
-    pub(super) fn read(body: &'a [u8]) -> Result<Self, Error> {
-        let mut query = Self::default();
-        Reader::new(body).fields(&mut |key, value| {
-            match key {
-                b"Addr" => query.addr = value.bytes()?,
-                b"Filters" => query.filters = skipped(value)?,
-                b"Flags" => query.flags = value.u32()?,
-                b"ID" => query.id = value.u32()?,
-                b"LTime" => query.ltime = value.uint()?,
-                b"Name" => query.name = value.str()?,
-                b"Payload" => query.payload = value.bytes()?,
-                b"Port" => query.port = value.u16()?,
-                b"SourceNode" => query.source_node = value.str()?,
-                _ => return Ok(false),
-            }
-            Ok(true)
-        })?;
-        Ok(query)
-    }
-
+impl Query<'_> {
     pub fn wants_ack(&self) -> bool {
         self.flags & FLAG_ACK != 0
     }
@@ -97,10 +62,10 @@ impl<'a> Query<'a> {
     }
 
     fn meets_filters(&self, node: &str) -> Result<bool, Error> {
-        if self.filters.is_empty() {
+        if self.filters.0.is_empty() {
             return Ok(true);
         }
-        let mut filters = Reader::new(self.filters);
+        let mut filters = Reader::new(self.filters.0);
         for _ in 0..filters.array()? {
             let Some((&FILTER_NODES, names)) = filters.bytes()?.split_first() else { return Ok(false) };
             let mut names = Reader::new(names);
@@ -116,11 +81,20 @@ impl<'a> Query<'a> {
     }
 }
 
-/// Skips the next value and returns its bytes.
-fn skipped<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Error> {
-    let before = reader.rest();
-    reader.skip()?;
-    Ok(before.get(..before.len() - reader.rest().len()).unwrap_or_default())
+/// The encoded array of a query's filters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Filters<'a>(&'a [u8]);
+
+impl<'a> Value<'a> for Filters<'a> {
+    fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
+        let mut before = reader.clone();
+        reader.skip()?;
+        before.take(before.rest().len() - reader.rest().len()).map(Self)
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        if self.0.is_empty() { msgpack::write_array(out, 0) } else { out.extend_from_slice(self.0) }
+    }
 }
 
 /// A response to a query, or with `ack` only its acknowledgement.
@@ -139,11 +113,11 @@ impl QueryResponse<'_> {
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(QUERY_RESPONSE);
         msgpack::write_map(out, 5);
-        field_uint(out, "Flags", if self.ack { FLAG_ACK } else { 0 });
-        field_str(out, "From", self.from);
-        field_uint(out, "ID", self.id);
-        field_uint(out, "LTime", self.ltime);
-        field_bytes(out, "Payload", self.payload);
+        field(out, "Flags", if self.ack { FLAG_ACK } else { 0 });
+        field(out, "From", self.from);
+        field(out, "ID", self.id);
+        field(out, "LTime", self.ltime);
+        field(out, "Payload", self.payload);
     }
 }
 
@@ -158,25 +132,21 @@ pub struct Relay<'a> {
 }
 
 impl<'a> Relay<'a> {
-    pub(super) fn read(body: &'a [u8]) -> Result<Self, Error> {
+    pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
         let mut relay = Self::default();
-        let mut reader = Reader::new(body);
-        reader.fields(&mut |key, value| {
-            if key != b"DestAddr" {
-                return Ok(false);
+        let mut address = |key: &[u8], value: &mut Reader<'a>| {
+            match key {
+                b"IP" => relay.addr = value.bytes()?,
+                b"Port" => relay.port = value.uint()?,
+                _ => return Ok(false),
             }
-            value.fields(&mut |key, value| {
-                match key {
-                    b"IP" => relay.addr = value.bytes()?,
-                    b"Port" => relay.port = value.u16()?,
-                    _ => return Ok(false),
-                }
-                Ok(true)
-            })?;
             Ok(true)
+        };
+        reader.fields(&mut |key, value| match key {
+            b"DestAddr" => value.fields(&mut address).map(|()| true),
+            _ => Ok(false),
         })?;
-        relay.message = reader.rest();
-        Ok(relay)
+        Ok(Self { message: reader.rest(), ..relay })
     }
 }
 
@@ -206,19 +176,19 @@ impl Record<'_> {
         let [protocol_min, protocol_max, protocol, delegate_min, delegate_max, delegate] = self.vsn;
         let mut out = vec![CONFLICT_RESPONSE];
         msgpack::write_map(&mut out, 11);
-        field_bytes(&mut out, "Addr", self.addr);
-        field_uint(&mut out, "DelegateCur", delegate);
-        field_uint(&mut out, "DelegateMax", delegate_max);
-        field_uint(&mut out, "DelegateMin", delegate_min);
-        field_str(&mut out, "Name", self.name);
-        field_uint(&mut out, "Port", self.port);
-        field_uint(&mut out, "ProtocolCur", protocol);
-        field_uint(&mut out, "ProtocolMax", protocol_max);
-        field_uint(&mut out, "ProtocolMin", protocol_min);
-        field_uint(&mut out, "Status", self.status as u8);
+        field(&mut out, "Addr", self.addr);
+        field(&mut out, "DelegateCur", delegate);
+        field(&mut out, "DelegateMax", delegate_max);
+        field(&mut out, "DelegateMin", delegate_min);
+        field(&mut out, "Name", self.name);
+        field(&mut out, "Port", self.port);
+        field(&mut out, "ProtocolCur", protocol);
+        field(&mut out, "ProtocolMax", protocol_max);
+        field(&mut out, "ProtocolMin", protocol_min);
+        field(&mut out, "Status", self.status as u8);
         msgpack::write_str(&mut out, "Tags");
         msgpack::write_map(&mut out, tags(self.meta).count());
-        tags(self.meta).for_each(|(name, value)| field_str(&mut out, name, value));
+        tags(self.meta).for_each(|(name, value)| field(&mut out, name, value));
         out
     }
 }
@@ -226,15 +196,7 @@ impl Record<'_> {
 /// The key in the payload of a query about keys.
 pub fn requested_key(payload: &[u8]) -> Result<&[u8], Error> {
     let Some((&KEY_REQUEST, body)) = payload.split_first() else { return Err(Error::Malformed) };
-    let mut requested: &[u8] = &[];
-    Reader::new(body).fields(&mut |key, value| {
-        let known = key == b"Key";
-        if known {
-            requested = value.bytes()?;
-        }
-        Ok(known)
-    })?;
-    Ok(requested)
+    read_field(&mut Reader::new(body), "Key", Reader::bytes)
 }
 
 /// Encodes the payload of a response to a key query. `keys` is the ring with the primary key first, or empty if the
@@ -246,10 +208,9 @@ pub fn key_response(result: bool, message: &str, keys: &[Key]) -> Vec<u8> {
     msgpack::write_str(&mut out, "Keys");
     msgpack::write_array(&mut out, keys.len());
     keys.iter().for_each(|key| msgpack::write_str(&mut out, &text(key)));
-    field_str(&mut out, "Message", message);
-    field_str(&mut out, "PrimaryKey", &keys.first().map(text).unwrap_or_default());
-    msgpack::write_str(&mut out, "Result");
-    msgpack::write_bool(&mut out, result);
+    field(&mut out, "Message", message);
+    field(&mut out, "PrimaryKey", &*keys.first().map(text).unwrap_or_default());
+    field(&mut out, "Result", result);
     out
 }
 

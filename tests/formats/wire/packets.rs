@@ -149,7 +149,12 @@ fn sealed(keys: &KeyRing, case: &Value) -> Vec<u8> {
         (nonce(&bytes_of(&case["nonce"])), bytes_of(&case["aad"]), bytes_of(&case["plain"]));
     let mut out = Vec::new();
     match case["version"].as_u64().unwrap() {
-        0 => keys.seal_version_0(nonce, &aad, &plain, &mut out),
+        // picored only reads version 0. It differs in its padding and its first byte, which is not authenticated.
+        0 => {
+            let padding = 16 - plain.len() % 16;
+            keys.seal(nonce, &aad, &[plain, vec![padding as u8; padding]].concat(), &mut out);
+            out[0] = 0;
+        }
         _ => keys.seal(nonce, &aad, &plain, &mut out),
     }
     out
