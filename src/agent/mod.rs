@@ -375,7 +375,7 @@ impl Agent {
     }
     pub fn handle_client_gone(&mut self, client: ClientId) {
         self.operator.followers.retain(|&follower| follower != client);
-        self.shutdown.forget(client);
+        self.operator.awaiting_exit.retain(|&waiting| waiting != client);
         self.cancel_pings(client);
     }
     /// Takes the process's resource usage, for `status`.

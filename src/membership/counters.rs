@@ -114,6 +114,14 @@ impl Counters {
         self.last_refusal = why;
     }
 
+    /// Returns `is_within`, and counts a refusal if it is false.
+    pub(super) fn check(&mut self, is_within: bool, limit: Refusal) -> bool {
+        if !is_within {
+            self.refuse(limit);
+        }
+        is_within
+    }
+
     pub(super) fn count_bad(&mut self, error: wire::Error) {
         self.bad[error.kind()] += 1;
     }
@@ -121,19 +129,11 @@ impl Counters {
     /// Returns false, and counts a refusal, for an implausibly high incarnation. The accused node could never
     /// refute it.
     pub(super) fn check_incarnation(&mut self, incarnation: u32) -> bool {
-        let possible = incarnation <= limits::INCARNATION_MAX;
-        if !possible {
-            self.refuse(Refusal::Incarnation);
-        }
-        possible
+        self.check(incarnation <= limits::INCARNATION_MAX, Refusal::Incarnation)
     }
 
     /// Returns false, and counts a refusal, for an implausibly high time. All later messages would look too old.
     pub(super) fn check_lamport_time(&mut self, ltime: u64) -> bool {
-        let possible = ltime <= limits::LAMPORT_MAX;
-        if !possible {
-            self.refuse(Refusal::LamportTime);
-        }
-        possible
+        self.check(ltime <= limits::LAMPORT_MAX, Refusal::LamportTime)
     }
 }

@@ -2,7 +2,7 @@
 //! memberlist's `TransmitLimitedQueue`.
 
 use core::cmp::Reverse;
-use core::hash::Hasher as _;
+use core::hash::{BuildHasher, BuildHasherDefault, Hash};
 use std::hash::DefaultHasher;
 
 use crate::limits::BROADCASTS_MAX;
@@ -86,10 +86,8 @@ impl Broadcasts {
     }
 }
 
-fn hash_of(subject: &str) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    hasher.write(subject.as_bytes());
-    hasher.finish()
+pub fn hash_of(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
 fn order(b: &Broadcast) -> (u32, Reverse<usize>, Reverse<u64>) {

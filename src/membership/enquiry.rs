@@ -5,18 +5,18 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use std::rc::Rc;
 
-use super::member::{AddrBytes, State};
+use super::member::{State, WireAddr};
 use super::transmit::Outgoing;
 use super::{Member, Membership};
 use crate::time::Instant;
-use crate::wire::{Alive, Claim, Ping};
+use crate::wire::{Alive, Ping};
 
 /// The most enquiries that run at once.
 const ENQUIRIES_MAX: usize = 8;
 /// Pings that a member must leave unanswered before another address gets its name.
 const CHALLENGE_PINGS: u32 = 3;
 /// The minimum pause before a peer's claim triggers the same ping or push/pull again.
-pub(super) const ASK_AGAIN: Duration = Duration::from_secs(5);
+const ASK_AGAIN: Duration = Duration::from_secs(5);
 /// The pause before we ping a member again that has moved to another cluster.
 pub(super) const FOREIGN_AGAIN: Duration = Duration::from_secs(60);
 /// A node that the cluster knows is pinged about once per probe interval, and at least this often.
@@ -25,21 +25,26 @@ const PING_GAP_MAX: Duration = Duration::from_secs(60);
 /// minutes apart in the largest clusters.
 const CLAIM_LIFETIME: Duration = Duration::from_secs(600);
 
+/// Returns whether [`ASK_AGAIN`] has passed since `asked_at`, and if so sets it to `now`.
+pub(super) fn ask_now(asked_at: &mut Option<Instant>, now: Instant) -> bool {
+    let is_due = asked_at.is_none_or(|at| now.since(at) >= ASK_AGAIN);
+    if is_due {
+        *asked_at = Some(now);
+    }
+    is_due
+}
+
 /// An enquiry that waits for its ack.
 #[derive(Debug)]
 pub(super) struct Enquiry {
     pub node: Rc<str>,
-    addr: SocketAddr,
+    pub addr: SocketAddr,
     pub seq: u32,
     pub deadline: Instant,
     purpose: Purpose,
 }
 
 impl Enquiry {
-    pub fn is_about(&self, addr: SocketAddr) -> bool {
-        self.addr == addr
-    }
-
     fn challenges(&self, node: &str) -> bool {
         *self.node == *node && matches!(self.purpose, Purpose::Challenge { .. })
     }
@@ -64,8 +69,7 @@ enum Purpose {
 /// An alive message that is kept until its claim is decided.
 #[derive(Debug)]
 struct OwnedAlive {
-    addr: AddrBytes,
-    port: u16,
+    addr: WireAddr,
     incarnation: u32,
     meta: Box<[u8]>,
     vsn: Box<[u8]>,
@@ -73,14 +77,13 @@ struct OwnedAlive {
 
 impl OwnedAlive {
     fn new(alive: &Alive<'_>) -> Option<Box<Self>> {
-        let addr = AddrBytes::parse(alive.addr)?;
-        let (port, incarnation) = (alive.port, alive.incarnation);
-        Some(Box::new(Self { addr, port, incarnation, meta: alive.meta.into(), vsn: alive.vsn.into() }))
+        let (addr, incarnation) = (WireAddr::parse(alive.addr, alive.port)?, alive.incarnation);
+        Some(Box::new(Self { addr, incarnation, meta: alive.meta.into(), vsn: alive.vsn.into() }))
     }
 
     fn of<'a>(&'a self, node: &'a str) -> Alive<'a> {
-        let (port, incarnation) = (self.port, self.incarnation);
-        Alive { node, addr: self.addr.as_slice(), port, incarnation, meta: &self.meta, vsn: &self.vsn }
+        let (port, incarnation) = (self.addr.port, self.incarnation);
+        Alive { node, addr: self.addr.bytes(), port, incarnation, meta: &self.meta, vsn: &self.vsn }
     }
 }
 
@@ -88,20 +91,16 @@ impl Membership {
     /// Pings a failed member that a peer reports as alive.
     pub(super) fn ask_whether_back(&mut self, now: Instant, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
-        if member.asked_at.is_some_and(|at| now.since(at) < ASK_AGAIN) {
-            return;
+        if ask_now(&mut member.asked_at, now) {
+            let (node, addr) = (member.name.clone(), member.addr);
+            self.enquire_revival(now, node, addr);
         }
-        member.asked_at = Some(now);
-        let (node, addr) = (member.name.clone(), member.addr);
-        self.enquire(now, node, addr, Purpose::Revival);
     }
 
     /// Pings the failed member that has waited longest. This runs in every probe round and heals partitions.
     pub(super) fn ping_failed_member(&mut self, now: Instant) {
-        let is_due = |m: &&Member| m.state == State::Dead && m.asked_at.is_none_or(|at| at <= now);
-        let failed = self.table.members().iter().filter(is_due);
-        let longest_ago = failed.min_by_key(|m| m.asked_at).map(|m| m.name.clone());
-        if let Some(member) = longest_ago.and_then(|node| self.table.get_mut(&node)) {
+        let is_due = |m: &&mut Member| m.state == State::Dead && m.asked_at.is_none_or(|at| at <= now);
+        if let Some(member) = self.table.members_mut().iter_mut().filter(is_due).min_by_key(|m| m.asked_at) {
             member.asked_at = Some(now);
             let (node, addr) = (member.name.clone(), member.addr);
             self.enquire(now, node, addr, Purpose::Revival);
@@ -116,7 +115,7 @@ impl Membership {
         let Some(claim) = OwnedAlive::new(alive) else { return };
         if let Some(enquiry) = self.enquiries.iter_mut().find(|enquiry| enquiry.node == node) {
             if let Purpose::Challenge { claim: before, .. } = &mut enquiry.purpose
-                && (before.addr.ip(), before.port) == (claim.addr.ip(), claim.port)
+                && before.addr.socket() == claim.addr.socket()
                 && before.incarnation < claim.incarnation
             {
                 *before = claim; // keep the newest metadata
@@ -139,10 +138,9 @@ impl Membership {
         let alive = claim.of(node);
         let Some(member) = self.table.get(node).filter(|m| m.state.is_running()) else { return };
         if answered {
-            self.take_over(now, &alive, &claim.addr, claim.port);
+            self.take_over(now, &alive, claim.addr);
         } else if alive.incarnation > member.incarnation {
-            let (addr, port) = (member.addr_bytes(), member.addr.port());
-            self.apply_alive(now, &alive, &addr, port);
+            self.apply_alive(now, &alive, member.wire_addr(), true);
         }
     }
 
@@ -157,7 +155,7 @@ impl Membership {
         }
         let seq = self.prober.next_seq();
         let deadline = now + self.config.timing.probe_timeout;
-        self.send(Outgoing::Ping { to: addr, node: node.clone(), seq, suspect: None });
+        self.send(addr, Outgoing::Ping { node: node.clone(), seq, suspect: None });
         self.enquiries.push(Enquiry { node, addr, seq, deadline, purpose });
     }
 
@@ -192,15 +190,10 @@ impl Membership {
 
     /// Nobody could reach the old address. Declares the member dead, then accepts the claim.
     fn reassign_name(&mut self, now: Instant, node: &str, silent: SocketAddr, claim: &OwnedAlive) {
-        let Some(member) = self.table.get_mut(node).filter(|m| m.addr == silent && m.state.is_running())
-        else {
-            return;
-        };
-        member.previous_owner = None;
-        let incarnation = member.incarnation;
-        let from = self.config.node.clone();
-        self.handle_dead(now, &Claim { node, from: &from, incarnation });
-        self.handle_alive(now, &claim.of(node));
+        if self.table.get(node).is_some_and(|m| m.addr == silent && m.state.is_running()) {
+            self.declare_dead(now, node);
+            self.handle_alive(now, &claim.of(node), None);
+        }
     }
 
     pub(super) fn enquiry_answered(&mut self, now: Instant, at: usize) {
@@ -236,8 +229,7 @@ impl Membership {
     /// message may be a refutation, or announce a new address after a restart.
     pub(super) fn ask_for_table(&mut self, now: Instant, node: &str) {
         let Some(member) = self.table.get_mut(node) else { return };
-        if member.asked_at.is_none_or(|at| now.since(at) >= ASK_AGAIN) {
-            member.asked_at = Some(now);
+        if ask_now(&mut member.asked_at, now) {
             let addr = member.addr;
             self.sync_with(now, addr);
         }

@@ -203,11 +203,7 @@ pub struct Pinged {
 }
 
 /// How long an answer took, or why there is none.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    Took(Duration),
-    Missing(Box<str>),
-}
+pub type Answer = Result<Duration, Box<str>>;
 
 names! {
     /// The key operation that a query requests.

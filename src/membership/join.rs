@@ -5,7 +5,7 @@
 
 use core::net::{IpAddr, SocketAddr};
 
-use super::member::{AddrBytes, Member};
+use super::member::{Member, WireAddr};
 use super::streams::Cause;
 use super::target::{
     Join, JoinEntry, JoinError, LeadsTo, Phase, RETRY_MIN, THIS_MACHINE, is_own_loopback, is_own_name,
@@ -155,7 +155,8 @@ impl Membership {
         join.phase = Phase::Idle;
         while let Some(&to) = join.addrs.get(join.next_addr) {
             join.next_addr += 1;
-            if self.leaving.is_none() && self.table.running_at(to).is_none() {
+            let is_there = |m: &Member| m.addr == to && m.is_known_to_run();
+            if self.leaving.is_none() && !self.table.members().iter().any(is_there) {
                 self.joins.targets[i].phase = match self.push_pull(now, to, Cause::Target(i)) {
                     true => Phase::Exchanging,
                     false => Phase::Waiting { until: now + RETRY_MIN },
@@ -212,9 +213,8 @@ impl Membership {
 
     /// Whether `node` is this one: it has our name and our address.
     fn is_this_node(&self, node: &NodeState<'_>) -> bool {
-        let me = self.me();
-        let same_address = node.port == me.addr.port() && *node.addr == *me.addr_bytes().as_slice();
-        *node.name == *me.name && same_address
+        *node.name == *self.config.node
+            && WireAddr::parse(node.addr, node.port) == Some(self.me().wire_addr())
     }
 
     /// Returns why a completed push/pull does not count as a join.
@@ -232,7 +232,7 @@ impl Membership {
             return None;
         }
         let is_there = |node: &NodeState<'_>| {
-            let addr = AddrBytes::parse(node.addr).map(|addr| SocketAddr::new(addr.ip(), node.port));
+            let addr = WireAddr::parse(node.addr, node.port).map(WireAddr::socket);
             node.state == WireState::Alive && addr == Some(peer)
         };
         let is_taken = |name| self.table.get(name).is_some_and(|m| m.addr != peer && m.state.is_running());

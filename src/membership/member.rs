@@ -1,7 +1,7 @@
 //! The member table and its entries. A member's name is its identity.
 
 use core::cell::Cell;
-use core::net::{IpAddr, Ipv4Addr, SocketAddr};
+use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::rc::Rc;
 
@@ -132,8 +132,8 @@ impl Member {
     }
 
     /// Stores the contents of an accepted alive message.
-    pub(super) fn set_alive(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16) {
-        let to = SocketAddr::new(addr.ip(), port);
+    pub(super) fn set_alive(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr) {
+        let to = addr.socket();
         if self.addr != to || !self.state.is_running() {
             (self.udp_blocked, self.udp_streak) = (false, 0);
         }
@@ -160,14 +160,9 @@ impl Member {
         self.state.is_running() && self.heard
     }
 
-    /// Compares the encoded address, as memberlist does.
-    pub(super) fn has_address(&self, addr: &AddrBytes, port: u16) -> bool {
-        self.addr.port() == port && AddrBytes::new(self.addr.ip(), self.mapped).as_slice() == addr.as_slice()
-    }
-
-    /// The address bytes as they go over the wire.
-    pub(super) fn addr_bytes(&self) -> AddrBytes {
-        AddrBytes::new(self.addr.ip(), self.mapped)
+    /// The address as it goes over the wire.
+    pub(super) fn wire_addr(&self) -> WireAddr {
+        WireAddr::new(self.addr, self.mapped)
     }
 
     /// Whether `claim` may be late gossip about the previous owner of the name. A goodbye is the previous owner's
@@ -203,59 +198,45 @@ impl Member {
     }
 }
 
-/// An address in the protocol's form: 4 bytes, or 16 (IPv6, or IPv4 mapped into it).
+/// An address and port in the protocol's form. Like memberlist, `==` tells the two forms of an IPv4 address apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct AddrBytes {
-    bytes: [u8; 16],
-    len: u8,
+pub(super) struct WireAddr {
+    /// IPv6, or IPv4 mapped into it.
+    octets: [u8; 16],
+    /// Only the last 4 bytes are sent.
+    is_short: bool,
+    pub port: u16,
 }
 
-impl AddrBytes {
-    pub fn new(ip: IpAddr, mapped: bool) -> Self {
-        let mut bytes = [0; 16];
-        let len = match ip {
-            IpAddr::V4(v4) if !mapped => {
-                bytes[..4].copy_from_slice(&v4.octets());
-                4
-            }
-            IpAddr::V4(v4) => {
-                bytes = v4.to_ipv6_mapped().octets();
-                16
-            }
-            IpAddr::V6(v6) => {
-                bytes = v6.octets();
-                16
-            }
+impl WireAddr {
+    pub fn new(addr: SocketAddr, mapped: bool) -> Self {
+        let ip = match addr.ip() {
+            IpAddr::V4(v4) => v4.to_ipv6_mapped(),
+            IpAddr::V6(v6) => v6,
         };
-        Self { bytes, len }
+        Self { octets: ip.octets(), is_short: addr.is_ipv4() && !mapped, port: addr.port() }
     }
 
     /// Reads received bytes; `None` if they are neither 4 nor 16.
-    pub fn parse(received: &[u8]) -> Option<Self> {
-        let mut bytes = [0; 16];
-        let len = received.len();
-        if len != 4 && len != 16 {
-            return None;
+    pub fn parse(received: &[u8], port: u16) -> Option<Self> {
+        match <[u8; 4]>::try_from(received) {
+            Ok(v4) => Some(Self::new((v4, port).into(), false)),
+            Err(_) => Some(Self { octets: received.try_into().ok()?, is_short: false, port }),
         }
-        bytes[..len].copy_from_slice(received);
-        Some(Self { bytes, len: len as u8 })
     }
 
-    pub fn as_slice(&self) -> &[u8] {
-        &self.bytes[..usize::from(self.len)]
+    pub fn bytes(&self) -> &[u8] {
+        if self.is_short { &self.octets[12..] } else { &self.octets }
     }
 
     /// The address to open a socket to: mapped IPv4 becomes IPv4.
-    pub fn ip(&self) -> IpAddr {
-        match self.len {
-            4 => Ipv4Addr::new(self.bytes[0], self.bytes[1], self.bytes[2], self.bytes[3]).into(),
-            _ => IpAddr::from(self.bytes).to_canonical(),
-        }
+    pub fn socket(self) -> SocketAddr {
+        SocketAddr::new(IpAddr::from(self.octets).to_canonical(), self.port)
     }
 
     /// 16 bytes that hold an IPv4 address.
-    pub fn is_mapped(&self) -> bool {
-        self.len == 16 && self.ip().is_ipv4()
+    pub fn is_mapped(self) -> bool {
+        !self.is_short && self.socket().is_ipv4()
     }
 }
 
@@ -287,10 +268,6 @@ impl Table {
 
     pub fn get_mut(&mut self, name: &str) -> Option<&mut Member> {
         self.position(name).ok().map(|i| &mut self.members[i])
-    }
-
-    pub fn running_at(&self, addr: SocketAddr) -> Option<&Member> {
-        self.members.iter().find(|m| m.addr == addr && m.is_known_to_run())
     }
 
     /// Counts the members that memberlist would still have in its table. The result is cached, because merging a table of
@@ -331,10 +308,8 @@ impl Table {
             if gone(&self.members[at]) {
                 names.push(self.members.remove(at).name);
                 self.ring.retain(|i| usize::from(*i) != at);
-                for index in &mut self.ring {
-                    if usize::from(*index) > at {
-                        *index -= 1;
-                    }
+                for index in self.ring.iter_mut().filter(|index| usize::from(**index) > at) {
+                    *index -= 1;
                 }
             }
         }
@@ -457,12 +432,12 @@ mod tests {
 
     #[test]
     fn mapped_and_plain_ipv4_are_the_same_address_in_different_bytes() {
-        let plain = AddrBytes::parse(&[127, 0, 0, 2]).expect("4 bytes");
-        let mapped = AddrBytes::new(plain.ip(), true);
-        assert_eq!(mapped.as_slice().len(), 16);
-        assert_eq!(mapped.ip(), plain.ip());
-        assert_ne!(mapped.as_slice(), plain.as_slice());
+        let plain = WireAddr::parse(&[127, 0, 0, 2], 7946).expect("4 bytes");
+        let mapped = WireAddr::new(plain.socket(), true);
+        assert_eq!(mapped.bytes().len(), 16);
+        assert_eq!(mapped.socket(), plain.socket());
+        assert_ne!(mapped.bytes(), plain.bytes());
         assert!(mapped.is_mapped() && !plain.is_mapped());
-        assert_eq!(AddrBytes::parse(&[1, 2, 3]), None);
+        assert_eq!(WireAddr::parse(&[1, 2, 3], 7946), None);
     }
 }

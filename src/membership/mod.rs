@@ -133,16 +133,12 @@ impl Membership {
             rng,
             config,
         };
-        membership.add_self(meta, now);
+        let me = Member::new(&membership.config.node, membership.config.advertise, now);
+        let me = Member { meta: meta.into(), vsn: membership.own_vsn(), ..me };
+        membership.table.insert(me, &mut membership.rng);
+        membership.broadcast_own_alive();
+        membership.finish_input(now);
         membership
-    }
-
-    fn add_self(&mut self, meta: &[u8], now: Instant) {
-        let mut me = Member::new(&self.config.node, self.config.advertise, now);
-        (me.meta, me.vsn) = (meta.into(), self.own_vsn());
-        self.table.insert(me, &mut self.rng);
-        self.broadcast_own_alive();
-        self.finish_input(now);
     }
 
     // Inputs.
@@ -177,10 +173,8 @@ impl Membership {
             Message::IndirectPing(request) => (request.node, 0),
             _ => ("", 0),
         };
-        if repeated.len() > limits::NAME_MAX {
-            return self.counters.refuse(Refusal::Name);
-        }
-        if !self.counters.check_incarnation(incarnation) {
+        let name_fits = self.counters.check(repeated.len() <= limits::NAME_MAX, Refusal::Name);
+        if !name_fits || !self.counters.check_incarnation(incarnation) {
             return;
         }
         match message {
@@ -190,8 +184,8 @@ impl Membership {
             Message::Nack { seq } => self.handle_nack(now, seq),
             Message::Suspect(claim) => self.handle_suspect(now, &claim),
             Message::Dead(claim) => self.handle_dead(now, &claim),
-            Message::Alive(alive) => self.handle_alive(now, &alive),
-            Message::User(payload) if self.serf.is_active() => self.handle_user(now, payload),
+            Message::Alive(alive) => self.handle_alive(now, &alive, None),
+            Message::User(payload) if self.serf.active => self.handle_user(now, payload),
             Message::User(payload) => self.pass_on_foreign(now, payload),
         }
     }
@@ -204,7 +198,7 @@ impl Membership {
         if let Some(probe) = &mut self.prober.probe {
             probe.note_send_error(to);
         }
-        self.enquiries.retain(|enquiry| !enquiry.is_about(to));
+        self.enquiries.retain(|enquiry| enquiry.addr != to);
         self.ping_not_sent(to, error);
         self.finish_input(now);
     }
@@ -276,7 +270,7 @@ impl Membership {
 
     /// Whether any other member is known to run.
     pub fn knows_somebody(&self) -> bool {
-        self.table.members().iter().any(|m| m.is_known_to_run() && m.name != self.config.node)
+        self.running_peers().any(|member| member.heard)
     }
 
     pub fn counters(&self) -> &Counters {
@@ -331,20 +325,24 @@ impl Membership {
             .chain(self.operator.deadlines())
             .chain(self.outbox.next_gossip)
             .chain([self.sync.next_at])
-            .chain(self.leaving.and_then(serf::Leave::deadline))
+            .chain(self.leaving.and_then(|leave| leave.next_at))
             .min()
     }
 
     fn me(&self) -> &Member {
-        self.table
-            .get(&self.config.node)
-            .expect("this node is put into the table at the start and never removed")
+        self.table.get(&self.config.node).expect("this node never leaves its own table")
     }
 
     fn me_mut(&mut self) -> &mut Member {
-        self.table
-            .get_mut(&self.config.node)
-            .expect("this node is put into the table at the start and never removed")
+        self.table.get_mut(&self.config.node).expect("this node never leaves its own table")
+    }
+
+    fn running_peers(&self) -> impl Iterator<Item = &Member> {
+        self.members().filter(|m| m.state.is_running() && m.name != self.config.node)
+    }
+
+    fn has_running_peers(&self) -> bool {
+        self.running_peers().next().is_some()
     }
 
     /// Like memberlist, we speak protocol 2 and understand 1 to 5. The delegate versions are configured.

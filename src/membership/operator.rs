@@ -6,8 +6,6 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::join::IS_SELF;
-use super::member::State;
-use super::probe::NACK_FROM;
 use super::streams::Cause;
 use super::target::{is_own_name, other_addrs};
 use super::transmit::Outgoing;
@@ -35,11 +33,12 @@ impl OperatorRequests {
 }
 
 /// A running `picored join`. Each address of the target is tried once.
+#[derive(Default)]
 pub(super) struct OperatorJoin {
     pub id: TryId,
-    target: Target,
     untried: VecDeque<SocketAddr>,
-    resolving: Option<ResolveId>,
+    /// The running lookup, and the port for its addresses.
+    resolving: Option<(ResolveId, u16)>,
     deadline: Instant,
     reached: bool,
     /// Why the last address could not be joined.
@@ -81,13 +80,14 @@ impl MemberPing {
     fn relay_gave_up(&mut self, at: usize) {
         self.relays[at].gave_up = true;
         if self.relays.iter().all(|relay| relay.gave_up) {
-            self.indirect.get_or_insert(Answer::Missing(NO_ANSWER.into()));
+            self.indirect.get_or_insert(Err(NO_ANSWER.into()));
         }
     }
 }
 
 const LEAVES: &str = "this node is leaving and cannot join others";
 
+const NO_STREAM: &str = "no connection is free here; try again";
 const NO_ANSWER: &str = "no answer";
 
 impl Membership {
@@ -101,43 +101,24 @@ impl Membership {
         self.begin_input(now);
         let (id, seq, deadline) =
             (self.operator.next_id(), self.prober.next_seq(), now + limits::PING_TIME_MAX);
-        self.send(Outgoing::Ping { to: addr, node: node.clone(), seq, suspect: None });
+        self.send(addr, Outgoing::Ping { node: node.clone(), seq, suspect: None });
         let relays = self.ask_relays(&node);
-        let indirect = relays.is_empty().then(|| Answer::Missing("no other member to ask".into()));
-        let tcp = match self.tcp_ping(addr, &node, seq, deadline) {
-            true => None,
-            false => Some(Answer::Missing("no connection is free here; try again".into())),
-        };
-        let (udp, via) = (None, None);
-        let started = now;
-        self.operator.pings.push(MemberPing {
-            id,
-            node,
-            addr,
-            started,
-            deadline,
-            seq,
-            relays,
-            udp,
-            indirect,
-            via,
-            tcp,
-        });
+        let indirect = relays.is_empty().then(|| Err("no other member to ask".into()));
+        let tcp = if self.tcp_ping(addr, &node, seq, deadline) { None } else { Some(Err(NO_STREAM.into())) };
+        let (started, udp, via) = (now, None, None);
+        let ping = MemberPing { id, node, addr, started, deadline, seq, relays, udp, indirect, via, tcp };
+        self.operator.pings.push(ping);
         self.finish_input(now);
         Some(id)
     }
 
     fn ask_relays(&mut self, node: &str) -> Vec<AskedRelay> {
         let Some(target) = self.table.get(node) else { return Vec::new() };
-        let (target, port) = (target.addr_bytes(), target.addr.port());
-        let me = &self.config.node;
-        let picked = self.table.pick(&mut self.rng, self.config.timing.indirect_checks, |m| {
-            m.state == State::Alive && m.name != *me && *m.name != *node
-        });
-        let picked: Vec<_> = picked.iter().map(|m| (m.name.clone(), m.addr, m.vsn[1] >= NACK_FROM)).collect();
+        let target = target.wire_addr();
+        let picked = self.pick_relays(node);
         let ask = |(relay, addr, nack): (Rc<str>, SocketAddr, bool)| {
             let seq = self.prober.next_seq();
-            self.send(Outgoing::IndirectPing { to: addr, node: node.into(), target, port, seq, nack });
+            self.send(addr, Outgoing::IndirectPing { node: node.into(), target, seq, nack });
             AskedRelay { node: relay, addr, seq, gave_up: false }
         };
         picked.into_iter().map(ask).collect()
@@ -146,7 +127,7 @@ impl Membership {
     /// Returns whether the ack belongs to an operator's ping.
     pub(super) fn ping_answered(&mut self, now: Instant, seq: u32) -> bool {
         for ping in &mut self.operator.pings {
-            let took = Answer::Took(now.since(ping.started));
+            let took = Ok(now.since(ping.started));
             if ping.seq == seq {
                 ping.udp.get_or_insert(took);
                 return true;
@@ -171,13 +152,9 @@ impl Membership {
     }
 
     /// A TCP ping ended. Ignored unless it is an operator's.
-    pub(super) fn ping_by_tcp_done(&mut self, now: Instant, seq: u32, error: Option<&str>) {
+    pub(super) fn ping_by_tcp_done(&mut self, now: Instant, seq: u32, result: Result<(), &str>) {
         if let Some(ping) = self.operator.pings.iter_mut().find(|ping| ping.seq == seq) {
-            let answer = match error {
-                None => Answer::Took(now.since(ping.started)),
-                Some(error) => Answer::Missing(error.into()),
-            };
-            ping.tcp.get_or_insert(answer);
+            ping.tcp.get_or_insert(result.map(|()| now.since(ping.started)).map_err(Box::from));
         }
     }
 
@@ -191,7 +168,7 @@ impl Membership {
         };
         for ping in &mut self.operator.pings {
             if ping.addr == to {
-                ping.udp.get_or_insert(Answer::Missing(text.into()));
+                ping.udp.get_or_insert(Err(text.into()));
             }
             if let Some(at) = ping.relays.iter().position(|relay| relay.addr == to) {
                 ping.relay_gave_up(at);
@@ -202,7 +179,7 @@ impl Membership {
     pub(super) fn expire_pings(&mut self, now: Instant) {
         for ping in self.operator.pings.iter_mut().filter(|ping| ping.deadline <= now) {
             for answer in [&mut ping.udp, &mut ping.indirect, &mut ping.tcp] {
-                answer.get_or_insert_with(|| Answer::Missing(NO_ANSWER.into()));
+                answer.get_or_insert_with(|| Err(NO_ANSWER.into()));
             }
         }
     }
@@ -221,10 +198,13 @@ impl Membership {
 
     /// Cancels a ping or join. No event follows.
     pub fn cancel_try(&mut self, id: TryId) {
-        if self.cancel_operator_join(id) {
-            return;
-        }
-        if let Some(at) = self.operator.pings.iter().position(|ping| ping.id == id) {
+        if let Some(at) = self.operator.joins.iter().position(|join| join.id == id) {
+            self.abandon_streams(None, id);
+            self.operator.joins[at].cancelled = true;
+            if self.operator.joins[at].resolving.is_none() {
+                self.end_operator_join(at);
+            }
+        } else if let Some(at) = self.operator.pings.iter().position(|ping| ping.id == id) {
             let ping = self.operator.pings.swap_remove(at);
             self.abandon_streams(Some(ping.seq), id);
         }
@@ -243,23 +223,14 @@ impl Membership {
         }
         self.begin_input(now);
         let id = self.operator.next_id();
-        let mut join = OperatorJoin {
-            id,
-            target: target.clone(),
-            untried: VecDeque::new(),
-            resolving: None,
-            deadline: now + limits::JOIN_TIME_MAX,
-            reached: false,
-            error: None,
-            cancelled: false,
-        };
+        let mut join = OperatorJoin { id, deadline: now + limits::JOIN_TIME_MAX, ..OperatorJoin::default() };
         match target {
             Target::Addr(addr) => join.untried.extend((*addr != self.config.advertise).then_some(*addr)),
             Target::Name { .. } if is_own_name(target, &self.config) => {}
-            Target::Name { host, .. } => {
+            Target::Name { host, port } => {
                 let lookup = self.streams.next_id();
                 self.actions.push_back(Action::Resolve { id: lookup, host: host.clone() });
-                join.resolving = Some(lookup);
+                join.resolving = Some((lookup, *port));
             }
         }
         self.operator.joins.push(join);
@@ -281,10 +252,10 @@ impl Membership {
         addresses: &[IpAddr],
         error: &str,
     ) {
-        let Some(at) = self.operator.joins.iter().position(|join| join.resolving == Some(id)) else { return };
+        let is_waiting = |join: &OperatorJoin| join.resolving.is_some_and(|(lookup, _)| lookup == id);
+        let Some(at) = self.operator.joins.iter().position(is_waiting) else { return };
         let join = &mut self.operator.joins[at];
-        join.resolving = None;
-        if let Target::Name { port, .. } = join.target {
+        if let Some((_, port)) = join.resolving.take() {
             join.untried = other_addrs(addresses, port, self.config.advertise).into();
         }
         if addresses.is_empty() {
@@ -304,13 +275,9 @@ impl Membership {
             join.error.get_or_insert(LEAVES.into());
             return self.end_operator_join(at);
         }
-        match next.filter(|_| !join.cancelled) {
-            None => self.end_operator_join(at),
-            Some(to) => {
-                if !self.push_pull(now, to, Cause::Operator(id)) {
-                    self.operator_join_tried(now, id, Some("no connection is free here; try again".into()));
-                }
-            }
+        let (Some(to), false) = (next, join.cancelled) else { return self.end_operator_join(at) };
+        if !self.push_pull(now, to, Cause::Operator(id)) {
+            self.operator_join_tried(now, id, Some(NO_STREAM.into()));
         }
     }
 
@@ -329,15 +296,10 @@ impl Membership {
 
     fn end_operator_join(&mut self, at: usize) {
         let OperatorJoin { id, reached, error, cancelled, .. } = self.operator.joins.swap_remove(at);
-        if cancelled {
-            return;
+        let error = (!reached).then(|| error.unwrap_or(IS_SELF.into()));
+        if !cancelled {
+            self.events.push_back(Event::Tried { id, result: Tried::Join { error } });
         }
-        let error = match reached {
-            true => None,
-            false if error.is_none() => Some(IS_SELF.into()),
-            false => error,
-        };
-        self.events.push_back(Event::Tried { id, result: Tried::Join { error } });
     }
 
     pub(super) fn expire_operator_joins(&mut self, now: Instant) {
@@ -346,16 +308,5 @@ impl Membership {
             self.operator.joins[at].error.get_or_insert("no answer in time".into());
             self.end_operator_join(at);
         }
-    }
-
-    /// Returns whether `id` is a join.
-    fn cancel_operator_join(&mut self, id: TryId) -> bool {
-        let Some(at) = self.operator.joins.iter().position(|join| join.id == id) else { return false };
-        self.abandon_streams(None, id);
-        self.operator.joins[at].cancelled = true;
-        if self.operator.joins[at].resolving.is_none() {
-            self.end_operator_join(at);
-        }
-        true
     }
 }

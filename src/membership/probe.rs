@@ -6,7 +6,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::awareness::Awareness;
-use super::member::{AddrBytes, State};
+use super::member::{State, WireAddr};
 use super::transmit::Outgoing;
 use super::{Event, Member, Membership, Refusal};
 use crate::limits;
@@ -24,6 +24,7 @@ const UDP_PROBES: u8 = 4;
 pub(super) const EARLY: u32 = 10;
 
 /// The state of the failure detector.
+#[derive(Default)]
 pub(super) struct Prober {
     pub awareness: Awareness,
     pub next_round: Instant,
@@ -42,16 +43,7 @@ impl Prober {
     pub fn new(now: Instant, interval: Duration, rng: &mut Rng) -> Self {
         // The source of an ack is not checked, so sequence numbers must be hard to guess.
         let seq = rng.next_u64() as u32;
-        Self {
-            awareness: Awareness::default(),
-            next_round: now + rng.duration_below(interval),
-            rounds: 0,
-            probe: None,
-            missed: None,
-            probed_out_of_turn: false,
-            relays: Vec::new(),
-            seq,
-        }
+        Self { next_round: now + rng.duration_below(interval), seq, ..Self::default() }
     }
 
     pub fn deadlines(&self) -> impl Iterator<Item = Instant> {
@@ -75,7 +67,7 @@ impl Prober {
 /// The probe that is under way.
 #[derive(Debug)]
 pub(super) struct Probe {
-    node: Rc<str>,
+    pub node: Rc<str>,
     addr: SocketAddr,
     /// The member's incarnation when the probe began. A suspicion would name this one.
     incarnation: u32,
@@ -113,25 +105,13 @@ pub struct Evidence {
 #[derive(Debug)]
 pub(super) struct Missed {
     node: Rc<str>,
-    seq: u32,
+    pub seq: u32,
 }
 
 impl Probe {
     pub fn note_send_error(&mut self, to: SocketAddr) {
         self.send_failed |= to == self.addr;
         self.relays.retain(|relay| *relay != to);
-    }
-
-    #[cfg(test)]
-    pub fn is_of(&self, node: &str) -> bool {
-        *self.node == *node
-    }
-}
-
-#[cfg(test)]
-impl Missed {
-    pub fn seq(&self) -> u32 {
-        self.seq
     }
 }
 
@@ -147,10 +127,9 @@ pub(super) struct Relay {
 
 impl Membership {
     pub(super) fn probe_when_due(&mut self, now: Instant) {
-        if let Some(probe) = &mut self.prober.probe
-            && probe.ask_others_at.take_if(|at| *at <= now).is_some()
-        {
-            self.probe_timed_out();
+        let is_late = |probe: &mut Probe| probe.ask_others_at.take_if(|at| *at <= now).is_some();
+        if let Some(probe) = self.prober.probe.take_if(is_late) {
+            self.prober.probe = self.ask_others(probe);
         }
         if let Some(probe) = self.prober.probe.take_if(|probe| probe.ends <= now) {
             self.probe_ended(now, probe);
@@ -203,7 +182,7 @@ impl Membership {
         let (node, addr, incarnation) = (member.name.clone(), member.addr, member.incarnation);
         let suspect = (member.state == State::Suspect).then_some(incarnation);
         let seq = self.prober.next_seq();
-        self.send(Outgoing::Ping { to: addr, node: node.clone(), seq, suspect });
+        self.send(addr, Outgoing::Ping { node: node.clone(), seq, suspect });
         self.prober.probe = Some(Probe {
             node,
             addr,
@@ -220,43 +199,34 @@ impl Membership {
         });
     }
 
-    /// The direct ping timed out, so try relays and TCP.
-    fn probe_timed_out(&mut self) {
-        let Some(probe) = &self.prober.probe else { return };
-        let (node, seq, ends, to) = (probe.node.clone(), probe.seq, probe.ends, probe.addr);
-        let relayed_seq = self.prober.next_seq();
-        let Some(target) = self.table.get(&node) else {
-            self.prober.probe = None;
-            return;
-        };
-        let (target_addr, port, speaks_tcp) =
-            (target.addr_bytes(), target.addr.port(), target.vsn[1] >= TCP_PING_FROM);
-        let me = &self.config.node;
-        let relays = self.table.pick(&mut self.rng, self.config.timing.indirect_checks, |m| {
-            m.state == State::Alive && m.name != *me && m.name != node
-        });
-        let relays: Vec<(SocketAddr, bool)> =
-            relays.iter().map(|m| (m.addr, m.vsn[1] >= NACK_FROM)).collect();
-        for &(to, nack) in &relays {
-            let node = node.clone();
-            self.send(Outgoing::IndirectPing { to, node, target: target_addr, port, seq: relayed_seq, nack });
+    /// The direct ping timed out, so try relays and TCP. Returns the probe, unless the member is forgotten.
+    fn ask_others(&mut self, mut probe: Probe) -> Option<Probe> {
+        let seq = *probe.relayed_seq.insert(self.prober.next_seq());
+        let member = self.table.get(&probe.node)?;
+        let (target, speaks_tcp) = (member.wire_addr(), member.vsn[1] >= TCP_PING_FROM);
+        for (_, to, nack) in self.pick_relays(&probe.node) {
+            self.send(to, Outgoing::IndirectPing { node: probe.node.clone(), target, seq, nack });
+            probe.nacks_wanted += u32::from(nack);
+            probe.relays.push(to);
         }
         if speaks_tcp {
-            self.tcp_ping(to, &node, seq, ends);
+            self.tcp_ping(probe.addr, &probe.node, probe.seq, probe.ends);
         }
-        if let Some(probe) = &mut self.prober.probe {
-            probe.nacks_wanted = relays.iter().filter(|(_, nack)| *nack).count() as u32;
-            probe.relayed_seq = Some(relayed_seq);
-            probe.relays = relays.into_iter().map(|(addr, _)| addr).collect();
-        }
+        Some(probe)
+    }
+
+    /// Picks the members that ping `node` for us. Returns their names and addresses, and whether they send nacks.
+    pub(super) fn pick_relays(&mut self, node: &str) -> Vec<(Rc<str>, SocketAddr, bool)> {
+        let is_fit = |m: &Member| m.state == State::Alive && m.name != self.config.node && *m.name != *node;
+        let picked = self.table.pick(&mut self.rng, self.config.timing.indirect_checks, is_fit);
+        picked.iter().map(|m| (m.name.clone(), m.addr, m.vsn[1] >= NACK_FROM)).collect()
     }
 
     /// The interval is over without an ack by UDP, direct or relayed.
     fn probe_ended(&mut self, now: Instant, probe: Probe) {
         if probe.tcp_answered {
             self.prober.awareness.apply(-1);
-            self.udp_missed(probe);
-            return;
+            return self.udp_missed(probe);
         }
         // A crashed server's route may vanish with it. So a send error excuses it only if no relay could be asked.
         if probe.send_failed && probe.relays.is_empty() {
@@ -281,7 +251,7 @@ impl Membership {
                 self.ask_for_table(now, &node);
             }
         } else {
-            self.ping_by_tcp_done(now, seq, None);
+            self.ping_by_tcp_done(now, seq, Ok(()));
         }
     }
 
@@ -291,7 +261,7 @@ impl Membership {
         if ping.node.is_empty() || *ping.node == *self.config.node {
             let to = self.reply_address(from, &ping.source);
             let asker = self.pinger(to, ping.source.node);
-            self.send(Outgoing::Ack { to, seq: ping.seq, asker });
+            self.send(to, Outgoing::Ack { seq: ping.seq, asker });
             self.sync_if_pinged_alone(now, from, ping);
         }
     }
@@ -303,8 +273,7 @@ impl Membership {
         from: SocketAddr,
         request: &IndirectPing<'_>,
     ) {
-        let port = if request.port == 0 { self.config.advertise.port() } else { request.port };
-        let target = AddrBytes::parse(request.target).map(|addr| SocketAddr::new(addr.ip(), port));
+        let target = self.parse_addr(request.target, request.port).map(WireAddr::socket);
         // Relay only to members, or anybody could make us send packets anywhere.
         let known = |to: &SocketAddr| self.table.members().iter().any(|m| m.addr == *to);
         let target = target.filter(known);
@@ -312,7 +281,7 @@ impl Membership {
         if self.prober.relays.len() >= limits::RELAYS_MAX {
             self.counters.refuse(Refusal::Relays);
             if request.nack {
-                self.send(Outgoing::Nack { to: requester, seq: request.seq });
+                self.send(requester, Outgoing::Nack { seq: request.seq });
             }
             return;
         }
@@ -326,7 +295,7 @@ impl Membership {
             deadline,
         });
         match target {
-            Some(to) => self.send(Outgoing::Ping { to, node: request.node.into(), seq, suspect: None }),
+            Some(to) => self.send(to, Outgoing::Ping { node: request.node.into(), seq, suspect: None }),
             // Without a nack, the requester would doubt its own health. It gets one at the deadline, as from
             // memberlist (net.go, handleIndirectPing).
             None => self.counters.refuse(Refusal::NoMember),
@@ -351,7 +320,7 @@ impl Membership {
         } else if let Some(at) = self.prober.relays.iter().position(|relay| relay.seq == seq) {
             let relay = self.prober.relays.swap_remove(at);
             let asker = self.pinger(relay.requester, "");
-            self.send(Outgoing::Ack { to: relay.requester, seq: relay.requester_seq, asker });
+            self.send(relay.requester, Outgoing::Ack { seq: relay.requester_seq, asker });
         } else if let Some(at) = self.enquiries.iter().position(|enquiry| enquiry.seq == seq) {
             self.enquiry_answered(now, at);
         } else if let Some(missed) = self.prober.missed.take_if(|missed| missed.seq == seq) {
@@ -385,20 +354,16 @@ impl Membership {
         while let Some(at) = self.prober.relays.iter().position(|relay| relay.deadline <= now) {
             let relay = self.prober.relays.swap_remove(at);
             if relay.nack {
-                self.send(Outgoing::Nack { to: relay.requester, seq: relay.requester_seq });
+                self.send(relay.requester, Outgoing::Nack { seq: relay.requester_seq });
             }
         }
     }
 
     pub fn evidence(&self, now: Instant) -> Evidence {
-        let others = || {
-            let is_other = |m: &&Member| m.state.is_running() && m.name != self.config.node;
-            self.table.members().iter().filter(is_other)
-        };
         Evidence {
             score: self.health_score(),
-            others: others().count(),
-            unsendable: others().filter(|m| m.unsendable).count(),
+            others: self.running_peers().count(),
+            unsendable: self.running_peers().filter(|m| m.unsendable).count(),
             rounds: self.prober.rounds,
             namesake: self.own_name.namesake(now),
         }
@@ -407,13 +372,9 @@ impl Membership {
     /// Returns the address that the sender names if it belongs to that member, or else the packet's source. This
     /// keeps senders from directing our replies at a third party.
     fn reply_address(&self, from: SocketAddr, source: &Source<'_>) -> SocketAddr {
-        let named = AddrBytes::parse(source.addr)
-            .filter(|_| source.port != 0)
-            .map(|addr| SocketAddr::new(addr.ip(), source.port));
-        match named {
-            Some(named) if self.table.get(source.node).is_some_and(|m| m.addr == named) => named,
-            _ => from,
-        }
+        let named = WireAddr::parse(source.addr, source.port).map(WireAddr::socket);
+        let is_its = |named| source.port != 0 && self.table.get(source.node).is_some_and(|m| m.addr == named);
+        named.filter(|named| is_its(*named)).unwrap_or(from)
     }
 
     /// Identifies the sender of a ping by name, or by address if the ping has no name.

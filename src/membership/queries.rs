@@ -1,15 +1,13 @@
 //! Serf's user events and queries. Each is forwarded once. picored acknowledges queries, and answers those about
 //! keys and name conflicts. `src/wire/README.md` lists the differences from a Serf agent.
 
-use core::hash::{Hash, Hasher};
 use core::net::SocketAddr;
 use core::time::Duration;
 use std::collections::VecDeque;
-use std::hash::DefaultHasher;
 use std::rc::Rc;
 
-use super::dissemination::Broadcasts;
-use super::member::{AddrBytes, State};
+use super::dissemination::{Broadcasts, hash_of};
+use super::member::{Member, State, WireAddr};
 use super::transmit::Outgoing;
 use super::{Event, KeyChange, Membership, QueryId, Refusal};
 use crate::limits;
@@ -25,26 +23,18 @@ use crate::wire::serf::query::{
 const FOREIGN_TIME: Duration = Duration::from_secs(60);
 
 /// The events and queries that were seen, are being forwarded, or wait for an answer.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Queries {
-    seen_events: Seen,
-    seen_queries: Seen,
-    passed_on_events: Broadcasts,
-    passed_on_queries: Broadcasts,
+    pub events: Channel,
+    pub queries: Channel,
     /// The times and hashes of another application's messages that were forwarded.
     foreign: VecDeque<(Instant, u64)>,
     /// Queries that are answered once the keys are stored.
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<(QueryId, Asker)>,
     last_id: QueryId,
 }
 
 /// Where an answer goes, and to which query.
-#[derive(Debug)]
-struct Waiting {
-    id: QueryId,
-    asker: Asker,
-}
-
 #[derive(Clone, Copy, Debug)]
 struct Asker {
     to: SocketAddr,
@@ -52,54 +42,23 @@ struct Asker {
     query: u32,
 }
 
-impl Default for Queries {
-    fn default() -> Self {
-        Self {
-            seen_events: Seen::default(),
-            seen_queries: Seen::default(),
-            passed_on_events: Broadcasts::with_max(limits::SERF_PASSED_ON_MAX),
-            passed_on_queries: Broadcasts::with_max(limits::SERF_PASSED_ON_MAX),
-            foreign: VecDeque::new(),
-            waiting: VecDeque::new(),
-            last_id: 0,
-        }
-    }
-}
-
 impl Queries {
-    pub fn event_clock(&self) -> u64 {
-        self.seen_events.clock
-    }
-
-    pub fn query_clock(&self) -> u64 {
-        self.seen_queries.clock
-    }
-
-    /// Takes a peer's clock from a push/pull.
-    pub fn handle_event_clock(&mut self, ltime: u64) {
-        self.seen_events.handle_clock(ltime);
-    }
-
-    /// See [`Queries::handle_event_clock`].
-    pub fn handle_query_clock(&mut self, ltime: u64) {
-        self.seen_queries.handle_clock(ltime);
-    }
-
     pub fn is_empty(&self) -> bool {
-        self.passed_on_queries.is_empty() && self.passed_on_events.is_empty()
+        self.queries.passed_on.is_empty() && self.events.passed_on.is_empty()
     }
 
     /// See [`Broadcasts::take`]. Queries go first, because their sender is waiting.
     pub fn take(&mut self, limit: u32, put: &mut impl FnMut(&[u8]) -> bool) {
-        self.passed_on_queries.take(limit, &mut *put);
-        self.passed_on_events.take(limit, put);
+        self.queries.passed_on.take(limit, &mut *put);
+        self.events.passed_on.take(limit, put);
     }
 }
 
-/// A Lamport clock with a duplicate filter.
+/// Events or queries: their Lamport clock, a duplicate filter, and those that are being forwarded.
 #[derive(Debug)]
-struct Seen {
-    clock: u64,
+pub(super) struct Channel {
+    pub clock: u64,
+    passed_on: Broadcasts,
     /// The times and ids of the newest messages, sorted.
     newest: Vec<(u64, u64)>,
     /// Messages at or before this time are ignored.
@@ -108,18 +67,17 @@ struct Seen {
     synced: bool,
 }
 
-impl Default for Seen {
+impl Default for Channel {
     fn default() -> Self {
-        Self { clock: 1, newest: Vec::new(), floor: 0, synced: false }
+        let passed_on = Broadcasts::with_max(limits::SERF_PASSED_ON_MAX);
+        Self { clock: 1, passed_on, newest: Vec::new(), floor: 0, synced: false }
     }
 }
 
-impl Seen {
+impl Channel {
     /// Records a message. Returns false if it is a duplicate or too old.
     fn is_news(&mut self, ltime: u64, id: u64) -> bool {
-        if ltime >= self.clock {
-            self.clock = ltime.saturating_add(1);
-        }
+        self.clock = self.clock.max(ltime.saturating_add(1));
         let window = limits::SERF_SEEN_MAX as u64;
         if ltime <= self.floor || ltime.saturating_add(window) < self.clock {
             return false;
@@ -133,8 +91,12 @@ impl Seen {
         true
     }
 
-    /// `clock` is the next time that its owner would stamp.
-    fn handle_clock(&mut self, clock: u64) {
+    fn pass_on(&mut self, ltime: u64, id: u64, payload: &[u8]) {
+        self.passed_on.push(&format!("{ltime} {id}"), &Message::User(payload).to_bytes());
+    }
+
+    /// Takes a peer's clock from a push/pull. That is the next time that the peer would stamp.
+    pub fn handle_clock(&mut self, clock: u64) {
         if !core::mem::replace(&mut self.synced, true) {
             // Ignore everything from before this process joined, because it could be a replayed packet.
             self.floor = self.floor.max(clock.saturating_sub(1));
@@ -172,11 +134,9 @@ impl Membership {
             return;
         }
         // Events have no id, so their content distinguishes those with the same time.
-        let mut hasher = DefaultHasher::new();
-        (event.name, event.payload).hash(&mut hasher);
-        let id = hasher.finish();
-        if self.queries.seen_events.is_news(event.ltime, id) {
-            pass_on(&mut self.queries.passed_on_events, event.ltime, id, payload);
+        let id = hash_of((event.name, event.payload));
+        if self.queries.events.is_news(event.ltime, id) {
+            self.queries.events.pass_on(event.ltime, id, payload);
         }
     }
 
@@ -186,9 +146,7 @@ impl Membership {
         if payload.is_empty() || !self.fits(payload) {
             return;
         }
-        let mut hasher = DefaultHasher::new();
-        payload.hash(&mut hasher);
-        let id = hasher.finish();
+        let id = hash_of(payload);
         let seen = &mut self.queries.foreign;
         while seen.front().is_some_and(|(at, _)| now.since(*at) > FOREIGN_TIME) {
             seen.pop_front();
@@ -201,16 +159,13 @@ impl Membership {
             return self.counters.refuse(Refusal::UserMessages);
         }
         seen.push_back((now, id));
-        pass_on(&mut self.queries.passed_on_events, 0, id, payload);
+        self.queries.events.pass_on(0, id, payload);
     }
 
     /// Whether a user message fits one packet. Counts a refusal if not.
     fn fits(&mut self, payload: &[u8]) -> bool {
         let fits = payload.len() < Builder::default().room(&self.envelope); // the type takes a byte
-        if !fits {
-            self.counters.refuse(Refusal::UserMessage);
-        }
-        fits
+        self.counters.check(fits, Refusal::UserMessage)
     }
 
     pub(super) fn handle_query(&mut self, payload: &[u8], query: &Query<'_>) {
@@ -218,15 +173,16 @@ impl Membership {
             return;
         }
         let id = u64::from(query.id);
-        if !self.queries.seen_queries.is_news(query.ltime, id) {
+        if !self.queries.queries.is_news(query.ltime, id) {
             return;
         }
         if query.is_passed_on() {
-            pass_on(&mut self.queries.passed_on_queries, query.ltime, id, payload);
+            self.queries.queries.pass_on(query.ltime, id, payload);
         }
         if query.asks(&self.config.node)
-            && let Some(asker) = self.asker(query)
+            && let Some(to) = self.others_addr(query.addr, query.port)
         {
+            let asker = Asker { to, ltime: query.ltime, query: query.id };
             if query.wants_ack() {
                 self.respond(asker, true, &[]);
             }
@@ -234,16 +190,10 @@ impl Membership {
         }
     }
 
-    /// Returns where to send the answers. Only members qualify, or one packet could make all nodes send to any
-    /// address.
-    fn asker(&self, query: &Query<'_>) -> Option<Asker> {
-        let to = self.others_addr(query.addr, query.port)?;
-        Some(Asker { to, ltime: query.ltime, query: query.id })
-    }
-
-    /// Parses an address, and returns it if it belongs to another member.
+    /// Parses an address, and returns it if it belongs to another member. Otherwise one packet could make all nodes
+    /// send to any address.
     fn others_addr(&self, addr: &[u8], port: u16) -> Option<SocketAddr> {
-        let to = SocketAddr::new(AddrBytes::parse(addr)?.ip(), port);
+        let to = WireAddr::parse(addr, port)?.socket();
         let is_members = self.table.members().iter().any(|m| m.addr == to && m.name != self.config.node);
         is_members.then_some(to)
     }
@@ -254,7 +204,7 @@ impl Membership {
             && !relay.message.is_empty()
             && self.fits(relay.message)
         {
-            self.send(Outgoing::User { to, payload: relay.message.into() });
+            self.send(to, Outgoing::User { payload: relay.message.into() });
         }
     }
 
@@ -268,7 +218,7 @@ impl Membership {
             // `_serf_ping` and the application's queries get only the acknowledgement.
             _ => return,
         };
-        let from: Rc<str> = name_of(query.source_node).into();
+        let from = Rc::from(if query.source_node.len() <= limits::NAME_MAX { query.source_node } else { "" });
         let asked = requested_key(query.payload).map_err(|_| NOT_READABLE.into());
         match asked.and_then(|key| self.change_keys(change, key).map(|changed| (key, changed))) {
             Ok((key, changed)) => {
@@ -310,7 +260,7 @@ impl Membership {
             self.counters.refuse(Refusal::KeyQueries);
         }
         queries.last_id = queries.last_id.wrapping_add(1);
-        queries.waiting.push_back(Waiting { id: queries.last_id, asker });
+        queries.waiting.push_back((queries.last_id, asker));
         queries.last_id
     }
 
@@ -318,8 +268,8 @@ impl Membership {
     /// remark. `Err` says why they are only in memory. Keep the text within [`limits::REASON_MAX`].
     pub fn handle_keys_stored(&mut self, now: Instant, id: QueryId, result: Result<&str, &str>) {
         self.begin_input(now);
-        if let Some(at) = self.queries.waiting.iter().position(|waiting| waiting.id == id)
-            && let Some(Waiting { asker, .. }) = self.queries.waiting.remove(at)
+        if let Some(at) = self.queries.waiting.iter().position(|(waiting, _)| *waiting == id)
+            && let Some((_, asker)) = self.queries.waiting.remove(at)
         {
             self.respond_about_keys(asker, result.is_ok(), result.unwrap_or_else(|error| error));
         }
@@ -348,15 +298,9 @@ impl Membership {
             State::Left => Status::Left,
             State::Dead => Status::Failed,
         };
-        let addr = member.addr_bytes();
-        let record = Record {
-            name: &member.name,
-            addr: addr.as_slice(),
-            port: member.addr.port(),
-            meta: &member.meta,
-            status,
-            vsn: member.vsn,
-        };
+        let addr = member.wire_addr();
+        let Member { name, meta, vsn, .. } = member;
+        let record = Record { name, addr: addr.bytes(), port: addr.port, meta, status, vsn: *vsn };
         let response = record.conflict_response();
         self.respond(asker, false, &response);
     }
@@ -365,10 +309,8 @@ impl Membership {
         let Asker { to, ltime, query: id } = asker;
         let mut out = Vec::new();
         QueryResponse { ltime, id, from: &self.config.node, ack, payload }.encode(&mut out);
-        if out.len() <= limits::QUERY_RESPONSE_MAX {
-            self.send(Outgoing::User { to, payload: out.into() });
-        } else {
-            self.counters.refuse(Refusal::Answer);
+        if self.counters.check(out.len() <= limits::QUERY_RESPONSE_MAX, Refusal::Answer) {
+            self.send(to, Outgoing::User { payload: out.into() });
         }
     }
 }
@@ -377,24 +319,13 @@ const NOT_ENCRYPTED: &str = "this node runs without keys; turning encryption on 
 
 const NOT_READABLE: &str = "invalid key change request; nothing was changed";
 
-fn pass_on(queue: &mut Broadcasts, ltime: u64, id: u64, payload: &[u8]) {
-    let mut bytes = Vec::with_capacity(1 + payload.len());
-    Message::User(payload).encode(&mut bytes);
-    queue.push(&format!("{ltime} {id}"), &bytes);
-}
-
-/// Replaces an overlong name with an empty one.
-fn name_of(node: &str) -> Box<str> {
-    if node.len() <= limits::NAME_MAX { node.into() } else { "".into() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn the_filter_is_bounded_and_evicted_messages_stay_duplicates() {
-        let mut seen = Seen::default();
+        let mut seen = Channel::default();
         let all = || (1..=2_000).map(|n| (1 + n / 10, n));
         assert_eq!(all().filter(|&(ltime, id)| seen.is_news(ltime, id)).count(), 2_000);
         assert_eq!(seen.newest.len(), limits::SERF_SEEN_MAX);
@@ -405,7 +336,7 @@ mod tests {
 
     #[test]
     fn the_clock_saturates() {
-        let mut seen = Seen::default();
+        let mut seen = Channel::default();
         assert!(seen.is_news(u64::MAX, 1));
         assert_eq!(seen.clock, u64::MAX);
         assert!(seen.is_news(u64::MAX, 2) && !seen.is_news(1, 1));

@@ -32,20 +32,16 @@ pub(super) struct Tombstone {
     pub answered: bool,
 }
 
-impl Retention {
-    /// Whether `member` is gone but still published. The node that removes its address must know it, and an
-    /// operator must be able to forget it by name.
-    pub fn is_kept(&self, member: &Member) -> bool {
-        !member.state.is_running() && self.kept.contains(&member.name)
+impl Tombstone {
+    pub fn new(node: &str, addr: SocketAddr, incarnation: u32, until: Instant) -> Self {
+        Self { node: node.into(), addr, incarnation, until, asked_at: None, answered: false }
     }
+}
 
+impl Retention {
     pub fn record_forgotten(&mut self, now: Instant, member: &Member) {
-        let (node, addr, incarnation) = (member.name.clone(), member.addr, member.incarnation);
         let until = now + TOMBSTONE_TIME;
-        self.add_tombstone(
-            now,
-            Tombstone { node, addr, incarnation, until, asked_at: None, answered: false },
-        );
+        self.add_tombstone(now, Tombstone::new(&member.name, member.addr, member.incarnation, until));
     }
 
     pub fn add_tombstone(&mut self, now: Instant, new: Tombstone) {

@@ -1,12 +1,12 @@
 //! How alive, suspect and dead messages change the member table (memberlist's state.go), and when members are
 //! forgotten.
 
-use core::net::{IpAddr, SocketAddr};
+use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;
 use std::rc::Rc;
 
-use super::enquiry::{ASK_AGAIN, FOREIGN_AGAIN};
-use super::member::{AddrBytes, PreviousOwner};
+use super::enquiry::{FOREIGN_AGAIN, ask_now};
+use super::member::{PreviousOwner, WireAddr};
 use super::retention::Tombstone;
 use super::suspicion::{self, Suspicion};
 use super::{Event, Member, Membership, Refusal, State, versions};
@@ -31,29 +31,24 @@ pub enum NotForgotten {
 }
 
 impl Membership {
-    /// Handles a gossiped alive message (memberlist's aliveNode).
-    pub(super) fn handle_alive(&mut self, now: Instant, alive: &Alive<'_>) {
-        self.handle_alive_of(now, alive, None);
-    }
-
-    /// Handles an alive message. `from` is the peer whose push/pull reply contained it. If the reply came from the
-    /// member's known address and lists a different one, the member has moved.
-    pub(super) fn handle_alive_of(&mut self, now: Instant, alive: &Alive<'_>, from: Option<SocketAddr>) {
-        let Some((addr, port)) = self.check_alive(now, alive, from) else { return };
-        let to = SocketAddr::new(addr.ip(), port);
+    /// Handles an alive message (memberlist's aliveNode). `from` is the peer whose push/pull reply contained it. If the
+    /// reply came from the member's known address and lists a different one, the member has moved.
+    pub(super) fn handle_alive(&mut self, now: Instant, alive: &Alive<'_>, from: Option<SocketAddr>) {
+        let Some(addr) = self.check_alive(now, alive, from) else { return };
+        let to = addr.socket();
         let about_me = *alive.node == *self.config.node;
         if about_me && self.leaving.is_some() {
             return;
         }
         let Some(known) = self.table.get(alive.node) else {
             if !self.check_forgotten(now, alive, to) {
-                self.add(now, alive, &addr, port);
+                self.add(now, alive, addr);
             }
             return;
         };
         // Serf may encode an IPv4 address in 16 bytes. A picored that replaced the agent encodes the same address in 4.
         let is_there = (about_me || self.config.timing.reclaim_after.is_zero()) && known.addr == to;
-        let takeover = !is_there && !known.has_address(&addr, port);
+        let takeover = !is_there && known.wire_addr() != addr;
         if takeover && !self.may_take_over(now, known) {
             let has_moved = from == Some(known.addr) && known.state.is_running() && !about_me;
             return if has_moved { self.follow(now, alive, to) } else { self.conflict(now, alive, to) };
@@ -61,9 +56,9 @@ impl Membership {
         if about_me {
             self.alive_about_me(alive, from.is_some() && is_there && addr.is_mapped());
         } else if takeover {
-            self.take_over(now, alive, &addr, port);
+            self.take_over(now, alive, addr);
         } else if alive.incarnation > known.incarnation {
-            self.apply_alive(now, alive, &addr, port);
+            self.apply_alive(now, alive, addr, true);
         } else if known.wire_state() == WireState::Dead
             || (known.state == State::Left && now.since(known.since) > LEAVE_TIME)
         {
@@ -75,6 +70,11 @@ impl Membership {
         }
     }
 
+    /// Port 0 stands for this node's port.
+    pub(super) fn parse_addr(&self, bytes: &[u8], port: u16) -> Option<WireAddr> {
+        WireAddr::parse(bytes, if port == 0 { self.config.advertise.port() } else { port })
+    }
+
     /// Validates an alive message and returns its address. Refuses malformed messages, addresses outside `allow`,
     /// and members of another cluster.
     pub(super) fn check_alive(
@@ -82,39 +82,33 @@ impl Membership {
         now: Instant,
         alive: &Alive<'_>,
         from: Option<SocketAddr>,
-    ) -> Option<(AddrBytes, u16)> {
-        let addr = AddrBytes::parse(alive.addr);
-        let port = if alive.port == 0 { self.config.advertise.port() } else { alive.port };
-        if alive.node.len() > limits::NAME_MAX {
-            self.counters.refuse(Refusal::Name);
-            return None;
-        }
-        if alive.meta.len() > limits::META_MAX {
-            self.counters.refuse(Refusal::Metadata);
-            return None;
-        }
-        if !self.counters.check_incarnation(alive.incarnation) {
+    ) -> Option<WireAddr> {
+        let addr = self.parse_addr(alive.addr, alive.port);
+        let is_within_limits = self.counters.check(alive.node.len() <= limits::NAME_MAX, Refusal::Name)
+            && self.counters.check(alive.meta.len() <= limits::META_MAX, Refusal::Metadata)
+            && self.counters.check_incarnation(alive.incarnation);
+        if !is_within_limits {
             return None;
         }
         let sound = !alive.node.is_empty() && versions::is_valid(alive.vsn);
-        let Some(addr) = addr.filter(|addr| sound && is_unicast(addr.ip())) else {
+        let Some(addr) = addr.filter(|addr| sound && is_unicast(addr.socket().ip())) else {
             self.counters.count_bad(wire::Error::Malformed);
             return None;
         };
         // This describes a previous process of this node. It must be refuted, whatever its cluster was.
-        if *alive.node == *self.config.node && self.me().addr == SocketAddr::new(addr.ip(), port) {
-            return Some((addr, port));
+        if *alive.node == *self.config.node && self.me().addr == addr.socket() {
+            return Some(addr);
         }
-        if !self.is_allowed(addr.ip()) {
+        if !self.is_allowed(addr.socket().ip()) {
             self.counters.not_allowed += 1;
             return None;
         }
         let cluster = Tags(alive.meta).get(Name::Cluster);
         if let Some(cluster) = cluster.filter(|cluster| **cluster != *self.config.cluster) {
-            self.refuse_foreign(now, alive, cluster, (addr, port), from);
+            self.refuse_foreign(now, alive, cluster, addr, from);
             return None;
         }
-        Some((addr, port))
+        Some(addr)
     }
 
     /// Reports a node of another cluster. If it was a member here, it now counts as failed rather than left: it may still
@@ -124,17 +118,13 @@ impl Membership {
         now: Instant,
         alive: &Alive<'_>,
         cluster: &str,
-        (addr, port): (AddrBytes, u16),
+        addr: WireAddr,
         from: Option<SocketAddr>,
     ) {
         let (node, cluster) = (alive.node.into(), cluster.into());
-        self.events.push_back(Event::ForeignCluster {
-            node,
-            cluster,
-            addr: SocketAddr::new(addr.ip(), port),
-        });
+        self.events.push_back(Event::ForeignCluster { node, cluster, addr: addr.socket() });
         let (node, me) = (alive.node, self.config.node.clone());
-        let known = self.table.get_mut(node).filter(|m| *node != *me && m.has_address(&addr, port));
+        let known = self.table.get_mut(node).filter(|m| *node != *me && m.wire_addr() == addr);
         if let Some(member) = known {
             // It would answer every ping, so ask it less often.
             member.asked_at = Some(now + FOREIGN_AGAIN);
@@ -146,20 +136,17 @@ impl Membership {
         }
     }
 
-    fn add(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16) {
+    fn add(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr) {
         // memberlist would keep a useless dead entry for incarnation 0.
         if alive.incarnation == 0 {
             return;
         }
         if self.table.members().len() >= limits::MEMBERS_MAX && !self.make_room() {
-            self.counters.refuse(Refusal::Members);
-            self.events.push_back(Event::TableFull { node: alive.node.into() });
-            return;
+            return self.refuse_member(alive.node);
         }
-        let mut member = Member::new(alive.node, SocketAddr::new(addr.ip(), port), now);
+        let mut member = Member::new(alive.node, addr.socket(), now);
         // Like memberlist, add it as dead and then apply the alive message.
         (member.state, member.incarnation) = (State::Dead, 0);
-        member.mapped = addr.is_mapped();
         if let Some(intent) = self.serf.take_buffered(now, alive.node) {
             (member.intent_ltime, member.intent_leaves) = (intent.ltime, intent.leaves);
             member.leave_heard = intent.leaves.then_some(intent.heard);
@@ -167,25 +154,26 @@ impl Membership {
         self.table.insert(member, &mut self.rng);
         let returned = self.is_forgotten(now, alive.node);
         self.retention.tombstones.retain(|tombstone| *tombstone.node != *alive.node);
-        self.apply_alive_as(now, alive, addr, port, returned);
+        self.apply_alive(now, alive, addr, returned);
+    }
+
+    pub(super) fn refuse_member(&mut self, node: &str) {
+        self.counters.refuse(Refusal::Members);
+        self.events.push_back(Event::TableFull { node: node.into() });
     }
 
     /// Moves the name to another address.
-    pub(super) fn take_over(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16) {
+    pub(super) fn take_over(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr) {
         let Some(incarnation) = self.table.get(alive.node).map(|known| known.incarnation) else { return };
-        self.apply_alive(now, alive, addr, port);
+        self.apply_alive(now, alive, addr, true);
         if let Some(member) = self.table.get_mut(alive.node) {
             member.previous_owner =
                 Some(PreviousOwner { since: now, incarnation, successor: alive.incarnation });
         }
     }
 
-    pub(super) fn apply_alive(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16) {
-        self.apply_alive_as(now, alive, addr, port, true);
-    }
-
     /// Accepts an alive message, gossips it and reports what changed. `known` is false for a new member.
-    fn apply_alive_as(&mut self, now: Instant, alive: &Alive<'_>, addr: &AddrBytes, port: u16, known: bool) {
+    pub(super) fn apply_alive(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr, known: bool) {
         self.broadcast(alive.node, &Message::Alive(*alive));
         let probe_interval = self.config.timing.probe_interval;
         let Some(member) = self.table.get_mut(alive.node) else { return };
@@ -204,7 +192,7 @@ impl Membership {
             member.intent_leaves &= before.is_running();
             member.leave_heard = None;
         }
-        member.set_alive(now, alive, addr, port);
+        member.set_alive(now, alive, addr);
         let (node, to) = (member.name.clone(), member.addr);
         self.joins.needs_review |= before != State::Alive || !was_heard;
         if before != State::Alive {
@@ -237,10 +225,9 @@ impl Membership {
             return self.refute(alive.incarnation);
         }
         let same = *me.meta == *alive.meta && me.vsn == *alive.vsn;
-        if alive.incarnation < me.incarnation || (alive.incarnation == me.incarnation && same) {
-            return;
+        if alive.incarnation > me.incarnation || (alive.incarnation == me.incarnation && !same) {
+            self.refute(alive.incarnation);
         }
-        self.refute(alive.incarnation);
     }
 
     /// Handles a suspect message (memberlist's suspectNode).
@@ -267,8 +254,7 @@ impl Membership {
             return;
         }
         if *claim.node == *self.config.node {
-            self.refute(claim.incarnation);
-            return;
+            return self.refute(claim.incarnation);
         }
         member.incarnation = claim.incarnation;
         (member.state, member.since) = (State::Suspect, now);
@@ -305,8 +291,7 @@ impl Membership {
         }
         let about_me = *claim.node == *self.config.node;
         if about_me && self.leaving.is_none() {
-            self.refute(claim.incarnation);
-            return;
+            return self.refute(claim.incarnation);
         }
         // A leaving node does not refute its death. It turns the claim into its own goodbye.
         let me = self.config.node.clone();
@@ -336,23 +321,25 @@ impl Membership {
 
     /// Declares the suspects dead that did not refute in time.
     pub(super) fn expire_suspicions(&mut self, now: Instant) {
-        let overdue = |m: &Member| m.suspicion.as_ref().is_some_and(|s| s.deadline() <= now);
-        while let Some(member) = self.table.members_mut().iter_mut().find(|m| overdue(m)) {
-            member.previous_owner = None;
-            let (node, incarnation) = (member.name.clone(), member.incarnation);
-            let from = self.config.node.clone();
-            self.handle_dead(now, &Claim { node: &node, from: &from, incarnation });
+        let overdue = |m: &&Member| m.suspicion.as_ref().is_some_and(|s| s.deadline() <= now);
+        while let Some(node) = self.table.members().iter().find(overdue).map(|m| m.name.clone()) {
+            self.declare_dead(now, &node);
         }
+    }
+
+    /// Makes this node's own claim, which is always about the present owner of the name.
+    pub(super) fn declare_dead(&mut self, now: Instant, node: &str) {
+        let Some(member) = self.table.get_mut(node) else { return };
+        member.previous_owner = None;
+        let claim = Claim { node, from: &self.config.node.clone(), incarnation: member.incarnation };
+        self.handle_dead(now, &claim);
     }
 
     /// Announces an incarnation above `accused`. The number saturates; peers then believe us again only after they
     /// have forgotten us.
     fn refute(&mut self, accused: u32) {
         let me = self.me_mut();
-        me.incarnation = me.incarnation.saturating_add(1);
-        if accused >= me.incarnation {
-            me.incarnation = accused.saturating_add(1);
-        }
+        me.incarnation = me.incarnation.max(accused).saturating_add(1);
         let incarnation = me.incarnation;
         self.prober.awareness.apply(1);
         self.broadcast_own_alive();
@@ -370,20 +357,16 @@ impl Membership {
 
     /// Queues our own alive message.
     pub(super) fn broadcast_own_alive(&mut self) {
-        let me = self.me();
-        let (addr, meta, vsn) = (me.addr_bytes(), me.meta.clone(), me.vsn);
-        let (port, incarnation) = (me.addr.port(), me.incarnation);
-        let node = self.config.node.clone();
-        let addr = addr.as_slice();
-        let alive = Alive { node: &node, addr, port, incarnation, meta: &meta, vsn: &vsn };
-        self.broadcast(&node, &Message::Alive(alive));
+        let Member { name: node, meta, vsn, .. } = self.me();
+        let (addr, incarnation) = (self.me().wire_addr(), self.me().incarnation);
+        let alive = Alive { node, addr: addr.bytes(), port: addr.port, incarnation, meta, vsn };
+        let bytes = Message::Alive(alive).to_bytes();
+        self.outbox.broadcasts.push(&self.config.node, &bytes);
     }
 
     /// Queues `message` for gossip, replacing any older one about `subject`.
     pub(super) fn broadcast(&mut self, subject: &str, message: &Message<'_>) {
-        let mut bytes = Vec::new();
-        message.encode(&mut bytes);
-        self.outbox.broadcasts.push(subject, &bytes);
+        self.outbox.broadcasts.push(subject, &message.to_bytes());
     }
 
     /// Whether another address may have the name of `member` now.
@@ -402,20 +385,14 @@ impl Membership {
         self.events.push_back(Event::Conflict { node: alive.node.into(), addr });
         if *alive.node == *self.config.node {
             self.own_name.claimed_at(now, addr);
-        }
-        if *alive.node != *self.config.node && self.config.timing.reclaim_after.is_zero() {
+        } else if self.config.timing.reclaim_after.is_zero() {
             self.challenge(now, alive);
         }
     }
 
     /// Forgets the member that has been gone for the longest, if there is one that is not expected back.
     fn make_room(&mut self) -> bool {
-        let gone = |m: &&Member| {
-            !m.state.is_running()
-                && !self.is_expected(m)
-                && !self.retention.is_kept(m)
-                && m.name != self.config.node
-        };
+        let gone = |m: &&Member| self.is_dispensable(m) && !self.is_expected(m);
         let oldest = self.table.members().iter().filter(gone).min_by_key(|m| m.since);
         let Some(name) = oldest.map(|m| m.name.clone()) else { return false };
         self.forget(|m| m.name == name);
@@ -458,8 +435,7 @@ impl Membership {
         let Some(tombstone) = self.retention.tombstones.iter_mut().find(tells_nothing_new) else {
             return false;
         };
-        if tombstone.asked_at.is_none_or(|at| now.since(at) >= ASK_AGAIN) {
-            tombstone.asked_at = Some(now);
+        if ask_now(&mut tombstone.asked_at, now) {
             let node = tombstone.node.clone();
             self.enquire_revival(now, node, addr);
         }
@@ -479,18 +455,21 @@ impl Membership {
         for member in expired.iter().filter_map(|node| self.table.get(node)) {
             self.retention.record_forgotten(now, member);
         }
-        if !expired.is_empty() {
-            self.forget(|m| expired.contains(&m.name));
-        }
+        self.forget(|m| expired.contains(&m.name));
     }
 
     /// Whether `member` is due to be forgotten.
     pub(super) fn is_overdue(&self, now: Instant, member: &Member) -> bool {
-        !member.state.is_running()
+        self.is_dispensable(member)
             && now.since(member.since) > self.config.forget_after
             && (member.state == State::Left || !self.is_expected(member))
-            && !self.retention.is_kept(member)
-            && member.name != self.config.node
+    }
+
+    /// Whether `member` is gone and no longer published. The node that removes an address must know whose it was, and an
+    /// operator must be able to forget that member by name.
+    fn is_dispensable(&self, member: &Member) -> bool {
+        let Member { name, state, .. } = member;
+        !state.is_running() && !self.retention.kept.contains(name) && *name != self.config.node
     }
 
     /// Exempts these members from `forget_after`. An operator can still forget them.
@@ -512,8 +491,5 @@ impl Membership {
 
 /// An address that a node can be reached at.
 fn is_unicast(ip: IpAddr) -> bool {
-    match ip {
-        IpAddr::V4(v4) => !v4.is_unspecified() && !v4.is_multicast() && !v4.is_broadcast(),
-        IpAddr::V6(v6) => !v6.is_unspecified() && !v6.is_multicast(),
-    }
+    !ip.is_unspecified() && !ip.is_multicast() && ip != Ipv4Addr::BROADCAST
 }

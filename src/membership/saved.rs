@@ -6,9 +6,9 @@ use core::time::Duration;
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::member::{AddrBytes, Source};
+use super::member::{Source, WireAddr};
 use super::retention::{TOMBSTONE_TIME, Tombstone};
-use super::{Absences, Event, Member, Membership, Refusal, State};
+use super::{Absences, Event, Member, Membership, State};
 use crate::encoding::json::objects;
 use crate::encoding::names::names;
 use crate::limits;
@@ -92,24 +92,22 @@ pub struct Saving<'a> {
 impl Serialize for Saving<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self { membership, now, date } = *self;
-        let others = membership.table.members().iter().filter(|m| m.name != membership.config.node);
-        let tombstones = membership
-            .retention
-            .tombstones
-            .iter()
-            .filter(|tombstone| now < tombstone.until && !tombstone.answered);
+        let others = || membership.members().filter(|m| m.name != membership.config.node);
+        let member = |m| SavedMember::new(m, date, membership.is_of_file(now, m));
+        let forgotten = |tombstone: &Tombstone| {
+            let Tombstone { ref node, addr, incarnation, until, answered, .. } = *tombstone;
+            let counts = now < until && !answered;
+            let until = date.unix(until).as_secs();
+            counts.then(|| Forgotten { name: (**node).into(), addr, incarnation, until })
+        };
+        let tombstones = &membership.retention.tombstones;
+        // Keep the previous file's timestamp while some entries still rest on that file.
+        let former = if others().any(|m| membership.is_of_file(now, m)) { membership.file } else { None };
         let mut saved = serializer.serialize_struct("Saved", 4)?;
         saved.serialize_field("incarnation", &membership.me().incarnation)?;
-        // Keep the previous file's timestamp while some entries still rest on that file.
-        let of_file = |m: &&Member| membership.is_of_file(now, m);
-        let former = membership.file.filter(|_| others.clone().any(|m| of_file(&m)));
         saved.serialize_field("at", &former.map_or(stamp(date.unix(now)), |file| file.at))?;
-        let member = |m| SavedMember { of_file: of_file(&m), ..SavedMember::new(m, date) };
-        saved.serialize_field("members", &Each(|| others.clone().map(member)))?;
-        saved.serialize_field(
-            "forgotten",
-            &Each(|| tombstones.clone().map(|tombstone| Forgotten::new(tombstone, date))),
-        )?;
+        saved.serialize_field("members", &Each(|| others().map(member)))?;
+        saved.serialize_field("forgotten", &Each(|| tombstones.iter().filter_map(forgotten)))?;
         saved.end()
     }
 }
@@ -153,15 +151,16 @@ impl Membership {
         }
         self.file = File::new(now, date, saved.at);
         for forgotten in saved.forgotten.into_iter().take(limits::TOMBSTONES_MAX) {
-            if let Some(tombstone) = forgotten.tombstone(now, date) {
-                self.retention.add_tombstone(now, tombstone);
+            let Forgotten { name, addr, incarnation, until } = forgotten;
+            // Cap the time, in case the clock was set back.
+            let left = date.left(until).min(TOMBSTONE_TIME);
+            if !left.is_zero() {
+                self.retention.add_tombstone(now, Tombstone::new(&name, addr, incarnation, now + left));
             }
         }
         if let Some(first) = saved.members.get(limits::MEMBERS_MAX - 1) {
             let more = saved.members.len() - limits::MEMBERS_MAX;
-            let node = format!("{} (and {more} more of the state file)", first.name).into();
-            self.counters.refuse(Refusal::Members);
-            self.events.push_back(Event::TableFull { node });
+            self.refuse_member(&format!("{} (and {more} more of the state file)", first.name));
         }
         for member in saved.members.into_iter().take(limits::MEMBERS_MAX - 1) {
             self.restore_member(now, date, &member);
@@ -176,10 +175,10 @@ impl Membership {
 
     fn restore_member(&mut self, now: Instant, date: Date, saved: &SavedMember) {
         let Some(meta) = base64::decode(&saved.tags) else { return };
-        let addr = AddrBytes::new(saved.addr.ip(), saved.mapped);
+        let addr = WireAddr::new(saved.addr, saved.mapped);
         let alive = Alive {
             node: &saved.name,
-            addr: addr.as_slice(),
+            addr: addr.bytes(),
             port: saved.addr.port(),
             incarnation: saved.incarnation,
             meta: &meta,
@@ -215,8 +214,8 @@ impl Membership {
         if alive.incarnation == 0 || self.table.get(alive.node).is_some() {
             return None;
         }
-        let (addr, port) = self.check_alive(now, alive, None)?;
-        let mut member = Member::new(alive.node, SocketAddr::new(addr.ip(), port), now);
+        let addr = self.check_alive(now, alive, None)?;
+        let mut member = Member::new(alive.node, addr.socket(), now);
         member.mapped = addr.is_mapped();
         (member.incarnation, member.meta_incarnation) = (alive.incarnation, alive.incarnation);
         (member.heard, member.source) = (false, Source::Peer);
@@ -243,23 +242,18 @@ impl Membership {
         if self.is_forgotten(now, node.name) {
             return;
         }
-        let name = node.name;
         let Some(mut member) = self.unheard_member(now, &node.as_alive()) else { return };
         if self.table.members().len() >= limits::MEMBERS_MAX {
-            self.counters.refuse(Refusal::Members);
-            return self.events.push_back(Event::TableFull { node: name.into() });
+            return self.refuse_member(node.name);
         }
-        member.state = State::Dead;
-        if let Some(intent) = self.serf.take_buffered(now, name) {
+        if let Some(intent) = self.serf.take_buffered(now, node.name) {
             (member.intent_ltime, member.intent_leaves) = (intent.ltime, intent.leaves);
-            if intent.leaves {
-                member.state = State::Left; // as in Serf
-            }
         }
-        let has_failed = member.state == State::Dead;
+        let has_failed = !member.intent_leaves; // as in Serf
+        member.state = if has_failed { State::Dead } else { State::Left };
         self.table.insert(member, &mut self.rng);
         if has_failed {
-            self.events.push_back(Event::FoundFailed { node: name.into() });
+            self.events.push_back(Event::FoundFailed { node: node.name.into() });
         }
     }
 
@@ -267,14 +261,14 @@ impl Membership {
     /// the peer, and all nodes must count it the same way. memberlist does not do this.
     fn take_last_tags(&mut self, node: &NodeState<'_>) {
         let Some(member) = self.table.get_mut(node.name) else { return };
-        let is_same = AddrBytes::parse(node.addr).is_some_and(|addr| member.has_address(&addr, node.port));
+        let is_same = WireAddr::parse(node.addr, node.port) == Some(member.wire_addr());
         let is_news = node.incarnation > member.meta_incarnation && *node.meta != *member.meta;
         if member.state != State::Dead || !is_same || !is_news || node.meta.len() > limits::META_MAX {
             return;
         }
         member.meta = node.meta.into();
-        (member.meta_incarnation, member.incarnation) =
-            (node.incarnation, member.incarnation.max(node.incarnation));
+        member.meta_incarnation = node.incarnation;
+        member.incarnation = member.incarnation.max(node.incarnation);
         self.joins.needs_review = true;
         self.events.push_back(Event::LastTags { node: node.name.into() });
     }
@@ -282,7 +276,7 @@ impl Membership {
     /// Reports a peer's entry for this node if its tags differ. Ignores a live server elsewhere that has our name.
     pub(super) fn see_own_tags(&mut self, node: &NodeState<'_>) {
         let me = self.me();
-        let is_here = AddrBytes::parse(node.addr).is_some_and(|addr| me.has_address(&addr, node.port));
+        let is_here = WireAddr::parse(node.addr, node.port) == Some(me.wire_addr());
         let is_gone = node.state != crate::wire::stream::WireState::Alive;
         if (is_here || is_gone) && *node.meta != *me.meta && node.meta.len() <= limits::META_MAX {
             self.events.push_back(Event::OwnSeen { meta: node.meta.into() });
@@ -329,7 +323,7 @@ impl File {
 }
 
 impl SavedMember {
-    fn new(member: &Member, date: Date) -> Self {
+    fn new(member: &Member, date: Date, of_file: bool) -> Self {
         let state = match member.state {
             State::Alive | State::Suspect => SavedState::Alive,
             State::Dead => SavedState::Failed,
@@ -346,39 +340,12 @@ impl SavedMember {
             state,
             said_goodbye: member.said_goodbye,
             hearsay: member.source != Source::Own && !member.state.is_running(),
-            of_file: false,
+            of_file,
             since: date.unix(member.since).as_secs(),
             returned,
             absences: paused.or(recovered).map(|_| (paused, recovered, flaps)),
             tags: base64::encode(&member.meta),
             vsn: member.vsn,
         }
-    }
-}
-
-impl Forgotten {
-    fn new(tombstone: &Tombstone, date: Date) -> Self {
-        Self {
-            name: (*tombstone.node).into(),
-            addr: tombstone.addr,
-            incarnation: tombstone.incarnation,
-            until: date.unix(tombstone.until).as_secs(),
-        }
-    }
-
-    /// Returns `None` if the tombstone has expired.
-    fn tombstone(self, now: Instant, date: Date) -> Option<Tombstone> {
-        // Cap the time, in case the clock was set back.
-        let left = date.left(self.until).min(TOMBSTONE_TIME);
-        let Self { name: node, addr, incarnation, .. } = self;
-        let until = now + left;
-        (!left.is_zero()).then_some(Tombstone {
-            node: node.into(),
-            addr,
-            incarnation,
-            until,
-            asked_at: None,
-            answered: false,
-        })
     }
 }

@@ -11,7 +11,7 @@ use super::{Event, Member, Membership, Refusal, State};
 use crate::limits;
 use crate::time::Instant;
 use crate::wire::serf::{SerfMessage, UserState};
-use crate::wire::{self, Claim, Message};
+use crate::wire::{self, Message};
 
 /// The minimum time between the leave intent and the dead message. memberlist processes its queue newest first.
 const INTENT_LEAD: Duration = Duration::from_millis(300);
@@ -37,70 +37,46 @@ pub(super) struct Intent {
 }
 
 /// The Lamport clock and the queued intents.
+#[derive(Default)]
 pub(super) struct Serf {
     /// Whether the cluster's application is Serf: plain memberlist programs have other user messages.
-    active: bool,
+    pub active: bool,
     /// The membership clock.
     clock: u64,
     pub broadcasts: Broadcasts,
     /// The newest intents about members that are not known (yet).
-    buffered: VecDeque<Intent>,
+    pub buffered: VecDeque<Intent>,
     /// The Lamport time of our last join intent, or 0.
     own_join: u64,
 }
 
-/// The steps of leaving. Each is checked at `next_at`.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Leave {
-    /// Serf's leave intent is being gossiped.
-    Intent {
-        since: Instant,
-        next_at: Instant,
-    },
-    /// memberlist's dead message is being gossiped.
-    Dead {
-        since: Instant,
-        next_at: Instant,
-    },
-    /// Both are sent, but pings are still answered.
-    Linger {
-        next_at: Instant,
-    },
-    Done,
+/// How far leaving has come.
+#[derive(Clone, Copy)]
+pub(super) struct Leave {
+    step: Step,
+    since: Instant,
+    /// When to check the step. `None` once the last one is complete.
+    pub next_at: Option<Instant>,
 }
 
-impl Leave {
-    pub fn deadline(self) -> Option<Instant> {
-        match self {
-            Self::Intent { next_at, .. } | Self::Dead { next_at, .. } | Self::Linger { next_at } => {
-                Some(next_at)
-            }
-            Self::Done => None,
-        }
-    }
+#[derive(Clone, Copy)]
+enum Step {
+    /// Serf's leave intent is being gossiped.
+    Intent,
+    /// memberlist's dead message is being gossiped.
+    Dead,
+    /// Both are sent, but pings are still answered.
+    Linger,
 }
 
 impl Serf {
     pub fn new(delegate_versions: [u8; 3]) -> Self {
-        Self {
-            active: delegate_versions != [0; 3],
-            clock: 1,
-            broadcasts: Broadcasts::default(),
-            buffered: VecDeque::new(),
-            own_join: 0,
-        }
-    }
-
-    /// See [`Serf::active`].
-    pub fn is_active(&self) -> bool {
-        self.active
+        Self { active: delegate_versions != [0; 3], clock: 1, ..Self::default() }
     }
 
     /// Lamport's rule: the clock is ahead of everything seen.
     fn witness(&mut self, ltime: u64) {
-        if ltime >= self.clock {
-            self.clock = ltime.saturating_add(1);
-        }
+        self.clock = self.clock.max(ltime.saturating_add(1));
     }
 
     /// The intent about a member that just became known.
@@ -130,12 +106,12 @@ impl Serf {
         true
     }
 
-    fn broadcast(&mut self, node: &str, message: &SerfMessage<'_>) {
+    /// Gossips an intent, and returns it as the payload of a user message.
+    fn broadcast(&mut self, node: &str, intent: &SerfMessage<'_>) -> Vec<u8> {
         let mut payload = Vec::new();
-        message.encode(&mut payload);
-        let mut bytes = Vec::new();
-        Message::User(&payload).encode(&mut bytes);
-        self.broadcasts.push(node, &bytes);
+        intent.encode(&mut payload);
+        self.broadcasts.push(node, &Message::User(&payload).to_bytes());
+        payload
     }
 
     /// Encodes Serf's part of a push/pull, which is empty without Serf. Members that left without an intent are not
@@ -146,21 +122,14 @@ impl Serf {
             let left = members.iter().filter(|m| m.state == State::Left && m.intent_leaves);
             let state = UserState {
                 ltime: self.clock,
-                event_ltime: queries.event_clock(),
-                query_ltime: queries.query_clock(),
+                event_ltime: queries.events.clock,
+                query_ltime: queries.queries.clock,
                 left_members: left.map(|m| &*m.name).collect(),
                 status_ltimes: members.iter().map(|m| (&*m.name, m.intent_ltime)).collect(),
             };
             state.encode(&mut out);
         }
         out
-    }
-}
-
-#[cfg(test)]
-impl Serf {
-    pub fn buffered_intents(&self) -> usize {
-        self.buffered.len()
     }
 }
 
@@ -171,7 +140,6 @@ impl Membership {
             return;
         }
         match SerfMessage::decode(payload) {
-            Ok(SerfMessage::Other(_)) => {}
             Ok(SerfMessage::UserEvent(event)) => self.handle_user_event(payload, &event),
             Ok(SerfMessage::Query(query)) => self.handle_query(payload, &query),
             Ok(SerfMessage::Relay(relay)) => self.handle_relay(&relay),
@@ -184,10 +152,7 @@ impl Membership {
         let (node, ltime, leaves) = match *message {
             SerfMessage::Leave { node, ltime, .. } => (node, ltime, true),
             SerfMessage::Join { node, ltime } => (node, ltime, false),
-            SerfMessage::UserEvent(_)
-            | SerfMessage::Query(_)
-            | SerfMessage::Relay(_)
-            | SerfMessage::Other(_) => return,
+            _ => return,
         };
         if !self.counters.check_lamport_time(ltime) {
             return;
@@ -238,10 +203,10 @@ impl Membership {
             self.serf.witness(state.ltime - 1);
         }
         if self.counters.check_lamport_time(state.event_ltime) {
-            self.queries.handle_event_clock(state.event_ltime);
+            self.queries.events.handle_clock(state.event_ltime);
         }
         if self.counters.check_lamport_time(state.query_ltime) {
-            self.queries.handle_query_clock(state.query_ltime);
+            self.queries.queries.handle_clock(state.query_ltime);
         }
         let mut left_members = state.left_members;
         left_members.sort_unstable();
@@ -288,7 +253,7 @@ impl Membership {
     pub fn leave(&mut self, now: Instant) {
         self.begin_input(now);
         if self.leaving.is_none() {
-            self.leaving = Some(Leave::Intent { since: now, next_at: now + POLL_INTERVAL });
+            self.leaving = Some(Leave { step: Step::Intent, since: now, next_at: Some(now + POLL_INTERVAL) });
             if self.serf.active && self.has_running_peers() {
                 self.announce_leave(now);
             } else {
@@ -304,9 +269,7 @@ impl Membership {
         let intent = SerfMessage::Leave { ltime, node: &node, prune: false };
         let me = self.me_mut();
         (me.intent_ltime, me.intent_leaves) = (ltime, true);
-        self.serf.broadcast(&node, &intent);
-        let mut payload = Vec::new();
-        intent.encode(&mut payload);
+        let payload = self.serf.broadcast(&node, &intent);
         let picked =
             self.table.pick(&mut self.rng, LEAVE_STREAMS, |m| m.state == State::Alive && m.name != node);
         let told: Vec<_> = picked.iter().map(|m| m.addr).collect();
@@ -316,40 +279,28 @@ impl Membership {
     }
 
     fn announce_dead(&mut self, now: Instant) {
-        self.leaving = Some(Leave::Dead { since: now, next_at: now + POLL_INTERVAL });
-        let (node, incarnation) = (self.config.node.clone(), self.me().incarnation);
-        self.handle_dead(now, &Claim { node: &node, from: &node, incarnation });
+        self.leaving = Some(Leave { step: Step::Dead, since: now, next_at: Some(now + POLL_INTERVAL) });
+        self.declare_dead(now, &self.config.node.clone());
     }
 
     /// Moves on to the next step of leaving if the current one is complete.
     pub(super) fn leave_when_due(&mut self, now: Instant) {
-        let Some(step) = self.leaving.filter(|step| step.deadline().is_some_and(|at| at <= now)) else {
-            return;
-        };
+        let is_due = |leave: &Leave| leave.next_at.is_some_and(|at| at <= now);
+        let Some(leave @ Leave { step, since, .. }) = self.leaving.filter(is_due) else { return };
         let alone = !self.has_running_peers();
         let is_sending =
-            |queue: &Broadcasts, since| !alone && queue.has(&self.config.node) && now.since(since) < STEP_MAX;
-        let next_at = now + POLL_INTERVAL;
+            |queue: &Broadcasts| !alone && queue.has(&self.config.node) && now.since(since) < STEP_MAX;
+        let until = |at| Leave { next_at: Some(at), ..leave };
         self.leaving = Some(match step {
-            Leave::Intent { since, .. } if is_sending(&self.serf.broadcasts, since) => {
-                Leave::Intent { since, next_at }
-            }
-            Leave::Intent { since, .. } if !alone && now.since(since) < INTENT_LEAD => {
-                Leave::Intent { since, next_at: since + INTENT_LEAD }
-            }
-            Leave::Intent { .. } => return self.announce_dead(now),
-            Leave::Dead { since, .. } if is_sending(&self.outbox.broadcasts, since) => {
-                Leave::Dead { since, next_at }
-            }
-            Leave::Dead { .. } => Leave::Linger { next_at: if alone { now } else { now + LINGER } },
-            Leave::Linger { .. } | Leave::Done => {
+            Step::Intent if is_sending(&self.serf.broadcasts) => until(now + POLL_INTERVAL),
+            Step::Intent if !alone && now.since(since) < INTENT_LEAD => until(since + INTENT_LEAD),
+            Step::Intent => return self.announce_dead(now),
+            Step::Dead if is_sending(&self.outbox.broadcasts) => until(now + POLL_INTERVAL),
+            Step::Dead => Leave { step: Step::Linger, ..until(if alone { now } else { now + LINGER }) },
+            Step::Linger => {
                 self.events.push_back(Event::LeaveDone);
-                Leave::Done
+                Leave { next_at: None, ..leave }
             }
         });
-    }
-
-    fn has_running_peers(&self) -> bool {
-        self.table.members().iter().any(|m| m.state.is_running() && m.name != self.config.node)
     }
 }

@@ -102,23 +102,14 @@ impl Streams {
     /// Whether the stream at `at` may buffer `more` bytes. Incoming streams must leave room for one of ours, or a
     /// few stalled peers could block all our push/pulls.
     fn has_room(&self, at: usize, more: usize) -> bool {
-        let held = |(i, stream): (usize, &Stream)| match i == at {
-            true => stream.reader.held_with(more),
-            false => stream.reader.held(),
-        };
-        let own = match self.open[at].purpose {
-            Purpose::Accepted => limits::STREAM_MAX,
-            _ => 0,
-        };
-        self.open.iter().enumerate().map(held).sum::<usize>() + own <= limits::STREAMS_TOTAL_MAX
+        let Stream { reader, purpose, .. } = &self.open[at];
+        let others = self.open.iter().map(|stream| stream.reader.held()).sum::<usize>() - reader.held();
+        let reserved = if matches!(purpose, Purpose::Accepted) { limits::STREAM_MAX } else { 0 };
+        others + reader.held_with(more) + reserved <= limits::STREAMS_TOTAL_MAX
     }
 
     fn position(&self, id: StreamId) -> Option<usize> {
         self.open.iter().position(|stream| stream.id == id)
-    }
-
-    fn accepted(&self) -> usize {
-        self.open.iter().filter(|stream| matches!(stream.purpose, Purpose::Accepted)).count()
     }
 
     pub fn next_id(&mut self) -> StreamId {
@@ -131,7 +122,8 @@ impl Membership {
     /// Registers an incoming connection. Returns `None` if the driver must close it.
     pub fn accept_stream(&mut self, now: Instant, from: SocketAddr) -> Option<StreamId> {
         self.begin_input(now);
-        let full = self.streams.accepted() >= limits::STREAMS_MAX - limits::OWN_STREAMS;
+        let accepted = self.streams.open.iter().filter(|stream| matches!(stream.purpose, Purpose::Accepted));
+        let full = accepted.count() >= limits::STREAMS_MAX - limits::OWN_STREAMS;
         let id = if full || !self.is_allowed(from.ip()) {
             self.refuse_stream(from);
             None
@@ -176,10 +168,9 @@ impl Membership {
 
     /// Starts a TCP ping. Returns false if no stream is free.
     pub(super) fn tcp_ping(&mut self, to: SocketAddr, node: &str, seq: u32, deadline: Instant) -> bool {
-        let addr = self.me().addr_bytes();
+        let addr = self.me().wire_addr();
         let source = source(&self.config, &addr);
-        let mut request = Vec::new();
-        Message::Ping(Ping { node, seq, source }).encode(&mut request);
+        let request = Message::Ping(Ping { node, seq, source }).to_bytes();
         self.open_stream(to, Purpose::Ping { seq }, request, deadline)
     }
 
@@ -254,8 +245,7 @@ impl Membership {
         }
         let id = self.streams.next_id();
         let reader = Reader::new(matches!(purpose, Purpose::Accepted));
-        let envelope = None;
-        self.streams.open.push(Stream { id, peer, purpose, deadline, reader, request, envelope });
+        self.streams.open.push(Stream { id, peer, purpose, deadline, reader, request, envelope: None });
         Some(id)
     }
 
@@ -311,14 +301,12 @@ impl Membership {
         };
         match (&self.streams.open[at].purpose, message) {
             (Purpose::Accepted, message) => self.serve(now, at, message),
-            (Purpose::PushPull { .. }, StreamMessage::PushPull(table)) => {
-                let Stream { peer, purpose, .. } = self.close_stream(at);
-                let Purpose::PushPull { cause } = purpose else { return };
+            (&Purpose::PushPull { cause }, StreamMessage::PushPull(table)) => {
+                let peer = self.close_stream(at).peer;
                 self.push_pull_answered(now, peer, cause, &table);
             }
             (Purpose::PushPull { .. }, StreamMessage::Error(text)) => {
-                let text = format!("refused: {text}");
-                self.stream_failed(now, at, &text);
+                self.stream_failed(now, at, &format!("refused: {text}"));
             }
             (Purpose::Ping { seq }, StreamMessage::Ack(ack)) => {
                 if *seq != ack.seq {
@@ -351,9 +339,7 @@ impl Membership {
             StreamMessage::Ping(ping) => {
                 self.own_name.pinged(now, &ping, &self.config.node);
                 if ping.node.is_empty() || *ping.node == *self.config.node {
-                    let mut reply = Vec::new();
-                    Message::Ack(Ack { seq: ping.seq, payload: &[] }).encode(&mut reply);
-                    self.reply(at, &reply);
+                    self.reply(at, &Message::Ack(Ack { seq: ping.seq, payload: &[] }).to_bytes());
                 }
                 self.close_stream(at);
             }
@@ -389,7 +375,7 @@ impl Membership {
         let stream = self.close_stream(at);
         match stream.purpose {
             Purpose::PushPull { cause } => self.push_pull_done(now, stream.peer, cause, Some(error)),
-            Purpose::Ping { seq } => self.ping_by_tcp_done(now, seq, Some(reason)),
+            Purpose::Ping { seq } => self.ping_by_tcp_done(now, seq, Err(reason)),
             Purpose::Records { node } => self.events.push_back(Event::RecordsReceived { node, answer: None }),
             Purpose::Accepted | Purpose::User => {}
         }

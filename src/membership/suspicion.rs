@@ -14,7 +14,7 @@ pub struct Suspicion {
     min: Duration,
     max: Duration,
     /// Confirmations that shorten the timeout.
-    wanted: u32,
+    pub wanted: u32,
     /// The accusers, including the first.
     accusers: Vec<Box<str>>,
     deadline: Instant,
@@ -68,11 +68,6 @@ impl Suspicion {
     /// The first accuser does not count as a confirmation.
     pub fn confirmations(&self) -> u32 {
         (self.accusers.len() as u32).saturating_sub(1)
-    }
-
-    #[cfg(test)]
-    pub fn wanted(&self) -> u32 {
-        self.wanted
     }
 }
 

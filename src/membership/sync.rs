@@ -3,8 +3,8 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use super::enquiry::ASK_AGAIN;
-use super::member::{AddrBytes, Source, State};
+use super::enquiry::ask_now;
+use super::member::{Source, State, WireAddr};
 use super::streams::Cause;
 use super::target::JoinError;
 use super::versions::{Versions, speaks, verify_protocol};
@@ -62,17 +62,15 @@ impl Membership {
     pub(super) fn encode_table(&self, now: Instant, join: bool) -> Vec<u8> {
         let dead_time = self.config.timing.gossip_to_the_dead;
         let own = self.own_vsn();
-        let shown: Vec<(&Member, AddrBytes)> = self
-            .table
+        let shown: Vec<(&Member, WireAddr)> = self
             .members()
-            .iter()
             .filter(|m| self.is_passed_on(now, m) && !self.is_overdue(now, m))
             .filter(|m| m.is_current(now, dead_time) || speaks(&m.vsn, &own))
-            .map(|m| (m, m.addr_bytes()))
+            .map(|m| (m, m.wire_addr()))
             .collect();
         let nodes = shown.iter().map(|(m, addr)| NodeState {
             name: &m.name,
-            addr: addr.as_slice(),
+            addr: addr.bytes(),
             port: m.addr.port(),
             incarnation: m.incarnation,
             meta: &m.meta,
@@ -104,7 +102,7 @@ impl Membership {
             }
             let accuse = Claim { node: node.name, from: &me, incarnation: node.incarnation };
             match node.state {
-                WireState::Alive => self.handle_alive_of(now, &node.as_alive(), from),
+                WireState::Alive => self.handle_alive(now, &node.as_alive(), from),
                 WireState::Left => self.handle_dead(now, &Claim { from: node.name, ..accuse }),
                 // As in memberlist, a death in a peer's table only starts a suspicion.
                 WireState::Dead | WireState::Suspect => {
@@ -192,17 +190,11 @@ impl Membership {
     /// Fetches the accuser's table when an unknown member is declared dead. That member was already failing when we
     /// joined, and its address may still be published.
     pub(super) fn sync_about_unknown_dead(&mut self, now: Instant, claim: &Claim<'_>) {
-        let lately = self.sync.unknown_dead_at.is_some_and(|at| now.since(at) < ASK_AGAIN);
-        if lately || claim.from == claim.node || self.is_forgotten(now, claim.node) {
-            return;
-        }
-        let Some(witness) = self.table.get(claim.from).filter(|member| member.state.is_running()) else {
-            return;
-        };
-        let is_other = witness.name != self.config.node;
-        if is_other && self.leaving.is_none() {
-            self.sync.unknown_dead_at = Some(now);
-            self.sync_with(now, witness.addr);
+        let is_news = claim.from != claim.node && !self.is_forgotten(now, claim.node);
+        let Some(accuser) = self.table.get(claim.from) else { return };
+        let is_peer = accuser.state.is_running() && accuser.name != self.config.node;
+        if is_news && is_peer && self.leaving.is_none() && ask_now(&mut self.sync.unknown_dead_at, now) {
+            self.sync_with(now, accuser.addr);
         }
     }
 
@@ -210,13 +202,12 @@ impl Membership {
     /// peers noticed, so they gossip nothing to it, and it may have no join targets. Only the packet's source is
     /// contacted.
     pub(super) fn sync_if_pinged_alone(&mut self, now: Instant, from: SocketAddr, ping: &Ping<'_>) {
-        let lately = self.sync.pinged_alone_at.is_some_and(|at| now.since(at) < ASK_AGAIN);
-        if lately || self.table.members().len() > 1 || *ping.source.node == *self.config.node {
-            return;
+        let is_alone = self.members().len() <= 1;
+        if is_alone && *ping.source.node != *self.config.node && ask_now(&mut self.sync.pinged_alone_at, now)
+        {
+            let port = if ping.source.port == 0 { from.port() } else { ping.source.port };
+            self.sync_with(now, SocketAddr::new(from.ip(), port));
         }
-        self.sync.pinged_alone_at = Some(now);
-        let port = if ping.source.port == 0 { from.port() } else { ping.source.port };
-        self.sync_with(now, SocketAddr::new(from.ip(), port));
     }
 }
 

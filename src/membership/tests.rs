@@ -417,7 +417,7 @@ fn a_leaving_node_does_not_evict_itself_from_a_full_table() {
         let node = format!("n{i}");
         let (addr, vsn) = ([10, 0, (i / 250) as u8, (i % 250) as u8 + 1], [1, 5, 5, 2, 5, 5]);
         let alive = Alive { node: &node, addr: &addr, port: 7946, incarnation: 1, meta: &[], vsn: &vsn };
-        net.nodes[0].handle_alive(net.now, &alive);
+        net.nodes[0].handle_alive(net.now, &alive, None);
     };
     (0..crate::limits::MEMBERS_MAX - 1).for_each(|i| claim(&mut net, i));
     net.nodes[0].leave(net.now);

@@ -4,8 +4,8 @@ use core::net::SocketAddr;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::dissemination::Broadcasts;
-use super::member::AddrBytes;
+use super::dissemination::{Broadcasts, retransmit_limit};
+use super::member::WireAddr;
 use super::{Config, Membership, Refusal};
 use crate::limits;
 use crate::time::Instant;
@@ -17,8 +17,9 @@ use crate::wire::{Ack, Claim, IndirectPing, Message, Ping, Source};
 pub(super) const COMPRESS_FROM: usize = 200;
 
 /// Everything that waits to be sent by UDP.
+#[derive(Default)]
 pub(super) struct Outbox {
-    outgoing: VecDeque<Outgoing>,
+    outgoing: VecDeque<(SocketAddr, Outgoing)>,
     /// Alive, suspect and dead messages. Serf's messages have their own queues.
     pub broadcasts: Broadcasts,
     last_gossip: Instant,
@@ -32,14 +33,7 @@ pub(super) struct Outbox {
 
 impl Outbox {
     pub fn new(first_nonce: [u8; 12]) -> Self {
-        Self {
-            outgoing: VecDeque::new(),
-            broadcasts: Broadcasts::default(),
-            last_gossip: Instant::ZERO,
-            next_gossip: None,
-            nonces: Nonces::new(first_nonce),
-            builder: Builder::default(),
-        }
+        Self { nonces: Nonces::new(first_nonce), ..Self::default() }
     }
 }
 
@@ -47,43 +41,21 @@ impl Outbox {
 #[derive(Debug)]
 pub(super) enum Outgoing {
     /// With `suspect`, the packet also accuses the member at that incarnation, so that it can refute at once.
-    Ping {
-        to: SocketAddr,
-        node: Rc<str>,
-        seq: u32,
-        suspect: Option<u32>,
-    },
-    IndirectPing {
-        to: SocketAddr,
-        node: Rc<str>,
-        target: AddrBytes,
-        port: u16,
-        seq: u32,
-        nack: bool,
-    },
-    Ack {
-        to: SocketAddr,
-        seq: u32,
-        /// The member that asked.
-        asker: Option<Rc<str>>,
-    },
-    Nack {
-        to: SocketAddr,
-        seq: u32,
-    },
+    Ping { node: Rc<str>, seq: u32, suspect: Option<u32> },
+    /// Asks a relay to ping `node`.
+    IndirectPing { node: Rc<str>, target: WireAddr, seq: u32, nack: bool },
+    /// `asker` is the member that sent the ping.
+    Ack { seq: u32, asker: Option<Rc<str>> },
+    /// A relayed ping got no answer.
+    Nack { seq: u32 },
     /// A response to a Serf query.
-    User {
-        to: SocketAddr,
-        payload: Box<[u8]>,
-    },
+    User { payload: Box<[u8]> },
     /// Only broadcasts.
-    Gossip {
-        to: SocketAddr,
-    },
+    Gossip,
 }
 
 /// AES-GCM nonces: a 96-bit counter from a random start, so no two packets of one key share one.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Nonces(u128);
 
 impl Nonces {
@@ -111,11 +83,11 @@ impl Membership {
     /// Writes the next datagram into `buf` and returns its destination.
     pub fn poll_transmit(&mut self, now: Instant, buf: &mut Vec<u8>) -> Option<SocketAddr> {
         loop {
-            let outgoing = self.outbox.outgoing.pop_front()?;
+            let (to, outgoing) = self.outbox.outgoing.pop_front()?;
             self.outbox.builder.clear();
-            let to = self.write(&outgoing);
+            self.write(&outgoing);
             let alone = matches!(outgoing, Outgoing::Ping { suspect: Some(_), .. } | Outgoing::User { .. });
-            if !alone {
+            if !alone && self.has_news() {
                 self.piggyback(now);
             }
             if self.outbox.builder.is_empty() {
@@ -134,11 +106,9 @@ impl Membership {
     }
 
     /// Queues a datagram. If the queue is full, the datagram is dropped and counted.
-    pub(super) fn send(&mut self, outgoing: Outgoing) {
-        if self.outbox.outgoing.len() < limits::REPLIES_MAX {
-            self.outbox.outgoing.push_back(outgoing);
-        } else {
-            self.counters.refuse(Refusal::Datagrams);
+    pub(super) fn send(&mut self, to: SocketAddr, outgoing: Outgoing) {
+        if self.counters.check(self.outbox.outgoing.len() < limits::REPLIES_MAX, Refusal::Datagrams) {
+            self.outbox.outgoing.push_back((to, outgoing));
         }
     }
 
@@ -149,12 +119,12 @@ impl Membership {
         }
     }
 
-    fn write(&mut self, outgoing: &Outgoing) -> SocketAddr {
-        let addr = self.me().addr_bytes();
+    fn write(&mut self, outgoing: &Outgoing) {
+        let addr = self.me().wire_addr();
         let source = source(&self.config, &addr);
         let builder = &mut self.outbox.builder;
         match outgoing {
-            Outgoing::Ping { to, node, seq, suspect } => {
+            Outgoing::Ping { node, seq, suspect } => {
                 // Without a source address, the ack goes to the packet's source, which also works behind a NAT.
                 // Omitting it saves a third of an idle node's UDP traffic.
                 let source = Source { node: source.node, ..Source::default() };
@@ -163,16 +133,14 @@ impl Membership {
                     let claim = Claim { node, from: &self.config.node, incarnation };
                     builder.push_message(&Message::Suspect(claim));
                 }
-                *to
             }
-            Outgoing::IndirectPing { to, node, target, port, seq, nack } => {
-                let target = target.as_slice();
-                let ping = IndirectPing { node, seq: *seq, target, port: *port, nack: *nack, source };
+            Outgoing::IndirectPing { node, target, seq, nack } => {
+                let (port, target) = (target.port, target.bytes());
+                let ping = IndirectPing { node, seq: *seq, target, port, nack: *nack, source };
                 builder.push_message(&Message::IndirectPing(ping));
-                *to
             }
             // The payload stays empty. Serf logs an error for any other payload that is not a coordinate.
-            Outgoing::Ack { to, seq, asker } => {
+            Outgoing::Ack { seq, asker } => {
                 builder.push_message(&Message::Ack(Ack { seq: *seq, payload: &[] }));
                 // Tell a sender that we consider it dead or left, so that it refutes at once. This extends
                 // Lifeguard's buddy system. The state is read only now, because the ping's packet may also have
@@ -183,23 +151,16 @@ impl Membership {
                     let claim = Claim { node: &member.name, from, incarnation: member.incarnation };
                     builder.push_message(&Message::Dead(claim));
                 }
-                *to
             }
-            Outgoing::Nack { to, seq } => {
-                builder.push_message(&Message::Nack { seq: *seq });
-                *to
-            }
-            Outgoing::User { to, payload } => {
-                builder.push_message(&Message::User(payload));
-                *to
-            }
-            Outgoing::Gossip { to } => *to,
+            Outgoing::Nack { seq } => builder.push_message(&Message::Nack { seq: *seq }),
+            Outgoing::User { payload } => builder.push_message(&Message::User(payload)),
+            Outgoing::Gossip => {}
         }
     }
 
     /// Fills the packet with broadcasts: membership first, then Serf's intents, queries and events.
     fn piggyback(&mut self, now: Instant) {
-        let limit = self.retransmit_limit(now);
+        let limit = retransmit_limit(self.config.timing.retransmit_mult, self.estimated_members(now));
         let (builder, envelope) = (&mut self.outbox.builder, &self.envelope);
         let mut put = |bytes: &[u8]| {
             let fits = bytes.len() <= builder.room(envelope);
@@ -217,16 +178,6 @@ impl Membership {
         !self.outbox.broadcasts.is_empty() || !self.serf.broadcasts.is_empty() || !self.queries.is_empty()
     }
 
-    fn retransmit_limit(&self, now: Instant) -> u32 {
-        if !self.has_news() {
-            return 0;
-        }
-        super::dissemination::retransmit_limit(
-            self.config.timing.retransmit_mult,
-            self.estimated_members(now),
-        )
-    }
-
     /// Sends broadcasts to a few random members, which may include recently failed ones.
     pub(super) fn gossip(&mut self, now: Instant) {
         self.outbox.last_gossip = now;
@@ -237,27 +188,24 @@ impl Membership {
         });
         let targets: Vec<SocketAddr> = targets.iter().map(|m| m.addr).collect();
         for to in targets {
-            self.send(Outgoing::Gossip { to });
+            self.send(to, Outgoing::Gossip);
         }
     }
 
     /// Schedules gossip only while there are broadcasts and peers, so that an idle node does not wake up for it.
     pub(super) fn arm_gossip(&mut self, now: Instant) {
-        let news = self.has_news();
-        let timer = &mut self.outbox.next_gossip;
-        if !news {
-            *timer = None;
-        } else if timer.is_none()
-            && self.table.members().iter().any(|m| m.state.is_running() && m.name != self.config.node)
-        {
-            *timer = Some((self.outbox.last_gossip + self.config.timing.gossip_interval).max(now));
+        if !self.has_news() {
+            self.outbox.next_gossip = None;
+        } else if self.outbox.next_gossip.is_none() && self.has_running_peers() {
+            let due = self.outbox.last_gossip + self.config.timing.gossip_interval;
+            self.outbox.next_gossip = Some(due.max(now));
         }
     }
 }
 
 /// Returns this node's source fields for a ping.
-pub(super) fn source<'a>(config: &'a Config, addr: &'a AddrBytes) -> Source<'a> {
-    Source { addr: addr.as_slice(), port: config.advertise.port(), node: &config.node }
+pub(super) fn source<'a>(config: &'a Config, addr: &'a WireAddr) -> Source<'a> {
+    Source { addr: addr.bytes(), port: config.advertise.port(), node: &config.node }
 }
 
 #[cfg(test)]

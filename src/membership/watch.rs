@@ -125,8 +125,8 @@ impl Membership {
 
     fn ping_watched(&mut self, Watch { node, seq, relays, .. }: &mut Watch) {
         let Some(member) = self.table.get(node) else { return };
-        let (addr, target, suspect) = (member.addr, member.addr_bytes(), Some(member.incarnation));
-        self.send(Outgoing::Ping { to: addr, node: node.clone(), seq: *seq, suspect });
+        let (addr, target, suspect) = (member.addr, member.wire_addr(), Some(member.incarnation));
+        self.send(addr, Outgoing::Ping { node: node.clone(), seq: *seq, suspect });
         let me = &self.config.node;
         let picked = self.table.pick(&mut self.rng, RELAYS, |m| {
             m.state == State::Alive && m.name != *me && m.vsn[1] >= NACK_FROM
@@ -135,8 +135,7 @@ impl Membership {
             let known = relays.iter().find(|relay| relay.node == name).map(|relay| relay.seq);
             let seq = known.unwrap_or_else(|| self.prober.next_seq());
             relays.extend(known.is_none().then_some(Relay { node: name, seq, nacked_at: None }));
-            let (node, port) = (node.clone(), addr.port());
-            self.send(Outgoing::IndirectPing { to, node, target, port, seq, nack: true });
+            self.send(to, Outgoing::IndirectPing { node: node.clone(), target, seq, nack: true });
         }
     }
 }

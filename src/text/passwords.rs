@@ -7,8 +7,8 @@ pub const MASK: &str = "********";
 pub fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let is_word = |word: &str| ["key", "apikey", "pass", "pwd", "pw", "tsig", "auth"].contains(&word);
-    let has_part =
-        ["password", "passwd", "secret", "token", "authorization"].iter().any(|it| name.contains(it));
+    let parts = ["password", "passwd", "secret", "token", "authorization"];
+    let has_part = parts.iter().any(|part| name.contains(part));
     (has_part || name.split(['_', '-']).any(is_word)) && !name.ends_with("file")
 }
 
@@ -23,7 +23,8 @@ fn hidden_in_word(word: &str) -> String {
     let password = word.find("://").and_then(|scheme| {
         let colon = scheme + 3 + word[scheme + 3..].find([':', '/', '['])?;
         let at = word.rfind('@').filter(|&at| at > colon && word[colon..].starts_with(':'))?;
-        let is_port = word[colon + 1..at].split_once('/').is_some_and(|(it, _)| it.parse::<u16>().is_ok());
+        let is_port =
+            word[colon + 1..at].split_once('/').is_some_and(|(port, _)| port.parse::<u16>().is_ok());
         (!is_port).then(|| format!("{}{MASK}{}", &word[..=colon], &word[at..]))
     });
     let parameter = |part: &str| match part.split_once('=') {

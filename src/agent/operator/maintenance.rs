@@ -6,9 +6,9 @@ use crate::agent::logging::event_text;
 use crate::agent::operator::claim::Claim;
 use crate::agent::operator::overrides::{Override, Scope};
 use crate::agent::outputs::tags;
-use crate::agent::{Agent, ClientId, OwnApp};
+use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
-use crate::control::{self, ForceTo, MAINT_SECS, error_line};
+use crate::control::{self, ForceTo};
 use crate::limits::{META_MAX, NAME_MAX, OVERRIDES_MAX};
 use crate::membership::{Member, Membership};
 use crate::tags::{Entry, Name, node_in_maint, size, size_of};
@@ -17,32 +17,19 @@ use crate::time::Instant;
 use crate::view;
 
 pub struct MaintRequest<'a> {
-    pub app: Option<&'a str>,
-    pub node: Option<&'a str>,
-    /// End only the override with exactly this scope, not all of the node's.
-    pub exact: bool,
-    pub time: Option<Duration>,
+    pub scope: Scope<'a>,
+    pub time: Duration,
     pub reason: &'a str,
     pub by: &'a str,
 }
 
 impl Agent {
-    fn reply_result_when_stored(&mut self, now: Instant, client: ClientId, result: Result<String, String>) {
-        match result {
-            Ok(message) => self.reply_when_stored(now, client, message),
-            Err(error) => self.reply(client, error_line(&error)),
-        }
-    }
-
     /// Applies the overrides to this node's apps. The next pass updates the tags.
     pub(crate) fn apply_overrides(&mut self, now: Instant) {
         for own in &mut self.apps {
             let found = self.operator.overrides.of_own(&own.app.config().name);
-            own.app.force(
-                now,
-                found.map(|entry| entry.state),
-                found.and_then(|entry| entry.until).map(|(at, _)| at),
-            );
+            let until = found.and_then(|entry| entry.until).map(|(at, _)| at);
+            own.app.force(now, found.map(|entry| entry.state), until);
         }
         self.dirty = true;
         self.drain_checks();
@@ -65,7 +52,8 @@ impl Agent {
         let has = |name: &str| {
             self.apps.iter().any(|own| *own.app.config().name == *name && own.app.has_instance())
         };
-        for entry in self.operator.overrides.drop_orphaned(has) {
+        let is_orphan = |entry: &Override| entry.node.is_none() && !entry.app.as_deref().is_none_or(has);
+        for entry in self.operator.overrides.remove(is_orphan) {
             self.emit(event_text::override_dropped(now, &entry, &self.identity.node));
         }
     }
@@ -73,19 +61,7 @@ impl Agent {
     // Forced states.
 
     /// Forces the state of the local instance, or returns it to its checks.
-    pub(crate) fn answer_app(
-        &mut self,
-        now: Instant,
-        client: ClientId,
-        name: &str,
-        to: ForceTo,
-        (time, by): (Option<Duration>, &str),
-    ) {
-        let result = self.force(now, name, to, time, by);
-        self.reply_result_when_stored(now, client, result);
-    }
-
-    fn force(
+    pub(super) fn force(
         &mut self,
         now: Instant,
         name: &str,
@@ -93,23 +69,14 @@ impl Agent {
         time: Option<Duration>,
         by: &str,
     ) -> Result<String, String> {
-        let state = match to {
-            ForceTo::Up => Some(AppState::Up),
-            ForceTo::Down => Some(AppState::Down),
-            ForceTo::Auto => None,
-        };
-        let time = time.filter(|_| state.is_some());
-        match state {
-            None => {
-                if !self.operator.overrides.unforce(name) {
-                    self.own_instance(name)?;
-                }
-            }
-            Some(state) => {
-                self.own_instance(name)?;
-                let entry = self.new_override(now, state, time, (by, ""));
-                self.set_overrides(&[Override { app: Some(name.into()), ..entry }], None)?;
-            }
+        let time = if to == ForceTo::Auto { None } else { time };
+        if to != ForceTo::Auto {
+            self.own_instance(name)?;
+            let state = if to == ForceTo::Up { AppState::Up } else { AppState::Down };
+            let entry = self.new_override(now, state, time, by);
+            self.set_overrides(&[Override { app: Some(name.into()), ..entry }], None)?;
+        } else if !self.operator.overrides.unforce(name) {
+            self.own_instance(name)?;
         }
         self.emit(event_text::forced(now, name, to.as_str(), time, by));
         self.apply_overrides(now);
@@ -127,35 +94,15 @@ impl Agent {
 
     // Maintenance.
 
-    pub(crate) fn answer_maint(
-        &mut self,
-        now: Instant,
-        client: ClientId,
-        on: bool,
-        asked: &MaintRequest<'_>,
-    ) {
-        let scope = Scope { node: asked.node.filter(|node| *node != &*self.identity.node), app: asked.app };
-        let result = match on {
-            true => self.begin_maint(now, scope, asked),
-            false => self.end_maint(now, scope, asked),
-        };
-        self.reply_result_when_stored(now, client, result);
-    }
-
-    fn begin_maint(
-        &mut self,
-        now: Instant,
-        scope: Scope<'_>,
-        asked: &MaintRequest<'_>,
-    ) -> Result<String, String> {
+    pub(super) fn begin_maint(&mut self, now: Instant, asked: &MaintRequest<'_>) -> Result<String, String> {
+        let MaintRequest { scope, time, .. } = *asked;
         self.check_scope(scope)?;
-        let time = asked.time.unwrap_or(Duration::from_secs(MAINT_SECS));
-        let entry = self.new_override(now, AppState::Maint, Some(time), (asked.by, asked.reason));
+        let entry = self.new_maint(now, asked);
         let entry = Override { node: scope.node.map(Into::into), app: scope.app.map(Into::into), ..entry };
         self.set_overrides(core::slice::from_ref(&entry), None)?;
         self.emit(event_text::maint_on(now, &entry, &self.identity.node));
         self.apply_overrides(now);
-        let what = subject(scope.node, scope.app);
+        let what = subject(scope);
         let options = options(scope);
         let mut message =
             format!("{what} in maintenance for {}, or until `picored maint off{options}`", duration(time));
@@ -171,32 +118,30 @@ impl Agent {
         Ok(message)
     }
 
-    fn end_maint(
+    /// With `exact`, ends only the override with exactly this scope, not all of the node's.
+    pub(super) fn end_maint(
         &mut self,
         now: Instant,
-        scope: Scope<'_>,
         asked: &MaintRequest<'_>,
+        exact: bool,
     ) -> Result<String, String> {
-        if self.operator.overrides.end_maint(scope, asked.exact) == 0 {
-            return Err(self.no_maint(scope));
+        let scope = asked.scope;
+        if self.operator.overrides.end_maint(scope, exact) == 0 {
+            let none = || format!("{} not in any maintenance that was set here", subject(scope));
+            return Err(self.still_in_maint(scope).unwrap_or_else(none));
         }
         self.emit(event_text::maint_off(now, scope.node.unwrap_or(&self.identity.node), scope.app, asked.by));
         self.apply_overrides(now);
-        let ended = || format!("{} no longer in maintenance", subject(scope.node, scope.app));
+        let ended = || format!("{} no longer in maintenance", subject(scope));
         Ok(self
             .still_in_maint(scope)
             .map_or_else(ended, |text| format!("this maintenance has ended, but {text}")))
     }
 
-    fn no_maint(&self, scope: Scope<'_>) -> String {
-        let none = || format!("{} not in any maintenance that was set here", subject(scope.node, scope.app));
-        self.still_in_maint(scope).unwrap_or_else(none)
-    }
-
     /// Describes another maintenance that still covers `scope`.
     fn still_in_maint(&self, scope: Scope<'_>) -> Option<String> {
         let node = scope.node.unwrap_or(&self.identity.node);
-        let what = subject(scope.node, scope.app);
+        let what = subject(scope);
         let mut overrides = self.operator.overrides.list().filter(|entry| entry.state == AppState::Maint);
         if scope.app.is_some()
             && overrides.any(|entry| entry.node.as_deref() == scope.node && entry.app.is_none())
@@ -269,13 +214,12 @@ impl Agent {
         }
     }
 
-    pub(super) fn new_override(
-        &self,
-        now: Instant,
-        state: AppState,
-        time: Option<Duration>,
-        (by, reason): (&str, &str),
-    ) -> Override {
+    pub(super) fn new_maint(&self, now: Instant, asked: &MaintRequest<'_>) -> Override {
+        let entry = self.new_override(now, AppState::Maint, Some(asked.time), asked.by);
+        Override { reason: asked.reason.into(), ..entry }
+    }
+
+    fn new_override(&self, now: Instant, state: AppState, time: Option<Duration>, by: &str) -> Override {
         Override {
             node: None,
             app: None,
@@ -283,7 +227,7 @@ impl Agent {
             until: time.map(|time| (now + time, time)),
             at: self.wall.unix_secs(now),
             by: by.into(),
-            reason: reason.into(),
+            reason: "".into(),
             turn: None,
             was_down: false,
         }
@@ -320,7 +264,7 @@ pub fn maint_elsewhere(membership: &Membership, node: &str) -> Vec<control::Main
 }
 
 /// The beginning of a sentence: `web is`, `all apps of par1 are`.
-fn subject(node: Option<&str>, app: Option<&str>) -> String {
+fn subject(Scope { node, app }: Scope<'_>) -> String {
     let at = node.map_or("this node".into(), |node| visible(node).into_owned());
     match app {
         Some(app) => format!("{} at {at} is", visible(app)),

@@ -24,6 +24,8 @@ pub struct Operator {
     pub out_since: out::OutSince,
     /// Clients of `events --follow`.
     pub followers: Vec<ClientId>,
+    /// Clients that wait for the end of the shutdown.
+    pub awaiting_exit: Vec<ClientId>,
     pub pings: pings::OperatorPings,
     pub test: Option<test_handler::Test>,
     /// `log-level` has overridden the configured level.

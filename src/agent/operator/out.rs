@@ -82,13 +82,11 @@ impl Agent {
         };
         let is_unreachable = |app: &str| {
             let decision = self.decisions.iter().find(|decision| *decision.name == *app);
-            decision
-                .and_then(|it| it.instance(&member.name))
-                .is_some_and(|it| it.fault == Some(Fault::Unreachable))
+            let instance = decision.and_then(|decision| decision.instance(&member.name));
+            instance.is_some_and(|instance| instance.fault == Some(Fault::Unreachable))
         };
-        let of_tag = |(app, value): (&'a str, &'a str)| match view::parse_state(value)
-            .map_or(AppState::Unknown, |(state, _)| state)
-        {
+        let state_of = |value| view::parse_state(value).map_or(AppState::Unknown, |(state, _)| state);
+        let of_tag = |(app, value): (&'a str, &'a str)| match state_of(value) {
             state if state == AppState::Maint || is_withdrawn(app) => Some(Out::Maintenance(app)),
             _ if !published.contains(&app) => None,
             AppState::Unknown => Some(Out::Unknown),

@@ -92,21 +92,15 @@ impl Overrides {
 
     /// Removes the forced state of `app`, but not its maintenance. Returns false if it was not forced.
     pub fn unforce(&mut self, app: &str) -> bool {
-        let before = self.entries.len();
-        self.entries.retain(|entry| entry.state == AppState::Maint || entry.app.as_deref() != Some(app));
-        self.entries.len() < before
+        !self.remove(|entry| entry.state != AppState::Maint && entry.app.as_deref() == Some(app)).is_empty()
     }
 
     /// Ends maintenance and returns the number of removed overrides. A scope without an app also covers the node's
     /// single apps, unless `exact` is set.
     pub fn end_maint(&mut self, of: Scope<'_>, exact: bool) -> usize {
-        let before = self.entries.len();
-        self.entries.retain(|entry| {
-            let is_match = of.app.is_none() && !exact || entry.app.as_deref() == of.app;
-            let same = entry.node.as_deref() == of.node && is_match;
-            entry.state != AppState::Maint || !same
-        });
-        before - self.entries.len()
+        let has_app = |entry: &Override| of.app.is_none() && !exact || entry.app.as_deref() == of.app;
+        let is_covered = |entry: &Override| entry.node.as_deref() == of.node && has_app(entry);
+        self.remove(|entry| entry.state == AppState::Maint && is_covered(entry)).len()
     }
 
     /// Removes and returns the expired overrides.
@@ -140,10 +134,7 @@ impl Overrides {
             match tags.iter_mut().find(|(known, _)| *known == name) {
                 None => tags.push((name, app.into())),
                 Some((_, apps)) if app == "*" || apps == "*" => *apps = "*".into(),
-                Some((_, apps)) => {
-                    apps.push(',');
-                    apps.push_str(app);
-                }
+                Some((_, apps)) => *apps = format!("{apps},{app}"),
             }
         }
         tags
@@ -151,11 +142,6 @@ impl Overrides {
 
     pub fn list(&self) -> impl Iterator<Item = &Override> {
         self.entries.iter()
-    }
-
-    /// Removes and returns the overrides of local apps that no longer exist.
-    pub fn drop_orphaned(&mut self, has: impl Fn(&str) -> bool) -> Vec<Override> {
-        self.remove(|entry| entry.node.is_none() && entry.app.as_deref().is_some_and(|app| !has(app)))
     }
 
     pub fn saved(&self, date: Date) -> Saved {

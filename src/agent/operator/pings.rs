@@ -1,7 +1,6 @@
 //! The commands `ping` and `join`. Only a few tasks run at once and clients take turns, so that pinging a large cluster
 //! leaves streams for gossip.
 
-use core::time::Duration;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
@@ -12,7 +11,7 @@ use crate::control::{self, Trying, error_line, reply_line, target_text};
 use crate::limits::{TRYING_CLIENTS_MAX, TRYING_TIME_MAX};
 use crate::membership::{Answer, Member, Pinged, State, Target, Tried, TryId};
 use crate::text::printable;
-use crate::time::{Instant, earliest};
+use crate::time::Instant;
 
 enum Task {
     Ping(Rc<str>),
@@ -42,7 +41,7 @@ pub struct OperatorPings {
 
 impl OperatorPings {
     pub fn deadline(&self) -> Option<Instant> {
-        earliest(self.jobs.iter().map(|job| Some(job.until)))
+        self.jobs.iter().map(|job| job.until).min()
     }
 }
 
@@ -81,8 +80,7 @@ impl Agent {
 
     /// Cancels all running and queued joins when the shutdown begins.
     pub(crate) fn stop_joins(&mut self) {
-        while let Some(client) = self.operator.pings.jobs.iter().find(|job| job.joins()).map(|job| job.client)
-        {
+        while let Some(&Job { client, .. }) = self.operator.pings.jobs.iter().find(|job| job.joins()) {
             self.cancel_pings(client);
             self.refuse_join(client);
         }
@@ -104,8 +102,7 @@ impl Agent {
 
     /// Times out old jobs and starts as many tasks as fit. Runs after every input.
     pub(crate) fn advance_pings(&mut self, now: Instant) {
-        while let Some(at) = self.operator.pings.jobs.iter().position(|job| job.until <= now) {
-            let Some(client) = self.operator.pings.jobs.get(at).map(|job| job.client) else { return };
+        while let Some(&Job { client, .. }) = self.operator.pings.jobs.iter().find(|job| job.until <= now) {
             let left = self.cancel_pings(client);
             let secs = TRYING_TIME_MAX.as_secs();
             self.reply(client, error_line(&format!("timed out after {secs} s, with {left} not finished")));
@@ -119,15 +116,11 @@ impl Agent {
                 Task::Join(target) => self.membership.join_once(now, target),
             };
             let client = job.client;
-            match id {
-                Some(id) => {
-                    job.running.push((id, task));
-                    self.operator.pings.jobs.push_back(job);
-                }
-                None => {
-                    self.operator.pings.jobs.push_back(job);
-                    self.reply_result(client, &not_tried(&task));
-                }
+            let failure = id.is_none().then(|| not_tried(&task));
+            job.running.extend(id.map(|id| (id, task)));
+            self.operator.pings.jobs.push_back(job);
+            if let Some(failure) = failure {
+                self.reply_result(client, &failure);
             }
             // The task may have finished at once.
             self.drain_membership(now);
@@ -154,21 +147,17 @@ impl Agent {
 
     /// Sends the result of a ping or join to its client.
     pub(crate) fn handle_ping_result(&mut self, id: TryId, result: Tried) {
-        let mut running = self.operator.pings.jobs.iter_mut().flat_map(|job| {
+        let running = self.operator.pings.jobs.iter_mut().find_map(|job| {
             let at = job.running.iter().position(|(running, _)| *running == id)?;
             Some((job.client, job.running.swap_remove(at).1))
         });
-        let Some((client, task)) = running.next() else { return };
-        drop(running);
+        let Some((client, task)) = running else { return };
         match (task, result) {
             (Task::Join(target), Tried::Join { error }) => {
                 let (joined, why) = (error.is_none(), error.map(String::from));
                 self.reply_result(client, &control::Joined { target: target_text(&target), joined, why });
             }
-            (_, Tried::Ping(pinged)) => {
-                let line = self.pinged(&pinged);
-                self.reply_result(client, &line);
-            }
+            (_, Tried::Ping(pinged)) => self.reply_result(client, &self.pinged(&pinged)),
             (Task::Ping(_), Tried::Join { .. }) => {}
         }
     }
@@ -186,14 +175,8 @@ impl Agent {
     }
 
     fn pinged(&self, pinged: &Pinged) -> control::Pinged {
-        let took = |answer: &Answer| match answer {
-            Answer::Took(time) => Some(millis(*time)),
-            Answer::Missing(_) => None,
-        };
-        let why = |answer: &Answer| match answer {
-            Answer::Took(_) => None,
-            Answer::Missing(why) => Some(why.to_string()),
-        };
+        let took = |answer: &Answer| answer.as_ref().ok().map(|time| time.as_micros() as f64 / 1_000.0);
+        let why = |answer: &Answer| answer.as_ref().err().map(ToString::to_string);
         let state =
             self.membership.member(&pinged.node).map_or(control::FORGOTTEN, |member| member.state.into());
         control::Pinged {
@@ -221,16 +204,16 @@ fn problem(pinged: &Pinged, own: u16) -> Option<String> {
         port => format!("port {port} there and {own} here"),
     };
     Some(match (&pinged.udp, &pinged.tcp) {
-        (Answer::Took(_), Answer::Took(_)) => return None,
-        (Answer::Missing(why), Answer::Took(_)) => format!(
+        (Ok(_), Ok(_)) => return None,
+        (Err(why), Ok(_)) => format!(
             "UDP to or from {node} is blocked ({why}): open UDP {port} in all firewalls between the two \
              servers, in both directions"
         ),
-        (Answer::Took(_), Answer::Missing(why)) => format!(
+        (Ok(_), Err(why)) => format!(
             "TCP to {node} does not work ({why}): open TCP {port} in all firewalls between the two \
              servers, in both directions; nodes need it to join and to exchange member lists"
         ),
-        (Answer::Missing(_), Answer::Missing(why)) => match &pinged.via {
+        (Err(_), Err(why)) => match &pinged.via {
             Some(via) => format!(
                 "{via} reaches {node}, but this node does not ({why}): check the route and the firewalls \
                  between the two, UDP and TCP {port}, in both directions"
@@ -251,9 +234,4 @@ fn not_tried(task: &Task) -> control::Pinged {
     };
     let problem = Some(format!("{node} is no longer a member"));
     control::Pinged { node, state: control::FORGOTTEN, problem, ..control::Pinged::default() }
-}
-
-/// Converts to milliseconds with microsecond precision.
-fn millis(time: Duration) -> f64 {
-    time.as_micros() as f64 / 1_000.0
 }

@@ -54,7 +54,7 @@ impl Agent {
             }
         };
         if let Some(client) = client {
-            self.actions.push_back(Action::Reply { client, line, last: true });
+            self.reply(client, line);
         }
         self.finish(now);
     }

@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use crate::agent::logging::event_text;
 use crate::agent::operator::maintenance::MaintRequest;
+use crate::agent::operator::overrides::Scope;
 use crate::agent::operator::status::View;
 use crate::agent::{Action, Agent, ClientId, Shutdown};
 use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
@@ -35,25 +36,27 @@ impl Agent {
             Request::Why { app } => self.reply(client, View::of(self, now).why(app.as_deref())?),
             Request::App { app, to, for_secs, by } => {
                 let (time, by) = (for_secs.map(Duration::from_secs), operator(by.as_deref(), uid));
-                self.answer_app(now, client, &app, to, (time, &by));
+                let message = self.force(now, &app, to, time, &by)?;
+                self.reply_when_stored(now, client, message);
             }
             Request::Maint { to, exact, app, node, for_secs, reason, by } => {
+                let node = node.as_deref().filter(|node| **node != *self.identity.node);
                 let asked = MaintRequest {
-                    app: app.as_deref(),
-                    node: node.as_deref(),
-                    exact,
-                    time: for_secs.map(Duration::from_secs),
+                    scope: Scope { node, app: app.as_deref() },
+                    time: Duration::from_secs(for_secs.unwrap_or(control::MAINT_SECS)),
                     reason: reason.as_deref().unwrap_or_default(),
                     by: &operator(by.as_deref(), uid),
                 };
-                self.answer_maint(now, client, to == Switch::On, &asked);
+                let message = match to {
+                    Switch::On => self.begin_maint(now, &asked)?,
+                    Switch::Off => self.end_maint(now, &asked, exact)?,
+                };
+                self.reply_when_stored(now, client, message);
             }
             Request::TakeTurn { app, for_secs, reason, by } => {
                 let asked = MaintRequest {
-                    app: app.as_deref(),
-                    node: None,
-                    exact: false,
-                    time: for_secs.map(Duration::from_secs),
+                    scope: Scope { node: None, app: app.as_deref() },
+                    time: Duration::from_secs(for_secs.unwrap_or(control::MAINT_SECS)),
                     reason: reason.as_deref().unwrap_or_default(),
                     by: &operator(by.as_deref(), uid),
                 };
@@ -61,17 +64,13 @@ impl Agent {
             }
             Request::CancelTurn { app } => self.cancel_turn(now, client, app.as_deref()),
             Request::Sync { handler, dry_run, force } => {
-                self.answer_sync(now, client, handler.as_deref(), (dry_run, force));
+                let synced = self.sync(now, handler.as_deref(), dry_run, force)?;
+                self.reply(client, reply_line(&synced));
             }
             Request::TestHandler { handler, program, event, app, node, send } => {
                 let event = event.as_deref().map(control::event).transpose()?;
-                let test = TestRequest {
-                    handler: &handler,
-                    event,
-                    app: app.as_deref(),
-                    node: node.as_deref(),
-                    sends: send,
-                };
+                let (app, node) = (app.as_deref(), node.as_deref());
+                let test = TestRequest { handler: &handler, event, app, node, sends: send };
                 self.start_test(now, client, test, program.as_deref())?;
             }
             Request::Stop => {
@@ -134,7 +133,9 @@ impl Agent {
         }
         let line = reply_line(&Done { message });
         self.actions.push_back(Action::Reply { client, line, last: false });
-        self.shutdown.wait(client);
+        if !self.operator.awaiting_exit.contains(&client) {
+            self.operator.awaiting_exit.push(client);
+        }
     }
 
     fn reply_events(&mut self, client: ClientId, n: usize, follow: bool) {

@@ -10,10 +10,9 @@ use crate::agent::logging::event_text;
 use crate::agent::operator::claim::Claim;
 use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::out::Out;
-use crate::agent::operator::overrides::{Override, Scope, Turn};
+use crate::agent::operator::overrides::{Override, Turn};
 use crate::agent::{Agent, ClientId, OwnApp};
-use crate::check::AppState;
-use crate::control::{MAINT_SECS, NotYet, reply_line};
+use crate::control::{NotYet, reply_line};
 use crate::delivery::AppDecision;
 use crate::membership::{Member, State, Target};
 use crate::safety::Reason;
@@ -35,15 +34,15 @@ impl Agent {
         client: ClientId,
         asked: &MaintRequest<'_>,
     ) -> Result<(), String> {
-        if asked.app.is_some() {
-            self.check_scope(Scope { node: None, app: asked.app })?;
+        if asked.scope.app.is_some() {
+            self.check_scope(asked.scope)?;
         }
         // One of two servers has no quorum while the other reboots.
         let is_taken = self.other_servers().any(|it| self.has_turn(now, it));
         if let Some(reason) = self.rules.may_act.as_ref().err().filter(|it| it.is_no_quorum() && !is_taken) {
             return Err(reason.to_string());
         }
-        match self.claim_turn(now, asked.app)? {
+        match self.claim_turn(now, asked.scope.app)? {
             Some(waiting) => self.reply(client, reply_line(&NotYet { waiting })),
             None => {
                 let message = self.begin_turn(now, asked)?;
@@ -69,7 +68,7 @@ impl Agent {
         let others = || self.other_servers().filter(|it| it.state.is_running());
         let has_rival = others().any(claims);
         let uninformed = others().map(|it| it.addr).find(|addr| !claim.informed.contains(addr));
-        if let Some(addr) = uninformed.filter(|_| claim.asking.is_none()) {
+        if let (Some(addr), None) = (uninformed, claim.asking) {
             claim.asking = self.membership.join_once(now, &Target::Addr(addr)).map(|id| (id, addr));
         }
         let waiting =
@@ -123,15 +122,13 @@ impl Agent {
     /// Each app gets its own override, so that it returns to DNS whether or not the others do. The server has the turn
     /// until the last one ends.
     fn begin_turn(&mut self, now: Instant, asked: &MaintRequest<'_>) -> Result<String, String> {
-        let time = asked.time.unwrap_or(Duration::from_secs(MAINT_SECS));
-        let entry = self.new_override(now, AppState::Maint, Some(time), (asked.by, asked.reason));
-        let entry = Override { turn: Some(Turn::Taken), ..entry };
+        let entry = Override { turn: Some(Turn::Taken), ..self.new_maint(now, asked) };
         let of_app = |(own, app): (&OwnApp, &AppDecision)| Override {
             app: Some(app.name.clone()),
             was_down: !own.app.is_healthy(),
             ..entry.clone()
         };
-        let mut entries: Vec<Override> = self.served(asked.app).map(of_app).collect();
+        let mut entries: Vec<Override> = self.served(asked.scope.app).map(of_app).collect();
         if entries.is_empty() {
             entries.push(entry);
         }
@@ -140,7 +137,7 @@ impl Agent {
             self.emit(event_text::maint_on(now, entry, &self.identity.node));
         }
         self.apply_overrides(now);
-        let time = duration(time);
+        let time = duration(asked.time);
         Ok(format!(
             "it is this server's turn for {time}, or until it is up after a reboot, or until `picored maint off`"
         ))
@@ -154,12 +151,8 @@ impl Agent {
             it.turn == Some(Turn::Rebooted) && (it.was_down || it.app.as_deref().is_none_or(is_up))
         };
         for entry in self.operator.overrides.remove(is_back) {
-            self.emit(event_text::turn_over(
-                now,
-                &entry,
-                &self.identity.node,
-                if entry.was_down { "the reboot is over" } else { "it is up after the reboot" },
-            ));
+            let why = if entry.was_down { "the reboot is over" } else { "it is up after the reboot" };
+            self.emit(event_text::turn_over(now, &entry, &self.identity.node, why));
             self.apply_overrides(now);
         }
     }

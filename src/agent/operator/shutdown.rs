@@ -6,8 +6,8 @@ use core::time::Duration;
 use serde::Serialize;
 
 use crate::agent::logging::event_text;
-use crate::agent::{Action, Agent, ClientId};
-use crate::control::{Done, Lifecycle, reply_line};
+use crate::agent::{Action, Agent};
+use crate::control::{Lifecycle, reply_line};
 use crate::delivery::{AppDecision, Mode};
 use crate::time::Instant;
 
@@ -31,11 +31,12 @@ pub struct LeftBehind {
     why: String,
 }
 
-/// The final reply to `leave` if addresses stay behind.
+/// The final reply to `stop`, `restart` and `leave`.
 #[derive(Serialize)]
-struct Left {
+struct Ended {
     message: String,
     /// This node's addresses that are still published and that no node will remove.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     published: Vec<String>,
 }
 
@@ -48,14 +49,12 @@ pub enum Shutdown {
         restart: bool,
         /// The end of [`ANNOUNCE_TIME`], while that delays the exit.
         until: Option<Instant>,
-        clients: Vec<ClientId>,
     },
     /// This node's apps are announced as in maintenance. It leaves at `until`, which runs on any node can postpone up
     /// to `latest`.
     Withdrawing {
         until: Instant,
         latest: Instant,
-        clients: Vec<ClientId>,
     },
     /// Waiting for the leave message to spread.
     Leaving {
@@ -63,7 +62,6 @@ pub enum Shutdown {
         give_up: Option<Instant>,
         done: bool,
         left_behind: LeftBehind,
-        clients: Vec<ClientId>,
     },
     /// [`Action::Exit`] or [`Action::Restart`] was queued.
     Ended,
@@ -93,28 +91,6 @@ impl Shutdown {
             Self::Stopping { restart: true, .. } => Lifecycle::Restarting,
             Self::Stopping { .. } | Self::Ended => Lifecycle::Stopping,
             Self::Withdrawing { .. } | Self::Leaving { .. } => Lifecycle::Leaving,
-        }
-    }
-    /// Clients that wait for the end.
-    fn clients(&mut self) -> Option<&mut Vec<ClientId>> {
-        match self {
-            Self::Stopping { clients, .. }
-            | Self::Withdrawing { clients, .. }
-            | Self::Leaving { clients, .. } => Some(clients),
-            Self::Not | Self::Ended => None,
-        }
-    }
-    /// Registers `client` for the final reply.
-    pub fn wait(&mut self, client: ClientId) {
-        if let Some(clients) = self.clients()
-            && !clients.contains(&client)
-        {
-            clients.push(client);
-        }
-    }
-    pub fn forget(&mut self, client: ClientId) {
-        if let Some(clients) = self.clients() {
-            clients.retain(|&waiting| waiting != client);
         }
     }
 }
@@ -148,18 +124,23 @@ impl Agent {
     }
 
     pub(crate) fn begin_stop(&mut self, now: Instant) {
-        // `stop` cuts a leave short.
-        let clients = match &mut self.shutdown {
+        match &mut self.shutdown {
             // `stop` overrides a pending restart.
-            Shutdown::Stopping { restart, .. } => return *restart = false,
-            Shutdown::Ended => return,
-            other => other.clients().map(core::mem::take).unwrap_or_default(),
-        };
-        self.delivery.stop();
-        self.dirty = true;
-        self.shutdown = Shutdown::Stopping { restart: false, until: None, clients };
+            Shutdown::Stopping { restart, .. } => *restart = false,
+            Shutdown::Ended => {}
+            // `stop` cuts a leave short.
+            _ => {
+                self.delivery.stop();
+                self.enter(Shutdown::Stopping { restart: false, until: None });
+                self.emit(event_text::stopping(now, self.delivery.is_running()));
+            }
+        }
+    }
+
+    fn enter(&mut self, phase: Shutdown) {
+        self.shutdown = phase;
         self.stop_joins();
-        self.emit(event_text::stopping(now, self.delivery.is_running()));
+        self.dirty = true;
     }
 
     /// Fails if the agent is already stopping or leaving, or if the next process would lack the keys in use.
@@ -178,9 +159,7 @@ impl Agent {
             return Err(problem);
         }
         self.delivery.stop();
-        self.dirty = true;
-        self.shutdown = Shutdown::Stopping { restart: true, until: None, clients: Vec::new() };
-        self.stop_joins();
+        self.enter(Shutdown::Stopping { restart: true, until: None });
         self.emit(event_text::restarting(now, self.delivery.is_running()));
         Ok(())
     }
@@ -198,13 +177,9 @@ impl Agent {
             _ => return Ok(()),
         }
         self.delivery.leave();
-        let until = match self.apps.iter().any(|own| own.app.has_instance()) {
-            true => now + WITHDRAW_TIME,
-            false => now,
-        };
-        self.shutdown = Shutdown::Withdrawing { until, latest: now + RUN_TIME_MAX, clients: Vec::new() };
-        self.stop_joins();
-        self.dirty = true;
+        let serves = self.apps.iter().any(|own| own.app.has_instance());
+        let until = if serves { now + WITHDRAW_TIME } else { now };
+        self.enter(Shutdown::Withdrawing { until, latest: now + RUN_TIME_MAX });
         self.emit(event_text::leaving(now));
         Ok(())
     }
@@ -215,27 +190,22 @@ impl Agent {
         // its addresses are removed.
         let is_awaited =
             self.delivery.is_awaited() || (self.shutdown.is_leaving() && self.is_still_published());
-        if let Shutdown::Withdrawing { until, latest, .. } = &mut self.shutdown
+        if let Shutdown::Withdrawing { until, latest } = &mut self.shutdown
             && is_awaited
         {
             *until = (*until).max(now + WITHDRAW_TIME).min(*latest);
         }
-        if let Shutdown::Withdrawing { until, clients, .. } = &mut self.shutdown
-            && *until <= now
-        {
-            let (give_up, clients) = (Some(now + LEAVE_TIME_MAX), core::mem::take(clients));
-            let left_behind = self.left_behind();
-            self.shutdown = Shutdown::Leaving { give_up, done: false, left_behind, clients };
+        if matches!(self.shutdown, Shutdown::Withdrawing { until, .. } if until <= now) {
+            let give_up = Some(now + LEAVE_TIME_MAX);
+            self.shutdown = Shutdown::Leaving { give_up, done: false, left_behind: self.left_behind() };
             self.membership.leave(now);
             self.drain_membership(now);
         }
         let is_over = match &mut self.shutdown {
             // After a restart, the next process announces the result.
             Shutdown::Stopping { restart, until, .. } => {
-                let ended = self
-                    .delivery
-                    .last_shared_run_end()
-                    .filter(|_| !*restart && self.membership.knows_somebody());
+                let announces = !*restart && self.membership.knows_somebody();
+                let ended = if announces { self.delivery.last_shared_run_end() } else { None };
                 *until = ended.map(|at| at + ANNOUNCE_TIME).filter(|at| *at > now);
                 until.is_none()
             }
@@ -255,11 +225,8 @@ impl Agent {
 
     /// Whether an own address is published but no longer desired, and a peer exists that can remove it.
     fn is_still_published(&self) -> bool {
-        self.membership.knows_somebody()
-            && self
-                .decisions
-                .iter()
-                .any(|app| !self.keeps_own(app) && !self.own_published(app, false).is_empty())
+        let is_due = |app| !self.keeps_own(app) && !self.own_published(app, false).is_empty();
+        self.membership.knows_somebody() && self.decisions.iter().any(is_due)
     }
 
     /// This node's published addresses that another node must remove, each with its handler. If this node `is_alone`,
@@ -313,30 +280,25 @@ impl Agent {
     }
 
     fn exit(&mut self, now: Instant) {
-        let mut shutdown = core::mem::replace(&mut self.shutdown, Shutdown::Ended);
-        let clients = shutdown.clients().map(core::mem::take).unwrap_or_default();
-        let (message, published, last) = match shutdown {
-            Shutdown::Leaving { left_behind, .. } => {
-                (left_behind.message(), left_behind.addrs, Action::Exit { code: 0 })
-            }
-            Shutdown::Stopping { restart: true, .. } => (
-                "restarts".into(),
-                Vec::new(),
-                Action::Restart { by_operator: self.operator.asked_for_restart },
-            ),
-            _ => ("stopped".into(), Vec::new(), Action::Exit { code: 0 }),
+        let restart = matches!(self.shutdown, Shutdown::Stopping { restart: true, .. });
+        let (message, published) = match core::mem::replace(&mut self.shutdown, Shutdown::Ended) {
+            Shutdown::Leaving { left_behind, .. } => (left_behind.message(), left_behind.addrs),
+            _ if restart => ("restarts".into(), Vec::new()),
+            _ => ("stopped".into(), Vec::new()),
         };
         self.emit(event_text::ended(now, &message, published.is_empty()));
-        let line = match published.is_empty() {
-            true => reply_line(&Done { message }),
-            false => reply_line(&Left { message, published }),
-        };
-        for client in clients {
+        let line = reply_line(&Ended { message, published });
+        for client in self.operator.awaiting_exit.drain(..) {
             // The connection closes only when the process exits, so the client cannot continue too early.
             self.actions.push_back(Action::Reply { client, line: line.clone(), last: false });
         }
-        self.operator.overrides.is_restarting = matches!(last, Action::Restart { .. });
+        self.operator.overrides.is_restarting = restart;
         self.persist_changes(now);
-        self.actions.push_back(last);
+        let by_operator = self.operator.asked_for_restart;
+        self.actions.push_back(if restart {
+            Action::Restart { by_operator }
+        } else {
+            Action::Exit { code: 0 }
+        });
     }
 }

@@ -1,7 +1,7 @@
 //! The command `sync`. It requests runs and describes what each job will do.
 
-use crate::agent::{Agent, ClientId};
-use crate::control::{SyncJob, Synced, error_line, reply_line};
+use crate::agent::Agent;
+use crate::control::{SyncJob, Synced};
 use crate::delivery::{Config, HandlerStatus, Mode, Phase, Place, Waiting, test_run};
 use crate::safety::{Address, addresses};
 use crate::time::Instant;
@@ -9,18 +9,22 @@ use crate::time::Instant;
 impl Agent {
     /// Syncs one handler, or all. No message can ask the runner to do it, so the handler runs here. The new run number
     /// then makes this node the runner.
-    pub(crate) fn answer_sync(
+    pub(super) fn sync(
         &mut self,
         now: Instant,
-        client: ClientId,
         handler: Option<&str>,
-        (dry_run, force): (bool, bool),
-    ) {
-        let ends = if dry_run { Ok(()) } else { self.can_start_runs() };
-        if let Err(error) = ends.and_then(|()| self.can_sync(handler)) {
-            return self.reply(client, error_line(&error));
+        dry_run: bool,
+        force: bool,
+    ) -> Result<Synced, String> {
+        if !dry_run {
+            self.can_start_runs()?;
         }
-        let before = self.jobs_before(now);
+        self.can_sync(handler)?;
+        let note = |job: HandlerStatus<'_>| JobBeforeSync {
+            is_running: job.phase == Phase::Running,
+            runner: job.runner,
+        };
+        let before: Vec<JobBeforeSync> = self.selected(now, handler).map(note).collect();
         if !dry_run {
             self.delivery.sync(now, handler, force);
             // Run a pass now, so that the reply can report what started and what waits.
@@ -28,55 +32,29 @@ impl Agent {
             self.run_pass(now);
             self.store.note_change();
         }
-        let jobs = self.plan(now, handler, dry_run, &before);
-        self.reply(client, reply_line(&Synced { dry_run, jobs }));
+        let jobs = self.selected(now, handler).zip(&before);
+        Ok(Synced {
+            dry_run,
+            jobs: jobs.filter_map(|(job, was)| self.plan_job(&job, dry_run, was)).collect(),
+        })
     }
 
     fn can_sync(&self, handler: Option<&str>) -> Result<(), String> {
-        let mut configs = self.delivery.configs().filter(|config| config.mode.publishes());
-        let Some(name) = handler else {
-            return match configs.next() {
-                Some(_) => Ok(()),
-                None => Err("no configured handler has the mode sync or picored1".into()),
-            };
-        };
-        if configs.any(|config| *config.name == *name) {
+        if self.delivery.configs().any(|config| is_selected(config, handler)) {
             return Ok(());
         }
-        match self.delivery.configs().find(|config| *config.name == *name) {
-            Some(config) => Err(format!(
-                "{name} has the mode {}: it handles events, so there is nothing to sync",
-                config.mode.as_str()
-            )),
-            None => {
-                let known = self.delivery.configs().map(|config| &*config.name);
-                Err(test_run::unknown("handler", name, known))
+        let name = handler.ok_or("no configured handler has the mode sync or picored1")?;
+        Err(match self.handler(name).map(|config| config.mode) {
+            Some(mode) => {
+                format!("{name} has the mode {mode}: it handles events, so there is nothing to sync")
             }
-        }
+            None => test_run::unknown("handler", name, self.delivery.configs().map(|config| &*config.name)),
+        })
     }
 
-    fn jobs_before(&self, now: Instant) -> Vec<JobBeforeSync> {
-        let before = |job: HandlerStatus<'_>| JobBeforeSync {
-            handler: job.config.name.clone(),
-            app: job.app.map(Into::into),
-            is_running: job.phase == Phase::Running,
-            runner: job.runner,
-        };
-        self.handlers(now).into_iter().map(before).collect()
-    }
-
-    fn plan(
-        &self,
-        now: Instant,
-        handler: Option<&str>,
-        dry_run: bool,
-        before: &[JobBeforeSync],
-    ) -> Vec<SyncJob> {
-        let jobs = self.handlers(now).into_iter().filter(|job| is_selected(job.config, handler));
-        let was = |job: &HandlerStatus<'_>| {
-            before.iter().find(|was| was.handler == job.config.name && was.app.as_deref() == job.app)
-        };
-        jobs.filter_map(|job| self.plan_job(&job, dry_run, was(&job)?)).collect()
+    /// The jobs of one handler, or of all that publish a set. Only a reload changes that list.
+    fn selected(&self, now: Instant, handler: Option<&str>) -> impl Iterator<Item = HandlerStatus<'_>> {
+        self.handlers(now).into_iter().filter(move |job| is_selected(job.config, handler))
     }
 
     fn plan_job(&self, job: &HandlerStatus<'_>, dry_run: bool, was: &JobBeforeSync) -> Option<SyncJob> {
@@ -89,10 +67,8 @@ impl Agent {
         let change = publish.as_ref().map(|set| record.change_to(set)).unwrap_or_default();
         let texts = |set: &[Address]| set.iter().map(|address| address.addr.to_string()).collect();
         let happens = self.describe_outcome(job, publish.is_some(), was, dry_run);
-        let (here, mut text) = match happens {
-            Ok(text) => (true, text),
-            Err(text) => (false, text),
-        };
+        let here = happens.is_ok();
+        let (Ok(mut text) | Err(mut text)) = happens;
         let is_explained = matches!(job.waiting, Some(Waiting::FirstRun(_)));
         if record.published.is_none() && publish.is_some() && !is_explained {
             text.push_str(" (the published addresses are unknown, so all count as added)");
@@ -115,11 +91,8 @@ impl Agent {
 
     /// The addresses of the members and of the entries in `join` that are not in `set`.
     fn absent(&self, set: Option<&[Address]>) -> Vec<String> {
-        let joined = self
-            .membership
-            .join_entries()
-            .filter(|entry| entry.member.is_none())
-            .flat_map(|it| it.addrs.to_vec());
+        let unmatched = self.membership.join_entries().filter(|entry| entry.member.is_none());
+        let joined = unmatched.flat_map(|entry| entry.addrs);
         let mut addrs: Vec<_> = joined.map(|addr| addr.ip().to_canonical()).collect();
         addrs.retain(|addr| *addr != self.identity.advertise.ip());
         addrs.extend(self.decisions.iter().flat_map(|app| &app.instances).flat_map(|it| &it.addrs));
@@ -186,13 +159,10 @@ const GAVE_UP: &str = "does not run: it gave up here; fix the cause, then run `p
 
 /// A job's state before `sync` changed it.
 struct JobBeforeSync {
-    handler: Box<str>,
-    app: Option<Box<str>>,
     is_running: bool,
     runner: Option<Box<str>>,
 }
 
-/// Whether `sync` applies to this handler. `None` selects all handlers that publish a set.
 fn is_selected(config: &Config, handler: Option<&str>) -> bool {
     config.mode.publishes() && handler.is_none_or(|name| *config.name == *name)
 }

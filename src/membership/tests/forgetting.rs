@@ -35,6 +35,7 @@ fn claim_alive(net: &mut Net, ip: u8, incarnation: u32) {
     net.nodes[0].handle_alive(
         now,
         &Alive { node: "c", addr: &addr, port: 7946, incarnation, meta: b"\xFF\x80", vsn: &vsn },
+        None,
     );
     net.nodes[0].finish_input(now);
     net.settle();
@@ -204,7 +205,7 @@ fn tombstones_are_bounded_and_end_after_a_day() {
         let (now, node) = (net.now, format!("n{n}"));
         let (ip, incarnation) = ([127, 0, 1, (n % 250) as u8 + 1], 1);
         let alive = Alive { node: &node, addr: &ip, port: 7946, incarnation, meta: &[], vsn: &[] };
-        net.nodes[0].handle_alive(now, &alive);
+        net.nodes[0].handle_alive(now, &alive, None);
         net.nodes[0].handle_dead(now, &Claim { node: &node, from: "a", incarnation });
         assert_eq!(net.nodes[0].forget_member(now, &node), Ok(false));
     }

@@ -67,7 +67,7 @@ fn late_gossip_about_the_previous_owner_of_a_name_does_not_fail_the_new_one() {
     let alive = |net: &mut Net, n: u8, incarnation| {
         let addr = [127, 0, 0, n];
         let alive = Alive { node: "c", addr: &addr, port: 7946, incarnation, meta: &[], vsn: &vsn };
-        net.nodes[0].handle_alive(net.now, &alive);
+        net.nodes[0].handle_alive(net.now, &alive, None);
     };
     let accused = |net: &mut Net, incarnation| {
         net.nodes[0].handle_dead(net.now, &Claim { node: "c", from: "b", incarnation });

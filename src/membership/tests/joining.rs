@@ -403,7 +403,7 @@ fn a_member_that_dies_after_its_leave_intent_has_left() {
     let vsn = net.nodes[0].own_vsn();
     let alive =
         Alive { node: "c", addr: &[127, 0, 0, 3], port: 7946, incarnation: 9, meta: b"\xFF\x80", vsn: &vsn };
-    net.nodes[0].handle_alive(net.now, &alive);
+    net.nodes[0].handle_alive(net.now, &alive, None);
     net.nodes[0].handle_dead(net.now, &Claim { node: "c", from: "b", incarnation: 9 });
     assert_eq!(net.state(0, "c"), Some(State::Dead));
 }

@@ -37,6 +37,7 @@ fn alive_claim(net: &mut Net, i: usize, node: &str, ip: u8, incarnation: u32) {
     net.nodes[i].handle_alive(
         now,
         &Alive { node, addr: &addr, port: 7946, incarnation, meta: b"\xFF\x80", vsn: &vsn },
+        None,
     );
 }
 
@@ -125,10 +126,10 @@ fn an_intent_about_an_unknown_member_expires() {
         let mut net = Net::new(&["a"]);
         net.run(SECOND);
         hear_leave(&mut net, 0, "x");
-        assert_eq!(net.nodes[0].serf.buffered_intents(), 1);
+        assert_eq!(net.nodes[0].serf.buffered.len(), 1);
         net.run(appears);
         alive_claim(&mut net, 0, "x", 9, 1);
-        assert_eq!(net.nodes[0].serf.buffered_intents(), 0, "taken, or too old");
+        assert_eq!(net.nodes[0].serf.buffered.len(), 0, "taken, or too old");
         let is_known = appears <= 300 * SECOND;
         assert_eq!(net.nodes[0].member("x").expect("new").intent_leaves, is_known);
         let now = net.now + crashes;

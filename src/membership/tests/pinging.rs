@@ -20,10 +20,10 @@ fn ping(net: &mut Net, i: usize, node: &str) {
 }
 
 fn missing(why: &str) -> Answer {
-    Answer::Missing(why.into())
+    Err(why.into())
 }
 
-const TOOK_NO_TIME: Answer = Answer::Took(Duration::ZERO);
+const TOOK_NO_TIME: Answer = Ok(Duration::ZERO);
 
 #[test]
 fn a_ping_is_answered_by_udp_a_named_relay_and_tcp() {
@@ -53,7 +53,7 @@ fn each_path_reports_its_own_round_trip_time() {
     net.now = start + 12 * MS;
     net.settle();
     let [told] = pinged(&net)[..] else { panic!("{:?}", net.log) };
-    assert_eq!((&told.udp, &told.tcp), (&Answer::Took(7 * MS), &Answer::Took(12 * MS)));
+    assert_eq!((&told.udp, &told.tcp), (&Ok(7 * MS), &Ok(12 * MS)));
     assert_eq!((&told.indirect, told.relays.len()), (&missing("no other member to ask"), 0));
 }
 
@@ -200,8 +200,7 @@ fn a_member_that_answers_late_is_not_blocked() {
         net.no_packets.push((1, 0));
         for _ in 0..300 {
             net.run(100 * MS);
-            if let Some(seq) = net.nodes[0].prober.missed.as_ref().map(|missed| missed.seq()).filter(|_| late)
-            {
+            if let Some(seq) = net.nodes[0].prober.missed.as_ref().map(|missed| missed.seq).filter(|_| late) {
                 let now = net.now;
                 net.nodes[0].handle_ack(now, seq);
             }

@@ -164,7 +164,7 @@ fn held_by(net: &Net) -> Option<SocketAddr> {
 
 impl Membership {
     fn is_probing(&self, node: &str) -> bool {
-        self.prober.probe.as_ref().is_some_and(|probe| probe.is_of(node))
+        self.prober.probe.as_ref().is_some_and(|probe| *probe.node == *node)
     }
 }
 
@@ -206,7 +206,7 @@ fn a_challenged_member_that_misses_a_ping_is_probed_next() {
     let incarnation = net.nodes[0].member("n01").expect("known").incarnation + 1;
     let vsn = &[1, 5, 5, 2, 5, 5];
     let claim = Alive { node: "n01", addr: &[127, 0, 0, 99], port: 7946, incarnation, meta: &[], vsn };
-    net.nodes[0].handle_alive(now, &claim);
+    net.nodes[0].handle_alive(now, &claim, None);
     net.nodes[0].finish_input(now);
     let limit = timing.probe_timeout + timing.probe_interval;
     until(&mut net, limit, |net| net.nodes[0].is_probing("n01"));
@@ -262,7 +262,7 @@ fn the_winner_of_a_challenge_has_its_newest_metadata() {
         let meta = encode_tags([("cluster", "default"), ("a.web", state)].into_iter());
         let alive =
             Alive { node: "b", addr: &[127, 0, 0, 9], port: 7946, incarnation, meta: &meta, vsn: &[] };
-        net.nodes[0].handle_alive(net.now, &alive);
+        net.nodes[0].handle_alive(net.now, &alive, None);
     }
     until(&mut net, 60 * SECOND, |net| held_by(net) == Some(addr(9)));
     assert_eq!(crate::wire::serf::tag(&net.nodes[0].member("b").expect("known").meta, "a.web"), Some("up"));
@@ -343,7 +343,7 @@ fn an_address_is_the_same_however_it_is_written() {
     let meta = encode_tags([("role", "agent")].into_iter());
     let vsn = &[1, 5, 2, 2, 5, 4];
     let alive = Alive { node: "b", addr: &mapped, port: 7946, incarnation, meta: &meta, vsn };
-    net.nodes[0].handle_alive(net.now, &alive);
+    net.nodes[0].handle_alive(net.now, &alive, None);
     assert_eq!(*net.nodes[0].member("b").expect("known").meta, *meta);
 }
 
@@ -357,15 +357,15 @@ fn a_node_adopts_the_mapped_address_that_peers_know_it_by() {
     let alive =
         Alive { node: "b", addr: &mapped, port: 7946, incarnation: 1, meta: &old, vsn: &[1, 5, 2, 2, 5, 4] };
     // Gossip may be of any age, so it does not trigger the switch.
-    net.nodes[1].handle_alive(net.now, &alive);
-    assert_eq!(net.nodes[1].me().addr_bytes().as_slice(), [127, 0, 0, 2]);
+    net.nodes[1].handle_alive(net.now, &alive, None);
+    assert_eq!(net.nodes[1].me().wire_addr().bytes(), [127, 0, 0, 2]);
     for refutes in [true, false] {
         let before = net.nodes[1].me().incarnation;
-        net.nodes[1].handle_alive_of(net.now, &alive, Some(addr(1)));
+        net.nodes[1].handle_alive(net.now, &alive, Some(addr(1)));
         net.run(5 * SECOND);
         assert_eq!(net.nodes[1].me().incarnation > before, refutes);
         let b = net.nodes[0].member("b").expect("known");
-        assert_eq!((b.addr_bytes().as_slice(), b.state), (&mapped[..], State::Alive));
+        assert_eq!((b.wire_addr().bytes(), b.state), (&mapped[..], State::Alive));
     }
     assert!(!net.saw(|_, event| matches!(event, Event::Conflict { .. })));
 }
@@ -380,7 +380,7 @@ fn any_alive_message_about_a_previous_process_is_refuted() {
     for (incarnation, cluster) in [(20, "default"), (30, "other")] {
         let meta = encode_tags([("cluster", cluster)].into_iter());
         let alive = Alive { node: "b", addr: &addr, port: 7946, incarnation, meta: &meta, vsn: &[] };
-        net.nodes[1].handle_alive(net.now, &alive);
+        net.nodes[1].handle_alive(net.now, &alive, None);
         assert_eq!(net.nodes[1].me().incarnation, incarnation + 1);
     }
 }

@@ -23,6 +23,7 @@ fn node(ring: KeyRing) -> Membership {
     m.handle_alive(
         T,
         &Alive { node: "agent", addr: &addr, port: 7946, incarnation: 1, meta: b"\xFF\x80", vsn: &vsn },
+        None,
     );
     while m.poll_event().is_some() {}
     m

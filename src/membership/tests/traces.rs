@@ -27,7 +27,11 @@ fn apply(m: &mut Membership, now: Instant, input: &Value) {
         "alive" => {
             let (addr, meta, vsn) = (bytes(&input["Addr"]), bytes(&input["Meta"]), bytes(&input["Vsn"]));
             let (node, port) = (text(&input["Node"]), number(&input["Port"]) as u16);
-            m.handle_alive(now, &Alive { node, addr: &addr, port, incarnation, meta: &meta, vsn: &vsn });
+            m.handle_alive(
+                now,
+                &Alive { node, addr: &addr, port, incarnation, meta: &meta, vsn: &vsn },
+                None,
+            );
         }
         "suspect" => m.handle_suspect(now, &claim(input)),
         "dead" => m.handle_dead(now, &claim(input)),
@@ -66,7 +70,7 @@ fn table(m: &Membership) -> Vec<Value> {
         });
         if let Some(suspicion) = &m.suspicion {
             row["suspicion_confirmations"] = suspicion.confirmations().into();
-            row["suspicion_k"] = suspicion.wanted().into();
+            row["suspicion_k"] = suspicion.wanted.into();
         }
         row
     };
@@ -116,7 +120,11 @@ fn replay(name: &str, reclaim_after: Duration) {
         for (i, node) in ["b", "c", "d", "e", "f", "g"].into_iter().enumerate() {
             let addr = [127, 0, 0, i as u8 + 2];
             let vsn = &[1, 5, 2, 0, 0, 0];
-            m.handle_alive(now, &Alive { node, addr: &addr, port: 7946, incarnation: 1, meta: &[], vsn });
+            m.handle_alive(
+                now,
+                &Alive { node, addr: &addr, port: 7946, incarnation: 1, meta: &[], vsn },
+                None,
+            );
         }
     }
     broadcasts(&mut m);
