@@ -344,16 +344,11 @@ pub fn words_of(script: &Path) -> BTreeSet<String> {
     words
 }
 
-/// Returns the `.sh` files that a script mentions, and those that these mention. They lie beside it, or beside the file
-/// that it links to.
+/// Returns the `.sh` files that a script mentions, and those that these mention. Each lies beside the file that
+/// mentions it, or beside the one that this links to.
 fn sourced(script: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     add_mentioned(script, &mut found);
-    if script.is_symlink()
-        && let Ok(real) = fs::canonicalize(script)
-    {
-        add_mentioned(&real, &mut found);
-    }
     let mut read = 0;
     while let Some(next) = found.get(read).cloned() {
         add_mentioned(&next, &mut found);
@@ -367,11 +362,13 @@ fn add_mentioned(script: &Path, found: &mut Vec<PathBuf>) {
     if !text.starts_with("#!") {
         return;
     }
+    let real = if script.is_symlink() { fs::canonicalize(script).ok() } else { None };
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     for name in text.split(|c| !is_of_name(c)).filter(|word| word.ends_with(".sh")) {
-        let path = script.with_file_name(name);
-        if !found.contains(&path) && path.is_file() {
-            found.push(path);
+        for path in [script].into_iter().chain(real.as_deref()).map(|file| file.with_file_name(name)) {
+            if !found.contains(&path) && path.is_file() {
+                found.push(path);
+            }
         }
     }
 }
@@ -536,6 +533,10 @@ mod tests {
         let parts =
             [folder.file("outer.sh", "#!/bin/sh\n. inner.sh\n", 0o644), folder.file("inner.sh", "", 0o644)];
         assert_eq!(sourced(&edited), parts);
+        let elsewhere = Folder::new();
+        let copy = elsewhere.file("edited", "#!/bin/sh\n. outer.sh\n", 0o755);
+        std::os::unix::fs::symlink(&parts[0], copy.with_file_name("outer.sh")).unwrap();
+        assert!(sourced(&copy).contains(&parts[1]), "a linked library sources the one beside its target");
         std::os::unix::fs::symlink(shipped.with_file_name("nsupdate"), edited.with_file_name("link"))
             .unwrap();
         assert_eq!(
