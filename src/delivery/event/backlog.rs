@@ -174,6 +174,10 @@ impl Backlog {
         &self.events[at].event
     }
 
+    pub fn events(&self) -> impl Iterator<Item = &Occurrence> {
+        self.events.iter().map(|queued| &queued.event)
+    }
+
     /// The events at `positions`, as a run would tell them.
     pub fn items(&self, config: &Config, told: &Told, positions: &[usize]) -> Vec<Item> {
         let item = |&at: &usize| {

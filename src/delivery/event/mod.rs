@@ -65,7 +65,7 @@ pub struct EventQueue {
     runner_since: Option<Instant>,
     /// Another node is the runner, and has shown this tag without a failure since then.
     idle_runner: Option<(Tag, Instant)>,
-    /// The backlog is the queue of a released version, which keeps events that the runner never saw.
+    /// The backlog is the queue of version 0.1 or 0.2, which keeps events that the runner never saw.
     has_old_queue: bool,
     /// Since when events have been ready. `group` counts from here.
     ready_since: Option<Instant>,
@@ -154,6 +154,25 @@ impl EventQueue {
         self.note_number(runs.greatest_number());
     }
 
+    /// Enters the event that a node without a record has last delivered, which its tag shows. That says nothing about other
+    /// subjects, because those versions miss some events.
+    fn note_delivery(&mut self, world: &World<'_>, old: &Member) {
+        let Some(Tag { state, number, hash: Hash::Of(delivered) }) = Tag::of(old, &self.state.key) else {
+            return;
+        };
+        if self.replica.record.run_of(&old.name).hash == Some(delivered) || !self.replica.is_plausible(number)
+        {
+            return;
+        }
+        let mut news = self.backlog.events().filter(|event| !self.told.is_ahead_of(world, event));
+        let Some(event) = news.find(|event| has_hash(event, &old.name, delivered)).cloned() else { return };
+        // During a run, the hash is still that of the one before.
+        let number = number.saturating_sub((state == Availability::Running).into());
+        let run = RunEntry { number, hash: Some(delivered) };
+        self.replica.record.add_run(&old.name, run);
+        self.told.succeed(Word { event, by: old.name.clone(), run, awaits_set: false }, &self.replica.record);
+    }
+
     // Finding what is due.
 
     /// Returns the run to start, if events are ready. `findings` is `None` until this node has heard from its peers.
@@ -180,6 +199,9 @@ impl EventQueue {
             findings.events.iter().filter(|it| !is_first_up(it) || was_runner || !config.place.is_one())
         {
             self.push(turn, config, event.clone(), false);
+        }
+        if config.place.is_one() {
+            world.others().filter(|it| !keeps_a_record(it)).for_each(|old| self.note_delivery(world, old));
         }
         if !self.delivers_all(config) {
             self.stand_by(turn, handler, runner);
@@ -453,7 +475,7 @@ impl EventQueue {
         let Some(Current { words, known }) = self.current.take() else { return };
         self.backlog.end(succeeded);
         if succeeded && let Some((last, _)) = words.last() {
-            let run = RunEntry { hash: Some(hash(&last.event)), ..last.run };
+            let run = RunEntry { hash: Some(hash(&last.event, last.event.incarnation)), ..last.run };
             self.replica.record.add_run(&last.by, run);
             for (word, holds) in words {
                 self.told.succeed(if holds { Word { run, ..word } } else { word }, &known);
@@ -563,16 +585,23 @@ fn addresses(publication: Publication<'_>, app: &AppDecision) -> (Addresses, &'s
     (app.addresses(|it| it.is_good() && !is_backup(it)).into(), "")
 }
 
-/// The released versions have the same tag, but no record of what they told.
+/// Versions 0.1 and 0.2 have the same tag, but no record of what they told.
 fn keeps_a_record(member: &Member) -> bool {
     member.tags().get(Name::Version).is_some_and(|it| !it.starts_with("0.1.") && !it.starts_with("0.2."))
 }
 
-/// The hash in the tag. By it, nodes of the released versions find the delivered event in their queues.
-fn hash(event: &Occurrence) -> u32 {
+/// Two nodes may see an app's change one incarnation apart. If it is the runner's own app, they may be two apart, because the
+/// start and the end of the run each raise the incarnation.
+fn has_hash(event: &Occurrence, runner: &str, wanted: u32) -> bool {
+    let apart = if event.app.is_some() { 1 + i32::from(*event.node == *runner) } else { 0 };
+    (-apart..=apart).any(|offset| hash(event, event.incarnation.wrapping_add_signed(offset)) == wanted)
+}
+
+/// The hash in the tag. By it, nodes of versions 0.1 and 0.2 find the delivered event in their queues.
+fn hash(event: &Occurrence, incarnation: u32) -> u32 {
     let mut hash = Fnv::start();
     hash.field(event.kind.as_str().as_bytes());
     hash.field(event.app.as_deref().unwrap_or_default().as_bytes());
     hash.field(event.node.as_bytes());
-    hash.write(&event.incarnation.to_be_bytes()).hash()
+    hash.write(&incarnation.to_be_bytes()).hash()
 }

@@ -51,7 +51,7 @@ objects! {
         pub delivered: Option<u32>,
         pub running_since: Option<u64>,
         pub events: Vec<SavedEvent>,
-        /// The handler's record. The released versions have none.
+        /// The handler's record. Versions 0.1 and 0.2 have none.
         pub runs: Option<Record>,
         pub words: Vec<SavedWord>,
     }
