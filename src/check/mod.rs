@@ -172,9 +172,23 @@ impl App {
         if !kept {
             self.hold = Hold::new();
         }
-        self.grace_until = now + config.grace;
         self.config = config;
+        self.begin_grace(now);
         self.update_state(now);
+    }
+
+    /// Whether the app needs no `grace` after a restart of picored: it is up, or has no result yet and no `grace` left.
+    pub fn has_started(&self, now: Instant) -> bool {
+        let is_unchecked = self.has_instance() && self.hold.shown() == AppState::Unknown;
+        self.is_healthy() || (is_unchecked && self.failures_count(now))
+    }
+
+    pub fn begin_grace(&mut self, now: Instant) {
+        self.grace_until = now + self.config.grace;
+    }
+
+    pub fn end_grace(&mut self, now: Instant) {
+        self.grace_until = now;
     }
 
     /// Handles the end of an attempt. The outcome of an aborted attempt is ignored.

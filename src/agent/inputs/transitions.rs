@@ -23,6 +23,8 @@ struct Known {
     node: Rc<str>,
     app: Rc<str>,
     state: AppState,
+    /// It is from the state file, so its `unknown` may be a restart whose `up` only the previous process saw.
+    is_restored: bool,
 }
 
 /// The last known state of every instance, sorted by node and app.
@@ -33,25 +35,28 @@ impl Transitions {
     /// Records the state of `app` on `node`. `settled` is true once this node has passed the settle rule.
     pub fn learn(&mut self, node: &Rc<str>, app: &str, state: AppState, settled: bool) -> Change {
         let place = self.0.binary_search_by(|known| (&*known.node, &*known.app).cmp(&(&**node, app)));
-        let previous = match place {
-            Ok(index) => match self.0.get_mut(index) {
-                Some(known) if state != AppState::Unknown => core::mem::replace(&mut known.state, state),
-                _ => return Change::Nothing,
-            },
+        let known = match place {
+            Ok(_) if state == AppState::Unknown => return Change::Nothing,
+            Ok(index) => &mut self.0[index],
             Err(index) => {
                 // Share the name, because most nodes have the same few apps.
                 let same = self.0.iter().find(|known| *known.app == *app).map(|known| known.app.clone());
                 let app = same.unwrap_or_else(|| app.into());
-                self.0.insert(index, Known { node: node.clone(), app, state });
+                self.0.insert(index, Known { node: node.clone(), app, state, is_restored: false });
                 return if state == AppState::Unknown { Change::Nothing } else { Change::Learned };
             }
         };
-        match previous {
-            _ if previous == state => Change::Nothing,
+        match core::mem::replace(&mut known.state, state) {
+            previous if previous == state => Change::Nothing,
             AppState::Unknown if !settled => Change::Learned,
-            AppState::Unknown if state == AppState::Up => Change::FirstUp,
+            AppState::Unknown if state == AppState::Up && !known.is_restored => Change::FirstUp,
             _ => Change::Transition,
         }
+    }
+
+    /// All that is known so far is from the state file.
+    pub fn mark_restored(&mut self) {
+        self.0.iter_mut().for_each(|known| known.is_restored = true);
     }
 
     /// Returns the last known results of `node`'s apps.

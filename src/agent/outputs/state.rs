@@ -46,6 +46,9 @@ objects! {
         /// process cannot know how long it was away.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub acts_since: Option<u64>,
+        /// The apps that need no `grace`. This too is saved only by a restart in place.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub started_apps: Option<Vec<Box<str>>>,
         /// Since when each server has been out, in Unix time.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub out_since: Vec<(Rc<str>, u64)>,
@@ -67,6 +70,8 @@ struct Saving<'a> {
     boot: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     acts_since: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    started_apps: Option<Vec<Box<str>>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     out_since: Vec<(Rc<str>, u64)>,
 }
@@ -103,11 +108,22 @@ impl Saved {
         Ok(Self { delivery: delivery::saved::format1::read(&old, &saved.node)?, ..saved })
     }
 
+    /// Version 0.3 lists no such apps, but its `acts_since` shows a restart in place.
+    fn has_started(&self, app: &str) -> bool {
+        let was_up =
+            |(name, state): &(Box<str>, Box<str>)| **name == *app && **state == *AppState::Up.as_str();
+        match &self.started_apps {
+            Some(apps) => apps.iter().any(|name| **name == *app),
+            None => self.acts_since.is_some() && self.check_results.iter().any(was_up),
+        }
+    }
+
     /// Drops the node-specific parts if the file has another node's name, as after a copy or a rename.
     pub(crate) fn keep_for(&mut self, node: &str) {
         if *self.node != *node {
             self.membership.incarnation = 0;
             self.delivery.drop_own();
+            self.started_apps = None;
             (self.safety, self.overrides, self.check_results, self.acts_since) = Default::default();
         }
     }
@@ -175,6 +191,9 @@ impl Agent {
     /// Restores the members and the check results. Must run before the first input.
     pub(crate) fn restore(&mut self, now: Instant, saved: Saved) {
         let date = self.wall.date(now);
+        for own in self.apps.iter_mut().filter(|own| saved.has_started(&own.app.config().name)) {
+            own.app.end_grace(now);
+        }
         self.membership.restore(now, date, saved.membership);
         (self.store.boot, self.rules.acts_since) = (saved.boot, saved.acts_since.map(|unix| date.past(unix)));
         self.operator.out_since =
@@ -187,6 +206,7 @@ impl Agent {
         let others = self.membership.members().filter(|member| *member.name != *self.identity.node);
         let names: Vec<Rc<str>> = others.map(|member| member.name.clone()).collect();
         names.iter().for_each(|node| self.compare_app_tags(now, node));
+        self.transitions.mark_restored();
         self.emit(event_text::restored(now, &saved.node, names.len()));
     }
 
@@ -195,6 +215,7 @@ impl Agent {
         self.begin(now);
         let before = core::mem::replace(&mut self.store.boot, boot.into());
         if !before.is_empty() && *before != *boot {
+            self.apps.iter_mut().for_each(|own| own.app.begin_grace(now));
             self.delivery.handle_reboot(self.membership.members().len() == 1);
         }
         self.dirty = true;
@@ -203,7 +224,10 @@ impl Agent {
 
     fn state_text(&self, now: Instant) -> String {
         let date = self.wall.date(now);
-        let acts_since = self.rules.acts_since.filter(|_| self.operator.overrides.is_restarting);
+        let is_restarting = self.operator.overrides.is_restarting;
+        let acts_since = if is_restarting { self.rules.acts_since } else { None };
+        let started = self.apps.iter().filter(|own| own.app.has_started(now));
+        let dated = |(node, at): &(Rc<str>, Instant)| (node.clone(), date.unix(*at).as_secs());
         let saving = Saving {
             v: FORMAT,
             node: &self.identity.node,
@@ -213,12 +237,8 @@ impl Agent {
             overrides: self.operator.overrides.saved(date),
             check_results: self.transitions.check_results(&self.identity.node).collect(),
             boot: &self.store.boot,
-            out_since: self
-                .operator
-                .out_since
-                .iter()
-                .map(|(node, at)| (node.clone(), date.unix(*at).as_secs()))
-                .collect(),
+            out_since: self.operator.out_since.iter().map(dated).collect(),
+            started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };
         serde_json::to_string(&saving).unwrap_or_default()

@@ -271,3 +271,78 @@ fn an_unreadable_state_file_has_a_clear_error() {
         "parts may be missing or new"
     );
 }
+
+/// A new process whose app has a `grace` of 30 s.
+fn with_grace(saved: Option<Saved>, boot: &str) -> World {
+    let mut config = config(Vec::new());
+    config.apps[0].check.grace = secs(30);
+    let mut world = World::of(Agent::with_state(config, Seed::from_u64(7), Instant::ZERO, UNIX, saved));
+    world.agent.handle_boot(world.now, boot);
+    world
+}
+
+/// The same after 10 s. Its checks time out unless it `passes`.
+fn started(saved: Option<Saved>, boot: &str, passes: bool) -> World {
+    let mut world = with_grace(saved, boot);
+    world.attempts_hang = !passes;
+    world.run_for(secs(10));
+    world
+}
+
+fn saved_at_restart(mut world: World) -> Saved {
+    world.ask(r#"{"cmd":"restart"}"#);
+    assert!(matches!(world.done.last(), Some(Action::Restart { .. })), "{:?}", world.done);
+    world.last_saved()
+}
+
+fn has_grace(saved: Saved, boot: &str) -> bool {
+    started(Some(saved), boot, false).agent.apps[0].awaits_checks()
+}
+
+#[test]
+fn only_an_app_that_was_up_before_a_restart_gets_no_grace() {
+    let up = || started(None, "first", true);
+    assert!(!has_grace(saved_at_restart(up()), "first"));
+    assert!(has_grace(saved_at_restart(up()), "second"), "the machine went down during the restart");
+    assert!(has_grace(up().last_saved(), "first"), "a container starts without a boot");
+
+    let booting = started(Some(up().last_saved()), "second", false);
+    assert!(has_grace(saved_at_restart(booting), "second"), "it was only up before the boot");
+
+    let unchecked = with_grace(Some(saved_at_restart(up())), "first");
+    assert!(!has_grace(saved_at_restart(unchecked), "first"), "two restarts in a row");
+}
+
+#[test]
+fn an_upgrade_from_0_3_needs_no_grace() {
+    let file = |state: &str, acts_since: &str| {
+        let text =
+            format!(r#"{{"v":2,"node":"fra1","verdicts":[["web","{state}"]],"acts_since":{acts_since}}}"#);
+        Saved::parse(&text).expect("a state")
+    };
+    assert!(!has_grace(file("up", "1799999000"), "first"));
+    assert!(has_grace(file("down", "1799999000"), "first"));
+    assert!(has_grace(file("up", "null"), "first"), "it was stopped");
+}
+
+/// As in an upgrade, n1 restarts before n2 has a check result again, and has no record of what was told.
+#[test]
+fn restarts_in_quick_succession_raise_no_app_up() {
+    let mut cluster = cluster::Cluster::settled(3, |_, _| {});
+    cluster.node(2).app_up = false;
+    for node in [2, 1] {
+        let mut config = cluster::config_of(node, 3);
+        config.apps[0].check.grace = secs(60);
+        config.handlers.push(delivery::Config {
+            name: "chat".into(),
+            events: vec![EventKind::AppUp],
+            place: Place::All,
+            ..mail()
+        });
+        cluster.restart(node, config);
+        cluster.run_for(secs(10));
+    }
+    cluster.node(2).app_up = true;
+    cluster.run_for(secs(30));
+    assert!(cluster.ran.iter().all(|ran| ran.event != "app-up"), "{:?}", cluster.ran);
+}
