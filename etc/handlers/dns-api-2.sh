@@ -53,10 +53,15 @@ umask 077
 tab=$(printf '\t')
 
 shared=${lib:-$0}
+[ -r "${shared%/*}/addresses-1.sh" ] || [ ! -h "$shared" ] || shared=$(readlink -f "$shared") || exit 75
 shared=${shared%/*}/addresses-1.sh
 [ -r "$shared" ] || { echo "$me handler: $shared is missing; put it in this handler's directory" >&2; exit 78; }
 # shellcheck source=etc/handlers/addresses-1.sh
 . "$shared"
+
+# The number of the PID namespace, from "pid:[NUMBER]" (namespaces(7)). It is empty without /proc.
+pid_namespace=$(readlink /proc/self/ns/pid 2>/dev/null) || pid_namespace=''
+pid_namespace=${pid_namespace#*\[} pid_namespace=${pid_namespace%\]}
 
 secret='' scratch='' trouble='' later=''
 trap '[ -z "$scratch" ] || rm -rf "$scratch"' EXIT
@@ -150,6 +155,16 @@ api_settings() { # NAME-OF-URL URL NAME-OF-SECRET SECRET
     deadline=$(($(now) + timeout))
 }
 
+# Whether the run that made a scratch directory has ended. Containers may share the place, and a process ID means nothing
+# in another PID namespace. A directory from there is abandoned after a day, which is far more than any DNS_TIMEOUT.
+is_abandoned() { # DIRECTORY
+    maker=${1##*/picored-dns.ns"$pid_namespace".} maker=${maker%.*}
+    case $maker in
+    '' | *[!0-9]*) [ -n "$(find "$1" -prune -mtime +0 2>/dev/null)" ] ;;
+    *) ! kill -0 "$maker" 2>/dev/null ;;
+    esac
+}
+
 # Creates the scratch directory, and removes any that killed runs left behind. A response may echo the key, so responses
 # go into unlinked files, which are reached through /proc/self/fd and disappear when the process exits.
 # shellcheck disable=SC2154 # the handler sets $lib
@@ -159,12 +174,11 @@ make_scratch() {
         place=$place/picored-dns
         set +f
         for old in "$place".*; do
-            maker=${old#"$place".} maker=${maker%%.*}
-            case $maker in *[!0-9]*) continue ;; esac
-            [ -O "$old" ] && ! kill -0 "$maker" 2>/dev/null && rm -rf "$old"
+            [ -O "$old" ] && is_abandoned "$old" && rm -rf "$old"
         done
         set -f
-        scratch=$(mktemp -d "$place.$$.XXXXXX" 2>/dev/null) || continue
+        # Older copies of this file take a number after the first dot for a process ID. The "ns" makes them skip it.
+        scratch=$(mktemp -d "$place.ns$pid_namespace.$$.XXXXXX" 2>/dev/null) || continue
         cat "$lib" "$lib" >"$scratch/try" 2>/dev/null && rm "$scratch/try" && break
         rm -rf "$scratch"
         scratch=

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::{Folder, code, executable, inode, run, shells, skip, text, which};
+use crate::support::{Folder, Shell, code, executable, inode, run, shells, skip, text, which};
 
 #[test]
 fn every_handler_is_executable_and_parses_in_every_shell_or_in_python() {
@@ -33,23 +33,41 @@ fn parses_in_python(path: &Path) {
     assert_eq!(exit, 0, "{said}");
 }
 
+/// Runs a script without settings. It complains of those only once it has found its libraries.
+fn complaint(shell: &Shell, script: &Path) -> (i32, String) {
+    run(shell.command().arg(script))
+}
+
 #[test]
-fn a_handler_finds_its_libraries_through_a_link_and_names_a_missing_one() {
+fn every_handler_finds_its_libraries_through_links_and_names_a_missing_one() {
     let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("etc/handlers");
-    for shell in shells() {
-        let folder = Folder::public();
-        for (name, setting) in [
-            ("nsupdate", "DNS_SERVER"),
-            ("haproxy", "HAPROXY_BACKEND"),
-            ("hosts", "HOSTS_NAMES"),
-            ("records-file", "RECORDS_FILE"),
-        ] {
-            let (link, copy) = (folder.file(&format!("{name}-link")), folder.file(name));
-            symlink(shipped.join(name), &link).expect("a link");
-            fs::copy(shipped.join(name), &copy).expect("a copy");
-            for (path, complaint) in [(link, setting), (copy, "addresses-1.sh is missing")] {
-                let (exit, said) = run(shell.command().arg(&path));
-                assert!(exit == 78 && said.contains(complaint), "{}: {said}", path.display());
+    let files = fs::read_dir(&shipped).expect("etc/handlers").map(|file| file.expect("an entry").path());
+    let shells = shells();
+    for handler in files.filter(|path| path.extension().is_none()) {
+        let script = fs::read_to_string(&handler).expect("a script");
+        if !script.starts_with("#!/bin/sh\n") {
+            assert!(!script.contains("__file__"), "{handler:?} may need files beside it");
+            continue;
+        }
+        for shell in &shells {
+            let folder = Folder::public();
+            let expected = complaint(shell, &handler);
+            symlink(&handler, folder.file("absolute")).expect("a link");
+            symlink("absolute", folder.file("relative")).expect("a link");
+            assert_eq!(complaint(shell, &folder.file("relative")), expected, "{handler:?}");
+
+            fs::copy(&handler, folder.file("copy")).expect("a copy");
+            let (exit, said) = complaint(shell, &folder.file("copy"));
+            let misses_one = exit == 78 && said.contains(".sh is missing");
+            assert_eq!(misses_one, script.contains("\n. \""), "{handler:?}: {said}");
+
+            // Version 0.2 asked for this file beside a link.
+            symlink(shipped.join("dns-api-2.sh"), folder.file("dns-api-2.sh")).expect("a link");
+            assert_eq!(complaint(shell, &folder.file("absolute")), expected, "{handler:?}");
+
+            if script.contains("dns-api-2.sh\n") {
+                fs::write(folder.file("dns-zones-1.sh"), "exit 42\n").expect("an edited library");
+                assert_eq!(complaint(shell, &folder.file("absolute")).0, 42, "{handler:?} prefers it");
             }
         }
     }

@@ -4,12 +4,13 @@
 use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, SystemTime};
 
 use serde_json::json;
 
 use super::clouds::{CLOUDFLARE, DIGITALOCEAN, HETZNER, NAME, fault, set, with, with_all, with_sets};
-use crate::support::{Folder, soon};
+use crate::support::{Folder, skip, soon};
 
 #[test]
 fn dead_addresses_are_removed_from_a_full_zone() {
@@ -224,15 +225,9 @@ fn a_killed_handler_leaves_no_secret_and_the_next_one_tidies_up() {
         let mut run = mock.run(shell, "192.0.2.1");
         run.command.env("TMPDIR", &place.path).stdout(Stdio::null()).process_group(0);
         let mut handler = run.command.spawn().expect("the handler starts");
-        // The file is reachable only through this descriptor. Earlier the descriptor is a pipe, which the test must
-        // not read.
-        let hidden = PathBuf::from(format!("/proc/{}/fd/3", handler.id()));
-        let is_hidden =
-            || fs::read_link(&hidden).is_ok_and(|place| place.to_string_lossy().ends_with("/body (deleted)"));
-        let came = soon(|| is_hidden() && text(&hidden).contains(mock.cloud.token));
+        let came = soon(|| has_received(&handler, mock.cloud.token));
         assert!(came, "{} by {}: {:?}, {:?}", mock.cloud.name, shell.name, handler.try_wait(), mock.log());
-        let killed = Command::new("sh").args(["-c", &format!("kill -KILL -{}", handler.id())]).status();
-        assert!(killed.expect("sh starts").success());
+        signal(&handler, "KILL");
         handler.wait().expect("it ended");
         for folder in entries(&place.path) {
             for file in entries(&folder) {
@@ -243,6 +238,57 @@ fn a_killed_handler_leaves_no_secret_and_the_next_one_tidies_up() {
         assert!(run.command.status().expect("the handler starts").success());
         assert_eq!(entries(&place.path), [] as [PathBuf; 0]);
     });
+}
+
+/// Containers can share /dev/shm, but do not see each other's processes.
+#[test]
+fn a_handler_in_another_pid_namespace_removes_only_old_scratch_folders() {
+    let unshare = ["--pid", "--fork", "--mount-proc"];
+    if !Command::new("unshare").args(unshare).arg("true").output().is_ok_and(|it| it.status.success()) {
+        return skip("no namespaces: this takes root and unshare");
+    }
+    with(&[CLOUDFLARE], &json!({}), |mock, shell| {
+        let place = Folder::public();
+        mock.plan(&fault("read", 1, &json!({"do": "leak"})));
+        let mut run = mock.run(shell, "192.0.2.1");
+        run.command.env("TMPDIR", &place.path).stdout(Stdio::null()).process_group(0);
+        let mut handler = run.command.spawn().expect("the handler starts");
+        assert!(soon(|| has_received(&handler, mock.cloud.token)));
+        // It stays alive however long the other one takes.
+        signal(&handler, "STOP");
+        let live = entries(&place.path);
+
+        mock.plan(&json!({}));
+        let mut contained = Command::new("unshare");
+        contained
+            .args(unshare)
+            .arg(run.command.get_program())
+            .args(run.command.get_args())
+            .stdout(Stdio::null());
+        contained.env_clear().envs(run.command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let ended = contained.status().expect("unshare starts");
+        signal(&handler, "KILL");
+        handler.wait().expect("it ended");
+        assert!(ended.success());
+        assert_eq!(entries(&place.path), live);
+
+        let yesterday = SystemTime::now() - Duration::from_secs(25 * 3600);
+        fs::File::open(&live[0]).and_then(|folder| folder.set_modified(yesterday)).expect("a new date");
+        assert!(contained.status().expect("unshare starts").success());
+        assert_eq!(entries(&place.path), [] as [PathBuf; 0]);
+    });
+}
+
+/// The response is reachable only through a descriptor. Earlier that is a pipe, which the test must not read.
+fn has_received(handler: &Child, token: &str) -> bool {
+    let hidden = PathBuf::from(format!("/proc/{}/fd/3", handler.id()));
+    fs::read_link(&hidden).is_ok_and(|place| place.to_string_lossy().ends_with("/body (deleted)"))
+        && text(&hidden).contains(token)
+}
+
+fn signal(handler: &Child, name: &str) {
+    let sent = Command::new("sh").args(["-c", &format!("kill -{name} -{}", handler.id())]).status();
+    assert!(sent.expect("sh starts").success());
 }
 
 fn text(file: &Path) -> String {
