@@ -118,7 +118,7 @@ impl Retest {
             _ => &PAUSES_TEMPORARY,
         };
         let pause = pauses.get(self.failures).copied();
-        self.failures = self.failures + 1;
+        self.failures += 1;
         self.next_app = 0;
         self.last.passed = None;
         self.due = Some(now + pause.unwrap_or(WHILE_FAILING).min(every));
