@@ -7,7 +7,7 @@ use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::overrides::Scope;
 use crate::agent::operator::status::View;
 use crate::agent::{Action, Agent, ClientId, Shutdown};
-use crate::control::{self, Done, Events, Request, Switch, error_line, reply_line};
+use crate::control::{self, Done, Events, Request, Switch, by, error_line, reply_line};
 use crate::delivery::test_run::TestRequest;
 use crate::limits::{CLIENTS_MAX, REPLY_MAX};
 use crate::membership::NotForgotten;
@@ -35,7 +35,7 @@ impl Agent {
             Request::Events { n, follow } => self.reply_events(client, n.unwrap_or(usize::MAX), follow),
             Request::Why { app } => self.reply(client, View::of(self, now).why(app.as_deref())?),
             Request::App { app, to, for_secs, by } => {
-                let (time, by) = (for_secs.map(Duration::from_secs), operator(by.as_deref(), uid));
+                let (time, by) = (for_secs.map(Duration::from_secs), by::encode(by.as_deref(), uid));
                 let message = self.force(now, &app, to, time, &by)?;
                 self.reply_when_stored(now, client, message);
             }
@@ -45,7 +45,7 @@ impl Agent {
                     scope: Scope { node, app: app.as_deref() },
                     time: Duration::from_secs(for_secs.unwrap_or(control::MAINT_SECS)),
                     reason: reason.as_deref().unwrap_or_default(),
-                    by: &operator(by.as_deref(), uid),
+                    by: &by::encode(by.as_deref(), uid),
                 };
                 let message = match to {
                     Switch::On => self.begin_maint(now, &asked)?,
@@ -58,7 +58,7 @@ impl Agent {
                     scope: Scope { node: None, app: app.as_deref() },
                     time: Duration::from_secs(for_secs.unwrap_or(control::MAINT_SECS)),
                     reason: reason.as_deref().unwrap_or_default(),
-                    by: &operator(by.as_deref(), uid),
+                    by: &by::encode(by.as_deref(), uid),
                 };
                 self.answer_turn(now, client, &asked)?;
             }
@@ -208,15 +208,5 @@ impl Agent {
             known.push("…".into());
         }
         format!("no member {name}; members: {}", known.join(", "))
-    }
-}
-
-/// Combines the name that the client claims with the uid that the kernel reports.
-fn operator(by: Option<&str>, uid: Option<u32>) -> String {
-    match (by.filter(|by| !by.is_empty()), uid) {
-        (Some(by), Some(uid)) => format!("{by} (uid {uid})"),
-        (Some(by), None) => by.to_owned(),
-        (None, Some(uid)) => format!("uid {uid}"),
-        (None, None) => String::new(),
     }
 }

@@ -101,7 +101,8 @@ impl<'a> Message<'a> {
 
     /// One line for each subject whose state the message sets, so that a pager can keep one incident for each.
     fn subjects(&self) -> String {
-        let (mut lines, latest) = (String::new(), self.latest());
+        let latest = self.latest();
+        let mut lines = String::new();
         for item in &latest {
             let event = &item.event;
             let state = match event.is_alarm() {
@@ -123,11 +124,15 @@ impl<'a> Message<'a> {
             }
             let sentences = if self.config.group.is_some() { self.sentences(item) } else { Vec::new() };
             let sentence = sentences.iter().map(Sentence::line).collect::<Vec<_>>().join("; ");
-            for (index, it) in closed.iter().enumerate() {
-                let (app, node) = (visible(it.app.as_deref().unwrap_or_default()), visible(&it.node));
+            for (index, subject) in closed.iter().enumerate() {
+                let app = visible(subject.app.as_deref().unwrap_or_default());
+                let node = visible(&subject.node);
                 let (state, sentence) = if index == 0 { (state, &*sentence) } else { ("closed", "") };
-                lines +=
-                    &format!("{state}\t{}\t{app}\t{node}\t{}\n", it.kind.topic(), shortened(sentence, 300));
+                lines += &format!(
+                    "{state}\t{}\t{app}\t{node}\t{}\n",
+                    subject.kind.topic(),
+                    shortened(sentence, 300)
+                );
             }
         }
         lines.trim_end_matches('\n').into()
@@ -137,10 +142,10 @@ impl<'a> Message<'a> {
     fn text(&self) -> (String, String) {
         let latest = self.latest();
         // A server that is off needs no word about its maintenance, and one whose apps are back none about its return.
-        let is_implied = |it: &Occurrence| {
-            latest.iter().map(|other| &other.event).filter(|other| other.node == it.node).any(|other| {
-                (it.kind == EventKind::AppMaint && other.kind == EventKind::NodeFailed)
-                    || (it.kind == EventKind::NodeJoined && other.kind == EventKind::AppUp)
+        let is_implied = |event: &Occurrence| {
+            latest.iter().map(|other| &other.event).filter(|other| other.node == event.node).any(|other| {
+                (event.kind == EventKind::AppMaint && other.kind == EventKind::NodeFailed)
+                    || (event.kind == EventKind::NodeJoined && other.kind == EventKind::AppUp)
             })
         };
         let shown: Vec<&Item> = latest.iter().copied().filter(|it| !is_implied(&it.event)).collect();
@@ -169,12 +174,16 @@ impl<'a> Message<'a> {
             let of_app = event.app.as_ref().map(|app| format!("{} on ", visible(app))).unwrap_or_default();
             let until = outage.ended.map(|at| format!(" until {}", date(at))).unwrap_or_default();
             let from = if until.is_empty() { "since" } else { "from" };
-            let (node, since) = (visible(&event.node), date(outage.since));
+            let node = visible(&event.node);
+            let since = date(outage.since);
             lines.push(format!("{of_app}{node}, {from} {since}{until} UTC: {}", outage.why));
         }
         for app in self.publication.apps(self.config) {
             let concerns = |it: &&Item| it.event.app.as_ref().is_none_or(|name| *name == app.name);
-            for (config, job) in self.publication.jobs_of(&app.name).filter(|_| shown.iter().any(concerns)) {
+            if !shown.iter().any(concerns) {
+                continue;
+            }
+            for (config, job) in self.publication.jobs_of(&app.name) {
                 if let Some(said) = job.said().filter(|said| !said.words().is_empty()) {
                     let how = if said.ok { "said".into() } else { format!("failed on {}", said.node) };
                     lines.push(format!("{} for {} {how}: {}", config.name, app.name, said.words()));
@@ -211,8 +220,10 @@ impl<'a> Message<'a> {
 
     /// Such as `par1 is down (HTTP 502)`.
     fn state(&self, item: &Item) -> String {
-        let (event, world) = (&item.event, self.publication.world);
-        let (node, cause) = (&event.node, cause(event));
+        let event = &item.event;
+        let world = self.publication.world;
+        let node = &event.node;
+        let cause = cause(event);
         // Apps that went and came together get the same length, and so the same sentence.
         let lengths =
             self.items.iter().map(|it| &it.event).filter(|it| (it.kind, &it.node) == (event.kind, node));
@@ -220,8 +231,10 @@ impl<'a> Message<'a> {
         let length =
             self.length(event).and_then(|own| lengths.filter(|it| it.abs_diff(own) < 30).max()).map(spoken);
         let after = length.as_ref().map(|length| format!(" after {length}")).unwrap_or_default();
-        let so_far = length.filter(|_| event.is_reminder()).map(|length| format!(" for {length}"));
-        let (is, so_far) = so_far.map_or(("is", String::new()), |so_far| ("has been", so_far));
+        let (is, so_far) = match length {
+            Some(length) if event.is_reminder() => ("has been", format!(" for {length}")),
+            _ => ("is", String::new()),
+        };
         let is_cut = world.may_act.as_ref().is_err_and(|reason| reason.is_no_quorum());
         match event.kind {
             EventKind::NodeLeft => format!("{node} has left the cluster"),
@@ -274,13 +287,14 @@ impl<'a> Message<'a> {
     /// What has become of the server's addresses. It continues the sentence of [`Self::state`].
     fn outcome(&self, event: &Occurrence, server: &Server<'_>) -> String {
         let servers = server.app.instances.iter().filter(|it| it.member != State::Left);
-        let serves = |it: &&Instance| {
-            let server = self.publication.server(server.app, &it.node);
+        let serves = |instance: &&Instance| {
+            let server = self.publication.server(server.app, &instance.node);
             server.is_some_and(|server| {
-                server.is_published() && (it.is_good() || server.site_answers() == Some(true))
+                server.is_published() && (instance.is_good() || server.site_answers() == Some(true))
             })
         };
-        let (serving, all) = (servers.clone().filter(serves).count(), servers.count());
+        let serving = servers.clone().filter(serves).count();
+        let all = servers.count();
         let count = format!("; {serving} of {all} servers serve");
         let obstacle = || shortened(&server.obstacle(), CAUSE_MAX).into_owned();
         let goes = event.is_alarm() || event.kind == EventKind::NodeLeft;
@@ -302,7 +316,8 @@ impl<'a> Message<'a> {
 }
 
 fn urgency(item: &Item) -> (bool, bool, bool) {
-    let (event, is_open) = (&item.event, item.event.is_alarm() && !item.is_over);
+    let event = &item.event;
+    let is_open = event.is_alarm() && !item.is_over;
     // A node without a quorum may be wrong about the others.
     (is_open && !event.is_planned(), is_open && event.kind == EventKind::NoQuorum, !event.kind.is_local())
 }
