@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::check::AppState;
 use crate::limits::ADDRESSES_PER_INSTANCE_MAX;
-use crate::membership::{Absences, Member, State};
+use crate::membership::{Absences, Member, Membership, State};
 use crate::tags::Name;
 use crate::time::Instant;
 
@@ -159,30 +159,23 @@ pub fn published_by(member: &Member) -> Vec<IpAddr> {
 /// setting and public addresses are published. Older versions ignore it because it is not an address.
 pub const UNSET: &str = "unset";
 
-/// A node that has only a private address and no `publish` setting.
-pub struct Unset {
-    pub node: Rc<str>,
-    /// The node announces [`UNSET`]. Older versions do not, so their address stays if it is already
-    /// published.
-    pub is_sure: bool,
-}
-
-/// Returns the nodes whose private address would be mixed with public ones, where clients could not reach it.
-/// If all addresses are private, that is taken as intended.
-pub fn unset<'a>(app: &str, instances: &[Instance], members: impl Iterator<Item = &'a Member>) -> Vec<Unset> {
-    let (private, public): (Vec<_>, Vec<_>) =
-        instances.iter().filter(|i| i.member != State::Left).partition(|i| !has_public(&i.addrs));
-    if public.is_empty() || private.is_empty() {
-        return Vec::new(); // the usual case, which needs no look at the tags
-    }
-    let unset = |member: &Member| {
-        let announced = member.tags().get(Name::Publish);
-        let of_app = member.tags().has(Name::PublishApp(app));
-        let is_unset = !of_app && announced.is_none_or(|announced| announced == UNSET);
-        let is_shown = || private.iter().any(|i| i.node == member.name);
-        (is_unset && is_shown()).then(|| Unset { node: member.name.clone(), is_sure: announced.is_some() })
+/// Returns the instances without a `publish` setting whose private address would be mixed with public ones, where
+/// clients could not reach it. If all addresses are private, that is taken as intended.
+pub fn unset<'a>(
+    app: &str,
+    instances: &'a [Instance],
+    membership: &Membership,
+    is_published: impl Fn(&Instance) -> bool,
+) -> Vec<&'a Instance> {
+    let present = instances.iter().filter(|it| it.member != State::Left);
+    let any_is_public = present.clone().any(|it| has_public(&it.addrs));
+    let is_unset = |instance: &Instance| {
+        let Some(tags) = membership.member(&instance.node).map(Member::tags) else { return false };
+        // Older versions do not announce `UNSET`, so their address stays if it is already published.
+        !tags.has(Name::PublishApp(app))
+            && tags.get(Name::Publish).map_or(!is_published(instance), |value| value == UNSET)
     };
-    members.filter_map(unset).collect()
+    present.filter(|it| any_is_public && !has_public(&it.addrs) && is_unset(it)).collect()
 }
 
 pub fn has_public(addrs: &[IpAddr]) -> bool {
@@ -226,14 +219,7 @@ pub fn publish_tag(publish: &[IpAddr], default: &[IpAddr]) -> Option<String> {
     if publish.is_empty() || (!is_explicit && publish == sorted(default.to_vec())) {
         return None;
     }
-    let mut tag = String::new();
-    for addr in publish {
-        if !tag.is_empty() {
-            tag.push(',');
-        }
-        tag.push_str(&addr.to_string());
-    }
-    Some(tag)
+    Some(publish.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(","))
 }
 
 fn sorted(mut addrs: Vec<IpAddr>) -> Vec<IpAddr> {

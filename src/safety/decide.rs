@@ -5,6 +5,7 @@
 use core::time::Duration;
 
 use super::addresses::{self, Address, Addresses, contains, has_instance, sorted, union};
+use super::verify::LastProbe;
 use super::{AllDown, AppPolicy, Decision, MinUp, Reason};
 use crate::check::AppState;
 use crate::membership::State;
@@ -27,12 +28,19 @@ pub struct Facts<'a> {
     pub probe: &'a dyn Fn(&Instance) -> Probe,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Of several results for one node, the first in this order counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Probe {
-    Pending,
     Answered,
+    Pending,
     /// No address answered, or the app has nothing to probe.
     Failed,
+}
+
+impl Probe {
+    pub fn of(last: Option<LastProbe>) -> Self {
+        last.map_or(Self::Pending, |last| if last.answered { Self::Answered } else { Self::Failed })
+    }
 }
 
 /// What should happen to one instance's addresses.

@@ -55,25 +55,6 @@ pub struct Config {
     pub max_remove: Option<u8>,
 }
 
-impl Default for Config {
-    /// The defaults of the configuration file.
-    fn default() -> Self {
-        Self {
-            quorum: true,
-            witness: Vec::new(),
-            witness_min: 1,
-            half_delay: Duration::from_secs(15),
-            pair_deadtime: true,
-            minority_delay: None,
-            on_no_quorum: OnNoQuorum::Freeze,
-            node_down_after: Duration::from_secs(5),
-            deadtime: Some(Duration::from_secs(8)),
-            settle: Duration::from_secs(20),
-            max_remove: None,
-        }
-    }
-}
-
 /// What a node without quorum does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnNoQuorum {

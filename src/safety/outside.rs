@@ -49,6 +49,7 @@ enum Mark {
 }
 
 /// What this node knows about one server that it observes.
+#[derive(Default)]
 pub struct Observation {
     pub node: Rc<str>,
     pub since: Instant,
@@ -63,15 +64,7 @@ pub struct Observation {
 
 impl Observation {
     pub fn new(node: Rc<str>, now: Instant) -> Self {
-        Self {
-            node,
-            since: now,
-            failing_since: None,
-            failures: 0,
-            answers_since: None,
-            last: None,
-            mark: None,
-        }
+        Self { node, since: now, ..Self::default() }
     }
 
     /// Counts the probe, unless it is the same as in the last call. A failure counts only if this node `is_healthy`.

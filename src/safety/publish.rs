@@ -96,7 +96,8 @@ impl App<'_> {
 
     fn decide(&self, job: Option<&Job<'_>>) -> Decision {
         let published = self.without_forgotten(self.assumed_published(job));
-        let private = self.private_instances(published.as_deref());
+        let is_published = |it: &Instance| has_instance(published.as_deref().unwrap_or_default(), it);
+        let private = view::unset(self.name, self.instances, self.membership, is_published);
         let public: Vec<Instance>;
         let instances = if private.is_empty() {
             self.instances
@@ -183,16 +184,6 @@ impl App<'_> {
         set.map(|set| {
             if set.iter().all(stays) { set } else { set.iter().filter(|it| stays(it)).cloned().collect() }
         })
-    }
-
-    /// The instances whose private address must not be published; see [`view::unset`].
-    fn private_instances(&self, published: Option<&[Address]>) -> Vec<&Instance> {
-        let unset = view::unset(self.name, self.instances, self.membership.members());
-        let is_private = |instance: &&Instance| {
-            let found = unset.iter().find(|unset| unset.node == instance.node);
-            found.is_some_and(|unset| unset.is_sure || !has_instance(published.unwrap_or_default(), instance))
-        };
-        self.instances.iter().filter(is_private).collect()
     }
 }
 

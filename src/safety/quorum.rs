@@ -1,6 +1,6 @@
 //! The witness and quorum rules: they decide whether this node's side of the cluster may act.
 
-use super::verify::LastProbe;
+use super::decide::Probe;
 use super::voters::Votes;
 use super::{Config, Reason};
 use crate::time::Instant;
@@ -12,8 +12,8 @@ pub struct ProbeResults<'a> {
     pub witnesses: &'a dyn Fn(Instant) -> usize,
     /// The number of witnesses that could not be probed or have no result yet.
     pub untried: usize,
-    /// Returns the last probe of a missing node: `None` if it has no endpoint, `Some(None)` if the probe is pending.
-    pub tried: &'a dyn Fn(&str) -> Option<Option<LastProbe>>,
+    /// Returns whether a missing node still serves.
+    pub tried: &'a dyn Fn(&str) -> Probe,
     pub partner: Option<Partner>,
 }
 
@@ -85,7 +85,8 @@ impl Quorum {
         };
         self.lost = Some((case, since));
         let (alive, voters, missing) = (votes.alive, votes.voters, votes.missing_text());
-        let Some(delay) = case.delay(config) else {
+        let delay = if votes.is_half() { Some(config.half_delay) } else { config.minority_delay };
+        let Some(delay) = delay else {
             return Err(Reason::Minority { alive, voters, missing });
         };
         if config.witness.is_empty() {
@@ -106,15 +107,6 @@ impl Quorum {
     /// Returns when the majority was lost, or `None` if there is one or the rule is off.
     pub fn lost_since(&self) -> Option<Instant> {
         self.lost.map(|(_, since)| since)
-    }
-}
-
-impl Case {
-    fn delay(self, config: &Config) -> Option<core::time::Duration> {
-        match self {
-            Self::Half => Some(config.half_delay),
-            Self::Minority => config.minority_delay,
-        }
     }
 }
 
@@ -156,9 +148,9 @@ fn check_other_half(votes: &Votes, results: &ProbeResults<'_>) -> Result<(), Rea
     let mut waiting = Ok(());
     for node in &votes.missing {
         match (results.tried)(node) {
-            Some(Some(last)) if last.answered => return Err(Reason::MissingServes { node: node.clone() }),
-            Some(None) => waiting = Err(Reason::MissingNotTried { node: node.clone() }),
-            _ => {}
+            Probe::Answered => return Err(Reason::MissingServes { node: node.clone() }),
+            Probe::Pending => waiting = Err(Reason::MissingNotTried { node: node.clone() }),
+            Probe::Failed => {}
         }
     }
     waiting

@@ -94,7 +94,13 @@ impl Reason {
 
     /// Whether the quorum is definitely lost.
     pub fn is_no_quorum(&self) -> bool {
-        self.is_quorum() && !self.is_undecided()
+        matches!(
+            self,
+            Self::NoWitness { .. }
+                | Self::WitnessSilent { .. }
+                | Self::MissingServes { .. }
+                | Self::Minority { .. }
+        )
     }
 
     /// Whether a delay, a suspicion or a probe is still pending.
@@ -110,17 +116,7 @@ impl Reason {
 
     /// Whether the reason comes from the witness or quorum rule.
     pub fn is_quorum(&self) -> bool {
-        matches!(
-            self,
-            Self::NoWitness { .. }
-                | Self::WitnessSilent { .. }
-                | Self::WitnessNotTried { .. }
-                | Self::Waiting { .. }
-                | Self::Suspecting { .. }
-                | Self::MissingNotTried { .. }
-                | Self::MissingServes { .. }
-                | Self::Minority { .. }
-        )
+        self.is_no_quorum() || self.is_undecided()
     }
 }
 

@@ -20,7 +20,8 @@ pub struct SelfCheck {
 #[derive(Debug)]
 struct Failure {
     reason: Reason,
-    probe_rounds_at_fault: u64,
+    /// The failure is over when this many probe rounds have ended.
+    clean_round: u64,
     /// The failure expires then in any case, because there may be no member to probe.
     until: Instant,
 }
@@ -32,15 +33,14 @@ impl SelfCheck {
 
     /// `late` is true if the event loop has stalled since the last call.
     pub fn update(&mut self, now: Instant, evidence: &Evidence, late: bool) {
-        let failure = match Self::find_fault(evidence, late) {
-            // The newest fault replaces the previous one.
-            Some(reason) => Some(self.new_failure(now, reason, evidence)),
-            None => self.failure.take().filter(|failure| {
-                let rounds = evidence.rounds.saturating_sub(failure.probe_rounds_at_fault);
-                rounds < ROUNDS && failure.until > now
-            }),
-        };
-        self.failure = failure;
+        self.failure.take_if(|failure| evidence.rounds >= failure.clean_round || failure.until <= now);
+        // The newest fault replaces the previous one.
+        if let Some(reason) = Self::find_fault(evidence, late) {
+            // Lifeguard stretches the rounds by the score.
+            let rounds = evidence.score.saturating_add(1).saturating_mul(ROUNDS as u32 + 1);
+            let until = now + self.probe_interval.saturating_mul(rounds);
+            self.failure = Some(Failure { reason, clean_round: evidence.rounds + ROUNDS, until });
+        }
     }
 
     fn find_fault(evidence: &Evidence, late: bool) -> Option<Reason> {
@@ -52,16 +52,6 @@ impl SelfCheck {
             // Without members to probe, the score cannot recover and means nothing.
             None if others > 0 && score > SCORE_MAX => Some(Reason::Unhealthy { score }),
             None => None,
-        }
-    }
-
-    fn new_failure(&self, now: Instant, reason: Reason, evidence: &Evidence) -> Failure {
-        // Lifeguard stretches the rounds by the score.
-        let rounds = evidence.score.saturating_add(1).saturating_mul(ROUNDS as u32 + 1);
-        Failure {
-            reason,
-            probe_rounds_at_fault: evidence.rounds,
-            until: now + self.probe_interval.saturating_mul(rounds),
         }
     }
 

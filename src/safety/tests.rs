@@ -12,6 +12,25 @@ use crate::check::AppState;
 use crate::membership::State;
 use crate::view::Instance;
 
+impl Default for Config {
+    /// The defaults of the configuration file.
+    fn default() -> Self {
+        Self {
+            quorum: true,
+            witness: Vec::new(),
+            witness_min: 1,
+            half_delay: Duration::from_secs(15),
+            pair_deadtime: true,
+            minority_delay: None,
+            on_no_quorum: OnNoQuorum::Freeze,
+            node_down_after: Duration::from_secs(5),
+            deadtime: Some(Duration::from_secs(8)),
+            settle: Duration::from_secs(20),
+            max_remove: None,
+        }
+    }
+}
+
 /// Decides without holds: failed nodes failed long ago and do not serve.
 fn decide(instances: &[Instance], published: Option<&[Address]>, policy: &AppPolicy) -> Decision {
     crate::safety::decide::decide(&case(instances, published, policy, &|_| Probe::Failed))

@@ -238,7 +238,7 @@ impl EndpointProbes {
                 }),
             }
         }
-        before.into_iter().for_each(|gone| self.abort(gone));
+        before.into_iter().for_each(|gone| self.steps.queue.extend(gone.phase.aborts()));
         self.start_due(now);
     }
 
@@ -256,9 +256,8 @@ impl EndpointProbes {
 
     /// Takes a connection's outcome. Returns true if its probe ended.
     pub fn handle_result(&mut self, now: Instant, id: ProbeId, outcome: &Outcome) -> bool {
-        let place = |(index, entry): (usize, &Entry)| match &entry.phase {
-            Phase::Running { open, .. } => Some((index, open.iter().position(|it| it.id == id)?)),
-            Phase::Waiting { .. } => None,
+        let place = |(index, entry): (usize, &Entry)| {
+            Some((index, entry.phase.open().iter().position(|it| it.id == id)?))
         };
         let Some((index, at)) = self.entries.iter().enumerate().find_map(place) else { return false };
         let Some(entry) = self.entries.get_mut(index) else { return false };
@@ -303,8 +302,7 @@ impl EndpointProbes {
     pub fn handle_timeout(&mut self, now: Instant) -> bool {
         let mut ended = false;
         for index in 0..self.entries.len() {
-            let phase = self.entries.get(index).map(|entry| &entry.phase);
-            if matches!(phase, Some(Phase::Running { until, .. }) if *until <= now) {
+            if matches!(self.entries[index].phase, Phase::Running { until, .. } if until <= now) {
                 ended |= self.advance(now, index);
             }
         }
@@ -374,32 +372,21 @@ impl EndpointProbes {
 
     /// How many witnesses answered since `since`.
     pub fn witnesses_since(&self, since: Instant) -> usize {
-        let answers = |entry: &&Entry| {
-            matches!(entry.wanted.key, Key::Witness(_)) && entry.answered_at.is_some_and(|at| at >= since)
-        };
-        self.entries.iter().filter(answers).count()
+        self.witnesses().filter(|entry| entry.answered_at >= Some(since)).count()
     }
 
     /// Counts the witnesses that have no current result.
     pub fn witnesses_untried(&self) -> usize {
-        let is_untried = |entry: &&Entry| {
-            matches!(entry.wanted.key, Key::Witness(_))
-                && (entry.unsendable_at.is_some() || entry.last.is_none())
-        };
-        self.entries.iter().filter(is_untried).count()
+        self.witnesses().filter(|entry| entry.unsendable_at.is_some() || entry.last.is_none()).count()
+    }
+
+    fn witnesses(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(|entry| matches!(entry.wanted.key, Key::Witness(_)))
     }
 
     fn entry(&self, key: &Key) -> Option<&Entry> {
         let at = self.entries.binary_search_by(|entry| entry.wanted.key.cmp(key)).ok()?;
         self.entries.get(at)
-    }
-
-    fn running(&self) -> usize {
-        let open = |entry: &Entry| match &entry.phase {
-            Phase::Running { open, .. } => open.len(),
-            Phase::Waiting { .. } => 0,
-        };
-        self.entries.iter().map(open).sum()
     }
 
     /// Returns the due time and index of the earliest waiting probe.
@@ -414,7 +401,7 @@ impl EndpointProbes {
     /// Whether the probe's connections fit. A single probe always fits.
     fn has_room(&self, index: usize) -> bool {
         let count = self.entries.get(index).map_or(0, |entry| entry.wanted.targets.len());
-        let running = self.running();
+        let running: usize = self.entries.iter().map(|entry| entry.phase.open().len()).sum();
         running == 0 || running + count <= VERIFY_TRIES_MAX
     }
 
@@ -429,10 +416,6 @@ impl EndpointProbes {
             let (until, comparison) = (now + PROBE_TIMEOUT, Comparison::default());
             entry.phase = Phase::Running { began: now, until, open, comparison, made, counts };
         }
-    }
-
-    fn abort(&mut self, entry: Entry) {
-        self.steps.queue.extend(entry.phase.aborts());
     }
 }
 
@@ -497,10 +480,11 @@ impl Entry {
 }
 
 impl Phase {
+    fn open(&self) -> &[Connection] {
+        if let Self::Running { open, .. } = self { open } else { &[] }
+    }
+
     fn aborts(self) -> Vec<Step> {
-        match self {
-            Self::Running { open, .. } => open.into_iter().map(|it| Step::Abort { id: it.id }).collect(),
-            Self::Waiting { .. } => Vec::new(),
-        }
+        self.open().iter().map(|it| Step::Abort { id: it.id }).collect()
     }
 }

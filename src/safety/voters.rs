@@ -36,22 +36,12 @@ pub struct View<'a> {
     pub me: &'a str,
     /// Sorted by name.
     pub members: &'a [Voter<'a>],
-    /// `members` of the configuration.
+    /// The configuration's `members`, and its `join` entries other than this node.
     pub expected: &'a [Box<str>],
-    /// The `join` entries other than this node.
-    pub targets: &'a [Target],
     /// Delivery's First run rule no longer applies. Until then the initial voters do not shrink.
     pub first_run_done: bool,
     /// Whether a node has a published address. The stranger rule then needs to know that it was seen.
     pub is_published: &'a dyn Fn(&str) -> bool,
-}
-
-/// An entry of `join`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
-    Reached(Box<str>),
-    /// An entry that was never reached, as written in the configuration.
-    Never(Box<str>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -273,10 +263,7 @@ impl Voters {
     }
 
     fn count(&self, view: &View<'_>) -> Votes {
-        let voters = match &self.voters {
-            Some(voters) => voters.clone(),
-            None => self.first(view),
-        };
+        let voters = self.voters.clone().unwrap_or_else(|| self.first(view));
         let missing: Vec<Rc<str>> = without(&voters, &**self.alive).cloned().collect();
         // An unseen node may have lost its vote before the first handler was configured. The first run must still wait
         // for it.
@@ -299,11 +286,8 @@ impl Voters {
     fn first(&self, view: &View<'_>) -> Names {
         let heard_of = view.members.iter().filter(|member| !member.left).map(|member| member.name.clone());
         let mut names = Rc::new(heard_of.collect());
-        let targets = view.targets.iter().map(|target| match target {
-            Target::Reached(name) | Target::Never(name) => &**name,
-        });
         let expected = view.expected.iter().map(|name| &**name);
-        expected.chain(targets).chain([view.me]).for_each(|name| insert(&mut names, name, None));
+        expected.chain([view.me]).for_each(|name| insert(&mut names, name, None));
         self.dropped.iter().for_each(|name| remove(&mut names, name));
         names
     }
@@ -312,14 +296,8 @@ impl Voters {
     fn forget_unknown(&mut self, view: &View<'_>) {
         let votes = |name: &str| self.voters.as_ref().is_some_and(|voters| has(voters, name));
         let is_expected = |name: &str| view.expected.iter().any(|expected| **expected == *name);
-        let is_target = |name: &str| {
-            let named = |target: &Target| match target {
-                Target::Reached(target) | Target::Never(target) => **target == *name,
-            };
-            view.targets.iter().any(named)
-        };
         let unknown = without(&self.seen, view.members.iter().map(|member| member.name));
-        let unknown = unknown.filter(|name| !votes(name) && !is_expected(name) && !is_target(name));
+        let unknown = unknown.filter(|name| !votes(name) && !is_expected(name));
         let unknown: Vec<Rc<str>> = unknown.filter(|name| !(view.is_published)(name)).cloned().collect();
         unknown.iter().for_each(|name| remove(&mut self.seen, name));
     }

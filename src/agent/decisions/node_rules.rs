@@ -8,9 +8,10 @@ use crate::agent::logging::event_text;
 use crate::control::target_text;
 use crate::delivery::EventKind;
 use crate::membership::{self, JoinEntry, Member, Membership, State};
+use crate::safety::decide::Probe;
 use crate::safety::quorum::{ProbeResults, may_withdraw};
-use crate::safety::verify::{Key, LastProbe, Purpose};
-use crate::safety::voters::{Target, View, Voter};
+use crate::safety::verify::{Key, Purpose};
+use crate::safety::voters::{View, Voter};
 use crate::safety::{OnNoQuorum, Reason};
 use crate::time::Instant;
 
@@ -75,11 +76,14 @@ impl Agent {
     fn count_votes(&mut self, now: Instant) {
         let me = &self.identity.node;
         let members = voters_of(&self.membership, me);
-        let targets: Vec<Target> =
-            self.membership.join_entries().map(|entry| self.join_entry(&entry)).collect();
+        // An entry that was never reached votes as it is written in the configuration.
+        let entries = self
+            .membership
+            .join_entries()
+            .map(|entry| self.member_at(&entry).map_or_else(|| target_text(entry.target).into(), Box::from));
         // A forgotten node has no vote even after a restart, although `members` still lists it.
         let expected = self.rules.expected.iter().filter(|node| !self.membership.is_forgotten(now, node));
-        let expected: Vec<Box<str>> = expected.cloned().collect();
+        let expected: Vec<Box<str>> = expected.cloned().chain(entries).collect();
         // While the self-check fails, the failures that this node sees may be its own fault.
         if self.rules.self_check.check().is_err() {
             self.rules.voters.reset_stability(now);
@@ -88,22 +92,16 @@ impl Agent {
             me,
             members: &members,
             expected: &expected,
-            targets: &targets,
             first_run_done: !self.delivery.awaits_first_run(now),
             is_published: &|node| self.delivery.jobs().any(|(_, job)| job.record().has_address_of(node)),
         };
         self.rules.votes = self.rules.voters.update(now, &view);
     }
 
-    /// An entry votes under a member's name if it was reached or has that member's address.
-    pub(crate) fn join_entry(&self, entry: &JoinEntry<'_>) -> Target {
+    /// The member that was reached at a `join` entry, or has its address.
+    pub(crate) fn member_at<'a>(&'a self, entry: &JoinEntry<'a>) -> Option<&'a str> {
         let is_at = |member: &&Member| *entry.target == membership::Target::Addr(member.addr);
-        let named =
-            entry.member.or_else(|| self.membership.members().find(is_at).map(|member| &*member.name));
-        match named {
-            Some(name) => Target::Reached(name.into()),
-            None => Target::Never(target_text(entry.target).into()),
-        }
+        entry.member.or_else(|| self.membership.members().find(is_at).map(|member| &*member.name))
     }
 
     /// Applies the witness and quorum rules.
@@ -117,14 +115,9 @@ impl Agent {
         let tried = |node: &str| {
             let keys =
                 apps.iter().map(|own| Key::node(&own.app.config().name, &node.into(), Purpose::Failed));
-            let wanted: Vec<Option<LastProbe>> =
-                keys.filter(|key| probes.is_wanted(key)).map(|key| probes.last(&key)).collect();
             // One answering app is enough. The node counts as silent only after all its apps were probed.
-            let answers = wanted.iter().flatten().find(|last| last.answered).copied();
-            match answers {
-                Some(last) => Some(Some(last)),
-                None => wanted.into_iter().min_by_key(Option::is_some),
-            }
+            let results = keys.filter(|key| probes.is_wanted(key)).map(|key| Probe::of(probes.last(&key)));
+            results.min().unwrap_or(Probe::Failed)
         };
         let results = ProbeResults { witnesses: &witnesses, untried, tried: &tried, partner };
         let found = rules.quorum.check(now, &rules.config, &rules.votes, &results);

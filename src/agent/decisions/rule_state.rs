@@ -33,7 +33,7 @@ pub struct NodeRules {
     /// `members` of the configuration.
     pub expected: Vec<Box<str>>,
     pub started: Instant,
-    pub(super) settle: Settle,
+    pub settle: Settle,
     pub(super) self_check: SelfCheck,
     pub voters: Voters,
     pub votes: Votes,
@@ -43,7 +43,7 @@ pub struct NodeRules {
     /// The event loop has stalled since the last self-check.
     pub(super) has_stalled: bool,
     /// The settle rule has passed at least once.
-    pub(super) has_settled: bool,
+    pub has_settled: bool,
     /// The settle rule still requires a check result for each own app. See [`FIRST_CHECKS_MAX`].
     pub(super) awaits_checks: bool,
     pub may_withdraw: bool,
@@ -108,16 +108,6 @@ impl NodeRules {
     pub fn was_late(&mut self, now: Instant) {
         self.has_stalled = true;
         self.voters.reset_stability(now);
-    }
-    /// Records a successful push/pull.
-    pub fn synced(&mut self) {
-        self.settle.synced();
-    }
-    pub fn forget(&mut self, node: &str) {
-        self.voters.drop(node);
-    }
-    pub fn has_settled(&self) -> bool {
-        self.has_settled
     }
     /// Peers were reached since the start, or `settle` is over.
     pub fn is_past_settle(&self) -> bool {

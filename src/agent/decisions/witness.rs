@@ -10,6 +10,7 @@ use crate::time::Instant;
 const REPORT_AFTER: Duration = Duration::from_secs(600);
 
 /// The witnesses' health, for `status` and the log.
+#[derive(Default)]
 pub struct Witnesses {
     /// `2/3`; empty without witnesses.
     answering: String,
@@ -27,15 +28,7 @@ pub struct Witnesses {
 
 impl Witnesses {
     pub fn new(now: Instant) -> Self {
-        Self {
-            answering: String::new(),
-            answered: None,
-            needed: 0,
-            too_few: false,
-            since: now,
-            was_reported: false,
-            enough_answer: false,
-        }
+        Self { since: now, ..Self::default() }
     }
 
     /// Records how many witnesses answered recently and how many have not been probed.

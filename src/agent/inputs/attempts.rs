@@ -41,20 +41,13 @@ impl Attempts {
 
     /// Returns the attempt to abort. A child process stays registered until it exits.
     pub fn abort(&mut self, owner: Owner) -> Option<AttemptId> {
-        let index = self.position(owner)?;
-        let (id, is_child) = self.entries.get(index).map(|entry| (entry.id, entry.is_child))?;
-        if !is_child {
-            self.entries.swap_remove(index);
-        }
+        let id = self.find(owner)?;
+        self.entries.retain(|entry| entry.id != id || entry.is_child);
         Some(id)
     }
 
     pub fn find(&self, owner: Owner) -> Option<AttemptId> {
-        self.position(owner).and_then(|index| self.entries.get(index)).map(|entry| entry.id)
-    }
-
-    fn position(&self, owner: Owner) -> Option<usize> {
-        self.entries.iter().position(|entry| entry.owner == owner)
+        self.entries.iter().find(|entry| entry.owner == owner).map(|entry| entry.id)
     }
 }
 

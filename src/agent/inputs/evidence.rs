@@ -50,12 +50,10 @@ impl<'a> Evidence<'a> {
 
     /// The verify rule's result for an instance.
     pub fn probe_result(&self, own: &OwnApp, instance: &Instance) -> Probe {
-        let result = match self.last_probe(&own.app.config().name, instance) {
-            _ if own.policy.verify.is_none() => return Probe::Failed,
-            None => Probe::Pending,
-            Some(last) if last.answered => Probe::Answered,
-            Some(_) => Probe::Failed,
-        };
+        if own.policy.verify.is_none() {
+            return Probe::Failed;
+        }
+        let result = Probe::of(self.last_probe(&own.app.config().name, instance));
         // The deadtime rule's probes are more frequent.
         let watch = self.watch_of(instance);
         watch.map_or(result, |watch| self.deadtime().correct(result, self.endpoint(own, watch)))

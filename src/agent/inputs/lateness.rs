@@ -30,7 +30,8 @@ impl Lateness {
         if late.is_zero() {
             return None;
         }
-        self.turn(now);
+        self.max_by_minute = self.maxima(now);
+        self.minute = minute(now);
         self.max = self.max.max(late);
         self.max_by_minute[0] = self.max_by_minute[0].max(late);
         if late <= LATE || self.counted_at == Some(now) {
@@ -39,10 +40,6 @@ impl Lateness {
         self.counted_at = Some(now);
         self.count += 1;
         Some(late)
-    }
-
-    fn turn(&mut self, now: Instant) {
-        (self.max_by_minute, self.minute) = (self.maxima(now), minute(now));
     }
 
     /// Of the current and the previous minute.

@@ -22,7 +22,7 @@ impl Agent {
             self.log_member_event(now, &event);
             if let membership::Event::Synced { error: None, addr, .. } = &event {
                 self.delivery.handle_sync(*addr);
-                self.rules.synced();
+                self.rules.settle.synced();
             }
             self.handle_member_event(now, event);
         }
@@ -52,7 +52,7 @@ impl Agent {
             Gossip::Joined { node, returned } => {
                 self.compare_app_tags(now, &node);
                 // Members that this node finds while it starts did not just join.
-                if returned || self.rules.has_settled() {
+                if returned || self.rules.has_settled {
                     self.node_news(EventKind::NodeJoined, &node);
                 }
             }
@@ -71,7 +71,7 @@ impl Agent {
             }
             Gossip::Forgotten { node } => {
                 self.transitions.forget(&node);
-                self.rules.forget(&node);
+                self.rules.voters.drop(&node);
             }
             Gossip::Synced { addr, join: true, error: None } => {
                 self.log_throttle.target_reached(&addr.to_string());
@@ -95,7 +95,7 @@ impl Agent {
 
     /// Tells the event handlers that another node has joined, left or moved. Changes found before settling are old.
     fn node_news(&mut self, kind: EventKind, node: &str) {
-        let is_new = kind == EventKind::NodeJoined || self.rules.has_settled();
+        let is_new = kind == EventKind::NodeJoined || self.rules.has_settled;
         if let Some(member) = self.membership.member(node).filter(|_| is_new && *node != *self.identity.node)
         {
             self.delivery.handle_news(Occurrence::new(kind, member, None));
@@ -106,7 +106,7 @@ impl Agent {
     /// Compares the app tags of `node` with the last known states, and reports the changes.
     pub(crate) fn compare_app_tags(&mut self, now: Instant, node: &str) {
         let Some(member) = self.membership.member(node) else { return };
-        let settled = self.rules.has_settled();
+        let settled = self.rules.has_settled;
         let mut changes = Vec::new();
         for (app, value) in member.tags().each(Name::App) {
             let Some((state, forced)) = view::parse_state(value) else { continue };

@@ -5,11 +5,10 @@ use core::net::IpAddr;
 use std::rc::Rc;
 
 use crate::agent::inputs::observations::{Observer, observers};
-use crate::agent::inputs::probes::{endpoint, probe_of};
+use crate::agent::inputs::probes::Prober;
 use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
-use crate::check::AppState;
-use crate::delivery::{AppDecision, EventKind, Occurrence};
+use crate::delivery::{EventKind, Occurrence};
 use crate::safety::Reason;
 use crate::safety::outside::{self, Observation, Reports, Verdict};
 use crate::safety::verify::{Key, Purpose, Wanted};
@@ -31,12 +30,8 @@ impl Agent {
                 }
             }
             for address in addresses {
-                if self
-                    .rules
-                    .probes
-                    .unsendable_at(&Key::node(app, &address.node, Purpose::Observed))
-                    .is_some()
-                {
+                let key = Key::node(app, &address.node, Purpose::Observed);
+                if self.rules.probes.unsendable_at(&key).is_some() {
                     address.handle_no_route();
                 }
             }
@@ -78,13 +73,14 @@ impl Agent {
                 kept.unwrap_or_else(|| Observation::new(node, now))
             };
             let (mut observations, mut addresses) = (Vec::new(), Vec::new());
+            let prober = Prober { own, app, me };
             for instance in outside::assigned(me, &observers, &app.instances) {
                 let observation = observation_of(instance.node.clone());
-                wanted.extend(probes(own, app, me, &reports, instance, &observation).into_iter().flatten());
+                wanted.extend(probes(prober, &reports, instance, &observation).into_iter().flatten());
                 observations.push(observation);
                 for &addr in instance.addrs.iter().filter(|_| instance.addrs.len() > 1) {
                     let observation = observation_of(outside::subject(addr));
-                    wanted.extend(address_probe(own, app, me, addr, &observation));
+                    wanted.extend(address_probe(prober, addr, &observation));
                     addresses.push(observation);
                 }
             }
@@ -106,7 +102,7 @@ impl Agent {
             let reports = Reports::read(&app.name, self.membership.members());
             let (verdict, warning) =
                 (reports.verdict(&node), unreachable_text(&node, own, &reports, instance));
-            let (name, addrs) = (app.name.clone(), instance.addrs.clone());
+            let name = app.name.clone();
             let observer = &mut self.apps[index].observer;
             let is_new = core::mem::replace(&mut observer.warning, warning.clone()) != warning;
             match (verdict, &warning) {
@@ -119,9 +115,9 @@ impl Agent {
                 }
                 (Verdict::Undecided, _) => {}
             }
-            let (kind, state) = match (verdict, observer.is_unreachable) {
-                (Verdict::Warn | Verdict::Remove, false) => (EventKind::AppUnreachable, AppState::Down),
-                (Verdict::Reachable, true) => (EventKind::AppReachable, AppState::Up),
+            let kind = match (verdict, observer.is_unreachable) {
+                (Verdict::Warn | Verdict::Remove, false) => EventKind::AppUnreachable,
+                (Verdict::Reachable, true) => EventKind::AppReachable,
                 (_, is_unreachable) => {
                     if let Some(text) = warning.filter(|_| is_new && !is_unreachable) {
                         self.emit(event_text::not_reached(now, &name, &text));
@@ -130,15 +126,8 @@ impl Agent {
                 }
             };
             observer.is_unreachable = kind == EventKind::AppUnreachable;
-            let event = Occurrence {
-                kind,
-                app: Some(name),
-                node: node.clone(),
-                addrs,
-                state,
-                incarnation: 0,
-                outage: None,
-            };
+            let Some(me) = self.membership.member(&node) else { continue };
+            let event = Occurrence::new(kind, me, Some(&name));
             self.emit(event_text::of_reachability(now, &event, warning.as_deref()));
         }
     }
@@ -177,18 +166,17 @@ pub fn unreached<'a>(reports: &'a Reports<'_>, instance: &Instance) -> Option<(O
 
 /// The probe of an observed server. While it fails, a second probe asks servers that are known to be reachable.
 fn probes(
-    own: &OwnApp,
-    app: &AppDecision,
-    me: &str,
+    prober: Prober<'_>,
     reports: &Reports<'_>,
     instance: &Instance,
     observation: &Observation,
 ) -> [Option<Wanted>; 2] {
+    let Prober { own, app, me } = prober;
     let (Some(outside), Some(verify)) = (&own.policy.outside, &own.policy.verify) else {
         return [None, None];
     };
     let every = observation.interval(outside, own.policy.hold_up);
-    let probe = endpoint(own, app, me, instance, Purpose::Observed);
+    let probe = prober.endpoint(instance, Purpose::Observed);
     let second = observation.failing_since.map(|since| {
         let others =
             app.instances.iter().filter(|it| it.is_good() && *it.node != *me && it.node != instance.node);
@@ -204,15 +192,10 @@ fn probes(
     [first, second.filter(|it| !it.targets.is_empty())]
 }
 
-fn address_probe(
-    own: &OwnApp,
-    app: &AppDecision,
-    me: &str,
-    addr: IpAddr,
-    observation: &Observation,
-) -> Option<Wanted> {
+fn address_probe(prober: Prober<'_>, addr: IpAddr, observation: &Observation) -> Option<Wanted> {
+    let Prober { own, app, .. } = prober;
     let key = Key::node(&app.name, &observation.node, Purpose::Observed);
-    let probe = probe_of(own, app, me, key, observation.since, &mut core::iter::once(addr))?;
+    let probe = prober.probe(key, observation.since, &mut core::iter::once(addr))?;
     Some(Wanted { every: observation.interval(own.policy.outside.as_ref()?, own.policy.hold_up), ..probe })
 }
 

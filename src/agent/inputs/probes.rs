@@ -10,15 +10,14 @@ use crate::agent::decisions::rule_state::{WITNESS_EVERY, WITNESS_EVERY_IDLE};
 use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::evidence::Evidence;
 use crate::agent::{Agent, OwnApp};
+use crate::control::target_text;
 use crate::delivery::{AppDecision, Verified};
 use crate::limits::WATCHES_MAX;
 use crate::membership::State;
 use crate::safety::addresses::has_instance;
-use crate::safety::verify::Step;
 use crate::safety::verify::{
-    HEALTHY_PEERS_MAX, Key, PROBE_TIMEOUT, Purpose, UNTRIED_EVERY, VERIFY_EVERY, Wanted,
+    HEALTHY_PEERS_MAX, Key, PROBE_TIMEOUT, Purpose, Step, UNTRIED_EVERY, VERIFY_EVERY, Wanted,
 };
-use crate::safety::voters::Target;
 use crate::time::Instant;
 use crate::view::Instance;
 
@@ -56,7 +55,7 @@ impl Agent {
     }
 
     fn endpoints(&self, own: &OwnApp, app: &AppDecision) -> Vec<Wanted> {
-        let me = &self.identity.node;
+        let prober = Prober { own, app, me: &self.identity.node };
         // With exactly half of the votes, the quorum rule needs to know whether the other half still serves.
         let is_half = self.rules.config.quorum && self.rules.votes.is_half();
         let is_other_half =
@@ -69,16 +68,14 @@ impl Agent {
             (it.may_still_serve() && may_be_published(it))
                 || (is_other_half(&it.node) && it.withdrawn_by.is_none())
         });
-        let mut wanted: Vec<Wanted> =
-            probed.filter_map(|it| endpoint(own, app, me, it, Purpose::Failed)).collect();
+        let mut wanted: Vec<Wanted> = probed.filter_map(|it| prober.endpoint(it, Purpose::Failed)).collect();
         // A `join` entry that was never reached is probed at its host. If its name does not resolve, the result stays open.
         for entry in self.membership.join_entries().filter(|_| is_half) {
-            if let Target::Never(node) = self.join_entry(&entry)
-                && is_other_half(&node)
-            {
+            let node = target_text(entry.target);
+            if self.member_at(&entry).is_none() && is_other_half(&node) {
                 let mut hosts = entry.addrs.iter().map(|addr| addr.ip().to_canonical());
                 let key = Key::node(&app.name, &node.into(), Purpose::Failed);
-                wanted.extend(probe_of(own, app, me, key, self.rules.started, &mut hosts));
+                wanted.extend(prober.probe(key, self.rules.started, &mut hosts));
             }
         }
         wanted
@@ -95,7 +92,8 @@ impl Agent {
         if open.peek().is_none() || !self.delivery.would_report_failure(&self.world(now, &members())) {
             return Vec::new();
         }
-        let probes = open.filter_map(|it| endpoint(own, app, &self.identity.node, it, Purpose::Alarm));
+        let prober = Prober { own, app, me: &self.identity.node };
+        let probes = open.filter_map(|it| prober.endpoint(it, Purpose::Alarm));
         probes.map(|probe| Wanted { since: self.rules.started, ..probe }).collect()
     }
 
@@ -127,34 +125,35 @@ impl Agent {
     }
 }
 
-/// The probe of an instance's public endpoint, if it has one. `me` is this node.
-pub fn endpoint(
-    own: &OwnApp,
-    app: &AppDecision,
-    me: &str,
-    instance: &Instance,
-    purpose: Purpose,
-) -> Option<Wanted> {
-    let key = Key::node(&app.name, &instance.node, purpose);
-    let probe = probe_of(own, app, me, key, instance.since, &mut own_addrs(app, instance))?;
-    let every = if instance.untried && instance.member.is_running() { UNTRIED_EVERY } else { probe.every };
-    (!probe.targets.is_empty()).then_some(Wanted { every, ..probe })
+/// Builds the probes of one app.
+#[derive(Clone, Copy)]
+pub struct Prober<'a> {
+    pub own: &'a OwnApp,
+    pub app: &'a AppDecision,
+    /// This node.
+    pub me: &'a str,
 }
 
-pub fn probe_of(
-    own: &OwnApp,
-    app: &AppDecision,
-    me: &str,
-    key: Key,
-    since: Instant,
-    addrs: &mut dyn Iterator<Item = IpAddr>,
-) -> Option<Wanted> {
-    let verify = own.policy.verify.as_ref()?;
-    let targets: Vec<_> = addrs.map(|addr| verify.target(addr)).collect();
-    // A suspected or observed server counts as good, but must not be compared with itself.
-    let peers = healthy_addrs(app, me).map(|addr| verify.target(addr)).filter(|peer| !targets.contains(peer));
-    let healthy_peers = peers.take(HEALTHY_PEERS_MAX).collect();
-    Some(Wanted { key, since, targets, healthy_peers, every: VERIFY_EVERY })
+impl Prober<'_> {
+    /// The probe of an instance's public endpoint, if it has one.
+    pub fn endpoint(self, instance: &Instance, purpose: Purpose) -> Option<Wanted> {
+        let key = Key::node(&self.app.name, &instance.node, purpose);
+        let probe = self.probe(key, instance.since, &mut own_addrs(self.app, instance))?;
+        let every =
+            if instance.untried && instance.member.is_running() { UNTRIED_EVERY } else { probe.every };
+        (!probe.targets.is_empty()).then_some(Wanted { every, ..probe })
+    }
+
+    pub fn probe(self, key: Key, since: Instant, addrs: &mut dyn Iterator<Item = IpAddr>) -> Option<Wanted> {
+        let Self { own, app, me } = self;
+        let verify = own.policy.verify.as_ref()?;
+        let targets: Vec<_> = addrs.map(|addr| verify.target(addr)).collect();
+        // A suspected or observed server counts as good, but must not be compared with itself.
+        let peers =
+            healthy_addrs(app, me).map(|addr| verify.target(addr)).filter(|peer| !targets.contains(peer));
+        let healthy_peers = peers.take(HEALTHY_PEERS_MAX).collect();
+        Some(Wanted { key, since, targets, healthy_peers, every: VERIFY_EVERY })
+    }
 }
 
 /// Returns the instance's addresses except those of running members, which would answer in its place.

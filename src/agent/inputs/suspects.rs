@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::agent::Agent;
 use crate::agent::decisions::rule_state::WITNESS_EVERY;
-use crate::agent::inputs::probes::endpoint;
+use crate::agent::inputs::probes::Prober;
 use crate::delivery::{AppDecision, Config, Job};
 use crate::limits::WATCHES_MAX;
 use crate::membership::Member;
@@ -32,13 +32,14 @@ impl Agent {
             None => Vec::new(),
         };
         for (own, app) in self.apps.iter().zip(&self.decisions) {
+            let prober = Prober { own, app, me: &self.identity.node };
             for instance in nodes.iter().filter_map(|node| app.instance(node)) {
                 let Some(watch) = evidence.watch_of(instance).filter(|watch| !watch.answered) else {
                     continue;
                 };
                 let begun = (0..PROBES).filter(|&nth| now.since(watch.since).as_secs() >= nth.into());
                 wanted.extend(begun.filter_map(|nth| {
-                    let probe = endpoint(own, app, &self.identity.node, instance, Purpose::Suspect(nth))?;
+                    let probe = prober.endpoint(instance, Purpose::Suspect(nth))?;
                     Some(Wanted { since: watch.since, every: Duration::from_secs(PROBES.into()), ..probe })
                 }));
             }

@@ -7,8 +7,7 @@ use crate::membership::Evidence;
 use crate::safety::quorum::{ProbeResults, Quorum, may_withdraw};
 use crate::safety::self_check::SelfCheck;
 use crate::safety::settle::Settle;
-use crate::safety::verify::LastProbe;
-use crate::safety::voters::{Target as Entry, View, Voter, Voters, Votes};
+use crate::safety::voters::{View, Voter, Voters, Votes};
 
 #[test]
 fn a_node_waits_until_it_has_settled_and_has_check_results() {
@@ -97,7 +96,7 @@ fn a_failed_self_check_expires_without_members_to_probe() {
 struct Scene {
     voters: Voters,
     expected: Vec<Box<str>>,
-    targets: Vec<Entry>,
+    targets: Vec<Box<str>>,
     no_record: bool,
     /// Which node took over whose address, and when the old one failed.
     successors: Vec<(Rc<str>, Rc<str>, u64)>,
@@ -130,10 +129,11 @@ impl Scene {
                 Voter { name, alive: *alive, suspect: false, left: *left, replaced_by }
             })
             .collect();
-        let (expected, targets, first_run_done) = (&self.expected, &self.targets, !self.no_record);
+        let expected = &[&self.expected[..], &self.targets].concat();
+        let first_run_done = !self.no_record;
         self.voters.update(
             at(now),
-            &View { me, members: &members, expected, targets, first_run_done, is_published: &|_| false },
+            &View { me, members: &members, expected, first_run_done, is_published: &|_| false },
         )
     }
 
@@ -214,11 +214,11 @@ fn a_half_never_changes_the_voters_and_any_change_restarts_the_wait() {
 fn at_the_first_start_every_expected_or_known_node_votes() {
     assert_eq!(Scene::default().counts(0, "A"), (1, 1), "a lone node is its own only voter");
     let mut scene = Scene { expected: vec!["a".into(), "x".into()], ..Scene::default() };
-    scene.targets = vec![Entry::Never("192.0.2.9:7946".into()), Entry::Reached("b".into())];
+    scene.targets = vec!["192.0.2.9:7946".into(), "b".into()];
     let votes = scene.sees(0, "ABc");
     assert_eq!((votes.alive, votes.voters, votes.never_seen.as_deref()), (2, 5, Some("192.0.2.9:7946")));
     assert_eq!(&*votes.missing_text(), "192.0.2.9:7946, c, x");
-    scene.targets = vec![Entry::Reached("c".into()), Entry::Reached("b".into())];
+    scene.targets = vec!["c".into(), "b".into()];
     assert_eq!(scene.counts(1, "ABC"), (3, 4), "a reached join entry counts once, by name");
 }
 
@@ -316,7 +316,7 @@ fn a_half_withdraws_only_if_it_lacks_the_smallest_name_and_the_quorum_rule_has_d
             assert!(!may_withdraw(&no, &votes), "{half}: {no:?}");
         }
     }
-    let mut scene = Scene { targets: vec![Entry::Never("192.0.2.1".into())], ..Scene::default() };
+    let mut scene = Scene { targets: vec!["192.0.2.1".into()], ..Scene::default() };
     let votes = scene.sees(0, "A");
     assert!(votes.is_half() && !votes.may_withdraw(), "an unreached entry has no name to compare");
 }
@@ -326,20 +326,12 @@ fn config() -> Config {
     Config { witness, ..Config::default() }
 }
 
-type EndpointProbes = Option<Option<LastProbe>>;
-
-fn tried(answered: bool) -> EndpointProbes {
-    Some(Some(LastProbe { began: at(0), ended: at(0), answered }))
+fn tried(answered: bool) -> Probe {
+    if answered { Probe::Answered } else { Probe::Failed }
 }
 
 /// Applies the quorum rule at `now`, with votes that have not changed since time 0.
-fn check(
-    config: &Config,
-    votes: &Votes,
-    now: u64,
-    witnesses: usize,
-    tried: EndpointProbes,
-) -> Result<(), Reason> {
+fn check(config: &Config, votes: &Votes, now: u64, witnesses: usize, tried: Probe) -> Result<(), Reason> {
     let mut quorum = Quorum::default();
     let tried = |_: &str| tried;
     let results = ProbeResults { witnesses: &|_| witnesses, untried: 0, tried: &tried, partner: None };
@@ -352,7 +344,7 @@ fn check(
 #[test]
 fn a_node_acts_without_a_witness_if_it_has_a_majority_or_quorum_is_off() {
     for (alive, missing) in [(1, &[][..]), (2, &["c"]), (3, &["d", "e"])] {
-        assert_eq!(check(&config(), &votes(alive, missing), 0, 0, None), Ok(()));
+        assert_eq!(check(&config(), &votes(alive, missing), 0, 0, Probe::Failed), Ok(()));
     }
     let off = Config { quorum: false, ..Config::default() };
     assert_eq!(check(&off, &votes(1, &["b", "c", "d"]), 0, 0, tried(true)), Ok(()));
@@ -374,10 +366,9 @@ fn a_half_acts_after_its_delay_if_a_witness_answers_and_no_missing_node_serves()
     let half = votes(1, &["b"]);
     let of = |now, witnesses, tried| check(&config(), &half, now, witnesses, tried);
     assert_eq!(of(15, 1, tried(false)), Ok(()));
-    assert_eq!(of(15, 1, None), Ok(()), "a node with nothing to probe counts as not serving");
     assert!(matches!(of(14, 1, tried(false)), Err(Reason::Waiting { .. })));
     assert!(matches!(of(900, 0, tried(false)), Err(Reason::WitnessSilent { answered: 0, needed: 1, .. })));
-    assert_eq!(of(900, 1, Some(None)), Err(Reason::MissingNotTried { node: "b".into() }));
+    assert_eq!(of(900, 1, Probe::Pending), Err(Reason::MissingNotTried { node: "b".into() }));
     assert_eq!(of(900, 1, tried(true)), Err(Reason::MissingServes { node: "b".into() }));
     let alone = Config { witness: Vec::new(), ..config() };
     let silent = check(&alone, &half, 900, 0, tried(false));
@@ -415,17 +406,17 @@ fn witness_answers_from_before_the_loss_of_the_majority_do_not_count() {
 #[test]
 fn a_minority_freezes_unless_minority_delay_is_set() {
     let few = votes(1, &["b", "c"]);
-    let frozen = check(&config(), &few, 900_000, 1, None);
+    let frozen = check(&config(), &few, 900_000, 1, Probe::Failed);
     assert!(matches!(frozen, Err(Reason::Minority { alive: 1, voters: 3, .. })));
     let last_resort = Config { minority_delay: Some(Duration::from_secs(60)), ..config() };
-    assert!(matches!(check(&last_resort, &few, 59, 1, None), Err(Reason::Waiting { .. })));
-    assert_eq!(check(&last_resort, &few, 60, 1, None), Ok(()));
-    assert!(matches!(check(&last_resort, &few, 60, 0, None), Err(Reason::WitnessSilent { .. })));
+    assert!(matches!(check(&last_resort, &few, 59, 1, Probe::Failed), Err(Reason::Waiting { .. })));
+    assert_eq!(check(&last_resort, &few, 60, 1, Probe::Failed), Ok(()));
+    assert!(matches!(check(&last_resort, &few, 60, 0, Probe::Failed), Err(Reason::WitnessSilent { .. })));
 }
 
 #[test]
 fn the_delay_restarts_after_a_majority_or_a_change_of_case() {
-    let none = |_: &str| None;
+    let none = |_: &str| Probe::Failed;
     let results = ProbeResults { witnesses: &|_| 1, untried: 0, tried: &none, partner: None };
     let half = votes(1, &["b"]);
     for between in [votes(1, &["b", "c"]), votes(2, &[])] {
@@ -440,7 +431,7 @@ fn the_delay_restarts_after_a_majority_or_a_change_of_case() {
 #[test]
 fn before_the_first_run_vanished_names_are_remembered_only_if_expected() {
     let mut scene = Scene { no_record: true, expected: vec!["x".into()], ..Scene::default() };
-    scene.targets = vec![Entry::Reached("y".into())];
+    scene.targets = vec!["y".into()];
     scene.sees(0, "AXY");
     for (now, other) in ('B'..='W').enumerate() {
         scene.sees(now as u64, &format!("A{other}"));
