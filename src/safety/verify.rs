@@ -158,7 +158,8 @@ impl Steps {
 ///
 /// The app's own server may forbid `/health` to remote clients, or only redirect. But the answer may also come from an
 /// unrelated server that took over the address, which would then stay in DNS forever. The node counts as serving if a
-/// healthy server answers the same way.
+/// healthy server answers the same way. For a 5xx status, none may answer otherwise: a server that counts as healthy
+/// can be broken too, and visitors would go on getting the error.
 #[derive(Default)]
 struct Comparison {
     /// The probed node's unexpected answers.
@@ -167,6 +168,8 @@ struct Comparison {
     asked: usize,
     /// A healthy server answered differently.
     differs: bool,
+    /// A healthy server gave the same 5xx status.
+    shares_error: bool,
 }
 
 impl Comparison {
@@ -178,6 +181,7 @@ impl Comparison {
             (Outcome::Wrong(_) | Outcome::ServerError(_) | Outcome::NoStatus(_), 0) => {
                 self.wrong.push(outcome.clone())
             }
+            (Outcome::ServerError(_), _) if self.wrong.contains(outcome) => self.shares_error = true,
             _ if self.wrong.contains(outcome) => return true,
             _ => self.differs = true,
         }
@@ -198,9 +202,10 @@ impl Comparison {
         }
     }
 
-    /// The result if no answer matched. If no healthy server answered, anything but a 5xx status counts as serving.
+    /// The result after all healthy servers were asked. If none answered, anything but a 5xx status counts as serving.
     fn serves(&self) -> bool {
-        !self.differs && self.wrong.iter().any(|outcome| !matches!(outcome, Outcome::ServerError(_)))
+        !self.differs
+            && self.wrong.iter().any(|it| self.shares_error || !matches!(it, Outcome::ServerError(_)))
     }
 }
 

@@ -280,7 +280,10 @@ fn a_failed_node_serves_only_if_it_answers_like_a_healthy_one() {
         (wrong("http 404"), vec![silence(), untried()], true),        // nobody to compare with
         (wrong("http 404"), vec![silence(), answer()], false),
         (error("http 502"), vec![silence(), untried()], false), // nothing serves behind it
-        (error("http 502"), vec![error("http 502")], true),     // no worse than the others
+        (error("http 502"), vec![error("http 502"), error("http 502")], true), // no worse than the others
+        (error("http 502"), vec![error("http 502"), silence()], true),
+        (error("http 502"), vec![error("http 502"), answer()], false), // two are broken
+        (error("http 502"), vec![answer(), error("http 502")], false),
         (silence(), vec![], false),
         (answer(), vec![], true),
     ] {
