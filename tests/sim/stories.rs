@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use picored::delivery::Signal;
+
 use crate::disk::Memory;
 use crate::node::{Behaviour, Health};
 use crate::world::{Down, World};
@@ -308,5 +310,31 @@ fn a_member_is_killed_for_good() {
         world.set_health("n3", "web", Health::Down);
         is_right(&mut world, DOWN_WITHIN, "the two go on");
         assert!(world.records_are_right(), "{}", world.full_picture());
+    });
+}
+
+/// Goal: the others wait for a dead runner's handler only if it may still be running.
+/// Method: both are killed. If the handler goes first, the runner announces the end of the run in its last moments.
+#[test]
+fn a_takeover_waits_unless_the_runner_saw_its_handler_die() {
+    for_seeds(3, |seed| {
+        for handler_goes_first in [false, true] {
+            let mut world = web(seed, 3);
+            let runner = runner(&world);
+            world.script(&runner, [Behaviour::Hang]);
+            world.set_health(&others(&world, &runner)[0], "web", Health::Down);
+            world.expect_within(DOWN_WITHIN, "the run begins", |world| !world.node(&runner).runs.is_empty());
+            let (&id, run) = world.node(&runner).runs.first_key_value().expect("it runs");
+            let began = run.began;
+            world.run_for(secs(2));
+            if handler_goes_first {
+                world.signal(world.index(&runner), id, Signal::Kill);
+                world.run_for(millis(25));
+            }
+            world.crash(&runner, Down::Process);
+            let since = world.now;
+            world.expect_within(mins(1), "another node runs", |world| runs(world, since) > 0);
+            assert_eq!(world.now.since(began) < PATIENCE, handler_goes_first, "{}", world.picture());
+        }
     });
 }
