@@ -220,7 +220,7 @@ impl World {
             Input::Packet { from, mut bytes } => agent.handle_packet(now, from, &mut bytes),
             Input::Resolved { id, addresses } => agent.handle_resolved(now, id, &addresses, "no such host"),
             Input::Attempt { id, outcome } => {
-                if self.end_attempt(index, id, outcome.passed()).is_some()
+                if self.end_attempt(index, id, Some(&outcome)).is_some()
                     && let Some(agent) = &mut self.nodes[index].agent
                 {
                     agent.handle_attempt(now, id, outcome);
@@ -313,9 +313,9 @@ impl World {
             }
             Action::Attempt { id, target, .. } => self.start_attempt(index, id, &target),
             Action::AttemptAbort { id } => {
-                // An aborted connection has no result. An aborted child has one when it exits.
+                // An aborted connection has no result. The child of a check has one when it exits.
                 match self.nodes[index].attempts.get(&id) {
-                    Some(attempt) if attempt.is_child => {
+                    Some(attempt) if attempt.is_child && attempt.public.is_none() => {
                         let outcome = Outcome::Fail("killed by signal 15".into());
                         self.later(index, 5, 50, Input::Attempt { id, outcome });
                     }
@@ -323,7 +323,7 @@ impl World {
                     Some(attempt) if self.now.since(attempt.began) < TRY_TIMEOUT => {
                         self.nodes[index].attempts.remove(&id);
                     }
-                    _ => drop(self.end_attempt(index, id, false)),
+                    _ => drop(self.end_attempt(index, id, None)),
                 }
             }
             Action::AttemptKill { id } => {

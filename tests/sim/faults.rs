@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use picored::delivery::Mode;
-
 use crate::disk::Memory;
 use crate::net::INTERNET;
 use crate::node::{Behaviour, Health};
@@ -51,11 +49,13 @@ impl Faults {
         Self::of(world, mendable)
     }
 
+    /// Adds deployments that make the first app answer 502.
+    pub fn add_wrong_answers(&mut self) {
+        self.steps.splice(..0, [change_answers as Step; 6]);
+    }
+
     fn of(world: &mut World, classes: &[(u32, Step)]) -> Self {
         let mut steps = Vec::new();
-        if world.settings.handlers.iter().any(|handler| handler.mode == Mode::Fence) {
-            steps.extend([change_answers as Step; 6]);
-        }
         for &(weight, step) in classes {
             if world.rng.chance(0.4) {
                 steps.extend((0..weight).map(|_| step));
@@ -270,6 +270,7 @@ fn go_for_good(world: &mut World) {
     let index = any(world);
     let named = match world.settings.joins {
         Joins::First(count) => count,
+        Joins::All => 0,
         Joins::Chain => return,
     };
     let gone = world.nodes.iter().filter(|node| node.gone_for_good).count();

@@ -154,7 +154,7 @@ fn the_port_of_another_app_is_kept_unless_that_answers_wrongly_too() {
     let mut world = world.settled();
     world.run_for(mins(1));
     let mut world = closed(world);
-    for (health, kept) in [(Health::Up, "8001"), (Health::Wrong, ""), (Health::Hang, "8001")] {
+    for (health, kept) in [(Health::Up, "444"), (Health::Wrong, ""), (Health::Hang, "444")] {
         world.set_health("n2", "api", health);
         world.run_for(mins(1));
         assert_eq!(world.node("n2").door.kept_ports, kept);

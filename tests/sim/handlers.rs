@@ -215,7 +215,7 @@ fn a_failing_handler_adds_no_address_to_another_handlers_records() {
 }
 
 #[test]
-fn exec_checks_work_like_tcp_checks() {
+fn exec_checks_work_like_http_checks() {
     for_seeds(5, |seed| {
         let world = World::new(seed).nodes(3).with(|settings| settings.exec = true);
         let mut world = world.app("web").settled();

@@ -31,6 +31,7 @@ mod observers;
 mod outside;
 mod person;
 mod public;
+mod readme;
 mod records;
 mod resync;
 mod retests;
@@ -53,6 +54,7 @@ mod streams;
 mod swarm;
 mod table;
 mod told;
+mod verify;
 mod visitors;
 mod world;
 

@@ -26,7 +26,7 @@ pub enum Health {
     Down,
     /// Answers with 502.
     Wrong,
-    /// Never answers, so the check times out.
+    /// Its kernel accepts connections, but a request times out.
     Hang,
 }
 
@@ -102,6 +102,8 @@ pub struct Running {
 #[derive(Clone, Copy, Debug)]
 pub struct Underway {
     pub is_child: bool,
+    /// It sends a request. Otherwise an accepted connection is enough.
+    pub is_request: bool,
     /// The target, unless it is on this machine.
     pub public: Option<SocketAddr>,
     pub began: Instant,
@@ -160,6 +162,8 @@ pub struct Node {
     pub no_route: Vec<SocketAddr>,
     /// Its apps do not listen on its IPv6 address.
     pub refuses_ipv6: bool,
+    /// How healthy apps answer a request at the public address, if not as they answer the check.
+    pub public_answer: Option<Outcome>,
     /// It has no route to other servers' IPv6 addresses.
     pub lacks_ipv6_route: bool,
     /// It has reached its limit of processes, so checks and handlers cannot be started.
@@ -259,6 +263,7 @@ impl Node {
             no_uplink: false,
             no_route: Vec::new(),
             refuses_ipv6: false,
+            public_answer: None,
             lacks_ipv6_route: false,
             cannot_fork: false,
             door: Door::default(),

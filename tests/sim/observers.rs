@@ -46,8 +46,8 @@ fn a_server_behind_a_dropped_port_leaves_within_two_minutes_and_returns_after_ho
             let time = time_until(&mut world, "n2", false);
             assert!((secs(40)..=mins(2)).contains(&time), "{time:?}");
             world.run_for(mins(5));
-            assert_says(&mut world, "n2", "the others cannot reach tcp 10.0.0.2:8000 here");
-            assert_says(&mut world, "n1", "the others cannot reach n2 at tcp 10.0.0.2:8000");
+            assert_says(&mut world, "n2", "the others cannot reach http://10.0.0.2:443/ here");
+            assert_says(&mut world, "n1", "the others cannot reach n2 at http://10.0.0.2:443/");
             assert_eq!(world.count("app-unreachable"), nodes, "each log has it once");
             world.heal();
             assert!((secs(15)..mins(1)).contains(&time_until(&mut world, "n2", true)));
@@ -76,7 +76,7 @@ fn a_forgotten_firewall_shows_within_seconds_and_does_not_delay_the_first_run() 
     let mut world = world.settled();
     assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
     world.run_for(secs(6));
-    assert_says(&mut world, "n2", "cannot reach tcp 10.0.0.2:8000 here");
+    assert_says(&mut world, "n2", "cannot reach http://10.0.0.2:443/ here");
     assert!(world.count("outside-failed") > 0 && mails(&world).is_empty(), "{}", world.picture());
 }
 
@@ -191,8 +191,8 @@ fn one_address_that_nobody_reaches_is_a_warning_on_all_nodes() {
         without_ipv6.iter().for_each(|name| world.node_mut(name).lacks_ipv6_route = true);
         world.node_mut("n2").refuses_ipv6 = true;
         world.run_for(mins(2));
-        assert_says(&mut world, "n2", "the others cannot reach tcp [2001:db8::2]:8000 here");
-        assert_says(&mut world, "n1", "the others cannot reach n2 at tcp [2001:db8::2]:8000");
+        assert_says(&mut world, "n2", "the others cannot reach http://[2001:db8::2]:443/ here");
+        assert_says(&mut world, "n1", "the others cannot reach n2 at http://[2001:db8::2]:443/");
         world.node_mut("n2").refuses_ipv6 = false;
         world.run_for(mins(1));
         assert!(texts(&mut world, "n1").iter().all(|reply| !reply.contains("cannot reach")));

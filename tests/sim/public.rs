@@ -1,6 +1,7 @@
 //! Simulates checks of local apps, and probes of public addresses and witnesses.
 //!
-//! A web server answers as long as its machine and its link are up, even if picored is dead.
+//! A web server answers as long as its machine and its link are up, even if picored is dead. As in
+//! `driver`, a TCP attempt passes once the kernel accepts it, and only a request shows an error or a hang.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use picored::check::attempt::{Outcome, Target};
 use crate::engine::What;
 use crate::net::INTERNET;
 use crate::node::{Health, Input, Tried, Underway};
-use crate::settings::{APP_PORT, witness_at};
+use crate::settings::{APP_PORT, Protocol, witness_at};
 use crate::world::World;
 use crate::{millis, secs};
 
@@ -20,10 +21,15 @@ const SYN_LOSSES_MAX: u32 = 3;
 
 impl World {
     pub fn start_attempt(&mut self, index: usize, id: AttemptId, target: &Target) {
-        let (began, is_child) = (self.now, target.is_child());
         let public = target.addr().filter(|addr| !addr.ip().is_loopback());
-        let fresh = self.nodes[index].attempts.insert(id, Underway { is_child, public, began }).is_none();
+        let is_request = matches!(target, Target::Http(_));
+        let attempt = Underway { is_child: target.is_child(), is_request, public, began: self.now };
+        let fresh = self.nodes[index].attempts.insert(id, attempt).is_none();
         assert!(fresh, "{}", self.blame("an attempt's number was given twice"));
+        if attempt.is_child && self.nodes[index].cannot_fork {
+            let outcome = Outcome::NoResources("no more processes".into());
+            return self.later(index, 1, 21, Input::Attempt { id, outcome });
+        }
         if let Some(addr) = public {
             return self.send_syn(index, id, addr, 0);
         }
@@ -34,7 +40,7 @@ impl World {
 
     /// RFC 6298: an unanswered SYN is sent again after 1 s, 2 s and 4 s. The link may have healed by then.
     pub fn send_syn(&mut self, node: usize, id: AttemptId, to: SocketAddr, times: u32) {
-        if let Some((delay, outcome)) = self.reach(node, to) {
+        if let Some((delay, outcome)) = self.reach(node, to, self.nodes[node].attempts[&id].is_request) {
             let delay = delay.as_millis() as u64;
             return self.later(node, delay, delay + 20, Input::Attempt { id, outcome });
         }
@@ -45,11 +51,8 @@ impl World {
     }
 
     /// Returns the delay and the result of a probe, or `None` if there is no answer.
-    fn reach(&mut self, from: usize, addr: SocketAddr) -> Option<(Duration, Outcome)> {
-        if self.nodes[from].no_uplink {
-            return Some((millis(1), Outcome::Fail("network is unreachable".into())));
-        }
-        if addr.is_ipv6() && self.nodes[from].lacks_ipv6_route {
+    fn reach(&mut self, from: usize, addr: SocketAddr, is_request: bool) -> Option<(Duration, Outcome)> {
+        if self.nodes[from].no_uplink || (addr.is_ipv6() && self.nodes[from].lacks_ipv6_route) {
             return Some((millis(1), Outcome::NotTried("network is unreachable".into())));
         }
         let there = match witness_at(addr) {
@@ -72,8 +75,13 @@ impl World {
         if app == 0 && from != there && node.door.refuses(self.now, addr.ip()) {
             return Some((delay, Outcome::Fail("connection refused".into())));
         }
-        // These probes are plain connections, which have no status to compare with that of other servers.
-        node.answer(app).map(|it| (delay, if it.passed() { it } else { Outcome::Fail(it.text().into()) }))
+        if !is_request && node.listens(addr) {
+            return Some((delay, Outcome::Pass("connected".into())));
+        }
+        match (node.answer(app)?, &node.public_answer) {
+            (Outcome::Pass(_), Some(public)) => Some((delay, public.clone())),
+            (answer, _) => Some((delay, answer)),
+        }
     }
 
     /// How long a handshake takes; `None`: a cut, or too much loss.
@@ -93,12 +101,23 @@ impl World {
         Some(delay)
     }
 
-    /// Records the result of a finished or aborted attempt.
-    pub fn end_attempt(&mut self, index: usize, id: AttemptId, answered: bool) -> Option<Underway> {
+    /// Records the result of an attempt. `outcome` is `None` if it timed out.
+    pub fn end_attempt(
+        &mut self,
+        index: usize,
+        id: AttemptId,
+        outcome: Option<&Outcome>,
+    ) -> Option<Underway> {
         let now = self.now;
         let node = &mut self.nodes[index];
         let ended = node.attempts.remove(&id)?;
+        let answered = outcome.is_some_and(Outcome::passed);
         if let Some(addr) = ended.public {
+            let precedes_request =
+                self.settings.protocol == Protocol::Https && !ended.is_request && witness_at(addr).is_none();
+            if answered && precedes_request {
+                return Some(ended);
+            }
             let before = node.tried.get(&addr).and_then(|tried| tried.answered_at);
             let answered_at = if answered { Some(now) } else { before };
             let failures =
@@ -114,7 +133,7 @@ impl World {
 }
 
 impl crate::node::Node {
-    /// Whether the kernel would find a listener at this local address.
+    /// Whether the kernel would find a listener at this port.
     pub fn listens(&self, addr: SocketAddr) -> bool {
         self.health.get(usize::from(addr.port() - APP_PORT)).is_some_and(|health| *health != Health::Down)
     }
@@ -122,19 +141,16 @@ impl crate::node::Node {
     /// Returns the result of a local check, or `None` if it hangs.
     fn probe(&self, target: &Target) -> Option<Outcome> {
         match target {
-            Target::Exec(_) if self.cannot_fork => Some(Outcome::NoResources("no more processes".into())),
-            Target::Tcp(_) | Target::Localhost(_) | Target::Http(_) => {
-                self.answer(usize::from(target.addr()?.port().checked_sub(APP_PORT)?))
-            }
+            Target::Http(_) => self.answer(usize::from(target.addr()?.port().checked_sub(APP_PORT)?)),
             Target::Exec(program) => self.answer(program.argv.last().and_then(|index| index.parse().ok())?),
-            Target::Unix(_) => Some(Outcome::Pass("ok".into())),
+            _ => unreachable!("no app has such a check"),
         }
     }
 
     /// Returns the answer of the app with this index.
     fn answer(&self, app: usize) -> Option<Outcome> {
         match self.health.get(app) {
-            Some(Health::Up) => Some(Outcome::Pass("connected".into())),
+            Some(Health::Up) => Some(Outcome::Pass("http 200".into())),
             Some(Health::Wrong) => Some(Outcome::ServerError("http 502".into())),
             Some(Health::Hang) => None,
             Some(Health::Down) | None => Some(Outcome::Fail("connection refused".into())),

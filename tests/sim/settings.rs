@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use picored::agent::{self, AppConfig};
-use picored::check::attempt::{ExecTarget, Target};
+use picored::check::attempt::{Body, ExecTarget, HttpTarget, Target, Tls};
 use picored::check::{self, CheckConfig};
 use picored::delivery::{self, Mode, Place};
 use picored::membership::{self, Timing};
@@ -17,7 +17,8 @@ use picored::wire::crypt::{Key, KeyRing};
 use crate::{hours, mins, secs};
 
 /// The port of the first app, on both the local and the public address.
-pub const APP_PORT: u16 = 8_000;
+pub const APP_PORT: u16 = 443;
+pub const SITE: &str = "www.example.com";
 /// Where witnesses answer.
 const WITNESS_PORT: u16 = 53;
 
@@ -28,6 +29,17 @@ pub enum Joins {
     First(usize),
     /// Each node names only its predecessor.
     Chain,
+    /// Every node names all nodes and itself, as `nodes` does.
+    All,
+}
+
+/// How `verify` asks a server. The app's own check uses HTTPS with `Https`, and otherwise HTTP.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Protocol {
+    Tcp,
+    #[default]
+    Http,
+    Https,
 }
 
 /// Settings that all nodes share. [`Settings::config`] builds one node's configuration.
@@ -39,6 +51,7 @@ pub struct Settings {
     pub all_down: AllDown,
     /// Enables the verify rule.
     pub verify: bool,
+    pub protocol: Protocol,
     pub outside: Option<Outside>,
     pub backup: Option<Backup>,
     /// Each node publishes an IPv6 address, too.
@@ -49,7 +62,7 @@ pub struct Settings {
     pub handler: bool,
     /// Other handlers, besides `dns`.
     pub handlers: Vec<delivery::Config>,
-    /// Apps are checked by a program instead of a connection.
+    /// Apps are checked by a program instead of a request.
     pub exec: bool,
     pub resync: Duration,
     /// For `dns`.
@@ -77,6 +90,12 @@ pub fn picored_timing() -> Timing {
     picored::config::profile::timing("picored")
 }
 
+/// Reads a configuration file as the first node does.
+pub fn parse(text: &str) -> agent::Config {
+    let config = picored::config::Config::parse(text, "n1", Ok(()), &mut |_| Ok("TOKEN=secret".into()));
+    config.unwrap_or_else(|problems| panic!("{problems:?}")).agent
+}
+
 impl Default for Settings {
     fn default() -> Self {
         Self {
@@ -85,6 +104,7 @@ impl Default for Settings {
             min_up: MinUp::Count(1),
             all_down: AllDown::Keep,
             verify: true,
+            protocol: Protocol::default(),
             outside: None,
             backup: None,
             dual_stack: false,
@@ -147,10 +167,11 @@ pub fn witness_at(addr: SocketAddr) -> Option<usize> {
 }
 
 impl Settings {
-    /// The addresses in the `join` of the node with this index, its own left out.
+    /// The addresses in the `join` of the node with this index.
     pub fn join_of(&self, index: usize, advertise: SocketAddr, nodes: usize) -> Vec<SocketAddr> {
         let named: Vec<usize> = match self.joins {
             Joins::First(count) => (0..count.min(nodes)).collect(),
+            Joins::All => return (0..nodes).map(first_address).collect(),
             Joins::Chain => index.checked_sub(1).into_iter().collect(),
         };
         named.into_iter().map(first_address).filter(|&addr| addr != advertise).collect()
@@ -203,6 +224,7 @@ impl Settings {
     }
 
     fn safety(&self) -> safety::Config {
+        let defaults = parse(r#"{ "insecure": true }"#).safety;
         safety::Config {
             quorum: self.quorum,
             on_no_quorum: self.on_no_quorum,
@@ -210,8 +232,8 @@ impl Settings {
             witness_min: self.witness_min,
             max_remove: self.max_remove,
             pair_deadtime: !self.half_delay_is_set,
-            deadtime: safety::Config::default().deadtime.filter(|_| !self.patient),
-            ..safety::Config::default()
+            deadtime: defaults.deadtime.filter(|_| !self.patient),
+            ..defaults
         }
     }
 
@@ -225,10 +247,29 @@ impl Settings {
             argv: vec!["/usr/local/lib/picored/check".into(), index.to_string().into()],
             warn_ok: false,
         };
+        let tls = |is_probe| {
+            (self.protocol == Protocol::Https).then(|| Box::new(Tls { is_probe, ..Tls::default() }))
+        };
+        let request = HttpTarget {
+            tls: tls(false),
+            is_localhost: self.protocol == Protocol::Https,
+            ..HttpTarget::new(app_target(index), SITE, "/")
+        };
+        let verify = match self.protocol {
+            Protocol::Tcp => Verify::Tcp { port: app_port(index) },
+            Protocol::Http | Protocol::Https => Verify::Http {
+                port: app_port(index),
+                host: Some(SITE.into()),
+                path: "/".into(),
+                status: Vec::new(),
+                body: Body::Any,
+                tls: tls(true),
+            },
+        };
         let check = CheckConfig {
             target: match self.exec {
                 true => Target::Exec(Box::new(program())),
-                false => Target::Tcp(app_target(index)),
+                false => Target::Http(Box::new(request)),
             },
             interval: self.check_interval,
             fastinter: if self.patient { self.check_interval } else { self.check_interval.min(secs(3)) },
@@ -248,7 +289,7 @@ impl Settings {
             policy: AppPolicy {
                 min_up: self.min_up,
                 all_down: self.all_down.clone(),
-                verify: self.verify.then(|| Verify::Tcp { port: app_port(index) }),
+                verify: self.verify.then_some(verify),
                 hold_up: secs(15),
                 outside: self.outside.filter(|_| self.verify),
                 backup: self.backup.clone(),

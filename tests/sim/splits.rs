@@ -7,20 +7,26 @@ use picored::safety::backup::Backup;
 
 use crate::failover::at_rest;
 use crate::node::Health;
-use crate::swarm::is_right;
+use crate::swarm::{Recipe, is_right};
 use crate::world::{Down, World};
-use crate::{for_seeds, mailbox, mins, secs};
+use crate::{for_seeds, mailbox, mins, readme, secs};
 
 const NODES_MAX: usize = 9;
 
 fn cluster(seed: u64, nodes: usize) -> World {
     let mut world = World::new(seed).nodes(nodes).app("web");
-    world.settings.witnesses = 1;
-    world.settings.members = true;
+    let recipe = Recipe::draw(seed);
+    if recipe.is_readme {
+        world.settings = readme::settings(false);
+    } else {
+        world.settings.protocol = recipe.protocol;
+        world.settings.witnesses = 1;
+        world.settings.members = true;
+        world.settings.handlers.push(mailbox::handler(&world, seed));
+    }
     if world.rng.chance(0.2) {
         world.settings.backup = Some(Backup { publish_max: 1, prefer: vec!["n2".into()] });
     }
-    world.settings.handlers.push(mailbox::handler(&world, seed));
     let mut world = at_rest(world);
     world.always("the name is never empty", |world| !world.records("web").is_empty());
     world
@@ -48,13 +54,14 @@ fn wait(world: &mut World, least: Duration, most: Duration) {
     world.run_for(time);
 }
 
-/// The published servers die, or their web servers do.
+/// The published servers die, or their web servers stop or answer 502.
 fn break_the_published(world: &mut World) {
     let dies = world.rng.chance(0.7);
+    let health = if Recipe::draw(world.seed).has_wrong_answers { Health::Wrong } else { Health::Down };
     for name in world.records("web") {
         match dies {
             true => world.crash(&name, Down::Machine),
-            false => world.set_health(&name, "web", Health::Down),
+            false => world.set_health(&name, "web", health),
         }
     }
 }

@@ -5,15 +5,16 @@
 use std::time::Duration;
 
 use picored::delivery::{Config, Place};
+use picored::rng::Rng;
 use picored::safety::backup::Backup;
 use picored::safety::outside::Outside;
 use picored::safety::{AllDown, MinUp, OnNoQuorum};
 
 use crate::disk::Memory;
 use crate::faults::{Faults, play, stop_faults};
-use crate::settings::Joins;
+use crate::settings::{Joins, Protocol};
 use crate::world::{Down, World};
-use crate::{doors, for_seeds, mailbox, mins, secs};
+use crate::{doors, for_seeds, mailbox, mins, readme, secs};
 
 /// The longest time that the configuration can delay the last correction. It covers a `hold_up` that has
 /// doubled to 10 min, a failing node's pause of 10 min, a backoff of 5 min and a `resync`.
@@ -22,17 +23,49 @@ const LIVE_WITHIN: Duration = mins(30);
 pub const QUIET_AFTER: Duration = mins(15);
 pub const QUIET_FOR: Duration = mins(5);
 
-pub fn cluster(seed: u64) -> World {
-    cluster_with(seed, None, false)
+/// What a search chooses about a history. The world draws the rest.
+#[derive(Default)]
+pub struct Recipe {
+    /// The settings are those that `init` writes, instead of random ones.
+    pub is_readme: bool,
+    pub protocol: Protocol,
+    pub has_wrong_answers: bool,
+    backup: Option<Backup>,
+    has_doors: bool,
 }
 
-fn cluster_with(seed: u64, backup: Option<Backup>, has_doors: bool) -> World {
-    let mut world = World::new(seed).with(|settings| settings.backup = backup);
+impl Recipe {
+    /// Has its own random numbers, so that a test with a fixed recipe keeps its history.
+    pub fn draw(seed: u64) -> Self {
+        let mut rng = Rng::new(!seed);
+        Self {
+            is_readme: rng.chance(0.25),
+            protocol: [Protocol::Tcp, Protocol::Http, Protocol::Https][rng.below(3)],
+            has_wrong_answers: rng.chance(0.4),
+            ..Self::default()
+        }
+    }
+}
+
+fn cluster(seed: u64, recipe: &Recipe) -> World {
+    let mut world = World::new(seed);
     let nodes = 2 + world.rng.below(6);
+    world = world.nodes(nodes);
+    if recipe.is_readme {
+        world.settings = readme::settings(recipe.has_doors);
+    } else {
+        world = with_random_settings(world, recipe);
+    }
+    world.settings.backup.clone_from(&recipe.backup);
+    // For half of the seeds, the faults begin while the cluster is still forming.
+    if world.rng.chance(0.5) { world.settled() } else { world.started() }
+}
+
+fn with_random_settings(mut world: World, recipe: &Recipe) -> World {
     let apps = 1 + world.rng.below(2);
     let key = world.rng.chance(0.3).then_some([3; 16]);
     let resync = mins(2 + world.rng.below(9) as u64);
-    let first = 1 + world.rng.below(3.min(nodes));
+    let first = 1 + world.rng.below(3.min(world.nodes.len()));
     let joins = if world.rng.chance(0.2) { Joins::Chain } else { Joins::First(first) };
     let [members, quorum, withdraw, witness, verify, hosts, outside, patient] =
         [0.3, 0.9, 0.2, 0.5, 0.9, 0.2, 0.3, 0.2].map(|part| world.rng.chance(part));
@@ -40,7 +73,7 @@ fn cluster_with(seed: u64, backup: Option<Backup>, has_doors: bool) -> World {
     let list = AllDown::Fallback(vec!["192.0.2.99".parse().expect("an address")]);
     let keep = || AllDown::Keep;
     let all_down = [keep(), keep(), keep(), AllDown::All, AllDown::Empty, list][world.rng.below(6)].clone();
-    world = world.nodes(nodes).with(|settings| {
+    world = world.with(|settings| {
         settings.key = key;
         settings.resync = resync;
         settings.joins = joins;
@@ -48,6 +81,7 @@ fn cluster_with(seed: u64, backup: Option<Backup>, has_doors: bool) -> World {
         settings.quorum = quorum;
         settings.witnesses = if witness { 2 } else { 0 };
         settings.verify = verify;
+        settings.protocol = recipe.protocol;
         settings.outside = outside.then_some(Outside { interval: secs(30), removes: true });
         settings.patient = patient;
         settings.min_up = min_up;
@@ -63,10 +97,9 @@ fn cluster_with(seed: u64, backup: Option<Backup>, has_doors: bool) -> World {
         let base = world.settings.handler();
         world.settings.handlers.push(Config { name: "hosts".into(), place: Place::All, ..base });
     }
-    world.settings.handlers.push(mailbox::handler(&world, seed));
-    world.settings.handlers.extend(has_doors.then(|| doors::handler(&world.settings)));
-    // For half of the seeds, the faults begin while the cluster is still forming.
-    if world.rng.chance(0.5) { world.settled() } else { world.started() }
+    world.settings.handlers.push(mailbox::handler(&world, world.seed));
+    world.settings.handlers.extend(recipe.has_doors.then(|| doors::handler(&world.settings)));
+    world
 }
 
 pub fn is_right(world: &World) -> bool {
@@ -155,8 +188,12 @@ fn restarts_change_nothing(world: &mut World) {
     assert!(world.records_are_right(), "{}", world.full_picture());
 }
 
-fn story(mut world: World) {
+fn story(seed: u64, recipe: Recipe) {
+    let mut world = cluster(seed, &recipe);
     let mut faults = Faults::draw(&mut world);
+    if recipe.has_wrong_answers {
+        faults.add_wrong_answers();
+    }
     let time = mins(3 + world.rng.below(10) as u64);
     play(&mut world, &mut faults, time);
     stop_faults(&mut world);
@@ -179,40 +216,42 @@ fn story(mut world: World) {
 /// Goal: after any sequence of faults, the cluster reaches the right state and stays there.
 #[test]
 fn swarm() {
-    for_seeds(100, |seed| story(cluster(seed)));
+    for_seeds(100, |seed| story(seed, Recipe::draw(seed)));
 }
 
 /// An old record brought back an alarm that `node-left` had closed. A planned alarm was lost after a failed run.
 /// An outage was told as over because a maintenance had begun. A suspended run sent its mail after a later one.
 #[test]
 fn histories_that_once_left_a_false_word() {
-    [1_568, 1_636, 2_387, 3_574].into_iter().for_each(|seed| story(cluster(seed)));
+    [1_568, 1_636, 2_387, 3_574].into_iter().for_each(|seed| story(seed, Recipe::default()));
 }
 
 #[test]
 fn swarm_with_backups() {
     for_seeds(40, |seed| {
         let prefer = ["n2", "n1"].into_iter().take(seed as usize % 3).map(Into::into).collect();
-        story(cluster_with(seed, Some(Backup { publish_max: 1 + seed as usize % 2, prefer }), false));
+        let backup = Some(Backup { publish_max: 1 + seed as usize % 2, prefer });
+        story(seed, Recipe { backup, ..Recipe::draw(seed) });
     });
 }
 
 /// A server left and came back with its app down. One message then both opened and closed that alarm.
 #[test]
 fn a_message_has_one_word_about_each_subject() {
-    story(cluster_with(289, Some(Backup { publish_max: 2, prefer: vec!["n2".into()] }), false));
+    let backup = Some(Backup { publish_max: 2, prefer: vec!["n2".into()] });
+    story(289, Recipe { backup, ..Recipe::default() });
 }
 
 #[test]
 fn a_half_does_not_act_when_the_probe_for_an_alarm_has_reached_the_other_half() {
-    story(cluster(704));
+    story(704, Recipe::default());
 }
 
 #[test]
 fn swarm_with_doors() {
     for_seeds(40, |seed| {
         let backup = (seed % 5 == 0).then(|| Backup { publish_max: 1, prefer: Vec::new() });
-        story(cluster_with(seed, backup, true));
+        story(seed, Recipe { backup, has_doors: true, has_wrong_answers: true, ..Recipe::draw(seed) });
     });
 }
 
@@ -220,7 +259,7 @@ fn swarm_with_doors() {
 #[test]
 fn a_seed_repeats_its_run_exactly() {
     let trace = |seed| {
-        let mut world = cluster(seed);
+        let mut world = cluster(seed, &Recipe::draw(seed));
         let mut faults = Faults::draw(&mut world);
         play(&mut world, &mut faults, mins(3));
         (world.steps, world.now, world.net.datagrams, world.net.bytes, world.rng.next_u64())

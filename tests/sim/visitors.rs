@@ -12,6 +12,7 @@ use picored::time::Instant;
 
 use crate::net::INTERNET;
 use crate::node::{Health, Node};
+use crate::settings::Protocol;
 use crate::world::World;
 use crate::{mins, secs};
 
@@ -27,10 +28,11 @@ const NODES_MAX: usize = 20;
 /// The name of a guard, and how the world's facts confirm it.
 type Exception = (&'static str, fn(&Case<'_>) -> bool);
 
-const EXCEPTIONS: [Exception; 10] = [
+const EXCEPTIONS: [Exception; 11] = [
     ("min_up", |case| case.too_few_are_up()),
     ("last IPv4", |case| case.no_healthy_server_has_ipv4()),
     ("verify", |case| case.serves_the_other_servers()),
+    ("verify by TCP", |case| case.only_its_open_port_is_seen()),
     ("grace", |case| case.has_just_started()),
     ("max_remove", |case| case.too_many_would_go()),
     ("stranger", |case| case.has_never_met_a_published_server()),
@@ -202,6 +204,23 @@ impl Case<'_> {
                 |node: &Node| !net.is_cut(node.index, owner.index) || !net.is_cut(owner.index, node.index);
             owner.serves(self.app) && !owner.no_uplink && self.side().any(is_linked)
         })
+    }
+
+    /// The app hangs or answers with errors, its node cannot say so, and `verify` only connects.
+    fn only_its_open_port_is_seen(&self) -> bool {
+        let World { settings, net, .. } = self.world;
+        let is_unheard_but_open = |owner: &Node| {
+            let is_linked =
+                |node: &Node| !net.is_cut(node.index, owner.index) && !net.is_cut(owner.index, node.index);
+            owner.powered
+                && !owner.suspended
+                && matches!(owner.health.get(self.app), Some(Health::Wrong | Health::Hang))
+                && self.side().all(|node| node.index != owner.index)
+                && self.side().any(is_linked)
+        };
+        settings.verify
+            && settings.protocol == Protocol::Tcp
+            && self.world.owner_of(self.addr).is_some_and(is_unheard_but_open)
     }
 
     /// Failed checks do not count for 30 s after a start.
