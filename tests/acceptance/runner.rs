@@ -9,6 +9,8 @@ use crate::world::{Setup, World};
 /// The others wait for the handler's timeout plus 10 s before they take over. The rest is a margin for a busy
 /// machine.
 const TAKEOVER: Duration = Duration::from_secs(20 + 10 + 15);
+/// The run is 2 s old at the kill, and a busy machine may add to that. Without the wait, a takeover takes 7 s.
+const TAKEOVER_MIN: Duration = Duration::from_secs(20);
 
 #[test]
 fn killed_in_mid_run() {
@@ -25,6 +27,7 @@ fn killed_in_mid_run() {
         let took = world.wait("another to run", TAKEOVER, || {
             world.runs().iter().any(|run| run.node != runner && run.exit == Some(0))
         });
+        assert!(took >= TAKEOVER_MIN, "a takeover after {took:?}:\n{}", world.timeline());
         row.remark(&format!("another node took over after {:.0} s", took.as_secs_f64()));
         let left = [runner, others[1]];
         world.wait_for_records(&left, BACK);

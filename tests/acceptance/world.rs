@@ -204,16 +204,17 @@ impl World {
 
     /// Sends KILL to every process on `n`, optionally except its web server.
     pub fn kill_all(&mut self, n: u8, spare_web: bool) {
+        // The agent goes first, or it may see its handler die and tell the others. Process ids wrap around, so their
+        // order does not ensure that.
+        self.node(n).agent.kill();
         let spared = self.nodes[usize::from(n) - 1].web.pid().filter(|_| spare_web);
         for pid in self.processes(n).into_iter().filter(|&pid| Some(pid) != spared) {
             let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).expect("a process id");
             // It may have ended meanwhile.
             let _ = kill_process(pid, Signal::KILL);
         }
-        let node = self.node(n);
-        node.agent.kill();
         if !spare_web {
-            node.web.kill();
+            self.node(n).web.kill();
         }
     }
 
