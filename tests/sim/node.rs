@@ -115,6 +115,8 @@ pub struct Tried {
     pub began: Instant,
     pub ended: Instant,
     pub answered: bool,
+    /// The port was open, but the request got a 5xx status, or timed out over HTTPS.
+    pub is_error: bool,
     /// When a probe last succeeded.
     pub answered_at: Option<Instant>,
     /// Failures in a row.

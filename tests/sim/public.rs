@@ -122,8 +122,11 @@ impl World {
             let answered_at = if answered { Some(now) } else { before };
             let failures =
                 if answered { 0 } else { node.tried.get(&addr).map_or(0, |tried| tried.failures) + 1 };
-            node.tried
-                .insert(addr, Tried { began: ended.began, ended: now, answered, answered_at, failures });
+            let is_error = outcome.map_or(ended.is_child, |it| matches!(it, Outcome::ServerError(_)));
+            node.tried.insert(
+                addr,
+                Tried { began: ended.began, ended: now, answered, is_error, answered_at, failures },
+            );
             if failures >= 3 {
                 self.failed_thrice.insert((addr, index));
             }

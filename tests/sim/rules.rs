@@ -192,6 +192,24 @@ impl Case<'_> {
         shown.is_good() || (serves() && shown.addrs.iter().any(answers))
     }
 
+    /// Failed, and seen with an error that the healthy servers have too. They count as up until their checks notice, so
+    /// it may count as well. Visitors lose nothing, because no probe has found a better server.
+    fn is_no_worse_than_the_healthy(&self, world: &World, shown: &Shown) -> bool {
+        let probe = |shown: &Shown| self.tried(world, *shown.addrs.first()?);
+        let Some(own) = probe(shown) else { return false };
+        let others = || self.told.members.iter().filter(|other| other.node != shown.node);
+        shown.member == "failed"
+            && ["up", "unknown"].contains(&&*shown.app)
+            && own.is_error
+            && others()
+                .filter_map(probe)
+                .any(|tried| tried.is_error && world.now.since(tried.ended) < TRIED_AGAIN)
+            && others()
+                .filter(|other| other.is_good())
+                .filter_map(probe)
+                .all(|tried| tried.answered_at < Some(own.ended))
+    }
+
     fn needed(&self) -> usize {
         let counts = |shown: &&Shown| shown.member != "left" && shown.app != "maint";
         self.settings.needed(self.told.members.iter().filter(counts).count())
@@ -249,6 +267,10 @@ impl Case<'_> {
             assert!(good < needed, "{}", world.blame(&what));
             return;
         }
+        let staying =
+            self.told.members.iter().filter(|shown| shown.addrs.iter().any(|addr| remaining.contains(addr)));
+        let doubtful = staying.filter(|shown| !self.is_good(world, shown));
+        let good = good + doubtful.filter(|shown| self.is_no_worse_than_the_healthy(world, shown)).count();
         let what =
             format!("{} removes addresses; {good} of {needed} stay: {:?}", self.name(world), self.told);
         // No rule keeps a forgotten node.

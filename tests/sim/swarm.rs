@@ -247,6 +247,14 @@ fn a_half_does_not_act_when_the_probe_for_an_alarm_has_reached_the_other_half() 
     story(704, Recipe::default());
 }
 
+/// All servers answer 502. A failed one counts for `min_up` until the checks of the others notice.
+#[test]
+fn a_502_on_all_servers_beside_a_failed_one() {
+    for seed in [236, 262] {
+        story(seed, Recipe { has_doors: true, has_wrong_answers: true, ..Recipe::default() });
+    }
+}
+
 #[test]
 fn swarm_with_doors() {
     for_seeds(40, |seed| {
