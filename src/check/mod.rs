@@ -284,7 +284,7 @@ impl App {
         self.failure.as_deref()
     }
 
-    /// Drops the flap penalty. When no other instance is up, an unstable one is better than none.
+    /// Drops the flap penalty. When too few other instances are up, an unstable one is better than none.
     pub fn shorten_hold(&mut self, now: Instant) {
         self.hold.shorten();
         self.update_state(now);

@@ -194,9 +194,10 @@ pub fn mark_own_return(policy: &AppPolicy, me: &Rc<str>, started: Instant, insta
 }
 
 /// Whether the long hold of this node's flapping instance does only harm. It does if the instance is unpublished, and
-/// no other is up or may still turn out to be.
+/// too few others are up, and none may still turn out to be. Below `min_up`, dead addresses stay until the hold ends.
 pub fn is_hold_needless(
     me: &str,
+    policy: &AppPolicy,
     instances: &[Instance],
     decision: &Decision,
     published: Option<&[Address]>,
@@ -210,8 +211,10 @@ pub fn is_hold_needless(
     let is_mine = |entry: &Address| mine.iter().any(|it| it.addrs.contains(&entry.addr));
     let is_out =
         |it: &Instance| held.iter().any(|(address, reason)| address.node == it.node && is_private(reason));
-    let replaces = |it: &&Instance| it.is_good() && !is_out(it) && mine.iter().all(|own| it.can_replace(own));
-    !may_return && published.is_some_and(|set| !set.iter().any(is_mine)) && !others.iter().any(replaces)
+    let mut good = others.iter().filter(|it| it.is_good() && !is_out(it));
+    let is_spare = good.clone().count() >= policy.min_up.of(instances)
+        && good.any(|it| mine.iter().all(|own| it.can_replace(own)));
+    !may_return && published.is_some_and(|set| !set.iter().any(is_mine)) && !is_spare
 }
 
 /// Explains why healthy instances with a private address are left out.

@@ -247,6 +247,13 @@ fn a_half_does_not_act_when_the_probe_for_an_alarm_has_reached_the_other_half() 
     story(704, Recipe::default());
 }
 
+/// `min_up` kept a dead address while two healthy servers waited out the long hold of a flapping app.
+#[test]
+fn a_long_hold_ends_below_min_up() {
+    let backup = Some(Backup { publish_max: 2, prefer: vec!["n2".into()] });
+    story(343, Recipe { backup, ..Recipe::draw(343) });
+}
+
 /// All servers answer 502. A failed one counts for `min_up` until the checks of the others notice.
 #[test]
 fn a_502_on_all_servers_beside_a_failed_one() {

@@ -72,6 +72,7 @@ impl Agent {
             let published = own.published(&self.delivery);
             if publish::is_hold_needless(
                 &self.identity.node,
+                &own.policy,
                 &app.instances,
                 &app.overall,
                 published.as_deref(),
