@@ -131,7 +131,9 @@ impl Mock {
         folder.write("seed.json", &seed.to_string());
         let script = if seed["zones"].is_array() { "zones.py" } else { "clouds.py" };
         let script = format!("{}/tests/handlers/api/{script}", env!("CARGO_MANIFEST_DIR"));
-        let mut command = Command::new("python3");
+        // Hundreds of mocks start, and a version manager's wrapper in PATH would double their cost.
+        let system = "/usr/bin/python3";
+        let mut command = Command::new(if fs::exists(system).unwrap_or(false) { system } else { "python3" });
         command.args(["-B", &script, &port.to_string()]).arg(&folder.path).stdin(Stdio::null());
         let mut server = Server(command.spawn().expect("python3 starts"));
         let up = || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok();
