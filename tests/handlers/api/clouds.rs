@@ -134,7 +134,7 @@ impl Mock {
         // Hundreds of mocks start, and a version manager's wrapper in PATH would double their cost.
         let system = "/usr/bin/python3";
         let mut command = Command::new(if fs::exists(system).unwrap_or(false) { system } else { "python3" });
-        command.args(["-B", &script, &port.to_string()]).arg(&folder.path).stdin(Stdio::null());
+        command.args(["-BS", &script, &port.to_string()]).arg(&folder.path).stdin(Stdio::null());
         let mut server = Server(command.spawn().expect("python3 starts"));
         let up = || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok();
         if !soon(|| up() || server.0.try_wait().is_ok_and(|end| end.is_some())) || !up() {
