@@ -24,6 +24,10 @@ quick: ## run the tests that need no other programs and no waiting
 	@SEEDS=1 scripts/dev/test --lib --test tidy --test formats --test fuzz --test bounds --test sim \
 		-- --skip behaviour::
 
+handlers: ## test the shipped handlers, each with every shell
+	@scripts/dev/setup test
+	@scripts/dev/test --test handlers
+
 interop: ## test picored with real Serf agents and memberlist programs
 	@scripts/dev/setup test
 	@scripts/dev/interop
@@ -102,4 +106,4 @@ help: ## print this list
 	@sed -n 's/^\([a-z]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
-.PHONY: all demo test quick interop acceptance soak supervision check sim fuzz static dist rss hot scale bench failover visitors install help
+.PHONY: all demo test quick handlers interop acceptance soak supervision check sim fuzz static dist rss hot scale bench failover visitors install help

@@ -98,13 +98,15 @@ pub fn number_from_environment(name: &str) -> Option<u64> {
 /// Runs `story` with each of the seeds `1..=count`. `SEEDS` overrides the count and uses all cores, `FIRST`
 /// sets the first seed, and `SEED` selects a single one. A failing seed prints the command that repeats it,
 /// and does not stop the others unless `STOP=1`. All failed seeds are listed at the end.
+/// `SEEDS_PERCENT` runs that share of `count`.
 pub fn for_seeds(count: u64, story: impl Fn(u64) + Sync) {
     let wanted = number_from_environment("SEEDS");
     let seeds = match number_from_environment("SEED") {
         Some(seed) => seed..seed + 1,
         None => {
             let first = number_from_environment("FIRST").unwrap_or(1);
-            first..first + wanted.unwrap_or(count)
+            let percent = number_from_environment("SEEDS_PERCENT").unwrap_or(100);
+            first..first + wanted.unwrap_or((count * percent).div_ceil(100))
         }
     };
     let thread = std::thread::current();

@@ -90,10 +90,14 @@ pub fn with_shells(shells: &[Shell], clouds: &[Cloud], seed: &Value, test: impl 
         return skip("python3 or curl is not installed; scripts/dev/setup does it");
     }
     std::thread::scope(|scope| {
-        for (shell, &cloud) in shells.iter().flat_map(|shell| clouds.iter().map(move |cloud| (shell, cloud)))
-        {
-            let test = &test;
-            scope.spawn(move || test(&Mock::start(cloud, seed), shell));
+        for (index, &cloud) in clouds.iter().enumerate() {
+            // In `make test` the clouds take turns with the shells. `make handlers` runs every pair.
+            let turn = index % shells.len();
+            let is_short = std::env::var_os("ONE_SHELL").is_some();
+            for shell in if is_short { &shells[turn..=turn] } else { shells } {
+                let test = &test;
+                scope.spawn(move || test(&Mock::start(cloud, seed), shell));
+            }
         }
     });
 }
