@@ -21,7 +21,7 @@ _picored() {
         word=${COMP_WORDS[i]}
         ((i += 1))
         case $word in
-        -c | --config | --socket | --app | --dns | --dns-server | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --reason | --user | --wait | --zone | -n)
+        -c | --config | --socket | --app | --dns | --dns-server | --drain | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --output | --reason | --user | --wait | --zone | -n | -o)
             # --config=FILE comes as three words.
             [[ ${COMP_WORDS[i]} == = ]] && ((i += 1))
             option=$word
@@ -51,6 +51,7 @@ _picored() {
     maint:--node) all="$(_picored_names members)" ;;
     maint:--for) all="15m 1h 8h 1d" ;;
     maint:--wait) all="15m 1h 8h 1d" ;;
+    maint:--drain) all="15m 1h 8h 1d" ;;
     test-handler:--event) all="app-up app-down app-maint node-joined node-failed node-left node-address quorum no-quorum handler-failing witness-failing app-unreachable app-reachable handler-recovered witness-recovered app-removed retest-failing retest-recovered" ;;
     test-handler:--app) all="$(_picored_names apps)" ;;
     test-handler:--node) all="$(_picored_names members)" ;;
@@ -58,7 +59,7 @@ _picored() {
     if [[ -z $option && $cur == -* ]]; then
         case ${words[0]-} in
         run) all="--cron $global" ;;
-        init) all="--dns --dns-server --zone --mail --refuse --nodes --join --node $global" ;;
+        init) all="--dns --dns-server --zone --mail --refuse --nodes -o --output --join --node $global" ;;
         doctor) all="--user --json --staged --listen $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --json --prometheus $global" ;;
@@ -67,7 +68,7 @@ _picored() {
         ping) all="--json $global" ;;
         why) all="--json $global" ;;
         app) all="--for $global" ;;
-        maint) all="--app --node --for --reason --wait $global" ;;
+        maint) all="--app --node --for --reason --wait --drain --reboot $global" ;;
         sync) all="--dry-run --force --json $global" ;;
         test-handler) all="--send --event --app --node --json $global" ;;
         keygen) all="--from-raw $global" ;;
@@ -82,7 +83,7 @@ _picored() {
         holds:1) all="$(_picored_names apps)" ;;
         app:1) all="$(_picored_names apps)" ;;
         app:2) all="up down auto" ;;
-        maint:1) all="on off" ;;
+        maint:1) all="on off run" ;;
         sync:1) all="$(_picored_names handlers)" ;;
         test-handler:1) all="$(_picored_names handlers)" ;;
         log-level:1) all="off error warn info debug trace" ;;

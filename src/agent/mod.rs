@@ -240,7 +240,7 @@ impl Agent {
             voters = core::mem::take(&mut saved.safety);
         }
         let rules = NodeRules::new(config.safety, &config.membership, voters, now);
-        let meta = tags::own_meta(&identity, &apps, &delivery, &overrides, false).bytes;
+        let meta = tags::own_meta(&identity, &apps, &delivery, &overrides, &[], false).bytes;
         let operator = Operator { overrides, ..Operator::default() };
         let seed = Seed { rng: rng.next_u64(), nonce: seed.nonce };
         Self {

@@ -64,7 +64,9 @@ impl Agent {
 
     fn update_tags(&mut self, now: Instant) {
         let (withdrawn, overrides) = (self.shutdown.is_leaving(), &self.operator.overrides);
-        let own = tags::own_meta(&self.identity, &self.apps, &self.delivery, overrides, withdrawn);
+        let mut retired: Vec<&str> = self.rules.config.retired.iter().map(|name| &**name).collect();
+        retired.retain(|name| self.membership.member(name).is_some());
+        let own = tags::own_meta(&self.identity, &self.apps, &self.delivery, overrides, &retired, withdrawn);
         let (meta, tags_problem) = (own.bytes, tags::tags_problem(&own.left_out));
         if tags_problem != self.operator.tags_problem {
             if let Some(text) = &tags_problem {

@@ -14,6 +14,7 @@ use crate::config::address::{show_addr, show_target};
 use crate::config::schema::FASTINTER_DEFAULT;
 use crate::config::{self, Config, Problem, units};
 use crate::driver::children::trampoline;
+use crate::driver::disk::Disk;
 use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
 use crate::driver::disk::statefile::StateFile;
 use crate::driver::net::advertise;
@@ -27,16 +28,26 @@ use crate::text::typed;
 ///
 /// With `show`, the output is the effective configuration as JSON, without secrets.
 pub fn check_config(path: &Path, show: bool) -> (String, u8) {
-    let (mut config, programs) = match files::load_parts(path) {
+    // A workstation need not be listed, nor have the programs and the secrets.
+    let is_server =
+        |config: &Config| path == Path::new(super::CONFIG_DEFAULT) || Path::new(&*config.control).exists();
+    let lenient = |secret: &str| match Path::new(secret).exists() {
+        true => files::read_secret(secret),
+        false => stand_in(path, secret),
+    };
+    let loaded = match files::load_parts_from(path, &mut Disk::Direct, &lenient) {
+        Ok(loaded) if loaded.0.unlisted.is_some() && !is_server(&loaded.0) => Ok(loaded),
+        Err(error) if path != Path::new(super::CONFIG_DEFAULT) => Err(error),
+        _ => files::load_parts(path),
+    };
+    let (mut config, programs) = match loaded {
         Ok(loaded) => loaded,
         Err(error) => return (error_text(error), CONFIGURATION),
     };
     let mut problems: Vec<Problem> = programs.into_iter().map(|(problem, _)| problem).collect();
     if let Some(unlisted) = config.unlisted.take() {
-        let is_server = path == Path::new(super::CONFIG_DEFAULT) || Path::new(&*config.control).exists();
-        // A workstation need not be listed, nor have the programs.
         problems = Vec::new();
-        if is_server { &mut problems } else { &mut config.notes }.push(unlisted);
+        if is_server(&config) { &mut problems } else { &mut config.notes }.push(unlisted);
     }
     add_notes(&mut config);
     // The daemon does not start if the state path names something other than a file.
@@ -69,24 +80,25 @@ pub const LIST: &str = "__list";
 /// are on the servers, so they are not read.
 pub fn list(path: &Path) -> Result<String, String> {
     let (text, _) = files::read_config(path).map_err(|why| format!("{}: {why}", path.display()))?;
-    let keys_file =
-        json::read::<serde_json::Value>(&text).ok().and_then(|it| Some(it["keys_file"].as_str()?.to_owned()));
     let mut secrets = String::new();
-    let mut stand_in = |path: &str| {
-        secrets += &format!("secret {path}\n");
-        if keys_file.as_deref() == Some(path) {
-            Ok(format!("[\"{}\"]", init::keygen(None)?))
-        } else {
-            Ok(String::new())
-        }
+    let mut listed = |secret: &str| {
+        secrets += &format!("secret {secret}\n");
+        stand_in(path, secret)
     };
-    let config = Config::parse(&text, "host", Ok(()), &mut stand_in).map_err(|problems| {
+    let config = Config::parse(&text, "host", Ok(()), &mut listed).map_err(|problems| {
         LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) }.text("")
     })?;
     let line = |server: &config::Server| {
         format!("server {} {}\n", server.name, server.addrs.first().map_or("-".into(), ToString::to_string))
     };
     Ok(config.servers.iter().map(line).collect::<String>() + &secrets)
+}
+
+/// Valid content for a file of secrets that the configuration at `path` names.
+fn stand_in(path: &Path, secret: &str) -> Result<String, String> {
+    let file = json::read::<serde_json::Value>(&files::read_config(path)?.0).unwrap_or_default();
+    let has_keys = file["keys_file"].as_str() == Some(secret);
+    Ok(if has_keys { format!("[\"{}\"]", init::keygen(None)?) } else { String::new() })
 }
 
 /// Shortens a very long path.
@@ -185,7 +197,9 @@ fn fastinter_hint(check: &CheckConfig) -> Option<String> {
 /// Reads the file again, this time collecting the effective values.
 fn effective(path: &Path, node: &str) -> Option<String> {
     let (text, _) = files::read_bounded(path, CONFIG_FILE_MAX).ok()?;
-    let values = config::effective_values(&text, node, &mut files::read_secret)?;
+    let values = config::effective_values(&text, node, &mut |secret| {
+        files::read_secret(secret).or_else(|_| stand_in(path, secret))
+    })?;
     serde_json::to_string_pretty(&without_passwords(values)).ok()
 }
 
@@ -265,7 +279,7 @@ mod tests {
           "script": { "run": ["/bin/true"], "mode": "serf", "events": ["member-join", "member-reap"] } },
         "safety": { "settle": "3s", "quorum": "off", "witness": ["tcp://192.0.2.9:53", "http://192.0.2.8/x"],
           "witness_min": 2, "half_delay": "1s", "minority_delay": "1h", "on_no_quorum": "withdraw_self",
-          "node_down_after": "1s", "deadtime": "9s", "max_remove": "50%" },
+          "node_down_after": "1s", "deadtime": "9s", "max_remove": "50%", "retired": ["osa1"] },
         "log": { "level": "debug", "file": "/l", "max_size": "2MiB" } }"#;
 
     fn all() -> String {

@@ -5,8 +5,10 @@ pub mod check_config;
 pub mod child;
 mod client;
 mod commands;
+mod dns;
 mod doctor;
 mod init;
+mod maint_run;
 mod plan;
 mod prometheus;
 mod render;
@@ -66,6 +68,7 @@ pub fn main() -> ExitCode {
         Some(RESOLVE) => resolve::resolve(&second().to_string_lossy()),
         Some(STORE) => child::store(args),
         Some(check_config::LIST) => print_or_fail(check_config::list(&second()), exit::CONFIGURATION),
+        Some(dns::RECORDS) => print_or_fail(dns::records(&second()), exit::CONFIGURATION),
         Some(run::DAEMON) => run::daemon(&second()),
         _ => parse(lexopt::Parser::from_env()).map_or_else(|error| fail(exit::USAGE, &error), perform),
     })
@@ -105,6 +108,11 @@ enum Command {
     TakeTurn {
         request: Request,
         wait: Duration,
+    },
+    MaintRun {
+        turn: Request,
+        wait: Duration,
+        options: maint_run::Options,
     },
     /// A request to the daemon.
     Ask(Request),
@@ -150,6 +158,13 @@ fn perform(invocation: Invocation) -> u8 {
         Command::TakeTurn { request, wait } => {
             commands::finish(withdraw::in_turn(&control(), &request.with_operator(login()), wait))
         }
+        Command::MaintRun { turn, wait, options } => commands::finish(maint_run::run(
+            &control(),
+            &config,
+            &turn.with_operator(login()),
+            wait,
+            &options,
+        )),
         Command::Ask(request) => ask_daemon(request, socket, json, &config),
     }
 }
@@ -397,7 +412,7 @@ fn wrong_words(name: &str, first: &str) -> String {
 fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, String> {
     let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
     let needs_site = !words.is_empty() || has_any(&["dns", "dns-server", "zone", "mail", "refuse"]);
-    if needs_site && (words.len() != 1 || has_any(&["node", "join"])) {
+    if needs_site && (words.is_empty() || has_any(&["node", "join"])) {
         return Err(wrong_words("init", ""));
     }
     if args.value("node").is_some_and(|name| name.contains('=')) {
@@ -406,14 +421,21 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
     if args.has("nodes") && args.has("join") {
         return Err("use either --nodes or --join".into());
     }
+    let mut names = Vec::new();
+    for word in words {
+        // A comma in a URL's path is no separator.
+        let parts = word.split(|c| !word.contains('/') && matches!(c, ',' | ' '));
+        names.extend(parts.filter(|part| !part.is_empty() || word.is_empty()).map(String::from));
+    }
     Ok(init::Options {
-        site: words.first().cloned(),
+        names,
+        output: args.value("output"),
         dns: args.value("dns"),
         dns_server: args.value("dns-server"),
         zone: args.value("zone"),
         mail: args.list("mail"),
         refuse: args.has("refuse"),
-        nodes: init::nodes(&args.list("nodes"))?,
+        nodes: init::nodes::parse(&args.list("nodes"))?,
         node: args.value("node"),
         join: args.list("join"),
     })
@@ -438,7 +460,10 @@ fn seconds(option: &str, value: Option<String>) -> Result<Option<u64>, String> {
 }
 
 fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
-    let to = Switch::parse(&words.join(" ")).ok_or_else(|| wrong_words("maint", ""))?;
+    let (to, command) = match words {
+        [first, command @ ..] if first == "run" && !command.is_empty() => (Switch::On, command),
+        _ => (Switch::parse(&words.join(" ")).ok_or_else(|| wrong_words("maint", ""))?, &[][..]),
+    };
     let (for_secs, wait) = (seconds("for", args.value("for"))?, seconds("wait", args.value("wait"))?);
     let (app, node, mut reason) = (args.value("app"), args.value("node"), args.value("reason"));
     if to == Switch::Off && (for_secs.is_some() || reason.is_some() || wait.is_some()) {
@@ -448,7 +473,25 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
         *reason = shortened(reason, REASON_MAX).into();
         complain(&format!("the reason was shortened to {REASON_MAX} bytes"));
     }
-    match wait.map(Duration::from_secs) {
+    let wait = wait.map(Duration::from_secs);
+    if !command.is_empty() {
+        if node.is_some() {
+            return Err("run cannot be used with --node; run the command on that server".into());
+        }
+        let options = maint_run::Options {
+            command: command.into(),
+            app: app.clone(),
+            drain: seconds("drain", args.value("drain"))?.map(Duration::from_secs),
+            reboots: args.has("reboot") || maint_run::is_reboot(command),
+        };
+        let reason = reason.or((!options.reboots).then(|| "its turn to run a command".into()));
+        let turn = Request::TakeTurn { app, for_secs, reason, by: None };
+        return Ok(Command::MaintRun { turn, wait: wait.unwrap_or(maint_run::WAIT_DEFAULT), options });
+    }
+    if args.has("drain") || args.has("reboot") {
+        return Err("--drain and --reboot are for `picored maint run -- COMMAND`".into());
+    }
+    match wait {
         None => Ok(Command::Ask(Request::Maint { to, exact: false, app, node, for_secs, reason, by: None })),
         Some(_) if node.is_some() => {
             Err("--wait cannot be used with --node; run the command on that server".into())

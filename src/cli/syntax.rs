@@ -36,34 +36,35 @@ Exit codes: 0 stopped, 71 system error, 75 already running, 78 configuration.",
         arguments: "[SITE] [--dns PROVIDER] [--nodes LIST] [...]",
         summary: "print a configuration with a new gossip key",
         text: "SITE is your site's name, or the URL of a page that shows whether it works.
+Add its other names, such as the bare domain.
 
   --dns PROVIDER         cloudflare, desec, digitalocean, gandi, hetzner,
                          powerdns, nsupdate for BIND and Knot, or
                          lexicon:NAME for others, such as lexicon:route53
   --dns-server SERVER    nsupdate: the primary's address; powerdns: its URL
-  --zone ZONE            the DNS zone (default: the site's domain)
+  --zone ZONE            the DNS zone (default: the handler finds it)
   --mail ADDRESS,...     who gets the alerts
   --refuse               a server that answers with errors closes the site's
                          port, for all its sites; needs nftables
-  --nodes NAME=ADDR,...  the host names and public addresses of all servers;
-                         repeat a name to add its IPv6 address
+  --nodes NAME=ADDR,...  a name and the public address of each server; write
+                         ADDR+ADDR for two, and USER@ADDR to deploy with sudo
+  --output FILE          write FILE; if it exists, keep its gossip key
 
-Run it once, because all servers need the same key:
-  picored init www.example.com --dns cloudflare --mail you@example.com \\
-      --nodes fra1=203.0.113.10,par1=198.51.100.7 > picored.json
+  picored init www.example.com example.com --dns cloudflare \\
+      --nodes fra1=203.0.113.10,par1=198.51.100.7 --output picored.json
 
 Without SITE it prints a commented file to edit, and also takes:
   --join ADDR,...        instead of --nodes: only the addresses of all servers
   --node NAME            this node's name (default: the host name)
 
-Exit codes: 0 printed, 64 usage.",
+Exit codes: 0 printed, 64 usage, 71 system error.",
     },
     Help {
         name: "doctor",
         arguments: "[--user NAME] [--json] [--staged] [--listen]",
         summary: "try everything that a failover needs, and change nothing",
         text: "Tests the file, the supervisor, the user's rights, each check, each handler as
-a dry run, the witnesses and the other servers' ports. It needs no daemon.
+a dry run, the witnesses, other servers' ports and sites. It needs no daemon.
 A handler of your own is run only if it has \"retest\".
 
   --user NAME  test as this user (default: the one that picored runs as)
@@ -197,7 +198,7 @@ Exit codes: 0 done, 1 refused, 64 usage, 69 no daemon, 71 system error.",
     },
     Help {
         name: "maint",
-        arguments: "on|off [--app A] [--node N] [--for T] [...]",
+        arguments: "on|off|run [--app A] [--for T] [...]",
         summary: "take a server out for maintenance, or put it back",
         text: "`maint on` withdraws the server's addresses without an app-down alert, and waits
 up to 30 s until they are gone. It is refused if too few other servers are up.
@@ -208,11 +209,15 @@ It lasts until it expires, or until you run `maint off` where you started it.
   --for TIME     90s, 15m, 2h, 1d (default: 24h)
   --reason TEXT  shown by `picored status`
   --wait TIME    take turns: wait up to TIME until no other server is out.
-                 This maintenance ends by itself after a reboot:
-                 picored maint on --wait 1h && reboot
+                 This maintenance ends by itself after a reboot
 
-Exit codes: 0 done, 1 refused or still published, 64 usage, 69 no daemon,
-71 system error.",
+`maint run -- COMMAND` takes a turn, leaves DNS, waits for the TTL, runs COMMAND
+and returns when the checks pass. After a failure the server stays out.
+  --drain TIME   wait this long instead of the TTL
+  --reboot       COMMAND reboots; implied if its last word is reboot
+
+Exit codes: 0 done, 1 refused, failed or still published, 64 usage,
+69 no daemon, 71 system error, 78 configuration.",
     },
     Help {
         name: "sync",
@@ -306,7 +311,7 @@ Exit codes: 0 printed, 1 no random bytes or not a key, 64 usage.",
     },
 ];
 
-pub const OPTIONS: [CommandOption; 30] = [
+pub const OPTIONS: [CommandOption; 33] = [
     CommandOption { command: "run", long: "cron", short: None, has_value: false },
     CommandOption { command: "init", long: "dns", short: None, has_value: true },
     CommandOption { command: "init", long: "dns-server", short: None, has_value: true },
@@ -314,6 +319,7 @@ pub const OPTIONS: [CommandOption; 30] = [
     CommandOption { command: "init", long: "mail", short: None, has_value: true },
     CommandOption { command: "init", long: "refuse", short: None, has_value: false },
     CommandOption { command: "init", long: "nodes", short: None, has_value: true },
+    CommandOption { command: "init", long: "output", short: Some('o'), has_value: true },
     CommandOption { command: "init", long: "join", short: None, has_value: true },
     CommandOption { command: "init", long: "node", short: None, has_value: true },
     CommandOption { command: "doctor", long: "user", short: None, has_value: true },
@@ -330,6 +336,8 @@ pub const OPTIONS: [CommandOption; 30] = [
     CommandOption { command: "maint", long: "for", short: None, has_value: true },
     CommandOption { command: "maint", long: "reason", short: None, has_value: true },
     CommandOption { command: "maint", long: "wait", short: None, has_value: true },
+    CommandOption { command: "maint", long: "drain", short: None, has_value: true },
+    CommandOption { command: "maint", long: "reboot", short: None, has_value: false },
     CommandOption { command: "sync", long: "dry-run", short: None, has_value: false },
     CommandOption { command: "sync", long: "force", short: None, has_value: false },
     CommandOption { command: "test-handler", long: "send", short: None, has_value: false },
@@ -351,7 +359,10 @@ pub const USAGES: [(&str, &str); 11] = [
     ("why", "[APP] [--json]"),
     ("holds", "APP"),
     ("app", "APP up|down|auto [--for TIME]"),
-    ("maint", "on|off [--app A] [--node N] [--for TIME] [--reason TEXT] [--wait TIME]"),
+    (
+        "maint",
+        "on|off|run [COMMAND...] [--app A] [--node N] [--for TIME] [--reason TEXT] [--wait TIME] [--drain TIME] [--reboot]",
+    ),
     ("sync", "[HANDLER] [--dry-run] [--force]"),
     ("test-handler", "NAME [--send] [--event E] [--app A] [--node N]"),
     ("log-level", "LEVEL"),

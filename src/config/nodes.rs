@@ -28,6 +28,9 @@ impl<'v> Nodes<'v> {
                 continue;
             }
             let node = Node::new(name, Section::open(report, &spot, NODE), root);
+            // Only scripts/deploy uses it.
+            node.section.text(report, "ssh");
+            report.hide("ssh");
             let shares = |other: &&Node<'_>| other.publish.iter().any(|addr| node.publish.contains(addr));
             if let Some(other) = nodes.iter().find(shares) {
                 let text = format!("shares an address with {}; list only each server's own", other.name);

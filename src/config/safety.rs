@@ -34,6 +34,7 @@ pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
         deadtime: deadtime(report, &section),
         settle: section.duration(report, "settle"),
         max_remove: max_remove(report, &section),
+        retired: lists::node_names(report, &section, "retired"),
     }
 }
 

@@ -49,6 +49,7 @@ pub const NODE: &[Key] = &[
     key("bind", Text(64), ""),
     key("tags", Map(usize::MAX), ""),
     key("apps", List(usize::MAX, &Text(64)), ""),
+    key("ssh", Text(300), ""),
 ];
 
 pub const APP: &[Key] = &[
@@ -122,6 +123,7 @@ pub const SAFETY: &[Key] = &[
     key("deadtime", Duration(1000, 86400000), "8s"),
     key("settle", Duration(0, 3600000), "20s"),
     key("max_remove", Other, "off"),
+    key("retired", List(1000, &Text(300)), ""),
 ];
 
 pub const LOG: &[Key] = &[

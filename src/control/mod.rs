@@ -335,7 +335,9 @@ replies! {
         /// See [`by`].
         pub by: String,
         pub reason: String,
-        /// It belongs to a turn of `maint on --wait`, and the app was down when that began.
+        /// It belongs to a turn of `maint on --wait` or `maint run`.
+        pub turn: bool,
+        /// The app was down when that turn began.
         pub was_down: bool,
     }
 

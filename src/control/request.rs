@@ -73,6 +73,12 @@ requests! {
     CancelTurn = "cancel-turn" {
         app: Option<String>,
     },
+    /// The work of `maint run` is over. With a `reason` it has failed, and the server stays out. Otherwise each app
+    /// returns as soon as it is up.
+    EndTurn = "end-turn" {
+        app: Option<String>,
+        reason: Option<String>,
+    },
     /// Explains why each address of one app, or of all apps, is or is not published.
     Why = "why" {
         app: Option<String>,
@@ -144,7 +150,9 @@ impl Request {
             }
             shorten(by, BY_MAX);
         }
-        if let Self::Maint { reason, .. } | Self::TakeTurn { reason, .. } = &mut request {
+        if let Self::Maint { reason, .. } | Self::TakeTurn { reason, .. } | Self::EndTurn { reason, .. } =
+            &mut request
+        {
             shorten(reason, REASON_MAX);
         }
         Ok(request)

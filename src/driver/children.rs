@@ -396,7 +396,7 @@ fn trim(kept: &mut Vec<u8>) {
     kept.drain(..surplus);
 }
 
-pub(super) fn exit(status: ExitStatus) -> Exit {
+pub fn exit(status: ExitStatus) -> Exit {
     match (status.code(), status.signal()) {
         (Some(code), _) => Exit::Code(code),
         (None, signal) => Exit::Signal(signal.unwrap_or(0)),

@@ -53,6 +53,8 @@ pub struct Config {
     pub settle: Duration,
     /// The percentage of addresses that may be removed within 5 min. `None` turns the rule off.
     pub max_remove: Option<u8>,
+    /// Servers that are kept in maintenance if they come back.
+    pub retired: Vec<Box<str>>,
 }
 
 /// What a node without quorum does.

@@ -27,6 +27,7 @@ impl Default for Config {
             deadtime: Some(Duration::from_secs(8)),
             settle: Duration::from_secs(20),
             max_remove: None,
+            retired: Vec::new(),
         }
     }
 }

@@ -24,7 +24,7 @@ fn doctor_tries_everything_without_a_daemon_but_no_handler_that_might_make_chang
         "n1",
         own,
         json!({
-            "nodes": { "n1": { "publish": ["192.0.2.1"], "bind": own }, "n2": { "publish": ["192.0.2.2"], "bind": peer } },
+            "nodes": { "n1": { "publish": ["192.0.2.1"], "bind": own }, "n2": { "publish": ["127.0.0.2"], "bind": peer } },
             "apps": {
                 "web": { "checks": [{ "tcp": web.local_addr().expect("an address") }] },
                 "db": { "checks": [{ "http": format!("http://{}/", free_addr()) }], "verify": "off" },
@@ -41,9 +41,10 @@ fn doctor_tries_everything_without_a_daemon_but_no_handler_that_might_make_chang
     let failed = lines(&said, "FAIL");
     assert!(failed.len() == 2 && failed[0].contains("check db") && failed[1].contains("witness"), "{said}");
     assert!(failed.iter().all(|line| line.ends_with("connection refused")) && code(&output) == 1, "{said}");
-    assert!(said.contains("handler tested  for web: 1 192.0.2.1 192.0.2.2\n"), "{said}");
+    assert!(said.contains("handler tested  for web: 1 127.0.0.2 192.0.2.1\n"), "{said}");
     assert!(lines(&said, "note  handler mail").len() == 1 && !folder.file("untested").exists(), "{said}");
     assert_eq!(lines(&said, "note  port n2").len(), 1, "nothing listens there yet: {said}");
+    assert!(lines(&said, "note  verify n2").concat().contains("removed although web is healthy"), "{said}");
     assert!(!daemon.folder.file("state").exists(), "it has changed nothing");
 }
 

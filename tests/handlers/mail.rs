@@ -135,6 +135,7 @@ fn a_mail_server_that_refuses_is_tried_again() {
         };
         let server = MailServer::start("DATA", "550 this is no dry run");
         assert_eq!([dry(&settings(server.port)), dry(&settings(1)), dry("")], [0, 75, 75]);
+        assert_eq!(dry(&settings(server.port).replace("from picored@example.com", "")), 75, "no sender");
         // The program that provides the password fails.
         let later = settings(1).replace("password secret", "passwordeval false");
         let output = handler(&shell, &home, &later).output().expect("the shell starts");

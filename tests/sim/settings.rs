@@ -231,6 +231,7 @@ impl Settings {
             witness: (0..self.witnesses).map(|index| Target::Tcp(witness_address(index))).collect(),
             witness_min: self.witness_min,
             max_remove: self.max_remove,
+            retired: Vec::new(),
             pair_deadtime: !self.half_delay_is_set,
             deadtime: defaults.deadtime.filter(|_| !self.patient),
             ..defaults

@@ -38,7 +38,7 @@ pub struct Override {
 names! {
     pub enum Turn {
         Taken = "taken",
-        /// picored has started anew since. The maintenance ends when the app is up.
+        /// picored has started anew since, or the command of `maint run` has succeeded. The maintenance ends when the app is up.
         Rebooted = "rebooted",
     }
 }
@@ -48,6 +48,10 @@ impl Override {
     fn is_like(&self, other: &Self) -> bool {
         let kind = |entry: &Self| (entry.state == AppState::Maint, entry.turn.is_some());
         (&self.node, &self.app, kind(self)) == (&other.node, &other.app, kind(other))
+    }
+    /// Whether it belongs to the turn of this app, or of any.
+    pub fn is_turn_of(&self, app: Option<&str>) -> bool {
+        self.turn.is_some() && app.is_none_or(|app| self.app.as_deref() == Some(app))
     }
     /// When it expires, in Unix seconds.
     pub fn end(&self) -> Option<u64> {

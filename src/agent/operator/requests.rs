@@ -63,6 +63,7 @@ impl Agent {
                 self.answer_turn(now, client, &asked)?;
             }
             Request::CancelTurn { app } => self.cancel_turn(now, client, app.as_deref()),
+            Request::EndTurn { app, reason } => self.end_work(now, client, app.as_deref(), reason.as_deref()),
             Request::Sync { handler, dry_run, force } => {
                 let synced = self.sync(now, handler.as_deref(), dry_run, force)?;
                 self.reply(client, reply_line(&synced));

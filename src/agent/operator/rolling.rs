@@ -12,7 +12,7 @@ use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::out::Out;
 use crate::agent::operator::overrides::{Override, Turn};
 use crate::agent::{Agent, ClientId, OwnApp};
-use crate::control::{NotYet, reply_line};
+use crate::control::{FOR_MAX_SECS, NotYet, reply_line};
 use crate::delivery::AppDecision;
 use crate::membership::{Member, State, Target};
 use crate::safety::Reason;
@@ -151,16 +151,37 @@ impl Agent {
             it.turn == Some(Turn::Rebooted) && (it.was_down || it.app.as_deref().is_none_or(is_up))
         };
         for entry in self.operator.overrides.remove(is_back) {
-            let why = if entry.was_down { "the reboot is over" } else { "it is up after the reboot" };
+            let why = if entry.was_down { "the reboot is over" } else { "it is up again" };
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, why));
             self.apply_overrides(now);
         }
     }
 
+    /// After a `failure` the turn no longer expires, because the checks may not show a release that is half done.
+    pub(super) fn end_work(
+        &mut self,
+        now: Instant,
+        client: ClientId,
+        app: Option<&str>,
+        failure: Option<&str>,
+    ) {
+        for mut entry in self.operator.overrides.remove(|it| it.is_turn_of(app)) {
+            entry.was_down = false;
+            entry.turn = Some(if failure.is_some() { Turn::Taken } else { Turn::Rebooted });
+            if let Some(failure) = failure {
+                let time = Duration::from_secs(FOR_MAX_SECS);
+                entry.until = Some((now + time, time));
+                entry.reason = failure.into();
+                self.emit(event_text::maint_on(now, &entry, &self.identity.node));
+            }
+            self.operator.overrides.insert(entry);
+        }
+        self.apply_overrides(now);
+        self.reply_when_stored(now, client, "noted".into());
+    }
+
     pub(super) fn cancel_turn(&mut self, now: Instant, client: ClientId, app: Option<&str>) {
-        let is_meant =
-            |it: &Override| it.turn.is_some() && app.is_none_or(|app| it.app.as_deref() == Some(app));
-        for entry in self.operator.overrides.remove(is_meant) {
+        for entry in self.operator.overrides.remove(|it| it.is_turn_of(app)) {
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, "it was cancelled"));
         }
         self.apply_overrides(now);

@@ -23,7 +23,7 @@ pub struct OwnMeta {
     pub left_out: Vec<String>,
 }
 
-/// Encodes this node's tags. If `withdrawn` is set, all its apps appear in maintenance.
+/// Encodes this node's tags. If `withdrawn` is set, all its apps appear in maintenance. So do the `retired` members.
 ///
 /// Tags beyond [`META_MAX`] bytes are dropped: first the operator's, then the maintenance of other nodes, newest first.
 /// The configuration check ensures that the rest fits, but it cannot know the restored overrides. Dropping all tags
@@ -33,6 +33,7 @@ pub fn own_meta(
     apps: &[OwnApp],
     delivery: &Delivery,
     overrides: &Overrides,
+    retired: &[&str],
     withdrawn: bool,
 ) -> OwnMeta {
     let node = identity.in_tags();
@@ -48,6 +49,8 @@ pub fn own_meta(
     }
     tags.extend(delivery.tags());
     tags.extend(overrides.tags());
+    tags.retain(|(name, _)| node_in_maint(name).is_none_or(|node| !retired.contains(&node)));
+    tags.extend(retired.iter().map(|node| Name::Maint(node).with("*")));
     tags.extend(node.of_operator());
     // Peers never add an unintended private address (`view::unset`). This tag also lets them remove one that is already
     // published. If the tag does not fit, the address stays.
@@ -80,6 +83,7 @@ pub fn own_meta(
     let causes: Vec<_> = causes
         .filter_map(|own| Some((Name::Why(&own.app.config().name).to_string(), own.cause(overrides)?)))
         .chain(overrides.list().filter_map(reason))
+        .chain(retired.iter().map(|node| (Name::MaintWhy(node).to_string(), "retired; run scripts/deploy")))
         .chain(retests())
         .collect();
     let room = (META_MAX - encode(&tags).unwrap_or_default().len()) / causes.len().max(1);

@@ -4,6 +4,7 @@ mod handlers;
 mod host;
 mod ports;
 mod report;
+mod verify;
 
 use core::time::Duration;
 use std::path::Path;
@@ -41,6 +42,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         handlers::dry_runs(&mut report, &config);
         witnesses(&mut report, &config);
         ports::peers(&mut report, &config, options.is_staged);
+        verify::others(&mut report, &config);
     }
     report.finish()
 }

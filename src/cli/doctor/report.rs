@@ -26,6 +26,7 @@ names! {
         Handler = "handler",
         Witness = "witness",
         Port = "port",
+        Verify = "verify",
     }
 }
 

@@ -76,7 +76,7 @@ pub fn load(path: &Path) -> Result<Config, LoadError> {
 
 /// Like [`load`], but reads through `disk`.
 pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
-    let (mut config, programs) = load_parts_from(path, disk, read_secret)?;
+    let (mut config, programs) = load_parts_from(path, disk, &read_secret)?;
     if let Some(problem) = config.unlisted {
         return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(vec![problem]) });
     }
@@ -94,21 +94,21 @@ pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
 
 /// Returns the configuration and the problems with its programs. `true` marks an unsafe program.
 pub(crate) fn load_parts(path: &Path) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
-    load_parts_from(path, &mut Disk::Direct, read_secret)
+    load_parts_from(path, &mut Disk::Direct, &read_secret)
 }
 
 /// Like [`load_parts`], but `FILE.new` stands in for a file of secrets where it exists.
 pub(crate) fn load_staged(path: &Path) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
-    load_parts_from(path, &mut Disk::Direct, |path| {
+    load_parts_from(path, &mut Disk::Direct, &|path| {
         let staged = format!("{path}.new");
         read_secret(if Path::new(&staged).exists() { &staged } else { path })
     })
 }
 
-fn load_parts_from(
+pub(crate) fn load_parts_from(
     path: &Path,
     disk: &mut Disk,
-    read_secret: fn(&str) -> Result<String, String>,
+    read_secret: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
     let failed = |kind| LoadError { path: path.into(), kind };
     let mut secrets = Ok(());

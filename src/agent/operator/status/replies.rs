@@ -90,6 +90,7 @@ impl View<'_> {
             since_secs: if entry.at == 0 { 0 } else { unix_now.saturating_sub(entry.at) },
             by: entry.by.to_string(),
             reason: entry.reason.to_string(),
+            turn: entry.turn.is_some(),
             was_down: entry.was_down,
         };
         self.operator.overrides.list().map(shown).collect()

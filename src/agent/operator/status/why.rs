@@ -208,7 +208,11 @@ impl View<'_> {
         let by = by.map_or(String::new(), |by| format!(" by {by}"));
         let app = match instance.app {
             AppState::Maint if self.membership.member(&instance.node).and_then(turn_ends).is_some() => {
-                format!("in maintenance{by}: its turn to reboot")
+                let reason = self.cause(&instance.node, &decision.name).map(|reason| format!(" ({reason})"));
+                format!(
+                    "in maintenance{by}: its turn to reboot or to run a command{}",
+                    reason.unwrap_or_default()
+                )
             }
             AppState::Maint => format!("in maintenance{by}"),
             state if instance.forced => format!("forced {}{by}", state.as_str()),

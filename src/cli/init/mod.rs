@@ -1,16 +1,25 @@
 //! `init`: prints a configuration with a new gossip key. With a site it needs no edit. Without one it is a commented
 //! file to edit.
 
+pub mod nodes;
+mod site;
+
 use core::net::IpAddr;
+use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
 use super::{exit, fail, print};
-use crate::config::{Config, address};
-use crate::driver::disk::files::INSTALL_HANDLERS;
+use crate::config::Config;
+use crate::driver::disk::files::{self, INSTALL_HANDLERS};
+use crate::encoding::json;
 use crate::text::typed;
 use crate::wire::base64;
+use nodes::Node;
+use site::Site;
 
 /// The shipped DNS handlers, each with its line for `dns.env` and the words that say what to fill in.
 const PROVIDERS: [(&str, &str, &str); 7] = [
@@ -35,13 +44,13 @@ const LEXICON: [(&str, &str); 6] = [
     ("route53", "ACCESS_KEY ACCESS_SECRET"),
     ("vultr", "TOKEN"),
 ];
-/// Below a country's domain, these are mostly suffixes and not zones, as in `co.uk`.
-const SUFFIXES: [&str; 7] = ["co", "com", "org", "net", "ac", "gov", "edu"];
 
 #[derive(Debug, Default, PartialEq)]
 pub struct Options {
-    /// A host name, or the URL of the page to check.
-    pub site: Option<String>,
+    /// The site's names. The first may be the URL of the page to check.
+    pub names: Vec<String>,
+    /// Replaces standard output. A file that exists passes its gossip key on.
+    pub output: Option<String>,
     pub dns: Option<String>,
     /// The primary name server for `nsupdate`, or the API's URL for `powerdns`.
     pub dns_server: Option<String>,
@@ -49,60 +58,73 @@ pub struct Options {
     pub mail: Vec<String>,
     pub refuse: bool,
     /// The servers, with their addresses.
-    pub nodes: Nodes,
+    pub nodes: Vec<Node>,
     /// Only without a site, like `join`. The default is the host name.
     pub node: Option<String>,
     pub join: Vec<String>,
 }
 
-type Nodes = Vec<(String, Vec<IpAddr>)>;
-
 /// Returns the exit code.
 pub fn init(options: &Options) -> u8 {
-    let (text, next) = match file(options) {
+    let (text, mut next) = match file(options) {
         Ok(made) => made,
         Err(error) => return fail(exit::USAGE, &error),
     };
-    if options.site.is_some() {
-        protect_output();
+    let mut code = exit::DONE;
+    if let Some(path) = &options.output {
+        match replace(path, &text) {
+            Ok(true) => next += &format!("The gossip key was kept. Your earlier file is now {path}.old.\n"),
+            Ok(false) => {}
+            Err(error) => return fail(exit::SYSTEM, &format!("{}: {}", typed(path), files::reason(&error))),
+        }
+    } else {
+        if !options.names.is_empty() {
+            protect_output();
+        }
+        code = print(&text);
     }
-    let code = print(&text);
     let _ = io::stderr().write_all(next.as_bytes());
     code
 }
 
+/// Returns whether there was an earlier file. That is kept, because it may have edits.
+fn replace(path: &str, text: &str) -> io::Result<bool> {
+    let (new, existed) = (format!("{path}.new"), has_content(path));
+    let _ = fs::remove_file(&new);
+    OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?.write_all(text.as_bytes())?;
+    if existed {
+        fs::rename(path, format!("{path}.old"))?;
+    }
+    fs::rename(new, path).map(|()| existed)
+}
+
+fn has_content(path: &str) -> bool {
+    Path::new(path).metadata().is_ok_and(|file| file.len() > 0 || !file.is_file())
+}
+
+/// The list for `"keys"`: that of the file which will be replaced, or a new key.
+fn keys(options: &Options) -> Result<String, String> {
+    let Some(path) = options.output.as_deref().filter(|path| has_content(path)) else {
+        return Ok(format!("[\"{}\"]", keygen(None)?));
+    };
+    let wrong = |why: &str| format!("--output {}: {why}; it was not replaced", typed(path));
+    let (text, _) = files::read_config(Path::new(path)).map_err(|why| wrong(&why))?;
+    let old: serde_json::Value = json::read(&text).map_err(|error| wrong(&error.to_string()))?;
+    let keys = old.get("keys").ok_or_else(|| wrong("this file has no \"keys\" to keep"))?;
+    Ok(serde_json::to_string(keys).unwrap_or_default())
+}
+
 /// Returns a valid file, and the text that says what is left to do.
 fn file(options: &Options) -> Result<(String, String), String> {
-    let (text, next) = match &options.site {
-        Some(site) => finished(options, site)?,
-        None => (commented(options)?, String::new()),
+    let (text, next) = match options.names.is_empty() {
+        false => finished(options)?,
+        true => (commented(options)?, String::new()),
     };
     let Err(problems) = Config::parse(&text, "fra1", Ok(()), &mut |_| Ok(String::new())) else {
         return Ok((text, next));
     };
     let lines: String = problems.iter().map(|it| format!("\n  {}: {}", it.path, it.text)).collect();
     Err(format!("these options would make an invalid file:{lines}"))
-}
-
-/// Parses entries such as `fra1=203.0.113.10`. A name may come again with another address.
-pub fn nodes(entries: &[String]) -> Result<Nodes, String> {
-    let mut nodes = Nodes::new();
-    for entry in entries {
-        let wrong = |why: String| format!("--nodes {}: {why}", typed(entry));
-        let (name, addr) = entry
-            .split_once('=')
-            .ok_or_else(|| wrong("write NAME=ADDRESS, and repeat the name for a second address".into()))?;
-        address::node_name(name).map_err(wrong)?;
-        let addr = address::public_ip(addr).map_err(wrong)?;
-        if nodes.iter().any(|(_, addrs)| addrs.contains(&addr)) {
-            return Err(wrong("this address is listed twice".into()));
-        }
-        match nodes.iter_mut().find(|(known, _)| known == name) {
-            Some((_, addrs)) => addrs.push(addr),
-            None => nodes.push((name.into(), vec![addr])),
-        }
-    }
-    Ok(nodes)
 }
 
 /// A key in base64: 32 random bytes, or the bytes of `from_raw`, as the original PicoRed's
@@ -131,7 +153,9 @@ struct Provider<'a> {
 
 impl<'a> Provider<'a> {
     fn named(dns: &'a str) -> Result<Self, String> {
-        let lexicon = dns.strip_prefix("lexicon:");
+        let dns = if ["bind", "knot"].contains(&dns) { "nsupdate" } else { dns };
+        let lexicon =
+            dns.strip_prefix("lexicon:").or(LEXICON.iter().any(|(name, _)| *name == dns).then_some(dns));
         let own = PROVIDERS.into_iter().find(|(name, ..)| *name == lexicon.unwrap_or(dns));
         let is_name = |name: &&str| {
             !name.is_empty() && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit())
@@ -164,22 +188,24 @@ impl<'a> Provider<'a> {
     }
 }
 
-fn finished(options: &Options, site: &str) -> Result<(String, String), String> {
-    let provider = Provider::named(options.dns.as_deref().unwrap_or_default())?;
+fn finished(options: &Options) -> Result<(String, String), String> {
+    let dns = options.dns.as_deref().unwrap_or_default().to_ascii_lowercase();
+    let provider = Provider::named(dns.trim())?;
     let Provider { handler, secrets, source, .. } = &provider;
     if options.nodes.is_empty() {
         return Err("--nodes must list the servers, as in --nodes fra1=203.0.113.10,par1=198.51.100.7".into());
     }
-    let (name, check) = check(site)?;
+    let sites = options.names.iter().map(|name| Site::parse(name)).collect::<Result<Vec<_>, _>>()?;
+    let checked = checked(&sites)?;
     let mut handlers = vec![format!(
         r#""dns": {{
       "run": ["/etc/picored/handlers/{handler}"], "apps": ["web"], "retest": "1d", "env_file": "/etc/picored/dns.env",
       "env": {{ {} }}
     }}"#,
-        env(options, &provider, &name)?
+        env(options, &provider, &sites)?
     )];
     handlers.extend(options.refuse.then(|| {
-        let port = if site.starts_with("http://") { 80 } else { 443 };
+        let port = checked.port;
         format!(
             r#""door": {{ "run": ["/etc/picored/handlers/refuse", "{port}"], "mode": "fence", "apps": ["web"], "retest": "1d" }}"#
         )
@@ -203,9 +229,9 @@ fn finished(options: &Options, site: &str) -> Result<(String, String), String> {
   "nodes": {{
     {}
   }},
-  "keys": ["{}"],
+  "keys": {},
   "apps": {{
-    "web": {{ "checks": [{{ {check} }}] }}
+    "web": {{ {} }}
   }},
   "handlers": {{
     {}
@@ -215,47 +241,60 @@ fn finished(options: &Options, site: &str) -> Result<(String, String), String> {
 }}
 "#,
         entries(&options.nodes),
-        keygen(None)?,
+        keys(options)?,
+        app(checked),
         handlers.join(",\n    "),
         own_witness(options, handler).map(|addr| format!("\"tcp://{addr}\", ")).unwrap_or_default(),
     );
+    let (servers, name) = (options.nodes.len(), &checked.name);
+    let servers = if servers == 1 { "only one server".into() } else { format!("{servers} servers") };
+    let save = if options.output.is_none() { " Save it as picored.json." } else { "" };
     let next = format!(
-        "Save this as picored.json. Beside it, write the file dns.env with {source}:\n  {secrets}\n\
-         Then run: scripts/deploy picored.json\nIt copies dns.env to /etc/picored/dns.env on each server.\n"
+        "The file has {servers}, and checks {name}.{save}\nBeside it, write the file dns.env with {source}:\n  \
+         {secrets}\nThen run: scripts/deploy {}\nIt copies dns.env to /etc/picored/dns.env on each server.\n",
+        options.output.as_deref().unwrap_or("picored.json")
     );
     Ok((text, next))
 }
 
-/// Returns the site's host name, and the settings of its check.
-fn check(site: &str) -> Result<(String, String), String> {
-    let (scheme, rest) = site.split_once("://").unwrap_or(("https", site));
-    let (name, path) = rest.split_once('/').unwrap_or((rest, ""));
-    let name = name.trim_end_matches('.').to_ascii_lowercase();
-    let is_label =
-        |label: &str| !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
-    let is_name = name.contains('.') && name.split('.').all(is_label) && name.parse::<IpAddr>().is_err();
-    let url = |host: &str| quote(&format!("{scheme}://{host}/{path}"));
-    let check = match scheme {
-        "https" if is_name => format!(r#""https": {}"#, url(&name)),
-        "http" if is_name => format!(r#""http": {}, "host": "{name}""#, url("127.0.0.1")),
-        _ => {
-            let site = typed(&crate::text::passwords::hidden(site));
-            return Err(format!(
-                "{site}: write the site's name in ASCII, or a URL such as https://www.example.com/health"
-            ));
+/// One name is checked, because the others usually redirect to it: the one with a path, or else the first.
+fn checked(sites: &[Site]) -> Result<&Site, &'static str> {
+    let mut plain = sites.iter().filter(|site| !site.name.starts_with('*'));
+    let mut pages = plain.clone().filter(|site| site.path != "/");
+    match (pages.next(), pages.next()) {
+        (_, Some(_)) => Err("give only one URL with a path; you can add further checks to the file"),
+        (page, None) => {
+            page.or(plain.next()).ok_or("a wildcard cannot be checked; add a name that it covers")
         }
-    };
-    Ok((name, check))
+    }
 }
 
-fn env(options: &Options, provider: &Provider<'_>, name: &str) -> Result<String, String> {
-    let labels: Vec<&str> = name.split('.').collect();
-    let has_suffix =
-        matches!(labels[..], [_, .., second, last] if last.len() == 2 && SUFFIXES.contains(&second));
-    let guess = labels[labels.len() - 2 - usize::from(has_suffix)..].join(".");
-    let zone = options.zone.as_ref().map_or(guess, |zone| zone.trim_end_matches('.').to_ascii_lowercase());
-    if name != zone && !name.ends_with(&format!(".{zone}")) {
-        return Err(format!("--zone {}: {name} is not in this zone", typed(&zone)));
+/// The settings of the site's app.
+fn app(site: &Site) -> String {
+    let (name, port, path) = (&site.name, site.port_suffix(), &site.path);
+    let check = match site.is_https {
+        true => format!(r#""https": {}"#, quote(&format!("https://{name}{port}{path}"))),
+        false => {
+            format!(r#""http": {}, "host": "{name}{port}""#, quote(&format!("http://127.0.0.1{port}{path}")))
+        }
+    };
+    let verify = if port.is_empty() { port } else { format!(r#", "verify": "tcp://{{addr}}{port}""#) };
+    format!(r#""checks": [{{ {check} }}]{verify}"#)
+}
+
+fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<String, String> {
+    let mut names: Vec<&str> = Vec::new();
+    for site in sites {
+        names.extend((!names.contains(&&*site.name)).then_some(&*site.name));
+    }
+    // Without --zone, the handler asks the provider for each name's zone.
+    let mut zone = String::new();
+    if let Some(given) = options.zone.as_ref().map(|zone| zone.trim_end_matches('.').to_ascii_lowercase()) {
+        if let Some(name) = names.iter().find(|name| **name != given && !name.ends_with(&format!(".{given}")))
+        {
+            return Err(format!("--zone {}: {name} is not in this zone", typed(&given)));
+        }
+        zone = format!("\"DNS_ZONE\": \"{given}\", ");
     }
     let server = match (provider.handler, options.dns_server.as_deref()) {
         ("nsupdate", None) => {
@@ -271,20 +310,20 @@ fn env(options: &Options, provider: &Provider<'_>, name: &str) -> Result<String,
     };
     // A type for which no server has an address is left alone. Otherwise its records would be deleted.
     let has = |is_ipv4: bool| {
-        options.nodes.iter().flat_map(|(_, addrs)| addrs).any(|addr| addr.is_ipv4() == is_ipv4)
+        options.nodes.iter().flat_map(|node| &node.addrs).any(|addr| addr.is_ipv4() == is_ipv4)
     };
     let types = match (has(true), has(false)) {
         (true, true) => "A AAAA",
         (true, false) => "A",
         (false, _) => "AAAA",
     };
-    Ok(format!(r#"{server}"DNS_ZONE": "{zone}", "DNS_NAME": "{name}", "DNS_TYPES": "{types}""#))
+    Ok(format!(r#"{server}{zone}"DNS_NAME": "{}", "DNS_TYPES": "{types}""#, names.join(" ")))
 }
 
 /// The name server makes a good witness, unless it is one of the servers.
 fn own_witness(options: &Options, provider: &str) -> Option<core::net::SocketAddr> {
     let addr: IpAddr = options.dns_server.as_ref().filter(|_| provider == "nsupdate")?.parse().ok()?;
-    let is_outside = !addr.is_loopback() && options.nodes.iter().all(|(_, addrs)| !addrs.contains(&addr));
+    let is_outside = !addr.is_loopback() && options.nodes.iter().all(|node| !node.addrs.contains(&addr));
     is_outside.then(|| (addr, 53).into())
 }
 
@@ -301,10 +340,11 @@ fn quote(text: &str) -> String {
 }
 
 /// The lines inside `"nodes": { }`.
-fn entries(nodes: &Nodes) -> String {
-    let entry = |(name, addrs): &(String, Vec<IpAddr>)| {
+fn entries(nodes: &[Node]) -> String {
+    let entry = |Node { name, addrs, ssh }: &Node| {
+        let ssh = ssh.as_ref().map(|login| format!(", \"ssh\": {}", quote(login))).unwrap_or_default();
         let addrs: Vec<String> = addrs.iter().map(|addr| format!("\"{addr}\"")).collect();
-        format!("\"{name}\": {{ \"publish\": [{}] }}", addrs.join(", "))
+        format!("\"{name}\": {{ \"publish\": [{}]{ssh} }}", addrs.join(", "))
     };
     nodes.iter().map(entry).collect::<Vec<_>>().join(",\n    ")
 }
@@ -319,7 +359,7 @@ fn commented(options: &Options) -> Result<String, String> {
         true => JOIN.replace("@JOIN@", &join.join(", ")),
         false => NODES.replace("@NODES@", &entries(&options.nodes)),
     };
-    let text = TEMPLATE.replace("@INSTALL@", INSTALL_HANDLERS).replace("@KEY@", &quote(&keygen(None)?));
+    let text = TEMPLATE.replace("@INSTALL@", INSTALL_HANDLERS).replace("@KEY@", &keys(options)?);
     Ok(text.replace("@NODE@", &node).replace("@SERVERS@", &servers))
 }
 
@@ -343,7 +383,7 @@ const TEMPLATE: &str = r#"{
   @SERVERS@
 
   "// keys": "Gossip keys, the same on all servers. The first one encrypts; all of them decrypt.",
-  "keys": [@KEY@],
+  "keys": @KEY@,
 
   "apps": {
     "web": {
@@ -395,171 +435,4 @@ const TEMPLATE: &str = r#"{
 "#;
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn site(name: &str, nodes: &str) -> Options {
-        let nodes = super::nodes(&nodes.split(',').map(str::to_owned).collect::<Vec<_>>()).unwrap();
-        let (dns, mail) = (Some("cloudflare".into()), vec!["you@shop.test".into()]);
-        Options { site: Some(name.into()), dns, mail, nodes, ..Options::default() }
-    }
-
-    fn variables(site: &Options) -> String {
-        let (text, _) = file(site).unwrap();
-        let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Ok(String::new())).unwrap();
-        assert!(!text.contains("\"//") && text.lines().count() < 25 && config.notes.is_empty(), "{text}");
-        assert_eq!(super::super::advice::notes(&config), []);
-        config.agent.handlers[0].env.iter().map(|(name, value)| format!("{name}={value} ")).collect()
-    }
-
-    #[test]
-    fn the_file_needs_no_edit_and_keeps_records_for_which_no_server_has_an_address() {
-        let both = "fra1=203.0.113.10,par1=198.51.100.7";
-        for (name, nodes, expected) in [
-            ("www.shop.test", both, "DNS_ZONE=shop.test DNS_NAME=www.shop.test DNS_TYPES=A "),
-            ("http://Shop.test./health", both, "DNS_ZONE=shop.test DNS_NAME=shop.test DNS_TYPES=A "),
-            (
-                "a.shop.co.uk",
-                "fra1=203.0.113.10,fra1=2001:db8::1",
-                "DNS_ZONE=shop.co.uk DNS_NAME=a.shop.co.uk DNS_TYPES=A AAAA ",
-            ),
-        ] {
-            let sorted =
-                |text: &str| text.split(' ').map(str::to_owned).collect::<std::collections::BTreeSet<_>>();
-            assert_eq!(sorted(&variables(&site(name, nodes))), sorted(expected));
-        }
-    }
-
-    #[test]
-    fn each_provider_names_the_variable_that_its_handler_reads() {
-        for (provider, secret, _) in PROVIDERS {
-            let script = std::fs::read_to_string(format!("etc/handlers/{provider}")).unwrap();
-            assert!(script.contains(secret.split('=').next().unwrap()), "{provider}");
-        }
-    }
-
-    #[test]
-    fn the_door_comes_only_by_its_flag_and_has_the_sites_port() {
-        for (name, port) in [("www.shop.test", "443"), ("http://www.shop.test/", "80")] {
-            let plain = site(name, "fra1=203.0.113.10,par1=198.51.100.7");
-            assert!(!file(&plain).unwrap().0.contains("fence"));
-            let fenced = Options { refuse: true, ..plain };
-            assert!(variables(&fenced).contains("DNS_NAME"));
-            assert!(file(&fenced).unwrap().0.contains(&format!(r#"/refuse", "{port}"], "mode": "fence""#)));
-        }
-    }
-
-    #[test]
-    fn any_provider_of_lexicon_can_be_named() {
-        let with =
-            |dns: &str| Options { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
-        assert!(variables(&with("lexicon:route53")).contains("LEXICON_PROVIDER=route53 "));
-        let (text, next) = file(&with("lexicon:porkbun")).unwrap();
-        assert!(
-            text.contains("/handlers/lexicon") && next.contains("\n  LEXICON_PORKBUN_AUTH_SECRET="),
-            "{next}"
-        );
-        assert!(file(&with("lexicon:njalla")).unwrap().1.contains("lists their names"));
-        for (dns, said) in
-            [("lexicon", "lexicon:NAME"), ("lexicon:a\"", "lexicon:NAME"), ("lexicon:gandi", "--dns gandi")]
-        {
-            assert!(file(&with(dns)).unwrap_err().contains(said), "{dns}");
-        }
-    }
-
-    #[test]
-    fn what_is_missing_or_wrong_is_named() {
-        let good = || site("www.shop.test", "fra1=203.0.113.10");
-        for (site, said) in [
-            (Options { dns: None, ..good() }, "--dns must be one of"),
-            (Options { dns: Some("nsupdate".into()), ..good() }, "needs --dns-server"),
-            (Options { zone: Some("other.test".into()), ..good() }, "not in this zone"),
-            (Options { mail: vec!["a\"b".into()], ..good() }, "not a mail address"),
-            (Options { site: Some("bücher.test".into()), ..good() }, "in ASCII"),
-            (Options { nodes: Vec::new(), ..good() }, "--nodes must list"),
-        ] {
-            assert!(file(&site).unwrap_err().contains(said), "{said}");
-        }
-    }
-
-    fn without_site(node: Option<&str>, join: &[String], nodes: &Nodes) -> Result<String, String> {
-        let options = Options {
-            node: node.map(Into::into),
-            join: join.into(),
-            nodes: nodes.clone(),
-            ..Options::default()
-        };
-        file(&options).map(|(text, _)| text)
-    }
-
-    fn parse(text: &str) -> Config {
-        let parsed = Config::parse(text, "host1", Ok(()), &mut |_| Err("no file".into()));
-        parsed.unwrap_or_else(|problems| panic!("{problems:?}\n{text}"))
-    }
-
-    /// Returns the starter file with the example domain replaced.
-    fn init(node: Option<&str>, join: &[String]) -> String {
-        without_site(node, join, &Nodes::new()).unwrap().replace("example.com", "tiny.test")
-    }
-
-    #[test]
-    fn init_prints_a_valid_configuration_with_placeholders() {
-        let config = parse(&without_site(None, &[], &Nodes::new()).unwrap());
-        let [note] = config.notes.as_slice() else { panic!("{:?}", config.notes) };
-        assert_eq!(note.path, "apps.web.checks[0].https");
-        assert!(note.text.contains("example.com, and so do 2 more places: write your own"), "{}", note.text);
-        let config = parse(&init(None, &[]));
-        assert_eq!(config.agent.membership.node.as_ref(), "host1");
-        assert_eq!((config.agent.apps.len(), config.agent.handlers.len()), (1, 1));
-        assert_eq!(config.notes, []);
-        // The two alternative lines are for sites without HTTPS.
-        let plain = init(None, &[]).replace("\"checks\"", "\"// c\"").replace("\"verify\"", "\"// v\"");
-        let plain = parse(&plain.replace("\"//checks\"", "\"checks\"").replace("\"//verify\"", "\"verify\""));
-        assert_eq!((plain.agent.apps[0].check.checks.len(), plain.notes), (1, vec![]));
-        // With the suggested witness, a cluster of two causes no warning.
-        let text = init(None, &["198.51.100.7".into()]);
-        let notes = |text: &str| parse(text).notes.into_iter().map(|note| note.path).collect::<Vec<_>>();
-        assert_eq!(notes(&text), ["safety.witness"]);
-        assert_eq!(notes(&text.replace("\"//witness\"", "\"witness\"")), [""; 0]);
-        assert_eq!(config.log.file.as_deref(), Some("/var/log/picored.log"));
-        let config = parse(&init(Some("fra1"), &["198.51.100.7".into(), "par1.example.net".into()]));
-        assert_eq!(config.agent.membership.node.as_ref(), "fra1");
-        assert_eq!(config.agent.membership.join.len(), 2);
-    }
-
-    #[test]
-    fn init_writes_one_file_for_all_nodes() {
-        let list = |text: &str| nodes(&text.split(',').map(str::to_owned).collect::<Vec<_>>());
-        let all = list("host1=203.0.113.10,par1=198.51.100.7,host1=2001:db8::10").unwrap();
-        let config = parse(&without_site(None, &[], &all).unwrap());
-        assert_eq!((config.agent.publish, config.agent.membership.join.len()), (all[0].1.clone(), 2));
-        assert_eq!((all[0].1.len(), config.advertise), (2, "203.0.113.10:7946".parse().ok()));
-        for wrong in
-            ["203.0.113.10", "a b=203.0.113.10", "fra1=fra1", "a=192.0.2.1,b=192.0.2.1", "=192.0.2.1"]
-        {
-            assert!(list(wrong).unwrap_err().starts_with("--nodes "), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn options_that_would_make_an_invalid_file_are_refused() {
-        let twice = ["192.0.2.1".to_owned(), "192.0.2.1".to_owned()];
-        for (node, join, key) in [
-            (Some("a b"), &[][..], "node:"),
-            (None, &["a b".to_owned()], "join[0]:"),
-            (None, &twice, "join[1]:"),
-        ] {
-            let error = without_site(node, join, &Nodes::new()).unwrap_err();
-            assert!(error.contains(key), "{error}");
-        }
-    }
-
-    #[test]
-    fn keys_are_fresh_or_the_raw_ones() {
-        let (a, b) = (keygen(None).unwrap(), keygen(None).unwrap());
-        assert_ne!(a, b);
-        assert_eq!(base64::decode(&a).map(|key| key.len()), Some(32));
-        assert_eq!(keygen(Some("0123456789abcdef")).unwrap(), "MDEyMzQ1Njc4OWFiY2RlZg==");
-        assert!(keygen(Some("short")).unwrap_err().contains("5 bytes"));
-    }
-}
+mod tests;

@@ -1,0 +1,111 @@
+//! DNS questions and answers (RFC 1035, section 4), as far as addresses and name servers need them.
+
+use core::net::IpAddr;
+
+pub const A: u16 = 1;
+pub const NS: u16 = 2;
+pub const AAAA: u16 = 28;
+/// A name has at most 127 labels, and each may follow a pointer. The limit ends a loop of pointers.
+const STEPS_MAX: usize = 256;
+
+#[derive(Debug, PartialEq)]
+pub struct Record {
+    pub ttl: u32,
+    pub data: Data,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Data {
+    Address(IpAddr),
+    NameServer(String),
+}
+
+/// Asks for recursion, which a zone's own servers ignore.
+pub fn question(id: [u8; 2], name: &str, kind: u16) -> Vec<u8> {
+    let mut bytes = vec![id[0], id[1], 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+    for label in name.split('.').chain([""]) {
+        bytes.push(label.len() as u8);
+        bytes.extend_from_slice(label.as_bytes());
+    }
+    bytes.extend_from_slice(&kind.to_be_bytes());
+    bytes.extend_from_slice(&[0, 1]);
+    bytes
+}
+
+pub fn is_truncated(reply: &[u8]) -> bool {
+    reply.get(2).is_some_and(|flags| flags & 2 != 0)
+}
+
+/// The records of the name in `question`. `None` if `reply` is malformed, a refusal, or for another question.
+pub fn answers(question: &[u8], reply: &[u8]) -> Option<Vec<Record>> {
+    let number = |at: usize| Some(u16::from_be_bytes([*reply.get(at)?, *reply.get(at + 1)?]));
+    // Code 3 says that the name does not exist.
+    if reply.get(..2) != question.get(..2) || !matches!(number(2)? & 0x800f, 0x8000 | 0x8003) {
+        return None;
+    }
+    let (asked, _) = name_at(question, 12)?;
+    let (mut at, mut records) = (question.len(), Vec::new());
+    for _ in 0..number(6)? {
+        let (owner, head) = name_at(reply, at)?;
+        let ttl = u32::from(number(head + 4)?) << 16 | u32::from(number(head + 6)?);
+        at = head + 10 + usize::from(number(head + 8)?);
+        let bytes = reply.get(head + 10..at)?;
+        let data = match number(head)? {
+            _ if !owner.eq_ignore_ascii_case(&asked) => continue,
+            A => Data::Address(<[u8; 4]>::try_from(bytes).ok()?.into()),
+            AAAA => Data::Address(<[u8; 16]>::try_from(bytes).ok()?.into()),
+            NS => Data::NameServer(name_at(reply, head + 10)?.0),
+            _ => continue,
+        };
+        records.push(Record { ttl, data });
+    }
+    Some(records)
+}
+
+/// Returns the name with its final dot, and where the next field begins.
+fn name_at(message: &[u8], mut at: usize) -> Option<(String, usize)> {
+    let (mut name, mut next) = (String::new(), None);
+    for _ in 0..STEPS_MAX {
+        match usize::from(*message.get(at)?) {
+            0 => return Some((name, next.unwrap_or(at + 1))),
+            high @ 0xc0.. => {
+                next.get_or_insert(at + 2);
+                at = (high - 0xc0) << 8 | usize::from(*message.get(at + 1)?);
+            }
+            length => {
+                name += str::from_utf8(message.get(at + 1..at + 1 + length)?).ok()?;
+                name.push('.');
+                at += 1 + length;
+            }
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reply(question: &[u8], code: u8, records: &[&[u8]]) -> Vec<u8> {
+        let mut bytes = [question, &records.concat()].concat();
+        bytes[2..8].copy_from_slice(&[0x84, code, 0, 1, 0, records.len() as u8]);
+        bytes
+    }
+
+    #[test]
+    fn only_the_records_of_the_asked_name_count_and_damage_is_no_answer() {
+        let asked = question([1, 2], "www.a.test", A);
+        let own = b"\xc0\x0c\0\x01\0\x01\0\x01\x51\x80\0\x04\xc0\0\x02\x01";
+        let of_parent = b"\xc0\x10\0\x01\0\x01\0\0\0\x3c\0\x04\xc0\0\x02\x02";
+        let server = b"\x03WWW\xc0\x10\0\x02\0\x01\0\0\0\x3c\0\x05\x02ns\xc0\x10";
+        let whole = reply(&asked, 0, &[own, of_parent, server]);
+        let address = Record { ttl: 86_400, data: Data::Address([192, 0, 2, 1].into()) };
+        let server = Record { ttl: 60, data: Data::NameServer("ns.a.test.".into()) };
+        assert_eq!(answers(&asked, &whole), Some(vec![address, server]));
+        assert!((0..whole.len()).all(|length| answers(&asked, &whole[..length]).is_none()));
+        assert_eq!(answers(&question([1, 3], "www.a.test", A), &whole), None, "another question");
+        assert_eq!(answers(&asked, &reply(&asked, 3, &[])), Some(vec![]), "no such name");
+        assert_eq!(answers(&asked, &reply(&asked, 5, &[])), None, "refused");
+        assert_eq!(answers(&asked, &reply(&asked, 0, &[&[0xc0, asked.len() as u8]])), None, "a loop");
+    }
+}

@@ -1,0 +1,204 @@
+//! Asks a zone's own name servers for the names that the handlers manage. A resolver's cache would hide both a change
+//! and the real TTL. `maint run` and `scripts/deploy` use this; the daemon never does.
+
+mod message;
+
+use core::net::{IpAddr, SocketAddr};
+use core::time::Duration;
+use std::io::{Read, Write};
+use std::net::{TcpStream, ToSocketAddrs, UdpSocket};
+use std::path::Path;
+
+use serde::Serialize;
+
+use crate::config::Config;
+use crate::delivery;
+use crate::driver::disk::files;
+use message::{A, AAAA, Data, NS, Record};
+
+/// The internal command for `scripts/deploy`: `__records FILE`.
+pub const RECORDS: &str = "__records";
+const PORT: u16 = 53;
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// A datagram may be lost.
+const TRIES: usize = 2;
+/// How many of a zone's servers are asked.
+const SERVERS_MAX: usize = 4;
+
+/// A name in `DNS_NAME` of a handler that one node runs for all.
+pub struct Managed<'a> {
+    pub handler: &'a delivery::Config,
+    pub name: String,
+}
+
+/// What a name's servers answer, taken together.
+#[derive(Default, Serialize)]
+pub struct Answer {
+    pub addresses: Vec<String>,
+    pub ttl: u64,
+}
+
+/// One line of `__records`.
+#[derive(Serialize)]
+struct Line<'a> {
+    name: &'a str,
+    /// False for a bare domain or a `www` that no handler has.
+    managed: bool,
+    handler: &'a str,
+    types: &'a str,
+    new_ttl: &'a str,
+    /// `null` if no server has answered.
+    answer: Option<Answer>,
+}
+
+pub fn managed(config: &Config) -> Vec<Managed<'_>> {
+    let mut all = Vec::new();
+    for handler in config.agent.handlers.iter().filter(|it| it.mode.publishes() && it.place.is_one()) {
+        for name in variable(handler, "DNS_NAME").split_ascii_whitespace() {
+            all.push(Managed { handler, name: name.trim_end_matches('.').to_ascii_lowercase() });
+        }
+    }
+    all
+}
+
+/// Returns a line of JSON for each managed name, and for the names that visitors would try instead.
+pub fn records(path: &Path) -> Result<String, String> {
+    let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
+    let mut names = managed(&config);
+    let count = names.len();
+    for index in 0..count {
+        let (handler, own) = (names[index].handler, names[index].name.clone());
+        let is_site = |name: &&str| !name.starts_with("www.") && !name.starts_with('*');
+        for parent in parents(&own).into_iter().filter(is_site) {
+            for name in [parent.into(), format!("www.{parent}")] {
+                if names.iter().all(|known| known.name != name) {
+                    names.push(Managed { handler, name });
+                }
+            }
+        }
+    }
+    let (mut client, mut lines) = (Client::default(), String::new());
+    for (index, name) in names.iter().enumerate() {
+        let line = Line {
+            name: &name.name,
+            managed: index < count,
+            handler: &name.handler.name,
+            types: variable(name.handler, "DNS_TYPES"),
+            new_ttl: variable(name.handler, "DNS_TTL"),
+            answer: client.look_up(name),
+        };
+        lines += &(serde_json::to_string(&line).unwrap_or_default() + "\n");
+    }
+    Ok(lines)
+}
+
+/// Remembers the servers that do not answer, so that each costs its timeout once.
+#[derive(Default)]
+pub struct Client {
+    silent: Vec<SocketAddr>,
+}
+
+impl Client {
+    /// Asks the handler's `DNS_SERVER`, or else the zone's servers. A CNAME has no addresses of its own.
+    pub fn look_up(&mut self, Managed { handler, name }: &Managed<'_>) -> Option<Answer> {
+        let (hosts, port) = match variable(handler, "DNS_SERVER") {
+            "" => (self.name_servers(name)?, PORT),
+            host => (vec![host.into()], variable(handler, "DNS_PORT").parse().unwrap_or(PORT)),
+        };
+        let kinds: &[u16] = match variable(handler, "DNS_TYPES").trim() {
+            "A" => &[A],
+            "AAAA" => &[AAAA],
+            _ => &[A, AAAA],
+        };
+        let mut answer: Option<Answer> = None;
+        for host in hosts.iter().take(SERVERS_MAX) {
+            let Ok(addrs) = (&**host, port).to_socket_addrs() else { continue };
+            for &kind in kinds {
+                let Some(records) = self.ask(addrs.as_slice(), name, kind) else { break };
+                answer.get_or_insert_default().add(&records);
+            }
+        }
+        answer
+    }
+
+    fn name_servers(&mut self, name: &str) -> Option<Vec<String>> {
+        let (settings, _) = files::read_bounded(Path::new("/etc/resolv.conf"), 1 << 16).ok()?;
+        let resolver = |line: &str| {
+            let addr = line.strip_prefix("nameserver")?.split_ascii_whitespace().next()?;
+            Some(SocketAddr::new(addr.parse().ok()?, PORT))
+        };
+        let resolvers: Vec<_> = settings.lines().filter_map(resolver).collect();
+        let mut hosts = Vec::new();
+        for zone in parents(name) {
+            for record in self.ask(&resolvers, zone, NS)? {
+                if let Data::NameServer(host) = record.data {
+                    hosts.push(host);
+                }
+            }
+            if !hosts.is_empty() {
+                break;
+            }
+        }
+        Some(hosts)
+    }
+
+    /// Takes the first of `servers` that answers.
+    fn ask(&mut self, servers: &[SocketAddr], name: &str, kind: u16) -> Option<Vec<Record>> {
+        let mut id = [0; 2];
+        getrandom::fill(&mut id).ok()?;
+        let question = message::question(id, name, kind);
+        for server in servers {
+            if self.silent.contains(server) {
+                continue;
+            }
+            match (0..TRIES).find_map(|_| exchange(*server, &question)) {
+                Some(reply) => return message::answers(&question, &reply),
+                None => self.silent.push(*server),
+            }
+        }
+        None
+    }
+}
+
+impl Answer {
+    fn add(&mut self, records: &[Record]) {
+        for record in records {
+            let Data::Address(addr) = record.data else { continue };
+            self.addresses.push(addr.to_string());
+            self.ttl = self.ttl.max(record.ttl.into());
+        }
+    }
+}
+
+/// Asks by UDP, and again by TCP if the answer does not fit (RFC 1035, 4.2).
+fn exchange(server: SocketAddr, question: &[u8]) -> Option<Vec<u8>> {
+    let any = if server.is_ipv4() { IpAddr::from([0; 4]) } else { IpAddr::from([0; 16]) };
+    let (socket, mut reply) = (UdpSocket::bind((any, 0)).ok()?, vec![0; 512]);
+    socket.set_read_timeout(Some(TIMEOUT)).ok()?;
+    socket.send_to(question, server).ok()?;
+    let (length, _) = socket.recv_from(&mut reply).ok().filter(|(_, from)| *from == server)?;
+    reply.truncate(length);
+    if message::is_truncated(&reply) {
+        let (mut stream, mut length) = (TcpStream::connect_timeout(&server, TIMEOUT).ok()?, [0; 2]);
+        stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+        stream.write_all(&[&(question.len() as u16).to_be_bytes(), question].concat()).ok()?;
+        stream.read_exact(&mut length).ok()?;
+        reply.resize(u16::from_be_bytes(length).into(), 0);
+        stream.read_exact(&mut reply).ok()?;
+    }
+    Some(reply)
+}
+
+/// `www.example.com` and `example.com` for `www.example.com`.
+fn parents(mut name: &str) -> Vec<&str> {
+    let mut all = Vec::new();
+    while let Some((_, above)) = name.split_once('.') {
+        all.push(name);
+        name = above;
+    }
+    all
+}
+
+fn variable<'a>(handler: &'a delivery::Config, name: &str) -> &'a str {
+    handler.env.iter().find(|(its, _)| **its == *name).map_or("", |(_, value)| value)
+}

@@ -1,0 +1,82 @@
+//! Tries each app's `verify` at the other servers.
+
+use std::io::{self, ErrorKind};
+
+use mio::net::TcpStream;
+
+use super::report::{Report, Test};
+use crate::check::attempt::{Outcome, Target};
+use crate::config::Config;
+use crate::driver::blocking;
+use crate::driver::os::clock::wait_until;
+use crate::safety::verify::PROBE_TIMEOUT;
+
+struct Probe<'a> {
+    server: &'a str,
+    target: Target,
+    stream: io::Result<TcpStream>,
+}
+
+/// A failure is only a note, because a firewall that admits only a CDN is a choice.
+pub fn others(report: &mut Report, config: &Config) {
+    for app in &config.agent.apps {
+        let (name, Some(verify)) = (&app.check.name, &app.policy.verify) else { continue };
+        let mut probes = Vec::new();
+        for server in config.servers.iter().filter(|it| *it.name != *config.agent.membership.node) {
+            for target in server.addresses(name).iter().map(|&addr| verify.target(addr)) {
+                let Some(addr) = target.addr() else { continue };
+                probes.push(Probe { server: &server.name, target, stream: TcpStream::connect(addr) });
+            }
+        }
+        // All connect at once, so a firewall that drops packets costs one timeout.
+        wait_until(PROBE_TIMEOUT, &mut || probes.iter_mut().filter_map(Probe::pending).count() == 0);
+        for of_server in probes.chunk_by_mut(|a, b| a.server == b.server) {
+            report.begin(Test::Verify, of_server[0].server);
+            tell(report, name, of_server);
+        }
+    }
+}
+
+/// One address that answers is enough, as for the daemon.
+fn tell(report: &Report, app: &str, probes: &mut [Probe<'_>]) {
+    let mut failure = None;
+    for probe in &mut *probes {
+        let outcome = probe.outcome();
+        let text = format!("{}: {}", probe.target, outcome.text());
+        match outcome {
+            Outcome::Pass(_) => return report.ok(&text),
+            Outcome::Wrong(_) | Outcome::NoStatus(_) => {
+                return report.ok(&format!("{text}, which counts if the other servers answer so too"));
+            }
+            _ => _ = failure.get_or_insert(text),
+        }
+    }
+    report.note(&format!(
+        "{}. If picored crashes on {}, that server is removed although {app} is healthy. Let the servers reach \
+         each other's port in the firewall, or correct \"verify\"",
+        failure.unwrap_or_default(),
+        probes[0].server
+    ));
+}
+
+impl Probe<'_> {
+    /// Returns `None` once the connection is made or has failed.
+    fn pending(&mut self) -> Option<io::Error> {
+        if let Ok(Some(error)) = self.stream.as_ref().ok()?.take_error() {
+            self.stream = Err(error);
+        }
+        self.stream.as_ref().ok()?.peer_addr().err()
+    }
+
+    fn outcome(&mut self) -> Outcome {
+        let timeout = || Err(ErrorKind::TimedOut.into());
+        if self.pending().is_some() {
+            self.stream = timeout();
+        }
+        // Close the connection first, because a simple server answers one client at a time.
+        match core::mem::replace(&mut self.stream, timeout()).map(drop) {
+            Ok(()) => blocking::attempt(&self.target, PROBE_TIMEOUT),
+            Err(error) => Outcome::Fail(blocking::why(&error, PROBE_TIMEOUT).into()),
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The servers of `--nodes`.
+
+use core::net::IpAddr;
+
+use crate::config::address;
+use crate::text::typed;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Node {
+    pub name: String,
+    pub addrs: Vec<IpAddr>,
+    /// Where `scripts/deploy` logs in, if a user was named.
+    pub ssh: Option<String>,
+}
+
+/// Parses entries such as `fra1=203.0.113.10` and `fra1=admin@203.0.113.10+203.0.113.11`. A name may come again with an
+/// address of the other family.
+pub fn parse(entries: &[String]) -> Result<Vec<Node>, String> {
+    let mut nodes = Vec::new();
+    for entry in entries {
+        add(&mut nodes, entry).map_err(|why| format!("--nodes {}: {why}", typed(entry)))?;
+    }
+    Ok(nodes)
+}
+
+fn add(nodes: &mut Vec<Node>, entry: &str) -> Result<(), String> {
+    let (name, rest) = entry.split_once('=').ok_or("write NAME=ADDRESS, or NAME=USER@ADDRESS")?;
+    let [(before_name, name), (before_addrs, addrs)] =
+        [name, rest].map(|part| part.trim().split_once('@').unwrap_or(("", part.trim())));
+    let user = if before_addrs.is_empty() { before_name } else { before_addrs };
+    address::node_name(name)?;
+    let index = nodes.iter().position(|node| node.name == name).unwrap_or(nodes.len());
+    if index == nodes.len() {
+        nodes.push(Node { name: name.into(), addrs: Vec::new(), ssh: None });
+    }
+    let earlier = nodes[index].addrs.len();
+    for addr in addrs.split('+') {
+        let addr = address::public_ip(addr)?;
+        if nodes.iter().any(|node| node.addrs.contains(&addr)) {
+            return Err("this address is listed twice".into());
+        }
+        let node = &mut nodes[index];
+        if let Some(other) = node.addrs[..earlier].iter().find(|other| other.is_ipv4() == addr.is_ipv4()) {
+            return Err(format!(
+                "this name comes twice. Give each server a name of its own, which need not be its host name. For one \
+                 server with both addresses, write {name}={other}+{addr}"
+            ));
+        }
+        node.addrs.push(addr);
+        if !user.is_empty() {
+            node.ssh.get_or_insert(format!("{user}@{addr}"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,56 @@
+//! A site's name or URL, as people type it.
+
+use core::net::IpAddr;
+
+use crate::text::{passwords, typed};
+
+pub struct Site {
+    /// In lower case, without a final dot.
+    pub name: String,
+    pub is_https: bool,
+    pub port: u16,
+    /// With the query. It begins with `/`.
+    pub path: String,
+}
+
+impl Site {
+    pub fn parse(text: &str) -> Result<Self, String> {
+        Self::read(text.trim()).ok_or_else(|| {
+            let text = typed(&passwords::hidden(text));
+            format!("{text}: write the site's name in ASCII, or a URL such as https://www.example.com/health")
+        })
+    }
+
+    fn read(text: &str) -> Option<Self> {
+        let text = text.split('#').next()?;
+        let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
+        let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+        let (name, port) = match host.split_once(':') {
+            Some((name, port)) => (name, Some(port.parse().ok()?)),
+            None => (host, None),
+        };
+        let is_https = match &*scheme.to_ascii_lowercase() {
+            "https" => true,
+            "http" => false,
+            "" => port != Some(80),
+            _ => return None,
+        };
+        let name = name.trim_end_matches('.').to_ascii_lowercase();
+        let is_label =
+            |label: &str| !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
+        let labels = name.strip_prefix("*.").unwrap_or(&name);
+        let is_name =
+            labels.contains('.') && labels.split('.').all(is_label) && name.parse::<IpAddr>().is_err();
+        let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
+        is_name.then_some(Self { name, is_https, port: port.unwrap_or(usual_port(is_https)), path })
+    }
+
+    /// `:8443`, or nothing for the scheme's usual port.
+    pub fn port_suffix(&self) -> String {
+        if self.port == usual_port(self.is_https) { String::new() } else { format!(":{}", self.port) }
+    }
+}
+
+fn usual_port(is_https: bool) -> u16 {
+    if is_https { 443 } else { 80 }
+}

@@ -1,0 +1,199 @@
+use super::*;
+
+fn site(name: &str, nodes: &str) -> Options {
+    let nodes = nodes::parse(&nodes.split(',').map(str::to_owned).collect::<Vec<_>>()).unwrap();
+    let (dns, mail) = (Some("cloudflare".into()), vec!["you@shop.test".into()]);
+    Options { names: name.split(' ').map(Into::into).collect(), dns, mail, nodes, ..Options::default() }
+}
+
+fn variables(site: &Options) -> String {
+    let (text, _) = file(site).unwrap();
+    let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Ok(String::new())).unwrap();
+    assert!(!text.contains("\"//") && text.lines().count() < 25 && config.notes.is_empty(), "{text}");
+    assert_eq!(super::super::advice::notes(&config), []);
+    config.agent.handlers[0].env.iter().map(|(name, value)| format!("{name}={value} ")).collect()
+}
+
+#[test]
+fn the_file_needs_no_edit_and_keeps_records_for_which_no_server_has_an_address() {
+    let both = "fra1=203.0.113.10,par1=198.51.100.7";
+    for (name, nodes, expected) in [
+        ("www.shop.test", both, "DNS_NAME=www.shop.test DNS_TYPES=A "),
+        ("http://Shop.test./health", both, "DNS_NAME=shop.test DNS_TYPES=A "),
+        ("a.shop.co.uk", "fra1=203.0.113.10,fra1=2001:db8::1", "DNS_NAME=a.shop.co.uk DNS_TYPES=A AAAA "),
+    ] {
+        let sorted =
+            |text: &str| text.split(' ').map(str::to_owned).collect::<std::collections::BTreeSet<_>>();
+        assert_eq!(sorted(&variables(&site(name, nodes))), sorted(expected));
+    }
+}
+
+#[test]
+fn each_provider_names_the_variable_that_its_handler_reads() {
+    for (provider, secret, _) in PROVIDERS {
+        let script = std::fs::read_to_string(format!("etc/handlers/{provider}")).unwrap();
+        assert!(script.contains(secret.split('=').next().unwrap()), "{provider}");
+    }
+}
+
+#[test]
+fn the_door_comes_only_by_its_flag_and_has_the_sites_port() {
+    for (name, port) in [("www.shop.test", "443"), ("http://www.shop.test/", "80")] {
+        let plain = site(name, "fra1=203.0.113.10,par1=198.51.100.7");
+        assert!(!file(&plain).unwrap().0.contains("fence"));
+        let fenced = Options { refuse: true, ..plain };
+        assert!(variables(&fenced).contains("DNS_NAME"));
+        assert!(file(&fenced).unwrap().0.contains(&format!(r#"/refuse", "{port}"], "mode": "fence""#)));
+    }
+}
+
+#[test]
+fn any_provider_of_lexicon_can_be_named() {
+    let with = |dns: &str| Options { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
+    assert!(variables(&with("lexicon:route53")).contains("LEXICON_PROVIDER=route53 "));
+    let (text, next) = file(&with("lexicon:porkbun")).unwrap();
+    assert!(
+        text.contains("/handlers/lexicon") && next.contains("\n  LEXICON_PORKBUN_AUTH_SECRET="),
+        "{next}"
+    );
+    assert!(file(&with("lexicon:njalla")).unwrap().1.contains("lists their names"));
+    for (dns, said) in
+        [("lexicon", "lexicon:NAME"), ("lexicon:a\"", "lexicon:NAME"), ("lexicon:gandi", "--dns gandi")]
+    {
+        assert!(file(&with(dns)).unwrap_err().contains(said), "{dns}");
+    }
+}
+
+#[test]
+fn what_is_missing_or_wrong_is_named() {
+    let good = || site("www.shop.test", "fra1=203.0.113.10");
+    for (site, said) in [
+        (Options { dns: None, ..good() }, "--dns must be one of"),
+        (Options { dns: Some("nsupdate".into()), ..good() }, "needs --dns-server"),
+        (Options { zone: Some("other.test".into()), ..good() }, "not in this zone"),
+        (Options { mail: vec!["a\"b".into()], ..good() }, "not a mail address"),
+        (Options { names: vec!["bücher.test".into()], ..good() }, "in ASCII"),
+        (Options { nodes: Vec::new(), ..good() }, "--nodes must list"),
+    ] {
+        assert!(file(&site).unwrap_err().contains(said), "{said}");
+    }
+}
+
+fn without_site(node: Option<&str>, join: &[String], nodes: &[Node]) -> Result<String, String> {
+    let options =
+        Options { node: node.map(Into::into), join: join.into(), nodes: nodes.into(), ..Options::default() };
+    file(&options).map(|(text, _)| text)
+}
+
+fn parse(text: &str) -> Config {
+    let parsed = Config::parse(text, "host1", Ok(()), &mut |_| Err("no file".into()));
+    parsed.unwrap_or_else(|problems| panic!("{problems:?}\n{text}"))
+}
+
+/// Returns the starter file with the example domain replaced.
+fn init(node: Option<&str>, join: &[String]) -> String {
+    without_site(node, join, &[]).unwrap().replace("example.com", "tiny.test")
+}
+
+#[test]
+fn init_prints_a_valid_configuration_with_placeholders() {
+    let config = parse(&without_site(None, &[], &[]).unwrap());
+    let [note] = config.notes.as_slice() else { panic!("{:?}", config.notes) };
+    assert_eq!(note.path, "apps.web.checks[0].https");
+    assert!(note.text.contains("example.com, and so do 2 more places: write your own"), "{}", note.text);
+    let config = parse(&init(None, &[]));
+    assert_eq!(config.agent.membership.node.as_ref(), "host1");
+    assert_eq!((config.agent.apps.len(), config.agent.handlers.len()), (1, 1));
+    assert_eq!(config.notes, []);
+    // The two alternative lines are for sites without HTTPS.
+    let plain = init(None, &[]).replace("\"checks\"", "\"// c\"").replace("\"verify\"", "\"// v\"");
+    let plain = parse(&plain.replace("\"//checks\"", "\"checks\"").replace("\"//verify\"", "\"verify\""));
+    assert_eq!((plain.agent.apps[0].check.checks.len(), plain.notes), (1, vec![]));
+    // With the suggested witness, a cluster of two causes no warning.
+    let text = init(None, &["198.51.100.7".into()]);
+    let notes = |text: &str| parse(text).notes.into_iter().map(|note| note.path).collect::<Vec<_>>();
+    assert_eq!(notes(&text), ["safety.witness"]);
+    assert_eq!(notes(&text.replace("\"//witness\"", "\"witness\"")), [""; 0]);
+    assert_eq!(config.log.file.as_deref(), Some("/var/log/picored.log"));
+    let config = parse(&init(Some("fra1"), &["198.51.100.7".into(), "par1.example.net".into()]));
+    assert_eq!(config.agent.membership.node.as_ref(), "fra1");
+    assert_eq!(config.agent.membership.join.len(), 2);
+}
+
+#[test]
+fn init_writes_one_file_for_all_nodes() {
+    let list = |text: &str| nodes::parse(&text.split(',').map(str::to_owned).collect::<Vec<_>>());
+    let all = list("host1=203.0.113.10,par1=198.51.100.7,host1=2001:db8::10").unwrap();
+    let config = parse(&without_site(None, &[], &all).unwrap());
+    assert_eq!((config.agent.publish, config.agent.membership.join.len()), (all[0].addrs.clone(), 2));
+    assert_eq!((all[0].addrs.len(), config.advertise), (2, "203.0.113.10:7946".parse().ok()));
+    for wrong in ["203.0.113.10", "a b=203.0.113.10", "fra1=fra1", "a=192.0.2.1,b=192.0.2.1", "=192.0.2.1"] {
+        assert!(list(wrong).unwrap_err().starts_with("--nodes "), "{wrong}");
+    }
+}
+
+#[test]
+fn options_that_would_make_an_invalid_file_are_refused() {
+    let twice = ["192.0.2.1".to_owned(), "192.0.2.1".to_owned()];
+    for (node, join, key) in
+        [(Some("a b"), &[][..], "node:"), (None, &["a b".to_owned()], "join[0]:"), (None, &twice, "join[1]:")]
+    {
+        let error = without_site(node, join, &[]).unwrap_err();
+        assert!(error.contains(key), "{error}");
+    }
+}
+
+#[test]
+fn keys_are_fresh_or_the_raw_ones() {
+    let (a, b) = (keygen(None).unwrap(), keygen(None).unwrap());
+    assert_ne!(a, b);
+    assert_eq!(base64::decode(&a).map(|key| key.len()), Some(32));
+    assert_eq!(keygen(Some("0123456789abcdef")).unwrap(), "MDEyMzQ1Njc4OWFiY2RlZg==");
+    assert!(keygen(Some("short")).unwrap_err().contains("5 bytes"));
+}
+
+const PAIR: &str = "fra1=203.0.113.10,par1=198.51.100.7";
+
+#[test]
+fn a_site_is_taken_as_people_type_it() {
+    for (typed, names, check) in [
+        ("HTTPS://WWW.Shop.test/Up#top", "www.shop.test", "https://www.shop.test/Up at localhost:443"),
+        ("shop.test:8443?a=b", "shop.test", "https://shop.test:8443/?a=b at localhost:8443"),
+        ("Http://shop.test:8080/", "shop.test", "http://127.0.0.1:8080/"),
+        ("*.a.test a.test A.test.", "*.a.test a.test", "https://a.test/ at localhost:443"),
+        ("a.test www.a.test/up", "a.test www.a.test", "https://www.a.test/up at localhost:443"),
+    ] {
+        let options = Options { dns: Some("deSEC".into()), ..site(typed, PAIR) };
+        assert!(variables(&options).contains(&format!("DNS_NAME={names} ")), "{typed}");
+        let config = parse_for("fra1", &file(&options).unwrap().0);
+        assert_eq!(config.agent.apps[0].check.checks[0].target.to_string(), check);
+    }
+    for wrong in ["ftp://a.test", "a.test:x", "a.test:0", "*.a.test", "a.test/1 a.test/2", "192.0.2.1"] {
+        assert!(file(&site(wrong, PAIR)).is_err(), "{wrong}");
+    }
+}
+
+fn parse_for(node: &str, text: &str) -> Config {
+    Config::parse(text, node, Ok(()), &mut |_| Ok(String::new())).unwrap()
+}
+
+#[test]
+fn servers_with_one_name_do_not_become_one_node() {
+    let twice = nodes::parse(&["debian=192.0.2.1".into(), "debian=192.0.2.2".into()]).unwrap_err();
+    assert!(twice.contains("debian=192.0.2.1+192.0.2.2"), "{twice}");
+    let (text, next) = file(&site("a.test", "fra1=admin@192.0.2.1+192.0.2.2")).unwrap();
+    assert!(text.contains(r#"["192.0.2.1", "192.0.2.2"], "ssh": "admin@192.0.2.1""#), "{text}");
+    assert!(next.contains("only one server"), "{next}");
+}
+
+#[test]
+fn a_file_that_is_written_again_keeps_its_key_and_a_broken_one_stays() {
+    let path = format!("{}/picored-init-{}", std::env::temp_dir().display(), std::process::id());
+    let write = |name| super::init(&Options { output: Some(path.clone()), ..site(name, PAIR) });
+    assert_eq!([write("a.test"), write("b.test")], [exit::DONE; 2]);
+    let [old, new] = [&format!("{path}.old"), &path].map(|path| files::read_secret(path).unwrap());
+    assert_eq!(old.replace("a.test", "b.test"), new);
+    fs::write(&path, "{ broken").unwrap();
+    assert_eq!((write("c.test"), &*fs::read_to_string(&path).unwrap()), (exit::USAGE, "{ broken"));
+    [&format!("{path}.old"), &path].into_iter().for_each(|path| fs::remove_file(path).unwrap());
+}
