@@ -33,7 +33,8 @@ cron_users() {
 enabled_service() {
     for entry in 'systemd /etc/systemd/system/multi-user.target.wants/picored.service' \
         'openrc /etc/runlevels/default/picored' \
-        'scanner /etc/service/picored' 'scanner /var/service/picored' 'scanner /run/service/picored'; do
+        'scanner /etc/service/picored' 'scanner /var/service/picored' 'scanner /run/service/picored' \
+        'scanner /service/picored'; do
         [ ! -e "${entry#* }" ] || { echo "$entry" && return; }
     done
     ! systemctl -q is-enabled picored 2>/dev/null || echo systemd picored.service
@@ -41,4 +42,35 @@ enabled_service() {
 disable_service() {
     systemctl disable --now picored >/dev/null 2>&1 || true
     [ ! -e /etc/init.d/picored ] || { rc-service picored stop && rc-update del picored; } >/dev/null 2>&1 || true
+}
+
+# Prints the kind of the enabled service, or cron, or foreground if something unknown has started `picored run`.
+current_supervisor() {
+    service=$(enabled_service)
+    if [ -n "$service" ]; then
+        echo "${service%% *}"
+    elif [ -n "$(crontabs '^[*].*picored.*--cron')" ]; then
+        echo cron
+    elif arguments_of picored | grep -v -e --cron -e ' maint ' -e ' __' | grep -q ' run '; then
+        echo foreground
+    fi
+}
+# Prints the supervisors that picored could use, the preferred one first.
+running_supervisors() {
+    if has_cron && cron_runs; then echo cron; fi
+    [ ! -d /run/systemd/system ] || echo systemd
+    [ ! -e /run/openrc/softlevel ] || echo openrc
+    [ -z "$(scan_directory runsvdir)" ] || echo runit
+    [ -z "$(scan_directory s6-svscan)" ] || echo s6
+}
+# Prints the directory that this program watches. /run/service does not count, because a reboot empties it.
+scan_directory() { # PROGRAM
+    for watched in $(arguments_of "$1"); do
+        for known in /etc/service /var/service /service; do
+            [ ! -d $known ] || [ "$(readlink -f -- "$watched")" != "$(readlink -f $known)" ] || { echo $known && return; }
+        done
+    done
+}
+arguments_of() { # PROGRAM
+    grep -lsx "$1" /proc/[0-9]*/comm | while read -r file; do tr '\0' ' ' 2>/dev/null <"${file%comm}cmdline" && echo; done
 }

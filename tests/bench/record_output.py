@@ -1,6 +1,6 @@
 """Turns the output of the measuring shell scripts into blocks of tests/FIGURES.md.
 
-Usage: record_output.py acceptance|soak|interop|hot|sim complete|incomplete <OUTPUT
+Usage: record_output.py acceptance|soak|interop|hot|sim|deploy complete|incomplete <OUTPUT
 """
 
 import os
@@ -61,7 +61,15 @@ def sim(_output: str) -> str:
     return record.caption("make sim", "FIRST", "SEEDS") + passed
 
 
+def deploy(output: str) -> str:
+    rows = [line.split("\t")[1:] for line in output.splitlines() if line.startswith("row\t")]
+    heads = ["Round trip", "3 servers", "16 servers", "Ratio"]
+    return record.caption("scripts/dev/deploy-times") + record.table(heads, rows)
+
+
 if __name__ == "__main__":
     block, complete = sys.argv[1], sys.argv[2] == "complete"
-    render = {"acceptance": acceptance, "soak": soak, "interop": interop, "hot": hot, "sim": sim}[block]
+    render = {"acceptance": acceptance, "soak": soak, "interop": interop, "hot": hot, "sim": sim, "deploy": deploy}[
+        block
+    ]
     record.put(record.page(), block, render(sys.stdin.read()) if complete else "", complete)

@@ -3,16 +3,13 @@
 //! The test provides what the README assumes: web servers, BIND, cron, and an operator who fills in the secret. It skips
 //! only `make static`, which must have run before.
 
-use std::path::Path;
 use std::time::Duration;
 
 use crate::bare;
-use crate::machines::{Machine, Net, wait_for, wait_up_to};
+use crate::machines::{Net, wait_for, wait_up_to};
+use crate::site::{DEPLOY, FILTER, NAMED, THREE, dns, furnished};
 
-const HOSTS: &str = "203.0.113.10 fra1\n198.51.100.7 par1\n192.0.2.5 nyc1\n192.0.2.53 dns\n198.18.0.1 desk";
 const SERVERS: [&str; 3] = ["fra1", "par1", "nyc1"];
-const PROGRAMS: [&str; 11] =
-    ["ssh", "sshd", "cron", "named", "tsig-keygen", "dig", "nsupdate", "nginx", "nsenter", "openssl", "nft"];
 
 /// Returns the code blocks of the README's setup section, as (language, text).
 fn blocks() -> Vec<(String, String)> {
@@ -36,13 +33,6 @@ fn next(blocks: &mut std::vec::IntoIter<(String, String)>, language: &str) -> St
     let (found, text) = blocks.next().expect("there is one more block");
     assert_eq!(found, language, "{text}");
     text
-}
-
-fn dns(desk: &Machine) -> Vec<String> {
-    let said = desk.run("dig +short +time=1 +tries=1 @192.0.2.53 www.example.com A || true");
-    let mut addresses: Vec<String> = said.lines().map(str::to_owned).collect();
-    addresses.sort();
-    addresses
 }
 
 /// Each mistake: the server, the commands that make and undo it there, and what `scripts/deploy` must say.
@@ -74,8 +64,6 @@ const MISTAKES: [(&str, &str, &str, &str); 5] = [
     ),
     ("nyc1", "pkill -x cron", "cron", "cron is not running"),
 ];
-const FILTER: &str = "nft 'add table inet t; add chain inet t in { type filter hook input priority 0; }'; nft add rule inet t in";
-const DEPLOY: &str = "cd /srv/picored; scripts/deploy --yes ~/picored.json";
 
 /// `scripts/deploy` must fail, name the server and the cause, and leave DNS and all servers as they were.
 fn is_caught(net: &Net, server: &str, cause: &str) {
@@ -123,7 +111,7 @@ fn mistakes_with_secrets(net: &Net) {
 #[test]
 fn the_readme_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched() {
     let Some(_) = bare::program() else { return };
-    let Some(net) = furnished() else { return };
+    let Some(net) = furnished(THREE) else { return };
     let (desk, name_server) = (net.at("desk"), net.at("dns"));
     let mut blocks = blocks().into_iter();
     let [steps, events, zone, secret_line] =
@@ -163,6 +151,8 @@ fn the_readme_leads_to_a_failover_and_each_mistake_is_told_before_dns_is_touched
     println!("{said}");
     assert!(said.contains("\nPICORED OK - fra1: 3 of 3"), "{said}");
     assert_eq!(dns(desk), ["192.0.2.5", "198.51.100.7", "203.0.113.10"]);
+
+    assert!(SERVERS.iter().all(|server| net.at(server).try_run("grep -q 'Subject:.*test' /var/mail/root")));
 
     // The README says: "stop the web server on par1".
     desk.run(&format!("{events} >~/events 2>&1 </dev/null &"));
@@ -207,59 +197,3 @@ fn later_changes(net: &Net) {
     assert!(code == 1 && said.contains("par1 keeps its old file"), "{said}");
     assert_eq!((has("rack"), pids()), ([true, false, false], before));
 }
-
-/// Creates servers with nginx, cron and sshd, a machine for BIND, and the operator's machine with the
-/// sources.
-fn furnished() -> Option<Net> {
-    let mut net = Net::new(&PROGRAMS)?;
-    for line in HOSTS.lines() {
-        let (address, name) = line.split_once(' ').expect("ADDRESS NAME");
-        net.add(name, address);
-    }
-    net.trust("desk", HOSTS);
-    net.at("desk").show(Path::new(env!("CARGO_MANIFEST_DIR")), "/srv/picored");
-    let desk = net.at("desk");
-    desk.run(CERTIFICATE);
-    let [key, certificate, ca] =
-        ["site.key", "site.pem", "ca.pem"].map(|name| desk.run(&format!("cat ~/{name}")));
-    for server in SERVERS {
-        let at = net.at(server);
-        at.write("/etc/nginx/site.key", &key);
-        at.write("/etc/nginx/site.pem", &certificate);
-        at.write("/etc/nginx/ca.pem", &ca);
-        at.run("mkdir -p /etc/ssl/certs && cat /etc/nginx/ca.pem >>/etc/ssl/certs/ca-certificates.crt");
-        // With BIND, nothing needs curl.
-        at.run("! curl=$(command -v curl) || mount --bind /dev/null $curl");
-        at.write("/etc/nginx/nginx.conf", NGINX);
-        at.write("/usr/local/sbin/sendmail", SENDMAIL);
-        at.run("chmod 755 /usr/local/sbin/sendmail; mkdir -p /var/log/nginx /var/lib/nginx && nginx");
-        at.run("ssh-keygen -q -A && /usr/sbin/sshd && cron");
-    }
-    let at = net.at("dns");
-    at.run("mkdir -p /var/lib/bind /run/named");
-    at.write(
-        "/var/lib/bind/example.com",
-        "$TTL 60\n@ SOA ns hostmaster 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\nwww A 198.18.0.99\nwww AAAA 2001:db8::10\n",
-    );
-    Some(net)
-}
-
-const NGINX: &str = "events { } pid /run/nginx.pid; error_log /var/log/nginx/error.log;
-http { access_log off; ssl_certificate site.pem; ssl_certificate_key site.key;
-    server { listen 80; return 301 https://www.example.com$request_uri; }
-    server { listen 443 ssl; server_name www.example.com; location / { return 200 OK; } } }\n";
-
-/// A CA, which stands in for a public one, and the site's certificate from it.
-const CERTIFICATE: &str = "cd; new='openssl req -x509 -newkey rsa:2048 -nodes -days 90'
-    $new -keyout ca.key -out ca.pem -subj /CN=authority &&
-    $new -keyout site.key -out site.pem -subj /CN=www.example.com -CA ca.pem -CAkey ca.key \
-        -addext subjectAltName=DNS:www.example.com -addext basicConstraints=CA:FALSE";
-
-/// A sendmail that writes to a file.
-const SENDMAIL: &str = "#!/bin/sh
-case $* in *-FCronDaemon*) exec cat >>/var/mail/cron ;; *) exec cat >>/var/mail/root ;; esac\n";
-
-const NAMED: &str = r#"options { directory "/var/lib/bind"; listen-on { 192.0.2.53; }; listen-on-v6 { none; };
-    pid-file none; session-keyfile none; recursion no; dnssec-validation no; };
-controls { };
-"#;

@@ -6,9 +6,11 @@
 mod support;
 
 mod bare;
+mod deploy;
 mod five_minutes;
 mod install;
 mod machines;
 mod package;
 mod recipes;
 mod reworded;
+mod site;

@@ -62,7 +62,8 @@ fn the_nightly_job_runs_on_one_server() {
 fn three_servers_that_ask_at_once_reboot_one_after_the_other() {
     let [crontab, by_hand] = recipe("Reboot one server at a time");
     let Some(cluster) = Cluster::start(&[]) else { return };
-    let job = crontab.replace("0 4 * * * root ", "").replace("sleep 60 && reboot", "touch /run/turn");
+    let job =
+        crontab.replace("0 4 * * * root ", "").replace("-- reboot", "--drain 1s --reboot -- touch /run/turn");
     cluster.servers().iter().for_each(|server| _ = server.run("touch /run/reboot-required"));
     cluster.servers().iter().for_each(|server| _ = server.run(&format!("({job}) >/run/job 2>&1 &")));
     let with_turn =
@@ -308,7 +309,7 @@ fn code_blocks(markdown: &str) -> impl Iterator<Item = &str> {
 /// The README's configuration for BIND, with shorter waits and only the witness that the test has.
 fn readme_config(server: &Machine) -> Value {
     let init = include_str!("../../README.md").split("picored-x86_64 ").nth(1).expect("the README has it");
-    let init = init.split('>').next().unwrap_or_default();
+    let init = init.split(" -o ").next().unwrap_or_default();
     let init = init.replace("--dns cloudflare", "--dns nsupdate --dns-server 192.0.2.53");
     let file = server.run(&format!("picored {init} 2>/dev/null"));
     let mut config: Value = serde_json::from_str(&file).expect("init prints JSON");

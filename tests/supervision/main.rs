@@ -6,6 +6,7 @@
 mod support;
 
 mod cron;
+mod deploy;
 mod managers;
 mod notify;
 mod room;

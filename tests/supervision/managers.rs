@@ -8,6 +8,11 @@ use serde_json::json;
 use crate::room::{Room, SOON, can_test, config, shipped};
 use crate::support::{Folder, picored, wait_for};
 
+/// Makes the folders that `openrc sysinit` would.
+pub const OPENRC: &str = "ip link set lo up; mkdir -p /etc/runlevels/default; for folder in starting started stopping \
+    inactive wasinactive failed hotplugged daemons options exclusive scheduled tmp; do mkdir -p /run/openrc/$folder; \
+    done; echo default >/run/openrc/softlevel";
+
 /// Asserts that the supervisor restarts a killed daemon, and that its `stop` and `start` commands work.
 fn supervises(room: &Room, stop: &str, start: &str) {
     let (first, _) = room.wait_for_daemon(None, SOON);
@@ -81,10 +86,7 @@ fn under_openrc() {
             // OpenRC is not process 1 here, and does not manage mounts.
             ("etc/rc.conf", "rc_provide=\"net\"\n"),
         ],
-        // The folders that `openrc sysinit` makes.
-        "ip link set lo up; mkdir -p /etc/runlevels/default; for folder in starting started stopping inactive wasinactive \
-         failed hotplugged daemons options exclusive scheduled tmp; do mkdir -p /run/openrc/$folder; done; \
-         echo default >/run/openrc/softlevel; rc-service picored start",
+        &format!("{OPENRC}; rc-service picored start"),
     );
     supervises(&room, "rc-service picored stop", "rc-service picored start");
     room.must("rc-service picored reload");

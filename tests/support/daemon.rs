@@ -261,7 +261,8 @@ pub fn wait_for_quiet(nodes: &[Daemon]) {
 pub fn readme_configuration() -> String {
     let command =
         include_str!("../../README.md").split("picored-x86_64 init ").nth(1).expect("the README has it");
-    let words = command.split('>').next().unwrap_or_default().split_whitespace().filter(|word| *word != "\\");
+    let words =
+        command.split(" -o ").next().unwrap_or_default().split_whitespace().filter(|word| *word != "\\");
     let output = Command::new(picored()).arg("init").args(words).output().expect("the binary was built");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("text")

@@ -1,0 +1,45 @@
+"""The modules of scripts/deploy. They need Python 3.9 and its standard library, on the operator's machine only.
+
+Decisions, without SSH:  wanted (the file), facts (a server as it is), plan (the difference), verdict (is it done?)
+Access:                  ssh (one connection), server (the functions of deploy-here), release (what is installed)
+The order of the work:   cluster (logs in), preflight (doctor), steps (a deploy), rolling (--run)
+"""
+
+import pathlib
+import re
+import sys
+import time
+from collections.abc import Callable
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+
+
+class Failure(Exception):
+    """Ends the run with this message."""
+
+    def __init__(self, text: str, code: int = 1) -> None:
+        super().__init__(printable(text))
+        self.code = code
+
+
+def printable(text: str) -> str:
+    """What a server says must not control the operator's terminal."""
+    return re.sub(r"\x1b\[[0-9;]*[A-Za-z]|[\x00-\x08\x0b-\x1f\x7f-\x9f]", "", text)
+
+
+def say(text: str = "") -> None:
+    print(printable(text), flush=True)
+
+
+def confirm(question: str) -> None:
+    print(f"{question} [y/N] ", end="", flush=True)
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise Failure("DNS was not touched. Every server keeps its old file.")
+
+
+def wait_for_none(seconds: float, find: Callable[[], list[str]], pause: float = 1) -> list[str]:
+    """Returns the faults that are left when the time is over."""
+    deadline = time.monotonic() + seconds
+    while (faults := find()) and time.monotonic() < deadline:
+        time.sleep(pause)
+    return faults

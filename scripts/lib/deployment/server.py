@@ -1,0 +1,95 @@
+"""Calls the functions of scripts/lib/deploy-here on one server."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+import socket
+from typing import Any
+
+from . import ROOT, Failure, say
+from .facts import Facts
+from .ssh import Lost, Ssh
+from .wanted import CONFIG, Entry, Files, parsed, settings
+
+FUNCTIONS = b"".join((ROOT / "scripts/lib" / name).read_bytes() for name in ("supervisor.sh", "deploy-here"))
+
+
+class Server:
+    def __init__(self, entry: Entry, ssh: Ssh) -> None:
+        """Logs in. The server's name may mean another machine, or none, so its address is the second choice."""
+        self.entry, self.name = entry, entry.name
+        problems = []
+        for host in [entry.login] if entry.login else filter(None, [entry.name, entry.address]):
+            login = entry.login or ssh.with_user(host)
+            try:
+                self.shell = ssh.open(login)
+                if host in (entry.login, entry.address) or self.is_meant():
+                    ssh.become_root(self.shell, login)
+                    self.shell.send(FUNCTIONS)
+                    return
+                problems.append(f"{login} is another machine")
+            except Lost as error:
+                problems.append(f"{login}: {error}")
+        raise Lost(f"{self.name}: cannot log in." + "".join(f"\n    {problem}" for problem in problems))
+
+    def is_meant(self) -> bool:
+        """Whether the name has led to the machine at the entry's address, or to one with that host name."""
+        _, said = self.shell.run('uname -n; echo "${SSH_CONNECTION-}"; PATH=$PATH:/sbin; ip address || true')
+        words = said.decode(errors="replace").replace("/", " ").split()
+        if not self.entry.address or self.entry.address in words or Facts(words[0]).is_called(self.name):
+            return True
+        with contextlib.suppress(OSError, UnicodeError):
+            return any(found[4][0] == self.entry.address for found in socket.getaddrinfo(self.name, None))
+        return False
+
+    def survey(self, paths: list[str]) -> Facts:
+        values: dict[str, Any] = dict(line.split("=", 1) for line in self.call("facts").splitlines())
+        facts = Facts(**values, members=self.ask("members").get("members", []), files=self.read([CONFIG]))
+        facts.files |= self.read([*{*paths, settings(facts.files).get("keys_file", CONFIG)} - {CONFIG}])
+        return facts
+
+    def read(self, paths: list[str]) -> Files:
+        try:
+            results = {path: self.attempt("cat", path) for path in paths}
+        except Lost:
+            # The error would quote a part of a secret.
+            raise Lost(f"{self.name}: the connection was lost") from None
+        return {path: content for path, (code, content) in results.items() if code == 0}
+
+    def stage(self, files: Files) -> None:
+        for path, content in files.items():
+            self.call("stage", path, data=content)
+
+    def apply(self, files: Files, old: Files, supervisor: str = "") -> str:
+        """Puts the files into effect, or else the old ones."""
+        self.stage(files)
+        code, said = self.attempt("apply", supervisor, *files)
+        if code:
+            say(f"{self.name}: {said.decode(errors='replace').strip()}")
+            self.stage({path: old[path] for path in files if path in old})
+            self.attempt("restore", *files)
+            raise Failure(
+                f"{self.name} keeps its old file, and so do the servers after it. Run deploy again to finish."
+            )
+        return said.decode(errors="replace").strip()
+
+    def ask(self, *command: str) -> Any:
+        """The daemon's reply, which is empty if none answers."""
+        return (self.objects("ask", *command, "--json") or [{}])[0]
+
+    def objects(self, *words: str) -> list[Any]:
+        return [value for line in self.attempt(*words)[1].splitlines() if (value := parsed(line, dict))]
+
+    def call(self, *words: str, data: bytes | None = None) -> str:
+        code, output = self.attempt(*words, data=data)
+        said = output.decode(errors="replace").strip()
+        if code:
+            raise Failure(f"{self.name}: {said or f'the step {words[0]} failed with exit code {code}'}")
+        return said
+
+    def attempt(self, *words: str, data: bytes | None = None) -> tuple[int, bytes]:
+        try:
+            return self.shell.run(shlex.join(words), data)
+        except Lost as error:
+            raise Lost(f"{self.name}: {error}. Run deploy again to finish.") from None

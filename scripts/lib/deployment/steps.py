@@ -1,0 +1,250 @@
+"""One deploy: survey, test, ask, act, and check the result. Each step can be repeated after an interruption."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from . import Failure, confirm, plan, preflight, say, verdict, wait_for_none
+from .cluster import Cluster, at_once, unreachable
+from .facts import Facts
+from .release import Release
+from .server import Server
+from .ssh import MARK
+from .wanted import CONFIG, gossip_keys, with_keys
+
+# For `settle`, the first checks, `hold_up` and a handler's run, or for a dead server to be declared failed.
+PATIENCE_SECS = 150
+
+
+def deploy(cluster: Cluster, release: Release, is_confirmed: bool) -> None:
+    deployment = Deployment(cluster, release)
+    reports = deployment.test()
+    preflight.show(reports)
+    advice = deployment.show_plan(reports)
+    if deployment.steps():
+        if not is_confirmed:
+            confirm("Go live?")
+        say()
+        deployment.act()
+    deployment.check_result(advice)
+
+
+class Deployment:
+    def __init__(self, cluster: Cluster, release: Release) -> None:
+        self.cluster, self.release = cluster, release
+        self.servers, self.wanted = cluster.servers, cluster.wanted
+        self.addresses = {entry.address for entry in self.wanted.entries} - {""}
+        self.facts = dict(at_once(self.survey, self.servers))
+        self.former = plan.to_retire(self.wanted, self.facts)
+        cluster.check_skipped({entry.name for entry in self.former})
+        self.leaving, self.unreached = self.reach_former()
+        found = [self.facts[server.name] for server in self.servers + self.leaving]
+        self.rotation = plan.rotation(self.wanted, found, is_complete=not cluster.skipped)
+        self.archives = {server.name: release.archive(self.facts[server.name].arch) for server in self.servers}
+        self.kept_out = plan.to_keep_out(self.wanted, self.facts, self.unreached)
+        self.work: dict[str, plan.Work] = {}
+
+    def survey(self, server: Server) -> tuple[str, Facts]:
+        server.call("begin", MARK, server.name)
+        return server.name, server.survey(list(self.wanted.files[server.name]))
+
+    def reach_former(self) -> tuple[list[Server], list[str]]:
+        """Returns the servers on which picored must be stopped, and the names of those that cannot be reached."""
+        is_renamed = {entry.name for entry in self.former for it in self.facts.values() if it.is_called(entry.name)}
+        entries = [it for it in self.former if it.address not in self.addresses and it.name not in is_renamed]
+        servers, lost = self.cluster.log_in(entries)
+        if running := {name: lost[name] for name in lost if any(name in it.peers() for it in self.facts.values())}:
+            raise unreachable(running)
+        leaving = []
+        for server in servers:
+            facts = server.survey([])
+            # The provider may have given the address to another of the operator's machines.
+            if facts.is_called(server.name) and (facts.members or facts.files):
+                server.call("begin", MARK, server.name)
+                self.facts[server.name] = facts
+                leaving.append(server)
+        return leaving, [entry.name for entry in entries if entry.name in {*lost, *self.cluster.skipped}]
+
+    # Before the question.
+
+    def test(self) -> dict[str, list[preflight.Line]]:
+        obstacles = dict(at_once(self.prepare, self.servers))
+        if any(obstacles.values()):
+            return {name: lines or [preflight.Line("note", "not tested")] for name, lines in obstacles.items()}
+        # A server that has missed a change of the key cannot answer until it gets the new one.
+        key = set(self.rotation.keys[:1])
+        apart = {name for name, facts in self.facts.items() if facts.members and key - set(gossip_keys(facts.files))}
+        return preflight.examine(self.servers, self.cluster.skipped | apart)
+
+    def prepare(self, server: Server) -> tuple[str, list[preflight.Line]]:
+        facts, archive = self.facts[server.name], self.archives[server.name]
+        files = with_keys(self.wanted.copy_for(server.name, facts.host_name, self.kept_out), self.rotation.final)
+        try:
+            work = self.work[server.name] = plan.Work.of(facts, files, self.release, archive.digest)
+        except Failure as error:
+            return server.name, [preflight.Line("fail", str(error), "supervisor")]
+        if work.installs:
+            files = preflight.unpack(server, archive, files)
+            # The tests need the user. Without a configuration, an installed picored does nothing.
+            if self.release.user and not facts.files.get(CONFIG):
+                self.install(server)
+        server.stage(with_keys(files, self.rotation.keys))
+        return server.name, []
+
+    def steps(self) -> list[str]:
+        alike: dict[str, list[str]] = {}
+        for server in self.servers:
+            alike.setdefault("; ".join(self.work[server.name].lines), []).append(server.name)
+        steps = [f"{', '.join(names)}: {lines}" for lines, names in alike.items() if lines]
+        for entry in self.former:
+            how = (
+                "it cannot be reached, and is kept out if it comes back" if entry.name in self.unreached else "for good"
+            )
+            steps.append(f"{entry.name}: retire it from DNS and from the cluster ({how})")
+        known = {member["name"] for facts in self.facts.values() for member in facts.members}
+        if steps and (unseen := sorted(self.cluster.skipped & set(self.wanted.files) - known)):
+            steps.append(f"{', '.join(unseen)}: remove from DNS until picored runs there, whatever the dry run says")
+        if self.rotation.keys and not self.rotation.final:
+            steps.append("change the gossip key, in three rounds and without a split")
+        return steps
+
+    def show_plan(self, reports: dict[str, list[preflight.Line]]) -> list[str]:
+        """Returns the advice that it has given."""
+        lines = [line for report in reports.values() for line in report]
+        of_handlers = plan.unique([f"{line.name} {line.text}" for line in lines if line.app])
+        say("\nWhat would change:")
+        for text in of_handlers or ["in DNS: unknown, because no handler has reported a dry run"]:
+            say(f"  {text}")
+        for text in self.steps() or ["on the servers: nothing"]:
+            say(f"  {text}")
+        advice = verdict.advice(self.servers[0].objects("records", f"{CONFIG}.new"), self.addresses)
+        if closed := plan.unique([line.name for line in lines if (line.test, line.verdict) == ("verify", "note")]):
+            advice.append(f"A crash of picored on {', '.join(closed)} would remove a healthy server: see verify above.")
+        for text in advice + self.omissions():
+            say(f"Note: {text}")
+        return advice
+
+    def omissions(self) -> list[str]:
+        names = self.cluster.left_out()
+        lines = [f"{names} left out. The next deploy without --skip brings all up to date."] if names else []
+        return lines + ["The old gossip key stays in use until a deploy without --skip."] * bool(self.rotation.final)
+
+    # After it.
+
+    def act(self) -> None:
+        # The running servers come first, so that they expect the new ones.
+        busy = [server for server in self.servers if self.work[server.name].lines or self.rotation.keys]
+        busy.sort(key=lambda server: not self.facts[server.name].members)
+        for server in busy:
+            server.call("mark", "unfinished", "yes")
+            if self.work[server.name].installs:
+                say(self.install(server))
+        for server in self.servers + self.leaving:
+            self.accept_keys(server)
+        for server in busy:
+            work, facts = self.work[server.name], self.facts[server.name]
+            files = with_keys(work.files, self.rotation.during)
+            say(f"{server.name}: {server.apply(files, facts.files, work.supervisor)}")
+            facts.files = files
+        self.wait("the servers have the new file, but do not work together", self.membership_faults)
+        self.retire()
+        for server in busy:
+            files, current = self.work[server.name].files, self.facts[server.name].files
+            if files != current:
+                server.apply(files, current)
+                say(f"{server.name}: the old gossip key no longer works")
+        # A reload alone does not run a handler whose settings have changed.
+        self.sync()
+        at_once(lambda server: server.call("mark", "unfinished", ""), busy)
+
+    def install(self, server: Server) -> str:
+        supervisor, digest = self.work[server.name].supervisor, self.archives[server.name].digest
+        said = server.call("install_release", digest, supervisor, *self.release.options())
+        return said.replace(f"{self.facts[server.name].host_name}: ", f"{server.name}: ")
+
+    def accept_keys(self, server: Server) -> None:
+        """This also reloads a file that has the keys already, because an interrupted run may not have."""
+        facts = self.facts[server.name]
+        if facts.members and (self.rotation.keys or facts.unfinished):
+            files = with_keys(facts.files, self.rotation.accepting(gossip_keys(facts.files)))
+            if self.rotation.keys:
+                server.apply(files, facts.files)
+            else:
+                server.attempt("ask", "reload")
+            facts.files = files
+
+    def retire(self) -> None:
+        for server in self.leaving:
+            server.call("retire")
+            say(f"{server.name}: retired. Its secrets stay until you run scripts/uninstall --purge there")
+        names = {entry.name for entry in self.former}
+
+        def forget(server: Server) -> list[str]:
+            known = sorted(names & {member["name"] for member in server.ask("members").get("members", [])})
+            refused = [name for name in known if server.attempt("ask", "forget", name)[0]]
+            return [f"{name} is still a member" for name in refused if name not in self.cluster.skipped]
+
+        self.wait("a retired server is still running", forget)
+
+    def sync(self) -> None:
+        at_once(lambda server: server.attempt("ask", "sync"), self.servers)
+
+    # The result.
+
+    def check_result(self, given: list[str]) -> None:
+        first = self.servers[0]
+        self.wait("the servers have the file, but are not well", self.faults)
+        if self.dns_faults():
+            self.sync()
+            if faults := wait_for_none(PATIENCE_SECS, self.dns_faults, pause=3):
+                raise Failure(f"{'; '.join(faults)}. See `picored why`, and where the domain is delegated to.")
+        for server in self.servers:
+            self.send_mail(server)
+        say("\n" + first.attempt("ask", "status")[1].decode(errors="replace"))
+        records = self.records()
+        for record in records:
+            if record["managed"] and record["answer"]:
+                say(f"DNS answers {verdict.listed(set(record['answer']['addresses']))} for {record['name']}.")
+        for text in [it for it in verdict.advice(records, self.addresses) if it not in given] + self.omissions():
+            say(f"Note: {text}")
+
+    def membership_faults(self, server: Server) -> list[str]:
+        return verdict.of_membership(server.name, server.ask("status"), set(self.work))
+
+    def faults(self, server: Server) -> list[str]:
+        status = server.ask("status")
+        faults = verdict.of_membership(server.name, status, set(self.work))
+        return faults or verdict.of_handlers(status, server.ask("why"))
+
+    def dns_faults(self) -> list[str]:
+        first = self.servers[0]
+        if not (status := first.ask("status")):
+            return [f"picored on {first.name} does not answer"]
+        proxies = {name for name, run in plan.programs(self.work[first.name].files).items() if run[0] == "cloudflare"}
+        retired = {entry.address for entry in self.former} - self.addresses
+        return verdict.of_dns(self.records(), status, retired, proxies)
+
+    def records(self) -> list[Any]:
+        return self.servers[0].objects("records", CONFIG)
+
+    def send_mail(self, server: Server) -> None:
+        """Only a real mail shows that the mail server takes it. Each server has a mailer of its own."""
+        files = self.work[server.name].files
+        if not plan.mailers(files) or self.facts[server.name].mailed == plan.mail_digest(files):
+            return
+        for name, run in plan.mailers(files).items():
+            result = server.ask("test-handler", name, "--send")
+            if not result.get("succeeded"):
+                why = result.get("output", f"try `picored test-handler {name} --send` there").strip()
+                raise Failure(f"failover works, but {server.name} cannot send mail: {why}")
+            say(f"{server.name}: sent a test mail to {', '.join(run[1:])}; check that it arrives")
+        server.call("mark", "mailed", plan.mail_digest(files))
+
+    def wait(self, otherwise: str, find: Callable[[Server], list[str]]) -> None:
+        def of_all() -> list[str]:
+            found = at_once(lambda server: [f"\n  {server.name}: {fault}" for fault in find(server)], self.servers)
+            return [fault for faults in found for fault in faults]
+
+        if faults := wait_for_none(PATIENCE_SECS, of_all):
+            raise Failure(f"{otherwise}:{''.join(faults)}")

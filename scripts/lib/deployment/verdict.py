@@ -1,0 +1,95 @@
+"""Judges the JSON of `picored status`, `picored why` and `picored __records`. Each function returns sentences."""
+
+from typing import Any
+
+# The default of the DNS handlers. Many providers allow no less.
+TTL_GOOD = 60
+
+
+def of_membership(name: str, status: Any, expected: set[str]) -> list[str]:
+    """Whether the server is a working part of the cluster."""
+    if not status:
+        return ["picored does not answer"]
+    if status["node"] != name:
+        return [f"picored runs as {status['node']}"]
+    alive = {server["node"] for server in status["servers"] if server["state"] == "alive"}
+    faults = [f"it does not see {other}" for other in sorted(expected - alive)]
+    faults += [f"it makes no changes: {status['waiting']}"] if status["waiting"] else []
+    failing = [app for app in status["apps"] if app["state"] in ("down", "unknown") and not app["forced"]]
+    return faults + [f"{app['name']} is {app['state']}: {app['summary']}" for app in failing]
+
+
+def of_handlers(status: Any, why: Any) -> list[str]:
+    """Whether the server has nothing left to publish, and could take over."""
+    faults = [status["summary"]] if status["code"] > 1 and not status["overrides"] else []
+    for handler in status["handlers"]:
+        is_busy = handler["mode"] in ("sync", "picored1") and handler["phase"] != "idle"
+        if is_busy or handler["failing"] or handler["gave_up"]:
+            faults.append(f"the handler {handler['name']} is not done: {handler['waits'] or handler['said']}")
+    for server in status["servers"]:
+        if server["node"] == status["node"] and server["takes_over"] is False:
+            faults.append(f"it could not take over: {server['obstacle']}")
+    return faults + of_addresses(status, why)
+
+
+def of_addresses(status: Any, why: Any) -> list[str]:
+    """Whether the server is published for each app that is up there."""
+    up = set()
+    for app in status["apps"]:
+        is_withdrawn = any(one["node"] == status["node"] and one["withdrawn_by"] for one in app["instances"])
+        up |= {app["name"]} if app["state"] == "up" and not is_withdrawn else set()
+    published = [app for app in why.get("apps", []) if app["name"] in up and app["jobs"]]
+    own = [address for app in published for address in app["addresses"] if address["node"] == status["node"]]
+    # Version 0.3 has no flags, so any address that it does not want may be a backup.
+    due = [address for address in own if address["publish"] or "backup" not in address.get("flags", ["backup"])]
+    return [f"{address['address']} is not published: {address['why']}" for address in due if not address["shown"]]
+
+
+def of_dns(records: list[Any], status: Any, retired: set[str], proxies: set[str]) -> list[str]:
+    """`retired` has addresses. `proxies` has the handlers whose provider may answer with addresses of its own."""
+    sets = {app["name"]: set(app["publish"] or []) for app in status["apps"]}
+    ours = retired | {address for app in status["apps"] for one in app["instances"] for address in one["addrs"]}
+    faults = [f"{address} is retired, but stays published" for its in sets.values() for address in its & retired]
+    for record in records:
+        apps = [handler["app"] for handler in status["handlers"] if handler["name"] == record["handler"]]
+        if not record["managed"] or not record["answer"] or not apps:
+            continue
+        answered = set(record["answer"]["addresses"])
+        wanted = [of_types(record, sets[app]) for app in apps]
+        is_proxied = record["handler"] in proxies and answered and not answered & ours
+        if answered not in wanted and not is_proxied:
+            faults.append(f"DNS answers {listed(answered)} for {record['name']}, instead of {listed(wanted[0])}")
+    return faults
+
+
+def advice(records: list[Any], ours: set[str]) -> list[str]:
+    """What will spoil a failover although picored works. `ours` has the servers' addresses."""
+    lines = []
+    for record in records:
+        name, answer, handler = record["name"], record["answer"], record["handler"]
+        if not record["managed"]:
+            if answer and ours & set(answer["addresses"]):
+                lines.append(
+                    f"{name} points to these servers too, but has no failover. Add it to DNS_NAME in the handler "
+                    f"{handler}, after a space, or give it to picored init as a further name."
+                )
+            continue
+        if not answer:
+            lines.append(f"No name server answers for {name}, so only the handler {handler} can confirm its records.")
+        elif answer["ttl"] > TTL_GOOD:
+            lines.append(
+                f"{name} has a TTL of {answer['ttl']} s, so visitors can keep a dead address for that long. Unless "
+                f"the handler changes it, lower it to {TTL_GOOD} s at your DNS provider."
+            )
+        if record["new_ttl"].isdecimal() and int(record["new_ttl"]) > TTL_GOOD:
+            lines.append(f"DNS_TTL gives {name} a TTL of {record['new_ttl']} s, which slows a failover by that much.")
+    return lines
+
+
+def of_types(record: Any, addresses: set[str]) -> set[str]:
+    types = (record["types"] or "A AAAA").split()
+    return {address for address in addresses if ("AAAA" if ":" in address else "A") in types}
+
+
+def listed(addresses: set[str]) -> str:
+    return ", ".join(sorted(addresses)) or "no address"

@@ -1,0 +1,91 @@
+"""The operator's file and secrets, and each server's copy of them."""
+
+from __future__ import annotations
+
+import json
+import pathlib
+import re
+from dataclasses import dataclass
+from typing import Any
+
+from . import Failure
+
+CONFIG = "/etc/picored.json"
+# Contents by their path on a server.
+Files = dict[str, bytes]
+
+
+@dataclass
+class Entry:
+    """A server in "nodes"."""
+
+    name: str
+    address: str
+    login: str = ""
+
+
+@dataclass
+class Wanted:
+    entries: list[Entry]
+    # By server. A secret that is missing here stays as it is on the server.
+    files: dict[str, Files]
+
+    @staticmethod
+    def read(file: pathlib.Path, listing: str) -> Wanted:
+        """`listing` is the output of `picored __list`, which has checked the file."""
+        text = file.read_bytes()
+        config = settings({CONFIG: text})
+        lines = [line.split(" ", 1) for line in listing.splitlines()]
+        wanted = Wanted([], {})
+        for name, address in (rest.rsplit(" ", 1) for kind, rest in lines if kind == "server"):
+            wanted.entries.append(Entry(name, address.strip("-"), config["nodes"][name].get("ssh", "")))
+            wanted.files[name] = {CONFIG: text}
+            for path in (rest for kind, rest in lines if kind == "secret"):
+                for folder in file.parent, file.parent / name:
+                    if (copy := folder / pathlib.PurePath(path).name).is_file():
+                        wanted.files[name][path] = copy.read_bytes()
+        if not wanted.entries:
+            raise Failure(f'{file} has no "nodes": list the servers there, as picored init --nodes does')
+        if "node" in config and len(wanted.entries) > 1:
+            raise Failure(f'{file} sets "node", which would give all servers one name: remove that key')
+        return wanted
+
+    def copy_for(self, name: str, host_name: str, retired: list[str]) -> Files:
+        """The files as they are, except for what only deploy knows."""
+        files = dict(self.files[name])
+        config = settings(files)
+        if retired and "retired" not in config.setdefault("safety", {}):
+            config["safety"]["retired"] = retired
+            files[CONFIG] = json.dumps(config, indent=2, ensure_ascii=False).encode() + b"\n"
+        if name != host_name and "node" not in config:
+            # On the first line, so that the positions in messages stay right.
+            files[CONFIG] = files[CONFIG].replace(b"{", b'{ "node": %s,' % json.dumps(name).encode(), 1)
+        return files
+
+
+def parsed(text: bytes, kind: type) -> Any:
+    """A server's file may be missing or damaged. It then counts as empty."""
+    try:
+        value = json.loads(text)
+    except ValueError:
+        value = None
+    return value if isinstance(value, kind) else kind()
+
+
+def settings(files: Files) -> Any:
+    return parsed(files.get(CONFIG, b""), dict)
+
+
+def gossip_keys(files: Files) -> list[str]:
+    """The first one encrypts."""
+    config = settings(files)
+    return list(config.get("keys") or parsed(files.get(config.get("keys_file"), b""), list))
+
+
+def with_keys(files: Files, keys: list[str]) -> Files:
+    if not keys or keys == gossip_keys(files):
+        return files
+    listed = json.dumps(keys).encode()
+    if path := settings(files).get("keys_file"):
+        return {**files, path: listed}
+    return {**files, CONFIG: re.sub(rb'"keys"\s*:\s*\[[^]]*\]', b'"keys": ' + listed, files[CONFIG])}

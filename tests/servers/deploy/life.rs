@@ -1,0 +1,148 @@
+//! A cluster's life, in which the operator uses only the file and `scripts/deploy`.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::machines::{Machine, Net, wait_for, wait_up_to};
+use crate::site::{ADDRESSES, DEPLOY, NODES, THREE, deploy, dns, edit, init, new_dns_key, with_bind};
+
+/// The released version is built without picored-https.
+const SITE: &str = "http://www.example.com:8080/";
+const NYC1: &str = ADDRESSES[0];
+const PAR1: &str = ADDRESSES[1];
+const FRA1: &str = ADDRESSES[2];
+const OSA1: &str = "203.0.113.77";
+const SERVERS: [&str; 4] = ["fra1", "par1", "nyc1", "osa1"];
+
+#[test]
+fn dns_is_right_after_each_step() {
+    let Some(net) = with_bind(&format!("{THREE}\n{OSA1} osa1"), "") else { return };
+    let desk = net.at("desk");
+    init(desk, SITE, NODES);
+    deploy(desk, released(desk));
+    assert_eq!(dns(desk), ADDRESSES);
+    net.at("par1").run("nginx -s stop");
+    dns_becomes(desk, &[NYC1, FRA1]);
+    let (code, said) = desk.code(DEPLOY);
+    assert!(code == 1 && said.contains("--skip par1"), "{said}");
+    net.at("par1").run("nginx");
+
+    // The upgrade.
+    deploy(desk, "");
+    let sum = desk.run("sha256sum </srv/picored/target/static/picored-x86_64");
+    for server in SERVERS[..3].iter().map(|name| net.at(name)) {
+        assert_eq!(server.run("sha256sum </proc/$(pgrep -of '[_]_daemon')/exe"), sum);
+    }
+    assert_eq!(dns(desk), ADDRESSES);
+
+    init(desk, SITE, &format!("{NODES},osa1={OSA1}"));
+    assert!(!deploy(desk, "").contains("gossip key"));
+    assert_eq!(dns(desk), [NYC1, PAR1, FRA1, OSA1]);
+    a_second_run_changes_nothing(&net);
+    change_the_dns_key_while_one_is_dead(&net);
+    change_the_gossip_key(&net);
+    retire_a_running_and_a_dead_server(&net);
+}
+
+/// Returns the option that installs version 0.3. A shallow clone does not have that, and begins with this version.
+fn released(desk: &Machine) -> &'static str {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/dev/released");
+    let built = Command::new(script).arg("0.3").output().expect("it starts");
+    if built.status.code() == Some(3) {
+        println!("*** SKIPPED: the upgrade by deploy, because this tree does not have version 0.3");
+        return "";
+    }
+    desk.show(Path::new(String::from_utf8_lossy(&built.stdout).trim()), "/srv/released");
+    "--program /srv/released"
+}
+
+fn a_second_run_changes_nothing(net: &Net) {
+    let look = "find /etc/picored* /etc/cron.d /usr/local -type f -printf '%p %i %T@\n' | sort
+        grep -c 'event=\\(reload\\|started\\)' /var/log/picored.log";
+    let before = SERVERS.map(|name| net.at(name).run(look));
+    assert!(deploy(net.at("desk"), "").contains("on the servers: nothing"));
+    assert_eq!(SERVERS.map(|name| net.at(name).run(look)), before);
+}
+
+fn change_the_dns_key_while_one_is_dead(net: &Net) {
+    let (desk, nyc1) = (net.at("desk"), net.at("nyc1"));
+    power_off(nyc1);
+    dns_becomes(desk, &[PAR1, FRA1, OSA1]);
+    let secret = new_dns_key(net);
+    let have_it =
+        || SERVERS.map(|name| net.at(name).try_run(&format!("grep -qF {secret} /etc/picored/dns.env")));
+    let (code, said) = desk.code(DEPLOY);
+    assert!(code == 1 && said.contains("--skip nyc1") && have_it() == [false; 4], "{said}");
+    assert!(deploy(desk, "--skip nyc1").contains("nyc1 left out"));
+    assert_eq!(have_it(), [true, true, false, true]);
+    assert_eq!(dns(desk), [PAR1, FRA1, OSA1]);
+    power_on(nyc1);
+    deploy(desk, "");
+    assert_eq!(have_it(), [true; 4]);
+    assert_eq!(dns(desk), [NYC1, PAR1, FRA1, OSA1]);
+}
+
+fn change_the_gossip_key(net: &Net) {
+    let desk = net.at("desk");
+    let bad_packets = || SERVERS.map(|name| status(net.at(name))["counters"]["bad"].clone());
+    let serial = || desk.run("dig +short @192.0.2.53 example.com SOA");
+    let before = (bad_packets(), serial());
+    edit(desk, |file| file["keys"] = json!(["AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="]));
+    deploy(desk, "");
+    assert_eq!((bad_packets(), serial()), before);
+    assert!(
+        SERVERS
+            .iter()
+            .all(|name| net.at(name).run("cat /etc/picored.json") == desk.run("cat ~/picored.json"))
+    );
+}
+
+fn retire_a_running_and_a_dead_server(net: &Net) {
+    let [desk, fra1, par1, osa1] = ["desk", "fra1", "par1", "osa1"].map(|name| net.at(name));
+    power_off(par1);
+    wait_for("par1 to fail", || (status(fra1)["members"]["failed"] == 1).then_some(()));
+    init(desk, SITE, &format!("fra1={FRA1},nyc1={NYC1}"));
+    deploy(desk, "");
+    assert_eq!(dns(desk), [NYC1, FRA1]);
+    let now = status(fra1);
+    assert!(now["code"] == 0 && now["quorum"]["electorate"] == 2, "{now}");
+    run_cron_line(osa1);
+    assert_eq!(osa1.daemon(), "");
+
+    let serial = || desk.run("dig +short @192.0.2.53 example.com SOA");
+    let before = serial();
+    power_on(par1);
+    wait_for("par1 to be up and kept out", || {
+        let its = status(par1);
+        let own = its["apps"][0]["instances"].as_array()?.iter().find(|it| it["node"] == "par1")?;
+        (own["state"] == "up" && own["withdrawn_by"].is_string() && its["waiting"].is_null()).then_some(())
+    });
+    deploy(desk, "");
+    run_cron_line(par1);
+    assert_eq!((par1.daemon(), serial()), (String::new(), before));
+}
+
+fn power_off(server: &Machine) {
+    server.run("ip link set eth0 down; pkill -9 -x cron; pkill -9 picored");
+}
+
+fn power_on(server: &Machine) {
+    server.run("ip link set eth0 up; ip route add default dev eth0; cron");
+    run_cron_line(server);
+}
+
+/// Saves the wait for cron's next minute.
+fn run_cron_line(server: &Machine) {
+    server.run("sed -n 's/^@reboot *root //p' /etc/cron.d/picored | sh");
+}
+
+fn status(server: &Machine) -> Value {
+    serde_json::from_slice(&server.output("picored status -v --json").stdout).unwrap_or_default()
+}
+
+fn dns_becomes(desk: &Machine, addresses: &[&str]) {
+    wait_up_to(Duration::from_secs(120), "DNS to follow", || (dns(desk) == addresses).then_some(()));
+}

@@ -1,0 +1,119 @@
+"""Tests the decisions of scripts/deploy."""
+
+import itertools
+import json
+import pathlib
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "scripts/lib"))
+from deployment import Failure, plan, verdict
+from deployment.facts import Facts
+from deployment.release import Release
+from deployment.ssh import Shell
+from deployment.wanted import CONFIG, Entry, Wanted, gossip_keys, settings, with_keys
+
+
+def files(names, **more):
+    return {CONFIG: json.dumps({"nodes": {name: {} for name in names}, **more}).encode()}
+
+
+def wanted(names, **more):
+    return Wanted([Entry(name, "") for name in names], dict.fromkeys(names, files(names, **more)))
+
+
+def server(own, listed, members, **more):
+    common = {"state": "alive", "address": "[2001:db8::1]:7946"}
+    members = [{"name": it, "self": it == own, "version": None if it == "S" else "0.3", **common} for it in members]
+    return Facts(own, files=files(listed, **more), members=members, release="digest", supervisor="cron")
+
+
+def rounds(rings, keys, is_complete=True):
+    """Yields the servers' keys after each reload."""
+    rings, rotation = list(rings), plan.Rotation.between(rings, keys, is_complete)
+    for change in rotation.accepting, lambda _: rotation.during or keys, lambda _: rotation.final or keys:
+        for index, ring in enumerate(rings):
+            rings[index] = change(ring)
+            yield list(rings)
+
+
+class Keys(unittest.TestCase):
+    def assert_no_split(self, rings):
+        self.assertTrue(all(sender[0] in reader for sender in rings for reader in rings), rings)
+
+    def test_a_change_may_stop_anywhere_and_go_on_with_any_keys(self):
+        choices = [list(keys) for count in (1, 2) for keys in itertools.permutations("abc", count)]
+        for first, second in itertools.product(choices, repeat=2):
+            for interrupted in rounds([["a"]] * 3, first):
+                self.assert_no_split(interrupted)
+                for rings in rounds(interrupted, second):
+                    self.assert_no_split(rings)
+                self.assertEqual(rings, [second] * 3)
+
+    def test_a_skipped_server_stays_in_the_cluster(self):
+        for rings in rounds([["a"]] * 2, ["b"], is_complete=False):
+            self.assert_no_split([*rings, ["a"]])
+        self.assertEqual(list(rounds([*rings, ["a"]], ["b"]))[-1], [["b"]] * 3)
+
+    def test_keys_are_replaced_wherever_they_are_kept(self):
+        inline = files("a", keys=["x"], **{"// keys": 'as in "keys": ["1"]'})
+        for old in inline, {**files("a", keys_file="/k"), "/k": b'["x"]'}:
+            new = with_keys(old, ["y", "x"])
+            self.assertEqual((gossip_keys(old), gossip_keys(new)), (["x"], ["y", "x"]))
+            self.assertEqual({**settings(old), "keys": 0}, {**settings(new), "keys": 0})
+
+
+class Plans(unittest.TestCase):
+    def test_who_is_retired(self):
+        found = {"a": server("a", "abc", "abdS")}
+        self.assertEqual(plan.to_retire(wanted("ab"), found), [Entry("c", ""), Entry("d", "2001:db8::1")])
+        self.assertEqual(plan.to_retire(wanted("ab", join=["x"]), found), [Entry("c", "")])
+
+    def test_a_server_of_another_cluster_is_refused(self):
+        with self.assertRaisesRegex(Failure, "x runs in another cluster"):
+            plan.to_retire(wanted("ax"), {"a": server("a", "a", "a"), "x": server("x", "xyz", "xyz")})
+
+    def test_a_dead_server_is_kept_out_until_it_is_in_the_file_again(self):
+        found = {"a": server("a", "a", "a", safety={"retired": ["b", "c"]})}
+        self.assertEqual(plan.to_keep_out(wanted("ab"), found, ["d"]), ["c", "d"])
+
+    def test_only_a_difference_is_work(self):
+        facts = server("a", "a", "a")
+        self.assertEqual(plan.Work.of(facts, wanted("a").copy_for("a", "a", []), Release(), "digest").lines, [])
+        work = plan.Work.of(facts, wanted("a", keys=["secret"]).copy_for("a", "debian", []), Release(), "digest")
+        self.assertEqual(work.lines, [f"write {CONFIG} (node, keys)"])
+        for release, digest in (Release(), "other"), (Release(user="u"), "digest"), (Release(prefix="/o"), "digest"):
+            self.assertTrue(plan.Work.of(facts, facts.files, release, digest).installs)
+
+    def test_there_is_always_a_supervisor(self):
+        both = Facts(offered="cron systemd")
+        self.assertEqual([plan.choose_supervisor(both, no_cron) for no_cron in (False, True)], ["cron", "systemd"])
+        for facts, no_cron in (Facts(), False), (Facts(members=[{}]), True), (Facts(supervisor="foreground"), False):
+            self.assertRaises(Failure, plan.choose_supervisor, facts, no_cron)
+
+
+class Verdicts(unittest.TestCase):
+    def faults(self, answered, retired=(), proxies=()):
+        app = {"name": "web", "publish": ["1", "::1"], "instances": [{"addrs": ["1", "::1"]}, {"addrs": ["2"]}]}
+        record = {"name": "www", "managed": True, "handler": "dns", "types": "A", "answer": {"addresses": answered}}
+        status = {"apps": [app], "handlers": [{"name": "dns", "app": "web"}]}
+        return verdict.of_dns([record], status, set(retired), set(proxies))
+
+    def test_dns_must_have_the_published_set(self):
+        self.assertEqual(self.faults(["1"]) + self.faults(["9"], proxies=["dns"]), [])
+        for answered in [], ["1", "2"], ["2"]:
+            self.assertTrue(self.faults(answered) and self.faults(answered, proxies=["dns"]), answered)
+        self.assertTrue(self.faults(["9"]) and self.faults(["1"], retired=["1"]))
+
+
+class Shells(unittest.TestCase):
+    def test_data_arrives_whole_and_is_never_executed(self):
+        shell = Shell(["sh"])
+        self.addCleanup(shell.input.close)
+        for data in b"", b"\n", bytes(range(256)) * 999:
+            self.assertEqual(shell.run("cat", data), (0, data))
+        self.assertEqual(shell.run("false; cat", b"exit\n" * 99_999), (1, b""))
+        self.assertEqual(shell.run("echo here"), (0, b"here\n"))
+
+
+unittest.main()

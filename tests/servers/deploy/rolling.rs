@@ -1,0 +1,62 @@
+//! `scripts/deploy --run`, and so `picored maint run`.
+
+use serde_json::json;
+
+use crate::machines::{Net, wait_for};
+use crate::site::{ADDRESSES, DEPLOY, NODES, THREE, deploy, dns, edit, init, with_bind};
+
+const SERVERS: [&str; 3] = ["fra1", "nyc1", "par1"];
+/// The site is away for a second.
+const RELEASE: &str = "nginx -s stop; sleep 1; nginx; touch /run/released";
+/// Ends the connection and all of picored, and lets cron's line start that again.
+const REBOOT: &str = "#!/bin/sh
+setsid -f sh -c 'sleep 2; pkill -9 picored; pkill -f ^sshd:.root; touch /run/rebooted; sleep 1; picored run --cron' >/dev/null 2>&1\n";
+
+#[test]
+fn a_release_in_turn_fails_no_request_and_a_failure_stops_it() {
+    let Some(net) = with_bind(THREE, "") else { return };
+    let desk = net.at("desk");
+    init(desk, "http://www.example.com:8080/", NODES);
+    edit(desk, |file| {
+        // Longer than the margin that `maint run` adds.
+        file["handlers"]["dns"]["env"]["DNS_TTL"] = json!("12");
+        for (key, value) in [("interval", "2s"), ("timeout", "2s"), ("grace", "1s"), ("hold_up", "1s")] {
+            file["apps"]["web"][key] = json!(value);
+        }
+    });
+    deploy(desk, "");
+    the_zones_servers_are_found_through_a_resolver(&net);
+    let have = |file: &str| SERVERS.map(|name| net.at(name).try_run(&format!("test -e /run/{file}")));
+
+    desk.run("cd; python3 /srv/picored/tests/servers/deploy/visitors.py >requests 2>&1 &");
+    deploy(desk, &format!("--run '{RELEASE}'"));
+    let requests = desk.run("pkill python3 && cat ~/requests");
+    println!("{} requests", requests.lines().count());
+    assert!(
+        requests.lines().count() > 300 && requests.lines().all(|line| line.ends_with(" OK")),
+        "{requests}"
+    );
+    assert!(have("released") == [true; 3] && dns(desk) == ADDRESSES);
+
+    for (command, why) in [("touch /run/tried; exit 3", "exit 3"), ("nginx -s stop", "connection refused")] {
+        let (code, said) = desk.code(&format!("{DEPLOY} --drain 1s --run '{command}'"));
+        assert!(code == 1 && said.contains(why) && said.contains("Not touched: nyc1, par1"), "{said}");
+        assert!(have("tried") == [true, false, false] && dns(desk) == ADDRESSES[..2]);
+        wait_for("the reason", || net.at("par1").code("picored status").1.contains(why).then_some(()));
+    }
+
+    net.at("fra1").write("/usr/local/sbin/reboot", REBOOT);
+    net.at("fra1").run("chmod 755 /usr/local/sbin/reboot");
+    deploy(desk, "--skip nyc1,par1 --drain 1s --run 'nginx && /usr/local/sbin/reboot'");
+    assert!(have("rebooted") == [true, false, false] && dns(desk) == ADDRESSES);
+}
+
+/// The handlers for providers have no `DNS_SERVER`. A hundred addresses do not fit into a datagram.
+fn the_zones_servers_are_found_through_a_resolver(net: &Net) {
+    let said = net.at("fra1").run(
+        "umask 077; . /etc/picored/dns.env; echo nameserver 192.0.2.53 >/etc/resolv.conf
+        { echo server 192.0.2.53; seq -f 'add a.b.example.com 900 A 198.18.1.%g' 100; echo send; } | nsupdate -y $DNS_TSIG
+        sed '/DNS_SERVER/d; /DNS_NAME/s/www/a.b/' /etc/picored.json >/tmp/other; picored __records /tmp/other | sed q",
+    );
+    assert!(said.matches("198.18.1.").count() == 100 && said.contains("\"ttl\":900"), "{said}");
+}
