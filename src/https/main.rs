@@ -3,6 +3,7 @@
 
 mod certificate;
 mod client_cert;
+mod errors;
 mod trust;
 
 use core::time::Duration;
@@ -22,10 +23,11 @@ use picored::time::duration;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{ServerName, UnixTime};
-use rustls::{AlertDescription, ClientConfig, ClientConnection, Error};
+use rustls::{ClientConfig, ClientConnection, Error};
 
 use certificate::Certificate;
 use client_cert::ClientCert;
+use errors::explain;
 use trust::Trust;
 
 /// The request ends this much before the daemon's timeout, so that the reply can name the cause.
@@ -135,31 +137,6 @@ fn request(
         }
         (Err(error), _) => Err(explain(&error, target)),
     }
-}
-
-/// Says what an error means and what to do about it.
-fn explain(error: &io::Error, target: &HttpTarget) -> Outcome {
-    use AlertDescription::*;
-    let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
-        return fail(error_text(error));
-    };
-    if let Some(refusal) = trust::refusal(error) {
-        return refusal;
-    }
-    fail(match error {
-        Error::InvalidMessage(_) => "this port does not speak TLS; is it the port for plain HTTP?".into(),
-        Error::AlertReceived(UnrecognisedName | InternalError) => {
-            format!("the server refuses the TLS handshake; has it a certificate for {}?", target.host)
-        }
-        Error::AlertReceived(CertificateRequired | BadCertificate | UnknownCA | CertificateExpired) => {
-            format!("the server refuses this client ({error})")
-        }
-        Error::AlertReceived(ProtocolVersion | HandshakeFailure | InsufficientSecurity)
-        | Error::PeerIncompatible(_) => {
-            format!("no TLS connection ({error}); for an old TLS version or cipher, use checks/https")
-        }
-        _ => format!("no TLS connection ({error})"),
-    })
 }
 
 /// Adds to the text of a pass how long the certificate lasts.
