@@ -30,6 +30,12 @@ pub enum Name<'a> {
     MaintEnd,
     /// Why the dry runs of this handler fail.
     Retest(&'a str),
+    /// It changes when a dry run fails for another cause.
+    RetestHash,
+    /// When this app's certificate expires, in seconds since 1970, once that is near.
+    Certificate(&'a str),
+    /// The handler that has closed the node's door.
+    Door,
     /// Hashes of the settings that all nodes must share.
     Fingerprint,
     /// The runs of `HANDLER` or `HANDLER.APP`.
@@ -60,11 +66,14 @@ impl<'a> Name<'a> {
             Self::Until,
             Self::MaintEnd,
             Self::Fingerprint,
+            Self::RetestHash,
+            Self::Door,
         ];
         plain
             .into_iter()
             .chain(subject.strip_prefix("m.").map(Self::MaintWhy))
             .chain(subject.strip_prefix("h.").map(Self::Retest))
+            .chain(subject.strip_prefix("c.").map(Self::Certificate))
             .chain(with_subject.map(|kind| kind(subject)))
             .find(|known| known.is(name.as_bytes()))
     }
@@ -87,6 +96,9 @@ impl<'a> Name<'a> {
             Self::MaintWhy(node) => ("w.m.", node),
             Self::MaintEnd => ("t.end", ""),
             Self::Retest(handler) => ("w.h.", handler),
+            Self::RetestHash => ("t.dry", ""),
+            Self::Certificate(app) => ("w.c.", app),
+            Self::Door => ("t.door", ""),
             Self::Fingerprint => ("t.file", ""),
             Self::Handler(job) => ("h.", job),
             Self::Start => ("t.start", ""),

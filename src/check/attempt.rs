@@ -40,6 +40,10 @@ impl Target {
         }
     }
 
+    pub fn has_proxy_line(&self) -> bool {
+        matches!(self, Self::Http(http) if http.extras.proxy_protocol)
+    }
+
     pub fn is_https(&self) -> bool {
         matches!(self, Self::Http(http) if http.tls.is_some())
     }
@@ -56,13 +60,16 @@ pub struct HttpTarget {
     pub addr: SocketAddr,
     /// `addr` was written as `localhost`. See [`Target::fallback`].
     pub is_localhost: bool,
+    /// `addr` was written as `{addr}`. Behind NAT, the driver uses `localhost` instead.
+    pub is_published: bool,
     /// The Host header. Defaults to the host in the URL.
     pub host: Box<str>,
     /// Path and query, starting with `/`.
     pub path: Box<str>,
-    /// Status codes that pass; empty: 200 to 299.
+    /// Status codes that pass; empty: 200 to 299, and 429.
     pub status: Vec<u16>,
     pub body: Body,
+    pub extras: Extras,
     /// Set for HTTPS.
     pub tls: Option<Box<Tls>>,
 }
@@ -71,7 +78,17 @@ impl HttpTarget {
     /// A request without TLS that any 2xx answer passes.
     pub fn new(addr: SocketAddr, host: &str, path: &str) -> Self {
         let (host, path) = (host.into(), path.into());
-        Self { addr, is_localhost: false, host, path, status: Vec::new(), body: Body::Any, tls: None }
+        Self {
+            addr,
+            is_localhost: false,
+            is_published: false,
+            host,
+            path,
+            status: Vec::new(),
+            body: Body::Any,
+            extras: Extras::default(),
+            tls: None,
+        }
     }
 
     /// The URL that is requested, with any password hidden.
@@ -90,6 +107,14 @@ impl HttpTarget {
             false => self.addr.to_string(),
         }
     }
+}
+
+/// What a server may demand beside the request itself.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Extras {
+    /// Whole lines, each with its CRLF. The values are secrets.
+    pub headers: Box<str>,
+    pub proxy_protocol: bool,
 }
 
 /// The settings that only an HTTPS request has.
@@ -134,6 +159,8 @@ pub struct ExecTarget {
 pub enum Outcome {
     /// Carries a description, such as `http 200` or a plugin's output.
     Pass(Box<str>),
+    /// A pass that has found out more.
+    PassWith(Box<str>, Remarks),
     /// Carries the reason, such as `connection refused`.
     Fail(Box<str>),
     /// A server responded, but not as expected (`http 404`). Equal texts mean equal responses.
@@ -150,13 +177,40 @@ pub enum Outcome {
     NoResources(Box<str>),
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Remarks {
+    /// The status was 429, so the page itself was not seen.
+    pub is_rate_limited: bool,
+    pub certificate: Option<Expiry>,
+}
+
+/// The end of a server's certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expiry {
+    /// In seconds since 1970.
+    pub at: u64,
+    /// It should have been renewed by now.
+    pub is_near: bool,
+}
+
+impl Expiry {
+    /// ACME clients renew when a third of the lifetime is left, and people when a month is.
+    pub fn new(not_before: u64, at: u64, now: u64) -> Self {
+        Self { at, is_near: at.saturating_sub(now) < (at.saturating_sub(not_before) / 10).min(14 * 86_400) }
+    }
+}
+
 impl Outcome {
     pub fn passed(&self) -> bool {
-        matches!(self, Self::Pass(_))
+        matches!(self, Self::Pass(_) | Self::PassWith(..))
+    }
+    pub fn remarks(&self) -> Remarks {
+        if let Self::PassWith(_, remarks) = self { *remarks } else { Remarks::default() }
     }
     pub fn text(&self) -> &str {
         match self {
             Self::Pass(text)
+            | Self::PassWith(text, _)
             | Self::Fail(text)
             | Self::Wrong(text)
             | Self::ServerError(text)
@@ -314,5 +368,16 @@ mod tests {
         assert_eq!(Target::Unix("/run/app.sock".into()).to_string(), "unix /run/app.sock");
         let exec = Target::Exec(Box::new(exec(false)));
         assert_eq!(exec.to_string(), "exec /usr/lib/nagios/plugins/check_disk -w");
+    }
+
+    #[test]
+    fn an_expiry_is_near_only_well_after_the_usual_renewal() {
+        // In hours: the lifetime, what is left at a late renewal, and what is left when the alarm must be on.
+        for (lifetime, renewal, alarm) in
+            [(160, 48, 15), (90 * 24, 20 * 24, 8 * 24), (398 * 24, 15 * 24, 13 * 24)]
+        {
+            let is_near = |left: u64| Expiry::new(0, lifetime * 3_600, (lifetime - left) * 3_600).is_near;
+            assert_eq!([renewal, alarm].map(is_near), [false, true], "{lifetime}");
+        }
     }
 }

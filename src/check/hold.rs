@@ -58,6 +58,10 @@ impl Hold {
         self.until = self.until.map(|until| until.min(self.until_min));
     }
 
+    pub fn end(&mut self, now: Instant) {
+        self.until = self.until.and(Some(now));
+    }
+
     pub fn shown(&self) -> AppState {
         self.shown
     }

@@ -6,9 +6,10 @@
 
 mod body;
 
+use core::net::SocketAddr;
 use core::time::Duration;
 
-use super::attempt::{Body, HttpTarget, Outcome, clean};
+use super::attempt::{Body, HttpTarget, Outcome, Remarks, clean};
 use crate::limits::HTTP_HEAD_MAX;
 use body::{Framing, Matcher};
 
@@ -149,6 +150,11 @@ impl Exchange {
             false => self.status.contains(&code),
         };
         let verdict = match framing {
+            // A limit for each client hits the checks, while visitors get their pages.
+            _ if code == 429 && self.status.is_empty() => Verdict::Known(Outcome::PassWith(
+                "http 429: the site answers, but its rate limit counts the checks".into(),
+                Remarks { is_rate_limited: true, certificate: None },
+            )),
             _ if !passes => Verdict::Known(wrong(code, "")),
             _ if self.wanted == Body::Any => Verdict::Known(judged(code, Ok(()))),
             Err(reason) => Verdict::Known(judged(code, Err(reason.into()))),
@@ -293,14 +299,28 @@ fn request(target: &HttpTarget) -> Vec<u8> {
     }
     out.extend_from_slice(b" HTTP/1.1\r\nHost: ");
     out.extend(target.host.bytes().filter(u8::is_ascii_graphic));
+    out.extend_from_slice(b"\r\n");
+    let headers = &target.extras.headers;
+    let mut add = |name: &str, value: &str| {
+        let mut names = headers.lines().filter_map(|line| line.split_once(':'));
+        if !names.any(|(own, _)| own.eq_ignore_ascii_case(name)) {
+            out.extend_from_slice(format!("{name}: {value}\r\n").as_bytes());
+        }
+    };
     if let Some(credentials) = target.tls.as_ref().and_then(|tls| tls.credentials.as_deref()) {
-        out.extend_from_slice(b"\r\nAuthorization: Basic ");
-        out.extend(credentials.bytes().filter(u8::is_ascii_graphic));
+        add("Authorization", &format!("Basic {credentials}"));
     }
-    out.extend_from_slice(b"\r\nUser-Agent: picored/");
-    out.extend_from_slice(env!("CARGO_PKG_VERSION").as_bytes());
-    out.extend_from_slice(b"\r\nAccept: */*\r\nConnection: close\r\n\r\n");
+    add("User-Agent", concat!("picored/", env!("CARGO_PKG_VERSION")));
+    add("Accept", "*/*");
+    out.extend_from_slice(headers.as_bytes());
+    out.extend_from_slice(b"Connection: close\r\n\r\n");
     out
+}
+
+/// The line that begins a connection in version 1 of HAProxy's PROXY protocol (proxy-protocol.txt, 2.1).
+pub fn proxy_line(from: SocketAddr, to: SocketAddr) -> String {
+    let family = if to.is_ipv4() { 4 } else { 6 };
+    format!("PROXY TCP{family} {} {} {} {}\r\n", from.ip(), to.ip(), from.port(), to.port())
 }
 
 /// The longest wait for the rest of an answer. An endless page must not hold up its check.

@@ -1,13 +1,13 @@
 //! The messages between the daemon and `picored-https`, which makes HTTPS requests for it.
 //!
 //! The request goes to standard input, so that no password appears in the process list. It is a list of `name=value`,
-//! each followed by a NUL. The reply's first line is a word for the kind of [`Outcome`], and its text. A second line
-//! is for [`Trusted`]. During an upgrade the two programs have different versions, so names and words may be added but
+//! each followed by a NUL. The reply's first line is a word for the kind of [`Outcome`], and its text. Further lines
+//! are for [`Remarks`] and [`Trusted`]. During an upgrade the two programs have different versions, so names and words may be added but
 //! not changed.
 
 use core::time::Duration;
 
-use super::attempt::{Body, Exit, HttpTarget, Outcome, Tls, clean};
+use super::attempt::{Body, Exit, Expiry, HttpTarget, Outcome, Remarks, Tls, clean};
 
 /// The name of the program.
 pub const PROGRAM: &str = "picored-https";
@@ -24,6 +24,7 @@ const WORDS: [(&str, Kind); 6] = [
 
 /// Hashes of the chains of certificates that the program has verified, newest first. Verifying costs half of a check,
 /// so the daemon hands them back. A hash also covers the trust store's file and whether each certificate is in date.
+/// It is followed by the period in which the chain's roots are valid.
 #[derive(Debug, Default, PartialEq)]
 pub struct Trusted(pub Vec<Box<str>>);
 
@@ -58,6 +59,8 @@ pub fn request(target: &HttpTarget, tls: &Tls, timeout: Duration, trusted: &Trus
         Body::Contains(text) => add("body_contains", Some(text)),
         Body::Equals(text) => add("body_equals", Some(text)),
     }
+    add("headers", Some(&*target.extras.headers).filter(|lines| !lines.is_empty()));
+    add("proxy_protocol", target.extras.proxy_protocol.then_some(""));
     add("ca_file", tls.ca_file.as_deref());
     add("client_cert", tls.client_cert.as_deref());
     add("any_certificate", tls.any_certificate.then_some(""));
@@ -84,6 +87,8 @@ pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration, Trusted)> {
             "status" => target.status.push(value.parse().ok()?),
             "body_contains" => target.body = Body::Contains(value),
             "body_equals" => target.body = Body::Equals(value),
+            "headers" => target.extras.headers = value,
+            "proxy_protocol" => target.extras.proxy_protocol = true,
             "ca_file" => tls.ca_file = Some(value),
             "client_cert" => tls.client_cert = Some(value),
             "any_certificate" => tls.any_certificate = true,
@@ -101,18 +106,38 @@ pub fn parse_request(text: &str) -> Option<(HttpTarget, Duration, Trusted)> {
 pub fn reply(outcome: &Outcome, trusted: Option<&str>) -> String {
     let text = outcome.text();
     let word = WORDS.iter().find(|(_, kind)| kind(text.into()) == *outcome).map_or("fail", |(word, _)| word);
-    format!(
-        "{word} {}\n{}",
-        clean(text.as_bytes()),
-        trusted.map(|hash| format!("trusted {hash}\n")).unwrap_or_default()
-    )
+    let mut lines =
+        vec![format!("{} {}", if outcome.passed() { "pass" } else { word }, clean(text.as_bytes()))];
+    let Remarks { is_rate_limited, certificate } = outcome.remarks();
+    lines.extend(trusted.map(|hash| format!("trusted {hash}")));
+    lines.extend(is_rate_limited.then(|| "limited 1".into()));
+    lines
+        .extend(certificate.map(|it| format!("{} {}", if it.is_near { "expiring" } else { "valid" }, it.at)));
+    lines.join("\n") + "\n"
+}
+
+fn remarks(output: &[u8]) -> Remarks {
+    let mut remarks = Remarks::default();
+    for (word, value) in String::from_utf8_lossy(output).lines().filter_map(|line| line.split_once(' ')) {
+        remarks.is_rate_limited |= word == "limited";
+        if let ("valid" | "expiring", Ok(at)) = (word, value.parse()) {
+            remarks.certificate = Some(Expiry { at, is_near: word == "expiring" });
+        }
+    }
+    remarks
 }
 
 /// Reads the reply. A program that is missing, crashes or says something else proves nothing about the server.
 pub fn outcome(exit: &Exit, output: &[u8]) -> Outcome {
     let line = output.split(|&byte| byte == b'\n').next().unwrap_or_default();
     let said = |(word, kind): (&str, Kind)| {
-        Some(kind(clean(line.strip_prefix(word.as_bytes())?.strip_prefix(b" ")?).into()))
+        let text = clean(line.strip_prefix(word.as_bytes())?.strip_prefix(b" ")?);
+        Some(match (kind(text.into()), remarks(output)) {
+            (Outcome::Pass(text), remarks) if remarks != Remarks::default() => {
+                Outcome::PassWith(text, remarks)
+            }
+            (outcome, _) => outcome,
+        })
     };
     WORDS.into_iter().filter(|_| *exit == Exit::Code(0)).find_map(said).unwrap_or_else(|| {
         let printed = clean(output);
@@ -139,6 +164,7 @@ mod tests {
         };
         HttpTarget {
             is_localhost: flag,
+            extras: crate::check::attempt::Extras { headers: text.into(), proxy_protocol: flag },
             status: vec![200, 401],
             body: if flag { Body::Contains(text.into()) } else { Body::Equals(text.into()) },
             tls: Some(Box::new(tls)),

@@ -17,7 +17,7 @@ use crate::limits::CHECKS_MAX;
 use crate::rng::Rng;
 use crate::time::duration;
 use crate::time::{Instant, earliest};
-use attempt::{Outcome, Target};
+use attempt::{Expiry, Outcome, Target};
 use hold::Hold;
 use listener::Listener;
 use schedule::{Schedule, Step};
@@ -116,6 +116,8 @@ struct Check {
     number: usize,
     schedule: Schedule,
     listener: Listener,
+    /// From the last pass.
+    certificate: Option<Expiry>,
 }
 
 #[derive(Clone, Copy)]
@@ -163,7 +165,12 @@ impl App {
             } else {
                 self.next_number += 1;
                 let schedule = Schedule::new(check, rng, now);
-                Check { number: self.next_number - 1, schedule, listener: Listener::default() }
+                Check {
+                    number: self.next_number - 1,
+                    schedule,
+                    listener: Listener::default(),
+                    certificate: None,
+                }
             };
             found.schedule.reconfigure(check, now);
             self.checks.push(found);
@@ -196,6 +203,7 @@ impl App {
         let counts = self.failures_count(now);
         self.retired.retain(|retired| retired.number != check);
         if let Some(check) = self.checks.iter_mut().find(|known| known.number == check) {
+            check.certificate = outcome.remarks().certificate.or(check.certificate);
             check.schedule.handle_report(now, outcome, counts);
         }
         self.update_state(now);
@@ -282,6 +290,17 @@ impl App {
     /// Why the checks took the app down, until it is up again. Or why one cannot be started.
     pub fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
+    }
+
+    /// The most urgent one of the certificates that the checks have seen.
+    pub fn certificate(&self) -> Option<Expiry> {
+        self.checks.iter().filter_map(|check| check.certificate).min_by_key(|it| (!it.is_near, it.at))
+    }
+
+    /// Ends `hold_up`, because no other server is left.
+    pub fn end_hold(&mut self, now: Instant) {
+        self.hold.end(now);
+        self.update_state(now);
     }
 
     /// Drops the flap penalty. When too few other instances are up, an unstable one is better than none.
@@ -411,7 +430,8 @@ fn weight(schedule: &Schedule) -> u8 {
         (AppState::Unknown | AppState::Maint, false) => 3,
         (AppState::Up, true) if schedule.is_untried() => 2,
         (AppState::Up, true) => 4,
-        (AppState::Up, false) => 5,
+        (AppState::Up, false) if schedule.last().is_some_and(|(_, it)| it.remarks().is_rate_limited) => 5,
+        (AppState::Up, false) => 6,
     }
 }
 
@@ -427,6 +447,7 @@ fn describe(schedule: &Schedule) -> String {
                 cause::Cause::Check { fails: fails.min(fall), fall, outcome: outcome.text() }.to_string()
             }
         },
+        Some((_, outcome)) if outcome.remarks().is_rate_limited => "passed with http 429 (rate limit)".into(),
         Some(_) if schedule.state() == AppState::Up => "passed".into(),
         Some(_) => format!("{}/{rise} passed", schedule.passes().min(rise)),
     }

@@ -321,7 +321,7 @@ mod tests {
         [
             (FILE, &["keys", "keys_file", "nodes", "$schema"], vec![root]), // `nodes` shows in other keys
             (APP, &["interval", "fastinter", "timeout", "rise", "fall"], all("apps")), // shown with each check
-            (CHECK, &[], checks),
+            (CHECK, &["headers"], checks),
             (HANDLER, &["env", "env_file"], all("handlers")),
             (SAFETY, &[], vec![&root["safety"]]),
             (LOG, &[], vec![&root["log"]]),

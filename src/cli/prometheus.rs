@@ -57,6 +57,8 @@ impl Metrics {
             (app.state == AppState::Maint || own(app).withdrawn_by.is_some()).into()
         });
         add("app_wanted", "Whether this server should be published.", &|app| own(app).published.into());
+        let days = status.apps.iter().map(|app| (vec![&*app.name], app.certificate_days)).collect();
+        self.add("app_certificate_days", "Days until the certificate here expires.", &["app"], days);
     }
 
     fn handlers(&mut self, status: &Status) {

@@ -10,6 +10,7 @@ use super::key::Type;
 use super::report::Report;
 use super::schema::{APP, CHECK};
 use super::section::{Section, path};
+use super::web_check::Server;
 use super::{Reader, safety, units, verify, web_check};
 use crate::agent::AppConfig;
 use crate::check;
@@ -21,7 +22,13 @@ use crate::safety::{AllDown, AppPolicy, MinUp, Verify};
 const ALWAYS_UP: &str = "always_up";
 
 /// All apps, sorted by name.
-pub fn read(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec<AppConfig> {
+pub fn read(
+    report: &mut Report,
+    root: &Section<'_>,
+    reader: &Reader<'_>,
+    gossip: Option<IpAddr>,
+) -> Vec<AppConfig> {
+    let addr = publish(&mut Report::default(), root).first().copied().or(gossip);
     // A node may name an app that is beyond the limit.
     let all = root.spot("apps").and_then(|apps| apps.members(&mut Report::default()));
     let names: Vec<&str> = all.iter().flatten().map(|(name, ..)| *name).collect();
@@ -33,8 +40,10 @@ pub fn read(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec
         }
         read.push(report.nested(name, |report| {
             let programs = report.programs.len();
-            let app = app(report, name, spot, reader);
-            if served.as_ref().is_none_or(|served| served.contains(name)) {
+            let is_served = served.as_ref().is_none_or(|served| served.contains(name));
+            let app =
+                app(report, name, spot, reader, addr.or((!is_served).then_some(Ipv4Addr::LOCALHOST.into())));
+            if is_served {
                 return app;
             }
             // The checks still give `verify` its default, but their programs need not exist here.
@@ -47,7 +56,13 @@ pub fn read(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec
     read
 }
 
-fn app(report: &mut Report, name: &str, spot: &Spot<'_>, reader: &Reader<'_>) -> AppConfig {
+fn app(
+    report: &mut Report,
+    name: &str,
+    spot: &Spot<'_>,
+    reader: &Reader<'_>,
+    addr: Option<IpAddr>,
+) -> AppConfig {
     let section = Section::open(report, spot, APP);
     reader.nodes.check_names(report, &section, "prefer");
     reader.nodes.note_common(report, &section, "publish");
@@ -60,7 +75,9 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, reader: &Reader<'_>) ->
     }
     let always_up = section.written("checks") == ALWAYS_UP;
     report.show("checks", ALWAYS_UP);
-    let mut checks = if always_up { Vec::new() } else { checks(report, &section) };
+    let publish = publish(report, &section);
+    let server = Server { addr: publish.first().copied().or(addr), secrets_allowed: reader.secrets_allowed };
+    let mut checks = if always_up { Vec::new() } else { checks(report, &section, server) };
     let shared = |check: &CheckConfig| (Some(check.timeout), check.interval) == (timeout, interval);
     if let (Some(check), Some(spot)) = (checks.iter().find(|check| shared(check)), section.spot("timeout")) {
         longer_than_interval(report, &spot, check.timeout, check.interval);
@@ -69,7 +86,6 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, reader: &Reader<'_>) ->
     let verify = has_verify.then(|| verify::read(report, &section, &checks)).flatten();
     report.show("verify", verify::show(verify.as_ref()));
     checks.iter_mut().for_each(|check| check.listener = listener(check, verify.as_ref()));
-    let publish = publish(report, &section);
     if publish.is_empty() {
         report.hide("publish");
     }
@@ -89,7 +105,7 @@ fn app(report: &mut Report, name: &str, spot: &Spot<'_>, reader: &Reader<'_>) ->
     }
 }
 
-fn checks(report: &mut Report, app: &Section<'_>) -> Vec<CheckConfig> {
+fn checks(report: &mut Report, app: &Section<'_>, server: Server<'_>) -> Vec<CheckConfig> {
     let spots = match app.spot("checks") {
         Some(spot) if spot.value.text().is_some() => {
             report.wrong_type(&spot, "a list of checks, or \"always_up\"");
@@ -99,7 +115,7 @@ fn checks(report: &mut Report, app: &Section<'_>) -> Vec<CheckConfig> {
     };
     let (mut checks, mut shown) = (Vec::new(), Vec::new());
     for spot in &spots {
-        let (check, values) = report.capture(|report| check(report, spot, app));
+        let (check, values) = report.capture(|report| check(report, spot, app, server));
         checks.extend(check);
         shown.push(values);
     }
@@ -120,7 +136,7 @@ fn sets_tolerance(section: &Section<'_>) -> bool {
     section.is_set("interval") || section.is_set("fall")
 }
 
-fn check(report: &mut Report, spot: &Spot<'_>, app: &Section<'_>) -> Option<CheckConfig> {
+fn check(report: &mut Report, spot: &Spot<'_>, app: &Section<'_>, server: Server<'_>) -> Option<CheckConfig> {
     let section = Section::open(report, spot, CHECK);
     let quiet = &mut Report::default();
     let interval = section.duration_or(report, "interval", app.duration(quiet, "interval"));
@@ -137,7 +153,7 @@ fn check(report: &mut Report, spot: &Spot<'_>, app: &Section<'_>) -> Option<Chec
     if let Some(place) = section.spot("timeout").or_else(|| section.spot("interval")) {
         longer_than_interval(report, &place, timeout, interval);
     }
-    let target = target(report, spot, &section)?;
+    let target = target(report, spot, &section, server)?;
     Some(CheckConfig { target, interval, fastinter, listener: None, timeout, rise, fall })
 }
 
@@ -158,7 +174,7 @@ fn longer_than_interval(report: &mut Report, spot: &Spot<'_>, timeout: Duration,
 /// The keys that say what is checked.
 const KINDS: [&str; 5] = ["http", "https", "tcp", "unix", "exec"];
 
-fn target(report: &mut Report, spot: &Spot<'_>, section: &Section<'_>) -> Option<Target> {
+fn target(report: &mut Report, spot: &Spot<'_>, section: &Section<'_>, server: Server<'_>) -> Option<Target> {
     let mut kinds = KINDS.into_iter().filter(|kind| section.is_set(kind));
     let Some(kind) = kinds.next() else {
         if matches!(spot.value.kind, Kind::Object(_)) {
@@ -181,14 +197,15 @@ fn target(report: &mut Report, spot: &Spot<'_>, section: &Section<'_>) -> Option
         section.reject(report, key.name, &text);
     }
     match kind {
-        "http" => web_check::http(report, section),
+        "http" => web_check::http(report, section, server),
         "https" => {
             report.program(&section.spot("https")?, https::PROGRAM);
-            web_check::https(report, section)
+            web_check::https(report, section, server)
         }
         "tcp" => {
             let text = section.text(report, "tcp")?;
-            let Literal { addr, is_localhost } = section.parsed(report, "tcp", address::tcp(text))?;
+            let Literal { addr, is_localhost } =
+                section.parsed(report, "tcp", server.fill(text).and_then(|text| address::tcp(&text)))?;
             report.show(
                 "tcp",
                 if is_localhost { format!("localhost:{}", addr.port()) } else { addr.to_string() },
@@ -197,7 +214,10 @@ fn target(report: &mut Report, spot: &Spot<'_>, section: &Section<'_>) -> Option
         }
         "unix" => section.text(report, "unix").map(|path| Target::Unix(path.into())),
         _ => {
-            let argv = argv(report, section, "exec")?;
+            let mut argv = argv(report, section, "exec")?;
+            for argument in &mut argv[1..] {
+                *argument = section.parsed(report, "exec", server.fill(argument))?.into();
+            }
             Some(Target::Exec(Box::new(ExecTarget { argv, warn_ok: section.flag(report, "warn_ok") })))
         }
     }

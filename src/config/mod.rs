@@ -10,6 +10,7 @@ mod environment;
 mod examples;
 mod file;
 mod handlers;
+mod headers;
 pub mod key;
 pub mod keys;
 mod lists;
@@ -237,7 +238,8 @@ fn read_node(
     let root = overlaid.as_ref().unwrap_or(common);
     let (bind, mut advertise) = cluster::addresses(report, root);
     let membership = cluster::read(report, root, reader, &bind, &mut advertise, read_secret);
-    let apps = report.nested("apps", |report| apps::read(report, root, reader));
+    let apps =
+        report.nested("apps", |report| apps::read(report, root, reader, advertise.map(|addr| addr.ip())));
     let handlers = report.nested("handlers", |report| handlers::read(report, root, &apps, read_secret));
     let safety = report.nested("safety", |report| safety::read(report, root));
     let publish = apps::publish(report, root);

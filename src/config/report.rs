@@ -5,10 +5,13 @@ use serde_json::{Map, Value};
 use super::file::{self, Kind, Spot};
 use super::units;
 use super::{Config, Problem};
+use crate::encoding::hash::gist;
 use crate::text::passwords;
 
 /// Further problems are only counted, to keep the output readable.
 const PROBLEMS_MAX: usize = 100;
+/// A mistake that more entries of `nodes` share is said once.
+const ALIKE_MAX: usize = 2;
 /// Messages shorten quoted strings to this length.
 const QUOTED_MAX: usize = 60;
 
@@ -171,6 +174,7 @@ impl Report {
 
 fn placed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
     found.sort_by_key(|found| found.at);
+    fold_nodes(&mut found);
     let more = found.len().saturating_sub(PROBLEMS_MAX);
     found.truncate(PROBLEMS_MAX);
     let mut places = file::Places::new(text);
@@ -181,6 +185,24 @@ fn placed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
         problems.push(Problem { count: more, ..Problem::unplaced("", format!("and {more} more")) });
     }
     problems
+}
+
+fn fold_nodes(found: &mut Vec<Found>) {
+    // The same words about the same key.
+    let kind = |it: &Found| {
+        let key = it.path.strip_prefix("nodes.")?.rsplit_once('.').map_or("", |(_, key)| key);
+        Some((gist(&it.text), gist(key)))
+    };
+    for index in 0..PROBLEMS_MAX {
+        let Some(first) = found.get(index).and_then(kind) else { continue };
+        let mut rest = found.split_off(index + 1);
+        let others = rest.iter().filter(|other| kind(other) == Some(first)).count();
+        if others >= ALIKE_MAX {
+            rest.retain(|other| kind(other) != Some(first));
+            found[index].text += &format!(" (and likewise in {others} more places in \"nodes\")");
+        }
+        found.append(&mut rest);
+    }
 }
 
 /// Returns `path.key`, with the key shortened and escaped.

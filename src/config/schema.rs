@@ -78,6 +78,8 @@ pub const CHECK: &[Key] = &[
     key("exec", List(usize::MAX, &Path(4095)), ""),
     key("host", Text(256), "").only(&["http"]),
     key("status", List(usize::MAX, &Whole(100, 599)), "").only(&["http", "https"]),
+    key("headers", Map(16), "").only(&["http", "https"]),
+    key("proxy_protocol", Flag, "false").only(&["http", "https"]),
     key("body_contains", Text(65536), "").only(&["http", "https"]),
     key("body_equals", Text(65536), "").only(&["http", "https"]),
     key("address", Text(64), "").only(&["https"]),

@@ -72,6 +72,9 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::MaintEnd
             | Name::MaintWhy(_)
             | Name::Retest(_)
+            | Name::RetestHash
+            | Name::Certificate(_)
+            | Name::Door
             | Name::Fingerprint,
         ) => true,
         Some(Name::Why(name)) => app(name).is_some(),

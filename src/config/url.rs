@@ -115,7 +115,15 @@ pub fn verify(text: &str) -> Result<Verify, String> {
         if has_scheme(text, "https") { Target::Http(Box::new(https(&url)?)) } else { witness(&url)? };
     let port = target.addr().map_or(0, |addr| addr.port());
     let Target::Http(http) = target else { return Ok(Verify::Tcp { port }) };
-    Ok(Verify::Http { port, host: None, path: http.path, status: Vec::new(), body: Body::Any, tls: http.tls })
+    Ok(Verify::Http {
+        port,
+        host: None,
+        path: http.path,
+        status: Vec::new(),
+        body: Body::Any,
+        extras: http.extras,
+        tls: http.tls,
+    })
 }
 
 const HTTPS_PORT: u16 = 443;
@@ -193,8 +201,15 @@ mod tests {
     fn verify_and_witness_are_endpoints() {
         assert_eq!(verify("tcp://{addr}:443"), Ok(Verify::Tcp { port: 443 }));
         let body = Body::Any;
-        let http =
-            Verify::Http { port: 81, host: None, path: "/x".into(), status: Vec::new(), body, tls: None };
+        let http = Verify::Http {
+            port: 81,
+            host: None,
+            path: "/x".into(),
+            status: Vec::new(),
+            body,
+            extras: Default::default(),
+            tls: None,
+        };
         assert_eq!(verify("http://{addr}:81/x"), Ok(http));
         assert_eq!(witness("tcp://1.1.1.1:53"), Ok(Target::Tcp(at("1.1.1.1:53"))));
         let Ok(Target::Http(http)) = witness("http://[::1]/") else { panic!("not http") };

@@ -5,7 +5,7 @@ use super::report::Report;
 use super::section::Section;
 use super::url;
 use crate::check::CheckConfig;
-use crate::check::attempt::{HttpTarget, Target, Tls};
+use crate::check::attempt::{Extras, HttpTarget, Target, Tls};
 use crate::safety::Verify;
 
 const NO_SITE: &str = "https takes the site's name from an \"https\" check, and this app has none; test the \
@@ -57,7 +57,7 @@ fn public_port(target: &Target) -> Option<u16> {
 /// reassigned.
 ///
 /// A check with the same port or path supplies the request and the expected response. For any other path only
-/// the Host header is copied, which strict servers require. See also `safety::verify`.
+/// the headers are copied, which strict servers require. See also `safety::verify`.
 fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
     let mut requests = checks.iter().filter_map(|check| match &check.target {
         Target::Http(http) => Some((public_port(&check.target)?, &**http)),
@@ -69,6 +69,7 @@ fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
         path: http.path.clone(),
         status: http.status.clone(),
         body: http.body.clone(),
+        extras: extras_at(port, http),
         tls: http.tls.as_deref().map(of_probe),
     };
     match verify {
@@ -82,11 +83,26 @@ fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
             {
                 return of_check(port, http);
             }
+            // The headers of an https check are never sent in the clear.
+            let extras = alike.clone().find(|it| it.0 == port).map(|(_, http)| extras_at(port, http));
             let named = alike.chain(requests).find(|(_, http)| site(http).is_some()).map(|(_, http)| http);
             let tls = tls.map(|own| of_probe(named.and_then(|http| http.tls.as_deref()).unwrap_or(&own)));
-            Verify::Http { port, host: named.and_then(site), path, status, body, tls }
+            Verify::Http {
+                port,
+                host: named.and_then(site),
+                path,
+                status,
+                body,
+                extras: extras.unwrap_or_default(),
+                tls,
+            }
         }
     }
+}
+
+/// The PROXY protocol belongs to the port that the check connects to.
+fn extras_at(port: u16, http: &HttpTarget) -> Extras {
+    Extras { proxy_protocol: http.extras.proxy_protocol && port == http.addr.port(), ..http.extras.clone() }
 }
 
 /// A password goes only to a server that has proved who it is. Without it, healthy servers answer 401 too.

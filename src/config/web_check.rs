@@ -1,13 +1,39 @@
 //! The settings of `http` and `https` checks.
 
+use core::net::IpAddr;
+
 use super::key::Type;
 use super::report::{Report, quoted};
 use super::section::Section;
-use super::{address, url};
-use crate::check::attempt::{Body, HttpTarget, Target};
+use super::{address, headers, url};
+use crate::check::attempt::{Body, Extras, HttpTarget, Target};
 use crate::text::passwords::hidden;
 
-pub fn http(report: &mut Report, section: &Section<'_>) -> Option<Target> {
+pub const ADDR: &str = "{addr}";
+
+/// The server that makes a check.
+#[derive(Clone, Copy)]
+pub struct Server<'a> {
+    /// The first address that it publishes for the app, if the file tells.
+    pub addr: Option<IpAddr>,
+    /// See [`super::Config::parse`].
+    pub secrets_allowed: &'a Result<(), String>,
+}
+
+impl Server<'_> {
+    /// Replaces `{addr}`. An IPv6 address gets brackets in a URL and before a port.
+    pub fn fill(self, text: &str) -> Result<String, String> {
+        let Some((before, after)) = text.split_once(ADDR) else { return Ok(text.into()) };
+        let addr = self
+            .addr
+            .ok_or("{addr} needs this server's address; set \"publish\", or list it in \"nodes\"")?;
+        let has_brackets = addr.is_ipv6() && (before.ends_with("//") || after.starts_with(':'));
+        let (open, close) = if has_brackets { ("[", "]") } else { ("", "") };
+        Ok(format!("{before}{open}{addr}{close}{}", after.replace(ADDR, &addr.to_string())))
+    }
+}
+
+pub fn http(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> Option<Target> {
     let host = section.text(report, "host");
     if let Some(text) = host.filter(|text| text.bytes().any(|b| !b.is_ascii_graphic() || b == b'/')) {
         section.reject(
@@ -16,14 +42,14 @@ pub fn http(report: &mut Report, section: &Section<'_>) -> Option<Target> {
             &format!("{} is not a Host header, as in \"www.example.com\"", quoted(text)),
         );
     }
-    let mut target = request(report, section, "http", url::http)?;
+    let mut target = request(report, section, server, "http", url::http)?;
     target.host = host.map_or(target.host, Into::into);
-    report.show("http", format!("http://{}{}", target.place(), target.path));
+    report.show("http", format!("http://{}{}", place(&target), target.path));
     report.show("host", &*target.host);
     Some(Target::Http(Box::new(target)))
 }
 
-pub fn https(report: &mut Report, section: &Section<'_>) -> Option<Target> {
+pub fn https(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> Option<Target> {
     let [ca_file, client_cert] =
         ["ca_file", "client_cert"].map(|key| section.text(report, key).map(Into::into));
     let any_certificate = section.flag(report, "any_certificate");
@@ -34,13 +60,16 @@ pub fn https(report: &mut Report, section: &Section<'_>) -> Option<Target> {
             "cannot be combined with \"any_certificate\"; use only one of them",
         );
     }
-    let mut target = request(report, section, "https", url::https)?;
+    let mut target = request(report, section, server, "https", url::https)?;
     if let Some(text) = section.text(report, "address") {
-        let at = section.parsed(report, "address", address::literal(text, Some(target.addr.port())))?;
-        (target.addr, target.is_localhost) = (at.addr, at.is_localhost);
+        let at = server.fill(text).and_then(|text| address::literal(&text, Some(target.addr.port())));
+        let at = section.parsed(report, "address", at)?;
+        target.addr = at.addr;
+        target.is_localhost = at.is_localhost;
+        target.is_published = text.contains(ADDR);
     }
     report.show("https", hidden(section.written("https")));
-    report.show("address", target.place());
+    report.show("address", place(&target));
     let tls = target.tls.as_mut()?;
     (tls.ca_file, tls.client_cert, tls.any_certificate) = (ca_file, client_cert, any_certificate);
     Some(Target::Http(Box::new(target)))
@@ -50,12 +79,20 @@ pub fn https(report: &mut Report, section: &Section<'_>) -> Option<Target> {
 fn request(
     report: &mut Report,
     section: &Section<'_>,
+    server: Server<'_>,
     key: &str,
     parse: fn(&str) -> Result<HttpTarget, String>,
 ) -> Option<HttpTarget> {
     let (status, body) = (status(report, section), body(report, section));
     let url = section.text(report, key)?;
-    Some(HttpTarget { status, body, ..section.parsed(report, key, parse(url))? })
+    let headers = headers::read(report, section, server.secrets_allowed);
+    let extras = Extras { headers, proxy_protocol: section.flag(report, "proxy_protocol") };
+    let plain = section.parsed(report, key, server.fill(url).and_then(|url| parse(&url)))?;
+    Some(HttpTarget { status, body, extras, is_published: url.contains("//{addr}"), ..plain })
+}
+
+fn place(target: &HttpTarget) -> String {
+    if target.is_published { format!("{ADDR}:{}", target.addr.port()) } else { target.place() }
 }
 
 fn status(report: &mut Report, section: &Section<'_>) -> Vec<u16> {
@@ -96,4 +133,71 @@ fn body(report: &mut Report, section: &Section<'_>) -> Body {
         section.reject(report, "body_contains", "must not be empty: every body contains that");
     }
     contains.map(Body::Contains).or(equals.map(Body::Equals)).unwrap_or(Body::Any)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::check::attempt::{Extras, Target};
+    use crate::config::Config;
+
+    fn parse(more: &str, app: &str) -> Result<Config, String> {
+        let text = format!(r#"{{ "insecure": true, {more} "apps": {{ "web": {{ {app} }} }} }}"#);
+        let parsed = Config::parse(&text, "n1", Ok(()), &mut |_| Ok(String::new()));
+        parsed.map_err(|problems| problems.iter().map(|problem| format!("{problem}\n")).collect())
+    }
+
+    #[test]
+    fn every_kind_of_check_takes_the_own_address() {
+        let app = r#""checks": [{ "http": "http://{addr}/" }, { "tcp": "{addr}:5" }, { "exec": ["/c", "{addr}"] }]"#;
+        let config =
+            parse(r#""nodes": { "n1": { "publish": ["2001:db8::1"] }, "n2": { "apps": [] } },"#, app)
+                .unwrap();
+        let targets =
+            Vec::from_iter(config.agent.apps[0].check.checks.iter().map(|it| it.target.to_string()));
+        assert_eq!(targets, ["http://[2001:db8::1]:80/", "tcp [2001:db8::1]:5", "exec /c 2001:db8::1"]);
+        assert_eq!(parse("", app).err().unwrap().matches("set \"publish\"").count(), 3);
+    }
+
+    #[test]
+    fn wrong_headers_are_refused_and_not_repeated() {
+        let long = format!(r#"{{ "A": "{}" }}"#, "hush".repeat(3_000));
+        for headers in [
+            r#"{ "A": "hush\r\nB: c" }"#,
+            r#""A: hush""#,
+            r#"{ "A: hush": "" }"#,
+            r#"{ "Host": "hush" }"#,
+            &long,
+        ] {
+            let app = format!(r#""checks": [{{ "https": "https://a.test/", "headers": {headers} }}]"#);
+            let said = parse("", &app).err().unwrap();
+            assert!(said.contains("headers") && !said.contains("hush"), "{said}");
+        }
+    }
+
+    #[test]
+    fn a_probe_gets_the_headers_only_with_the_checks_scheme_and_the_proxy_line_only_at_its_port() {
+        let check = r#"{ "https": "https://a.test/", "address": "localhost:8443", "headers": { "A": "b" }, "proxy_protocol": true }"#;
+        for (verify, headers, proxy_protocol) in [
+            ("tcp://{addr}:443", "A: b\r\n", false),
+            ("https://{addr}/other", "A: b\r\n", false),
+            ("https://{addr}:8443/", "A: b\r\n", true),
+            ("http://{addr}/", "", false),
+        ] {
+            let config = parse("", &format!(r#""checks": [{check}], "verify": "{verify}""#)).unwrap();
+            let probe = config.agent.apps[0].policy.verify.as_ref().unwrap().target([192, 0, 2, 1].into());
+            assert!(
+                matches!(probe, Target::Http(http) if http.extras == Extras { headers: headers.into(), proxy_protocol }),
+                "{verify}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_mistake_that_all_nodes_share_is_said_once() {
+        let nodes = Vec::from_iter((1..=64).map(|n| format!(r#""n{n}": {{ "publsh": [] }}"#))).join(",");
+        let said = parse(&format!(r#""nodes": {{ {nodes}, "x": {{ "tgs": 1 }} }},"#), r#""checks": []"#)
+            .err()
+            .unwrap();
+        assert!(said.lines().count() == 2 && said.contains("63 more places"), "{said}");
+    }
 }

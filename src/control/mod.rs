@@ -374,6 +374,8 @@ replies! {
         pub publish: Option<Vec<String>>,
         /// The safety rule that changed the desired set.
         pub guard: Option<String>,
+        /// Whole days until the certificate that an `https` check sees here expires.
+        pub certificate_days: Option<u64>,
         pub instances: Vec<Instance>,
         /// With `verbose` only.
         pub checks: Vec<Check>,

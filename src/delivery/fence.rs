@@ -140,9 +140,13 @@ impl Fence {
         }
     }
 
+    pub fn is_closed(&self) -> bool {
+        self.closed_until.is_some()
+    }
+
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
         let no_tag = Tag { state: Availability::Idle, number: 0, hash: Hash::Nothing };
-        let door = if self.closed_until.is_some() { Door::Closed } else { Door::Open };
+        let door = if self.is_closed() { Door::Closed } else { Door::Open };
         HandlerStatus { door: Some(door), ..self.state.status(config, world, no_tag) }
     }
 }

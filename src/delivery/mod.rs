@@ -28,7 +28,7 @@ use crate::membership::Member;
 use crate::rng::Rng;
 use crate::tags::{Entry, Name};
 use crate::time::{Instant, earliest};
-use event::{Findings, Outages, Publication};
+use event::{Causes, Findings, Outages, Publication};
 use handler::{Handler, Lifecycle, Work};
 pub use inputs::config::{Config, Mode, Place, Where};
 pub use inputs::event_kind::{EventKind, MemberEvent, Role};
@@ -42,6 +42,7 @@ pub use records::record::{Change, Record};
 use runs::context::{Outbox, Turn};
 pub use runs::output::{Action, Door, HandlerStatus, LastRun, Phase, Report, ReportKind, RunId, Signal};
 pub use runs::run::Run;
+use runs::run_state::RunState;
 pub use runs::waiting::{FirstRunWait, Waiting};
 pub use saved::Saved;
 use serf::coalesce::Coalescer;
@@ -133,7 +134,7 @@ impl Delivery {
         }
         let jobs: Vec<_> = others.iter().flat_map(|handler| handler.jobs()).collect();
         if world.is_past_settle {
-            review_jobs(&mut self.outages, &jobs);
+            review_handlers(&mut self.outages, &jobs, &of_events);
             events.extend(self.outages.review(&mut turn));
         }
         let publication = Publication { world, jobs: &jobs };
@@ -191,7 +192,7 @@ impl Delivery {
 
     /// Takes the state of something that only this node knows, such as its quorum. `why` is the cause of an alarm.
     pub fn handle_own_state(&mut self, kind: EventKind, app: Option<&str>, why: &str) {
-        self.outages.set_own(kind, app, why);
+        self.outages.set_own(kind, app, why, "");
     }
 
     /// Queues an event for `serf` handlers. `member` is `None` if it is no longer in the table.
@@ -292,6 +293,12 @@ impl Delivery {
         self.handlers.iter().filter_map(|it| Some((&*it.config.name, it.retest.last.failure.as_deref()?)))
     }
 
+    /// The name of the handler that keeps this server's door closed.
+    pub fn closed_door(&self) -> Option<&str> {
+        let is_closed = |handler: &&Handler| matches!(&handler.work, Work::Fence(fence) if fence.is_closed());
+        self.handlers.iter().find(is_closed).map(|handler| &*handler.config.name)
+    }
+
     /// Whether a run is under way that is not stuck.
     pub fn is_running(&self) -> bool {
         self.handlers.iter().chain(&self.retired).any(Handler::is_running)
@@ -355,17 +362,29 @@ impl Delivery {
 
 /// Raises or ends the alarm `handler-failing`. A reload or a restart resets the failures, so it ends only when the work is
 /// done.
-fn review_jobs(outages: &mut Outages, jobs: &[(&Config, &Job)]) {
-    match jobs.iter().find(|(_, job)| job.keeps_failing()) {
-        Some((config, job)) => {
-            let said = job.state.last.as_ref().map(LastRun::last_line).unwrap_or_default();
-            let why = format!("{} for {} keeps failing: {said}", config.name, job.app);
-            outages.set_own(EventKind::HandlerFailing, None, &why);
+fn review_handlers(outages: &mut Outages, jobs: &[(&Config, &Job)], channels: &[&mut Handler]) {
+    let (mut causes, mut is_done) = (Causes::default(), jobs.iter().all(|(_, job)| job.is_done()));
+    let mut add = |config: &Config, of_app: &str, state: &RunState| {
+        if causes.key.split(' ').all(|name| *name != *config.name) {
+            causes
+                .add(&config.name, format!("{}{of_app} keeps failing: {}", config.name, state.last_failure));
         }
-        None if jobs.iter().all(|(_, job)| job.is_done()) => {
-            outages.set_own(EventKind::HandlerRecovered, None, "")
+    };
+    for (config, job) in jobs.iter().filter(|(_, job)| job.keeps_failing()) {
+        add(config, &format!(" for {}", job.app), &job.state);
+    }
+    // Only another channel can tell of a broken one.
+    for handler in if channels.len() > 1 { channels } else { &[] } {
+        let Work::Events(queue) = &handler.work else { continue };
+        is_done &= !queue.has_failed_events();
+        if queue.state.retry.gave_up || queue.state.retry.is_failing() {
+            add(&handler.config, "", &queue.state);
         }
-        None => {}
+    }
+    if !causes.key.is_empty() {
+        outages.set_own(EventKind::HandlerFailing, None, &causes.text(), &causes.key);
+    } else if is_done {
+        outages.set_own(EventKind::HandlerRecovered, None, "", "");
     }
 }
 

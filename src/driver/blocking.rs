@@ -10,8 +10,8 @@ use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::children::{Job, check_outcome, exit, is_running, trampoline};
-use super::net::error_text;
 use super::net::request::Connection;
+use super::net::{advertise, error_text};
 use super::os::clock::wait_until;
 use crate::check::attempt::{Exit, Outcome, Target};
 use crate::check::http::Exchange;
@@ -21,6 +21,7 @@ use crate::text::duration;
 const KEPT_MAX: usize = 1 << 20;
 
 pub fn attempt(target: &Target, timeout: Duration) -> Outcome {
+    let target = &advertise::without_nat(target.clone());
     let result = match Job::check(target, timeout, &Default::default()) {
         Some(job) => run(job, timeout).map(|(exit, output)| check_outcome(target, &exit, &output)),
         None => connect(target, timeout),
@@ -31,8 +32,8 @@ pub fn attempt(target: &Target, timeout: Duration) -> Outcome {
 fn connect(target: &Target, timeout: Duration) -> io::Result<Outcome> {
     if let Target::Unix(path) = target {
         UnixStream::connect(&**path)?;
-    } else if let Some(addr) = target.addr() {
-        let connection = Connection::open(addr, target.fallback(), timeout)?;
+    } else {
+        let connection = Connection::open(target, timeout)?;
         if let Target::Http(http) = target {
             return connection.exchange(&mut &connection, &mut Exchange::new(http));
         }

@@ -24,3 +24,12 @@ impl Fnv {
         self.0
     }
 }
+
+/// The same for messages that differ only in words with digits, such as times, addresses and the IDs of requests.
+pub fn gist(message: &str) -> u32 {
+    let mut hash = Fnv::start();
+    for word in message.split(' ').filter(|word| !word.bytes().any(|byte| byte.is_ascii_digit())) {
+        hash.field(word.as_bytes());
+    }
+    hash.hash()
+}

@@ -11,7 +11,7 @@ use std::io::{self, ErrorKind, IsTerminal, Read, Write};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use picored::check::attempt::{HttpTarget, Outcome, Target, Tls};
+use picored::check::attempt::{Expiry, HttpTarget, Outcome, Remarks, Target, Tls};
 use picored::check::http::Exchange;
 use picored::check::https::{PROGRAM, parse_request, reply};
 use picored::config::address::{Host, host_port};
@@ -64,7 +64,7 @@ fn run() -> Result<String, Outcome> {
     let outcome = request(&mut session, &target, tls, timeout).unwrap_or_else(|failure| failure);
     let text = outcome.text();
     let outcome = match &outcome {
-        Outcome::Pass(_) if !tls.any_certificate => Outcome::Pass(with_expiry(text, &session).into()),
+        _ if outcome.passed() && !tls.any_certificate => with_expiry(outcome, &session),
         Outcome::Fail(_) | Outcome::Wrong(_) | Outcome::NoStatus(_)
             if client_cert.is_missed() && !tls.is_probe =>
         {
@@ -106,8 +106,8 @@ fn request(
     timeout: Duration,
 ) -> Result<Outcome, Outcome> {
     let within = duration::exact(timeout);
-    let fallback = Target::Http(Box::new(target.clone())).fallback();
-    let connection = Connection::open(target.addr, fallback, timeout - MARGIN_MAX.min(timeout / 10));
+    let connection =
+        Connection::open(&Target::Http(Box::new(target.clone())), timeout - MARGIN_MAX.min(timeout / 10));
     let connection = connection.map_err(|error| match error.kind() {
         _ if lacks_resources(&error) => untried(error_text(&error)),
         ErrorKind::TimedOut => fail(format!("no answer from {} within {within}", target.place())),
@@ -128,6 +128,10 @@ fn request(
     session.send_close_notify();
     let _ = session.write_tls(&mut socket);
     match (outcome, exchange.location().filter(|_| !tls.is_probe)) {
+        // A login page may have a header's value in its address.
+        (Ok(Outcome::Wrong(text)), Some(_)) if !target.extras.headers.is_empty() => {
+            Ok(Outcome::Wrong(format!("{text}, a redirect; check the URL and \"headers\"").into()))
+        }
         (Ok(Outcome::Wrong(text)), Some(to)) => Ok(Outcome::Wrong(
             format!("{text}, a redirect to {}; check a page that does not redirect", hidden(to)).into(),
         )),
@@ -139,20 +143,21 @@ fn request(
     }
 }
 
-/// Adds to the text of a pass how long the certificate lasts.
-fn with_expiry(text: &str, session: &ClientConnection) -> String {
+/// Adds to a pass how long the certificate lasts.
+fn with_expiry(pass: Outcome, session: &ClientConnection) -> Outcome {
     let first = session.peer_certificates().and_then(|chain| chain.first());
-    let Some(certificate) = first.and_then(|der| Certificate::parse(der)) else { return text.into() };
-    let left = certificate.not_after.saturating_sub(UnixTime::now().as_secs());
-    let expiry = match left / 3_600 {
+    let Some(certificate) = first.and_then(|der| Certificate::parse(der)) else { return pass };
+    let (text, now) = (pass.text(), UnixTime::now().as_secs());
+    let end = Expiry::new(certificate.not_before, certificate.not_after, now);
+    let expiry = match end.at.saturating_sub(now) / 3_600 {
         hours @ ..48 => format!("the certificate expires in {hours} hours"),
         hours => format!("the certificate expires in {} days", hours / 24),
     };
-    // ACME clients renew when a third of the lifetime is left, so by now the renewal has failed.
-    match left * 10 < certificate.not_after.saturating_sub(certificate.not_before) {
+    let text = match end.is_near {
         true => format!("WARNING: {expiry}; check its renewal. {text}"),
         false => format!("{text}, {expiry}"),
-    }
+    };
+    Outcome::PassWith(text.into(), Remarks { certificate: Some(end), ..pass.remarks() })
 }
 
 fn fail(text: String) -> Outcome {

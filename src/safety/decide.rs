@@ -133,7 +133,7 @@ impl Facts<'_> {
         match instance.member {
             _ if is_published => Choice::Publish,
             State::Suspect => Choice::Hold(Reason::Suspected { node }, None),
-            _ if held_until.is_some() && !self.needs_backup() => Choice::Hold(
+            _ if held_until.is_some() && !self.has_free_place() => Choice::Hold(
                 if flaps > 0 { Reason::Flaps { node } } else { Reason::JustBack { node } },
                 held_until,
             ),
@@ -153,15 +153,14 @@ impl Facts<'_> {
         if instance.absences.flaps > 0 && is_spare() { instance.absences.flaps } else { 0 }
     }
 
-    /// Whether a place within `publish_max` is free. Waiting would then leave it empty, or fill it only for seconds.
-    fn needs_backup(&self) -> bool {
+    /// Whether no published server stays, or fewer than `publish_max`. Waiting would then leave a place empty, or fill it
+    /// only for seconds.
+    fn has_free_place(&self) -> bool {
         let stays = |it: &&Instance| {
             has_instance(self.published.unwrap_or_default(), it) && !matches!(self.choose(it), Choice::Remove)
         };
-        self.policy
-            .backup
-            .as_ref()
-            .is_some_and(|it| self.instances.iter().filter(stays).count() < it.publish_max)
+        let places = self.policy.backup.as_ref().map_or(1, |it| it.publish_max);
+        self.instances.iter().filter(stays).take(places).count() < places
     }
 
     /// A failed member is removed only after `node_down_after`, and only if its app does not answer either.

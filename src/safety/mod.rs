@@ -26,7 +26,7 @@ pub mod voters;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
-use crate::check::attempt::{Body, HttpTarget, Target, Tls, host_of};
+use crate::check::attempt::{Body, Extras, HttpTarget, Target, Tls, host_of};
 use crate::time::Instant;
 pub use addresses::{Address, Addresses};
 pub use reason::{Reason, advise};
@@ -94,6 +94,7 @@ pub enum Verify {
         path: Box<str>,
         status: Vec<u16>,
         body: Body,
+        extras: Extras,
         tls: Option<Box<Tls>>,
     },
 }
@@ -120,11 +121,11 @@ impl Verify {
     pub fn target(&self, addr: IpAddr) -> Target {
         match self {
             Self::Tcp { port } => Target::Tcp(SocketAddr::new(addr, *port)),
-            Self::Http { port, host, path, status, body, tls } => {
+            Self::Http { port, host, path, status, body, extras, tls } => {
                 let addr = SocketAddr::new(addr, *port);
                 let plain = HttpTarget::new(addr, &host.clone().unwrap_or_else(|| host_of(addr)), path);
                 let (status, body, tls) = (status.clone(), body.clone(), tls.clone());
-                Target::Http(Box::new(HttpTarget { status, body, tls, ..plain }))
+                Target::Http(Box::new(HttpTarget { status, body, extras: extras.clone(), tls, ..plain }))
             }
         }
     }

@@ -217,6 +217,20 @@ pub fn is_hold_needless(
     !may_return && published.is_some_and(|set| !set.iter().any(is_mine)) && !is_spare
 }
 
+/// Whether this node's held instance is the only hope: it is unpublished, and no other that serves or may serve is
+/// published or about to be.
+pub fn is_last_good(me: &str, instances: &[Instance], decision: &Decision, published: &[Address]) -> bool {
+    let may_serve = |instance: &Instance| {
+        let mut held = decision.held.iter().filter(|(address, _)| address.node == instance.node);
+        *instance.node == *me
+            || instance.is_good()
+            || held.any(|(_, why)| !matches!(why, Reason::LastIpv4 { .. }))
+    };
+    let desired = decision.desired.as_deref().unwrap_or_default();
+    let is_in = |instance| has_instance(published, instance) || has_instance(desired, instance);
+    !instances.iter().any(|instance| is_in(instance) && may_serve(instance))
+}
+
 /// Explains why healthy instances with a private address are left out.
 fn hold_private(decision: &mut Decision, private: &[&Instance]) {
     for instance in private.iter().filter(|instance| instance.is_good()) {

@@ -177,7 +177,7 @@ impl Comparison {
     fn handle(&mut self, outcome: &Outcome) -> bool {
         match (outcome, self.asked) {
             (Outcome::Fail(_) | Outcome::NotTried(_) | Outcome::NoResources(_), _) => {}
-            (Outcome::Pass(_), 0) => return true,
+            (Outcome::Pass(_) | Outcome::PassWith(..), 0) => return true,
             (Outcome::Wrong(_) | Outcome::ServerError(_) | Outcome::NoStatus(_), 0) => {
                 self.wrong.push(outcome.clone())
             }

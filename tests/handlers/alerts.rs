@@ -99,10 +99,18 @@ fn a_death_makes_two_mails_and_a_rolling_reboot_one_for_each_server() {
     }
     wait_for("the last return", SOON, || cluster.server.mails().concat().contains("web on n4, from"));
     let subjects = cluster.end();
-    let down = "api, web: n4 is down (its picored does not answer) and was removed; 3 of 4 servers serve";
+    let down = "api, web: n4 is down (not reachable) and was removed";
     assert_eq!(subjects[0], down);
-    assert!(subjects[1].ends_with("and published again; all is well"), "{subjects:#?}");
-    let is_planned = |subject: &String| subject.contains("as planned (maintenance: new kernel)");
+    assert!(
+        subjects[1].ends_with("; all is well") && cluster.server.mails()[1].contains("and published again"),
+        "{subjects:#?}"
+    );
+    let is_planned = |subject: &String| subject.contains("as planned");
+    assert!(
+        cluster.server.mails()[2..subjects.len()]
+            .iter()
+            .all(|mail| mail.contains("(maintenance: new kernel)"))
+    );
     assert!(subjects.len() <= 2 + 4 && subjects[2..].iter().all(is_planned), "{subjects:#?}");
     println!("{subjects:#?}");
 }

@@ -60,7 +60,7 @@ fn the_schedule_survives_a_restart_of_all_nodes_and_the_death_of_the_runner() {
     for_seeds(6, |seed| {
         let mut world = cluster(seed);
         world.crash("n3", Down::Machine);
-        let failed = |age| ("node-failed", "its picored does not answer", Some(age));
+        let failed = |age| ("node-failed", "not reachable", Some(age));
         assert_eq!(about(&mails(&mut world, 30), "n3").last(), Some(&failed(0)));
         for name in ["n1", "n2"] {
             world.crash(name, Down::Process);

@@ -37,12 +37,15 @@ fn mails(world: &mut World, minutes: u64) -> &[Mail] {
     &world.outside.mails[before..]
 }
 
-/// The summaries without their seconds and minutes, or else the events.
+/// The summaries in full length, without their seconds and minutes, or else the events.
 fn read(world: &mut World, minutes: u64) -> Vec<String> {
     let line = |Mail { told, .. }: &Mail| {
         let flags = [(told.is_planned, " planned"), (told.is_over, " over")];
         let flags: String = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| word).collect();
-        let words: Vec<&str> = told.summary.split(' ').collect();
+        let end = told.summary.find(" (and ").or(told.summary.find("; all is well"));
+        let summary =
+            [told.text.lines().next().unwrap_or_default(), end.map_or("", |at| &told.summary[at..])].concat();
+        let words: Vec<&str> = summary.split(' ').collect();
         let is_unit = |word: &&str| ["s", "min"].contains(&word.trim_end_matches([';', ',']));
         let word = |at: usize| if words.get(at + 1).is_some_and(is_unit) { "N" } else { words[at] };
         match told.summary.is_empty() {
@@ -79,7 +82,7 @@ fn a_server_that_dies_and_returns_makes_two_messages() {
         let mut world = cluster(seed, nodes, grouped);
         world.crash(&node, Down::Machine);
         let serve = format!("{} of {nodes} servers serve", nodes - 1);
-        let down = format!("web: {node} is down (its picored does not answer) and was removed; {serve}");
+        let down = format!("web: {node} is down (not reachable) and was removed; {serve}");
         assert_eq!(read(&mut world, 14), [down], "{}", mailbox::list(&world.outside.mails));
         world.start(&node);
         assert_eq!(
@@ -97,7 +100,7 @@ fn a_dead_picored_whose_site_serves_is_told_apart_and_followed_up() {
         let serves = "web: picored on n2 does not answer, but its site still serves and stays published";
         assert_eq!(read(&mut world, 10), [serves]);
         world.set_health("n2", "web", Health::Down);
-        let removed = "web: n2 is down (its picored does not answer) and was removed; 2 of 3 servers serve";
+        let removed = "web: n2 is down (not reachable) and was removed; 2 of 3 servers serve";
         assert_eq!(read(&mut world, 10), [removed]);
 
         for (how, mark) in [(Down::Process, true), (Down::Machine, false)] {
@@ -251,10 +254,7 @@ fn maintenance_for_a_dead_server_stops_its_reminders_and_keeps_its_cause() {
         world.start("n2");
         let back = &mails(&mut world, 5)[0].told;
         let hours = back.down_for.map(|secs| (secs + 300) / 3_600);
-        assert_eq!(
-            (&*back.event, &*back.why, hours),
-            ("node-joined", "its picored does not answer", Some(4))
-        );
+        assert_eq!((&*back.event, &*back.why, hours), ("node-joined", "not reachable", Some(4)));
     });
 }
 
@@ -295,7 +295,7 @@ fn a_rolling_reboot_makes_one_message_for_each_server_and_no_alarm() {
         }
         world.run_for(mins(20));
         let (mails, list) = (&world.outside.mails, mailbox::list(&world.outside.mails));
-        assert!(mails.iter().all(|it| it.told.is_planned && it.told.summary.contains("kernel")), "{list}");
+        assert!(mails.iter().all(|it| it.told.is_planned && it.told.text.contains("kernel")), "{list}");
         // In a pair, the other server may also report that it had no quorum meanwhile.
         assert!((nodes..=4).contains(&mails.len()) && open_alarms(&world).is_empty(), "{list}");
     });

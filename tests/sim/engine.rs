@@ -213,6 +213,7 @@ impl World {
 
     /// One input, then a full drain.
     fn handle(&mut self, index: usize, input: Input) {
+        let says = self.nodes[index].says;
         let now = self.now;
         let node = &mut self.nodes[index];
         let Some(agent) = &mut node.agent else { return };
@@ -226,7 +227,7 @@ impl World {
                     agent.handle_attempt(now, id, outcome);
                 }
             }
-            Input::Exit { id, exit } => agent.handle_exit(now, id, exit, b"scripted\n"),
+            Input::Exit { id, exit } => agent.handle_exit(now, id, exit, says.as_bytes()),
             Input::Persisted(result) => agent.handle_persisted(now, result),
             Input::Accept { stream, from } => self.accept(index, stream, from),
             Input::Stream { stream, end, segment } => self.stream_event(index, stream, end, segment),

@@ -21,7 +21,8 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app, too.
-const TOPICS: [(&str, &str); 10] = [
+const TOPICS: [(&str, &str); 11] = [
+    ("certificate-renewed", "certificate-expiring"),
     ("retest-recovered", "retest-failing"),
     ("app-up", "app-down"),
     ("app-maint", "app-down"),
@@ -67,6 +68,7 @@ pub fn handler(world: &World, seed: u64) -> Config {
 
 /// Puts a message into the mailbox.
 pub fn deliver(world: &mut World, mail: Mail) {
+    assert!(mail.told.summary.chars().count() <= 63, "too long for a subject: {}", mail.told.summary);
     let last = &mut world.outside.last_words;
     if mail.told.event == "node-left" && mail.told.summary.is_empty() {
         last.retain(|(_, _, node), _| *node != mail.told.node);

@@ -22,6 +22,7 @@ mod handlers;
 mod holds;
 mod hostile;
 mod invariants;
+mod last_server;
 mod mailbox;
 mod model;
 mod net;
@@ -56,6 +57,7 @@ mod table;
 mod told;
 mod verify;
 mod visitors;
+mod warnings;
 mod world;
 
 use std::io::Write as _;

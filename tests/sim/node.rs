@@ -198,6 +198,9 @@ pub struct Node {
     pub behaviour: Behaviour,
     /// The handler of this name always fails here.
     pub failing: Option<&'static str>,
+    /// What its handlers print.
+    pub says: &'static str,
+    pub certificate: Option<picored::check::attempt::Expiry>,
     pub dry_runs_hang: bool,
     /// Its own settings, where they differ from the others'.
     pub settings: Option<Settings>,
@@ -286,6 +289,8 @@ impl Node {
             script: VecDeque::new(),
             behaviour: Behaviour::Succeed,
             failing: None,
+            says: "scripted\n",
+            certificate: None,
             dry_runs_hang: false,
             settings: None,
             notes: Vec::new(),

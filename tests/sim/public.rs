@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use picored::agent::AttemptId;
-use picored::check::attempt::{Outcome, Target};
+use picored::check::attempt::{Outcome, Remarks, Target};
 
 use crate::engine::What;
 use crate::net::INTERNET;
@@ -153,6 +153,10 @@ impl crate::node::Node {
     /// Returns the answer of the app with this index.
     fn answer(&self, app: usize) -> Option<Outcome> {
         match self.health.get(app) {
+            Some(Health::Up) if self.certificate.is_some() => Some(Outcome::PassWith(
+                "http 200".into(),
+                Remarks { certificate: self.certificate, ..Remarks::default() },
+            )),
             Some(Health::Up) => Some(Outcome::Pass("http 200".into())),
             Some(Health::Wrong) => Some(Outcome::ServerError("http 502".into())),
             Some(Health::Hang) => None,

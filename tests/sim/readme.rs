@@ -34,7 +34,7 @@ pub fn settings(refuse: bool) -> Settings {
     settings
 }
 
-/// The file that the real program writes, with the simulator's witnesses.
+/// The file that the real program writes, with the simulator's witnesses. Its checks go to localhost, as behind NAT.
 fn init(refuse: bool) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_picored"))
         .args(["init", SITE, "--dns", "cloudflare", "--mail", "you@example.com"])
@@ -44,6 +44,7 @@ fn init(refuse: bool) -> String {
         .expect("cargo has built it");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout)
+        .replace("{addr}", "localhost")
         .replace("1.1.1.1:53", &witness_address(0).to_string())
         .replace("9.9.9.9:53", &witness_address(1).to_string())
 }

@@ -264,6 +264,7 @@ impl Settings {
                 path: "/".into(),
                 status: Vec::new(),
                 body: Body::Any,
+                extras: Default::default(),
                 tls: tls(true),
             },
         };

@@ -14,7 +14,7 @@ use crate::net::INTERNET;
 use crate::node::{Health, Node};
 use crate::settings::Protocol;
 use crate::world::World;
-use crate::{mins, secs};
+use crate::{last_server, mins, secs};
 
 pub const DEAD_MAX: Duration = secs(90);
 /// After this long, the two sides of a split that both act slow down.
@@ -47,6 +47,7 @@ pub struct Visitors {
     /// Visitors have no route to these servers. The servers still reach the provider and the witnesses.
     pub cut_off: BTreeSet<usize>,
     pub next_look: Instant,
+    pub held_since: last_server::HeldSince,
     /// Since when an address has counted, by app, address and the server that should remove it.
     dead_since: BTreeMap<(usize, IpAddr, usize), Instant>,
     /// Since when each server may act.
@@ -105,7 +106,14 @@ pub fn look(world: &mut World) {
         let what = format!("{addr} is dead in DNS since {since:?}, beside {name}; not by {guards}\n  {why}");
         panic!("{}", world.blame(&what));
     }
+    let is_out = |app: usize| {
+        world.outside.records(&world.settings.apps[app]).iter().all(|addr| !world.is_reachable(app, *addr))
+    };
+    let answers = |server: usize| world.nodes[server].agent.as_ref().is_some_and(|agent| !agent.is_ending());
+    let candidates = dead_since.keys().map(|&(app, _, server)| (app, server));
+    let candidates = candidates.filter(|&(app, server)| is_out(app) && answers(server)).collect();
     world.visitors.dead_since = dead_since;
+    last_server::judge(world, &candidates);
 }
 
 fn note_contacts(world: &mut World) {

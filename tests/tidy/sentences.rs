@@ -32,6 +32,10 @@ const FORMATS: &[&str] = &[
     " (os error",
     "failed to lookup address information: ",
     "cloudflare origin",
+    // PEM.
+    "BEGIN ",
+    "END ",
+    "ENCRYPTED PRIVATE KEY",
     // serde_json, whose errors have no codes.
     "key must",
     "key must be a string",

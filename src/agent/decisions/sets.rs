@@ -70,8 +70,14 @@ impl Agent {
         let apps = self.apps.iter_mut().zip(&self.decisions).filter(|_| self.rules.may_act.is_ok());
         for (own, app) in apps.filter(|(own, _)| own.app.is_held()) {
             let published = own.published(&self.delivery);
-            if publish::is_hold_needless(
-                &self.identity.node,
+            let me = &self.identity.node;
+            if published
+                .as_ref()
+                .is_some_and(|set| publish::is_last_good(me, &app.instances, &app.overall, set))
+            {
+                own.app.end_hold(now);
+            } else if publish::is_hold_needless(
+                me,
                 &own.policy,
                 &app.instances,
                 &app.overall,

@@ -6,7 +6,7 @@ use crate::agent::inputs::observations::Observer;
 use crate::agent::operator::overrides::Overrides;
 use crate::agent::{Action, Agent};
 use crate::check::App;
-use crate::check::attempt::Outcome;
+use crate::check::attempt::{Expiry, Outcome};
 use crate::check::{self, AppState};
 use crate::delivery::{Delivery, Record};
 use crate::rng::Rng;
@@ -97,6 +97,7 @@ struct Announced {
     is_healthy: bool,
     is_untried: bool,
     answers_wrongly: bool,
+    certificate: Option<Expiry>,
 }
 
 impl Announced {
@@ -108,6 +109,7 @@ impl Announced {
             is_healthy: app.is_healthy(),
             is_untried: app.is_untried(),
             answers_wrongly: app.answers_wrongly(),
+            certificate: app.certificate(),
         }
     }
 }

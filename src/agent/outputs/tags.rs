@@ -8,6 +8,7 @@ use crate::agent::outputs::fingerprint;
 use crate::agent::{AppConfig, Identity, OwnApp};
 use crate::check::AppState;
 use crate::delivery::{self, Delivery};
+use crate::encoding::hash::gist;
 use crate::limits::{META_MAX, REASON_MAX};
 use crate::safety::outside;
 use crate::tags::{Entry, Name, encode, from_text, node_in_maint};
@@ -71,6 +72,17 @@ pub fn own_meta(
     // A failure is announced even if its words find no room.
     let retests = || delivery.failed_retests().map(|(name, words)| (Name::Retest(name).to_string(), words));
     retests().for_each(|(name, _)| push_if_fits(&mut tags, (name, "?".into())));
+    for own in apps {
+        if let Some(expiry) = own.app.certificate().filter(|expiry| expiry.is_near) {
+            push_if_fits(&mut tags, Name::Certificate(&own.app.config().name).with(&expiry.at.to_string()));
+        }
+    }
+    if let Some(handler) = delivery.closed_door() {
+        push_if_fits(&mut tags, Name::Door.with(handler));
+    }
+    if let Some(hash) = retests().map(|(_, words)| gist(words)).reduce(u32::wrapping_add) {
+        push_if_fits(&mut tags, Name::RetestHash.with(&format!("{hash:x}")));
+    }
     if apps.iter().any(|own| own.app.has_instance()) {
         push_if_fits(&mut tags, Name::Start.with(&format!("{:x}", identity.start)));
     }

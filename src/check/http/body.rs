@@ -156,6 +156,11 @@ impl Matcher {
         match &self.wanted {
             Wanted::Any => Ok(()),
             Wanted::Contains(search) if search.found() => Ok(()),
+            Wanted::Contains(search) if self.seen >= HTTP_BODY_MAX => Err(format!(
+                "{} is not in the first {} KiB of the body, and no more is read; look for an earlier text",
+                quoted(&search.needle),
+                HTTP_BODY_MAX / 1024
+            )),
             Wanted::Contains(search) => Err(format!("body does not contain {}", quoted(&search.needle))),
             Wanted::Equals { text, matched } if *matched == text.len() => Ok(()),
             Wanted::Equals { text, .. } => Err(differs(text)),

@@ -44,7 +44,7 @@ fn tell(report: &Report, app: &str, probes: &mut [Probe<'_>]) {
         let outcome = probe.outcome();
         let text = format!("{}: {}", probe.target, outcome.text());
         match outcome {
-            Outcome::Pass(_) => return report.ok(&text),
+            _ if outcome.passed() => return report.ok(&text),
             Outcome::Wrong(_) | Outcome::NoStatus(_) => {
                 return report.ok(&format!("{text}, which counts if the other servers answer so too"));
             }

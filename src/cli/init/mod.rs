@@ -273,9 +273,11 @@ fn checked(sites: &[Site]) -> Result<&Site, &'static str> {
 fn app(site: &Site) -> String {
     let (name, port, path) = (&site.name, site.port_suffix(), &site.path);
     let check = match site.is_https {
-        true => format!(r#""https": {}"#, quote(&format!("https://{name}{port}{path}"))),
+        true => {
+            format!(r#""https": {}, "address": "{{addr}}""#, quote(&format!("https://{name}{port}{path}")))
+        }
         false => {
-            format!(r#""http": {}, "host": "{name}{port}""#, quote(&format!("http://127.0.0.1{port}{path}")))
+            format!(r#""http": {}, "host": "{name}{port}""#, quote(&format!("http://{{addr}}{port}{path}")))
         }
     };
     let verify = if port.is_empty() { port } else { format!(r#", "verify": "tcp://{{addr}}{port}""#) };

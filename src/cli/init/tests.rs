@@ -157,11 +157,11 @@ const PAIR: &str = "fra1=203.0.113.10,par1=198.51.100.7";
 #[test]
 fn a_site_is_taken_as_people_type_it() {
     for (typed, names, check) in [
-        ("HTTPS://WWW.Shop.test/Up#top", "www.shop.test", "https://www.shop.test/Up at localhost:443"),
-        ("shop.test:8443?a=b", "shop.test", "https://shop.test:8443/?a=b at localhost:8443"),
-        ("Http://shop.test:8080/", "shop.test", "http://127.0.0.1:8080/"),
-        ("*.a.test a.test A.test.", "*.a.test a.test", "https://a.test/ at localhost:443"),
-        ("a.test www.a.test/up", "a.test www.a.test", "https://www.a.test/up at localhost:443"),
+        ("HTTPS://WWW.Shop.test/Up#top", "www.shop.test", "https://www.shop.test/Up at 203.0.113.10:443"),
+        ("shop.test:8443?a=b", "shop.test", "https://shop.test:8443/?a=b at 203.0.113.10:8443"),
+        ("Http://shop.test:8080/", "shop.test", "http://203.0.113.10:8080/"),
+        ("*.a.test a.test A.test.", "*.a.test a.test", "https://a.test/ at 203.0.113.10:443"),
+        ("a.test www.a.test/up", "a.test www.a.test", "https://www.a.test/up at 203.0.113.10:443"),
     ] {
         let options = Options { dns: Some("deSEC".into()), ..site(typed, PAIR) };
         assert!(variables(&options).contains(&format!("DNS_NAME={names} ")), "{typed}");

@@ -13,6 +13,7 @@ use crate::delivery::inputs::occurrence::{Occurrence, SavedEvent};
 use crate::delivery::records::told::Told;
 use crate::delivery::runs::context::Turn;
 use crate::limits::{ALERT_AGE_MAX, HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
+use crate::membership::State;
 use crate::time::Instant;
 
 /// With `group`, a maintenance is told in one message when it ends, unless it lasts longer than this.
@@ -69,9 +70,11 @@ impl Backlog {
             Some(last) => last.event.is_alarm(),
             None => told.open(&event).next().is_some(),
         };
-        // These two exist only to close an alarm.
-        let only_closes =
-            matches!(event.kind, EventKind::HandlerRecovered | EventKind::AppRemoved) && !is_forced;
+        // These exist only to close an alarm.
+        let only_closes = matches!(
+            event.kind,
+            EventKind::HandlerRecovered | EventKind::AppRemoved | EventKind::CertificateRenewed
+        ) && !is_forced;
         if (only_closes || !filter::follows(config, world.node, &event)) && !is_open(self) {
             return;
         }
@@ -117,6 +120,9 @@ impl Backlog {
                 && (told.is_ahead_of(turn.world, &queued.event)
                     || (told.has(&queued.event) && is_first())
                     || told.is_told_for_all(turn.world, config, &queued.event));
+            // If the server comes back, the comparison with the record finds the recovery again.
+            let has_died = turn.world.member(&queued.event.node).is_some_and(|it| it.state == State::Dead);
+            let is_known = is_known || (queued.event.kind == EventKind::AppUp && has_died);
             let is_old = turn.has_reached(queued.seen.max(queued.counts_from) + age_max);
             if queued.is_running || !(is_known || is_old) {
                 index += 1;
@@ -229,6 +235,10 @@ impl Backlog {
     /// Whether an event about the subject of `event` is waiting, or one that it would replace.
     pub fn concerns(&self, event: &Occurrence) -> bool {
         self.events.iter().any(|it| it.event.replaces(event) || event.replaces(&it.event))
+    }
+
+    pub fn has_failed_events(&self) -> bool {
+        self.events.iter().any(|queued| queued.attempts > queued.is_running.into())
     }
 
     pub fn is_empty(&self) -> bool {

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use super::backlog::Item;
+use super::causes::with_certificate;
 use super::outages::Outages;
 use super::publication::{Publication, Server};
 use crate::check::cause::Cause;
@@ -17,6 +18,18 @@ use crate::view::Instance;
 
 /// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them whole.
 const CAUSE_MAX: usize = 90;
+/// With "picored: " before it, a summary has at most 72 characters.
+const SUMMARY_MAX: usize = 63;
+/// A short sentence counts its apps if their names are longer than this.
+const APPS_WIDTH_MAX: usize = 16;
+
+/// How much a sentence says. The summary takes the first that fits.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Detail {
+    All,
+    Cause,
+    Fact,
+}
 
 /// A statement about some apps, or about none.
 struct Sentence {
@@ -37,6 +50,7 @@ impl Sentence {
 }
 
 /// What one run tells.
+#[derive(Clone, Copy)]
 pub struct Message<'a> {
     pub config: &'a Config,
     pub publication: Publication<'a>,
@@ -44,6 +58,7 @@ pub struct Message<'a> {
     pub told: &'a Told,
     /// In order. At least one is wanted.
     pub items: &'a [Item],
+    pub detail: Detail,
 }
 
 impl<'a> Message<'a> {
@@ -149,22 +164,36 @@ impl<'a> Message<'a> {
             })
         };
         let shown: Vec<&Item> = latest.iter().copied().filter(|it| !is_implied(&it.event)).collect();
-        let mut lines = join_apps(shown.iter().flat_map(|item| self.sentences(item)).collect());
+        let mut lines = self.lines(&shown);
         let is_closed = |alarm: &Occurrence| self.items.iter().any(|it| it.event.replaces(alarm));
         let is_well = self.outages.iter().next().is_none()
             && latest.iter().all(|it| !self.publication.lags(self.config, &it.event))
             && self.told.iter().all(|word| !word.event.is_alarm() || is_closed(&word.event));
-        let mut summary = lines.first().cloned().unwrap_or_default();
-        match lines.len() {
-            0 | 1 => {}
-            count => summary += &format!(" (and {} more)", count - 1),
-        }
-        if is_well {
-            summary += "; all is well";
-        }
+        let summary = self.summary(&shown, is_well);
         lines.push(String::new());
         self.add_details(&shown, &mut lines);
         (summary, lines.join("\n"))
+    }
+
+    fn lines(&self, shown: &[&Item]) -> Vec<String> {
+        join_apps(shown.iter().flat_map(|item| self.sentences(item)).collect(), self.detail)
+    }
+
+    /// The first sentence, as long as a subject may be.
+    fn summary(&self, shown: &[&Item], is_well: bool) -> String {
+        let mut summary = String::new();
+        for detail in [Detail::All, Detail::Cause, Detail::Fact] {
+            let lines = Self { detail, ..*self }.lines(shown);
+            let Some((first, others)) = lines.split_first() else { break };
+            let more =
+                if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
+            let end = more + if is_well { "; all is well" } else { "" };
+            summary = shortened(first, SUMMARY_MAX - end.len()).into_owned() + &end;
+            if first.len() + end.len() <= SUMMARY_MAX {
+                break;
+            }
+        }
+        summary
     }
 
     /// The causes and times, the handlers' own words, and what is published.
@@ -210,7 +239,11 @@ impl<'a> Message<'a> {
         }
         let text = |server: &Server<'_>| match server.site_answers() {
             Some(true) if !event.is_planned() => {
-                let stays = if server.is_removed() { "" } else { " and stays published" };
+                let stays = if server.is_removed() || self.detail != Detail::All {
+                    ""
+                } else {
+                    " and stays published"
+                };
                 format!("picored on {} does not answer, but its site still serves{stays}", event.node)
             }
             _ => self.state(item) + &self.outcome(event, server),
@@ -224,6 +257,7 @@ impl<'a> Message<'a> {
         let world = self.publication.world;
         let node = &event.node;
         let cause = cause(event);
+        let because = self.because(&cause);
         // Apps that went and came together get the same length, and so the same sentence.
         let lengths =
             self.items.iter().map(|it| &it.event).filter(|it| (it.kind, &it.node) == (event.kind, node));
@@ -242,9 +276,11 @@ impl<'a> Message<'a> {
                 let addrs: Vec<String> = event.addrs.iter().map(ToString::to_string).collect();
                 format!("{node} has moved to {}", addrs.join(" "))
             }
+            EventKind::CertificateExpiring => self.expiry(event),
+            EventKind::CertificateRenewed => "the certificate was renewed".into(),
             EventKind::AppRemoved => format!("{node} no longer has this app"),
             EventKind::AppUp | EventKind::NodeJoined if event.is_planned() => {
-                format!("{node} is back{after} as planned ({cause})")
+                format!("{node} is back{after} as planned{because}")
             }
             _ if self.is_news(item) => format!("{}, is fine again", self.past(event)),
             EventKind::AppUp | EventKind::NodeJoined => format!("{node} is back{after}"),
@@ -253,19 +289,19 @@ impl<'a> Message<'a> {
             EventKind::HandlerRecovered => format!("the handlers on {node} no longer fail{after}"),
             EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
-            EventKind::RetestFailing => format!("{node} {is} unable to take over{so_far} ({cause})"),
+            EventKind::RetestFailing => format!("{node} {is} unable to take over{so_far}{because}"),
             EventKind::AppMaint => match Cause::decode(&cause) {
                 Some(Cause::Maintenance { reason }) => {
-                    format!("{node} {is} in maintenance{so_far} ({reason})")
+                    format!("{node} {is} in maintenance{so_far}{}", self.because(reason))
                 }
                 _ => format!("{node} {is} in maintenance{so_far}"),
             },
-            EventKind::NodeFailed if event.is_planned() => format!("{node} is off as planned ({cause})"),
+            EventKind::NodeFailed if event.is_planned() => format!("{node} is off as planned{because}"),
             EventKind::NodeFailed if is_cut => format!("{node} {is} unreachable from {}{so_far}", world.node),
-            EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far} ({cause})"),
-            EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far} ({cause})"),
+            EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far}{because}"),
+            EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
             EventKind::NoQuorum => {
-                format!("{node} {is} unable to act{so_far} ({cause})")
+                format!("{node} {is} unable to act{so_far}{because}")
             }
             EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
         }
@@ -276,12 +312,30 @@ impl<'a> Message<'a> {
         let what = match event.kind.topic() {
             _ if event.is_planned() => "was in maintenance",
             EventKind::NoQuorum => "was unable to act",
-            EventKind::HandlerFailing | EventKind::WitnessFailing | EventKind::RetestFailing => "had a fault",
+            EventKind::HandlerFailing
+            | EventKind::WitnessFailing
+            | EventKind::RetestFailing
+            | EventKind::CertificateExpiring => "had a fault",
             EventKind::AppUnreachable => "was unreachable",
             _ => "was down",
         };
         let length = self.length(event).map(|secs| format!(" for {}", spoken(secs))).unwrap_or_default();
-        format!("{} {what}{length} ({})", event.node, cause(event))
+        format!("{} {what}{length}{}", event.node, self.because(&cause(event)))
+    }
+
+    fn because(&self, cause: &str) -> String {
+        if self.detail == Detail::Fact { String::new() } else { format!(" ({cause})") }
+    }
+
+    /// It is the same for all servers that share the certificate, which thus get one line.
+    fn expiry(&self, event: &Occurrence) -> String {
+        let world = self.publication.world;
+        let nodes = with_certificate(world, event.app.as_deref().unwrap_or_default(), event.key());
+        let nodes = self.because(&shortened(&nodes.join(", "), CAUSE_MAX));
+        match event.key().parse::<u64>().unwrap_or_default().checked_sub(world.unix_now) {
+            Some(left) => format!("the certificate expires in {}{nodes}", spoken(left)),
+            None => format!("the certificate has expired{nodes}"),
+        }
     }
 
     /// What has become of the server's addresses. It continues the sentence of [`Self::state`].
@@ -295,11 +349,12 @@ impl<'a> Message<'a> {
         };
         let serving = servers.clone().filter(serves).count();
         let all = servers.count();
-        let count = format!("; {serving} of {all} servers serve");
-        let obstacle = || shortened(&server.obstacle(), CAUSE_MAX).into_owned();
+        let in_full = |text: String| if self.detail == Detail::All { text } else { String::new() };
+        let count = in_full(format!("; {serving} of {all} servers serve"));
+        let obstacle = || in_full(format!(": {}", shortened(&server.obstacle(), CAUSE_MAX)));
         let goes = event.is_alarm() || event.kind == EventKind::NodeLeft;
         match server.lags() {
-            true if goes && !server.is_expected() => format!(" and is STILL PUBLISHED: {}", obstacle()),
+            true if goes && !server.is_expected() => format!(" and is STILL PUBLISHED{}", obstacle()),
             false if goes && server.is_removed() => {
                 let has_backups = server.app.has_backups;
                 format!(" and {}{count}", if has_backups { "is not published" } else { "was removed" })
@@ -308,8 +363,9 @@ impl<'a> Message<'a> {
             _ if !server.is_expected() => {
                 format!(", but the app is {} there", server.instance.effective().as_str())
             }
-            true => format!(" but is NOT PUBLISHED yet: {}", obstacle()),
+            true => format!(" but is NOT PUBLISHED yet{}", obstacle()),
             false if server.is_backup() => " and stands by".into(),
+            false if self.detail != Detail::All => String::new(),
             false => format!(" and published again{}", if serving < all { &count } else { "" }),
         }
     }
@@ -319,18 +375,25 @@ fn urgency(item: &Item) -> (bool, bool, bool) {
     let event = &item.event;
     let is_open = event.is_alarm() && !item.is_over;
     // A node without a quorum may be wrong about the others.
-    (is_open && !event.is_planned(), is_open && event.kind == EventKind::NoQuorum, !event.kind.is_local())
+    let is_outage = !event.kind.is_local() && event.kind.topic() != EventKind::CertificateExpiring;
+    (is_open && !event.is_planned(), is_open && event.kind == EventKind::NoQuorum, is_outage)
 }
 
 /// Makes one line of the sentences that differ only in the app.
-fn join_apps(sentences: Vec<Sentence>) -> Vec<String> {
+fn join_apps(sentences: Vec<Sentence>, detail: Detail) -> Vec<String> {
     let mut joined: Vec<Sentence> = Vec::new();
     for sentence in sentences {
         match (joined.iter_mut().find(|known| known.text == sentence.text), &sentence.apps[..]) {
+            (Some(Sentence { apps, .. }), [app]) if apps.contains(app) => {}
             (Some(Sentence { apps, .. }), [app]) => {
                 apps.insert(apps.partition_point(|it| it < app), app.clone())
             }
             _ => joined.push(sentence),
+        }
+    }
+    for Sentence { apps, .. } in &mut joined {
+        if detail != Detail::All && apps.len() > 1 && apps.join(", ").len() > APPS_WIDTH_MAX {
+            *apps = vec![format!("{} apps", apps.len())];
         }
     }
     joined.iter().map(Sentence::line).collect()

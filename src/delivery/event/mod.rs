@@ -4,6 +4,7 @@
 //! With `where: one`, the record travels like a job's: a tag announces each run, and the peers fetch the record.
 
 mod backlog;
+mod causes;
 mod filter;
 mod message;
 mod outages;
@@ -36,7 +37,8 @@ use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::Instance;
 use backlog::{Backlog, Item};
-use message::Message;
+pub use causes::Causes;
+use message::{Detail, Message};
 pub use outages::Outages;
 pub use publication::Publication;
 
@@ -409,7 +411,7 @@ impl EventQueue {
         let config = handler.config;
         let world = turn.world;
         let Findings { outages, publication, .. } = findings;
-        let message = Message { config, publication, outages, told: &self.told, items };
+        let message = Message { config, publication, outages, told: &self.told, items, detail: Detail::All };
         let event = message.main().event.clone();
         let variables = message.variables();
         let (attempt, seen) = self.begin(config, findings, items);
@@ -508,6 +510,10 @@ impl EventQueue {
         self.runner_since.is_some()
     }
 
+    pub fn has_failed_events(&self) -> bool {
+        self.backlog.has_failed_events()
+    }
+
     pub fn tag(&self) -> Tag {
         self.replica.tag(self.state.availability)
     }
@@ -558,7 +564,8 @@ impl EventQueue {
 pub fn test_variables(config: &Config, findings: Findings<'_>, event: Occurrence) -> Variables {
     let Findings { outages, publication, .. } = findings;
     let items = [Item { position: 0, event, is_over: false, is_wanted: true }];
-    Message { config, publication, outages, told: &Told::default(), items: &items }.variables()
+    Message { config, publication, outages, told: &Told::default(), items: &items, detail: Detail::All }
+        .variables()
 }
 
 /// The wait of the setting `group`, which is longer while the published set is about to follow.

@@ -3,11 +3,12 @@
 
 use core::time::Duration;
 
+use super::causes::{Causes, with_certificate};
 use crate::check::AppState;
 use crate::check::cause::Cause;
 use crate::delivery::inputs::event_kind::{EventKind, Role};
 use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
-use crate::delivery::inputs::world::World;
+use crate::delivery::inputs::world::{World, why_failed};
 use crate::delivery::runs::context::Turn;
 use crate::limits::OUTAGES_MAX;
 use crate::membership::{Member, State};
@@ -15,8 +16,6 @@ use crate::safety::Reason;
 use crate::tags::{Name, to_text};
 use crate::view;
 
-/// The cause of `node-failed`.
-const NO_ANSWER: &str = "its picored does not answer";
 /// How long a failed member's maintenance counts if its tags do not say when it ends.
 const MAINT_ASSUMED: Duration = Duration::from_secs(24 * 3_600);
 
@@ -37,18 +36,19 @@ struct Own {
     kind: EventKind,
     app: Option<Box<str>>,
     why: Box<str>,
+    key: Box<str>,
 }
 
 /// An `m.NODE` tag: its node, its apps, and the member that has it.
 type Withdrawal<'a> = (&'a str, &'a str, &'a Member);
 
 impl Outages {
-    /// Notes the state of one of this node's own subjects. Repeating the call changes nothing.
-    pub fn set_own(&mut self, kind: EventKind, app: Option<&str>, why: &str) {
+    /// Notes the state of one of this node's own subjects. Without a `key`, the first cause stays.
+    pub fn set_own(&mut self, kind: EventKind, app: Option<&str>, why: &str, key: &str) {
         let is_same = |own: &Own| own.kind.topic() == kind.topic() && own.app.as_deref() == app;
-        if !self.own.iter().any(|own| is_same(own) && own.kind == kind) {
+        if !self.own.iter().any(|own| is_same(own) && own.kind == kind) || !key.is_empty() {
             self.own.retain(|own| !is_same(own));
-            self.own.push(Own { kind, app: app.map(Into::into), why: one_line(why) });
+            self.own.push(Own { kind, app: app.map(Into::into), why: one_line(why), key: key.into() });
         }
     }
 
@@ -72,6 +72,9 @@ impl Outages {
             review(self, member, EventKind::RetestFailing, None);
             for (app, _) in member.tags().each(Name::App) {
                 review(self, member, EventKind::AppDown, Some(app));
+            }
+            for (app, _) in member.tags().each(Name::Certificate) {
+                review(self, member, EventKind::CertificateExpiring, Some(app));
             }
         }
         for index in 0..self.own.len() {
@@ -100,6 +103,7 @@ impl Outages {
                 Some(member.tags().each(Name::Retest).next().map_or(EventKind::RetestRecovered, |_| topic))
             }
             _ if tag == Some(None) => Some(EventKind::AppRemoved),
+            _ if topic == EventKind::CertificateExpiring => self.state_of_certificate(world, member, app?),
             _ if topic == EventKind::AppDown => match view::parse_state(tag??)?.0 {
                 AppState::Up => Some(EventKind::AppUp),
                 AppState::Down => Some(EventKind::AppDown),
@@ -109,6 +113,22 @@ impl Outages {
             _ if *member.name != *world.node => None,
             _ => Some(self.own(topic, app)?.kind),
         }
+    }
+
+    /// The alarm may speak for other servers, so it lasts while any of them has the certificate. An app that is not up
+    /// may not have seen its certificate since a restart.
+    fn state_of_certificate(&self, world: &World<'_>, member: &Member, app: &str) -> Option<EventKind> {
+        let kind = EventKind::CertificateExpiring;
+        let mut own = self
+            .iter()
+            .filter(|it| it.kind == kind && it.node == member.name && it.app.as_deref() == Some(app));
+        if member.tags().has(Name::Certificate(app))
+            || own.any(|it| !with_certificate(world, app, it.key()).is_empty())
+        {
+            return Some(kind);
+        }
+        (member.tags().get(Name::App(app)) == Some(AppState::Up.as_str()))
+            .then_some(EventKind::CertificateRenewed)
     }
 
     fn own(&self, topic: EventKind, app: Option<&str>) -> Option<&Own> {
@@ -168,14 +188,16 @@ impl Outages {
         if alarm.kind == EventKind::NodeFailed && world.may_act.as_ref().is_err_and(Reason::is_no_quorum) {
             open.missed_start.get_or_insert_with(|| start_of(member));
         }
-        if open.alarm.agrees_with(&alarm) {
+        let is_news = !open.alarm.agrees_with(&alarm);
+        if !is_news && alarm.key().is_empty() {
             open.alarm.incarnation = alarm.incarnation;
             open.alarm.addrs = alarm.addrs;
             return None;
         }
+        // An alarm with a key takes the latest wording, for its reminders.
         continue_outage(&open.alarm, &mut alarm);
         open.alarm = alarm.clone();
-        Some(alarm)
+        is_news.then_some(alarm)
     }
 
     /// An alarm with its cause, as if its outage were new.
@@ -188,15 +210,20 @@ impl Outages {
         app: Option<&str>,
     ) -> Occurrence {
         let world = turn.world;
-        let mut since = world.unix_now;
+        let (mut since, mut causes) = (world.unix_now, Causes::default());
         let (plan, why) = match (kind, app) {
             (EventKind::NodeFailed, _) => {
                 since = since.saturating_sub(turn.now.since(member.since).as_secs());
-                (plan_of_node(turn, withdrawals, member), NO_ANSWER.into())
+                (plan_of_node(turn, withdrawals, member), why_failed(world.apps, &member.name).into())
             }
             (EventKind::RetestFailing, _) => {
-                let (handler, words) = member.tags().each(Name::Retest).next().unwrap_or_default();
-                (None, format!("its dry run of {handler} fails: {}", to_text(words)))
+                causes = Causes::of_dry_runs(member);
+                (None, causes.text())
+            }
+            (EventKind::CertificateExpiring, Some(app)) => {
+                causes =
+                    Causes::of_certificate(member.tags().get(Name::Certificate(app)).unwrap_or_default());
+                (None, causes.text())
             }
             (EventKind::AppMaint, Some(app)) => (Some(maintenance(cause(world, member, app))), String::new()),
             (EventKind::AppDown, Some(app)) => {
@@ -208,12 +235,19 @@ impl Outages {
                 (withdrawn(withdrawals, member, app), why.unwrap_or("its checks fail".into()))
             }
             _ => {
+                causes.key += self.own(kind, app).map_or("", |own| &own.key);
                 let plan = (kind == EventKind::NoQuorum).then(|| self.plan_of_quorum()).flatten();
                 (plan, self.own(kind, app).map(|own| own.why.to_string()).unwrap_or_default())
             }
         };
         let is_planned = plan.is_some();
-        let outage = Outage { why: one_line(&plan.unwrap_or(why)), since, is_planned, ..Outage::default() };
+        let outage = Outage {
+            why: one_line(&plan.unwrap_or(why)),
+            key: one_line(&causes.key),
+            since,
+            is_planned,
+            ..Outage::default()
+        };
         Occurrence { outage: Some(outage), ..Occurrence::new(kind, member, app) }
     }
 

@@ -69,8 +69,14 @@ fn without_export(name: &str) -> &str {
     rest.map_or(name, str::trim_start)
 }
 
-/// Returns why a shell or systemd would read a different value.
+/// Returns why a shell or systemd would read a different value, or a person would expect one.
 fn ambiguity(value: &str, is_quoted: bool) -> Option<&'static str> {
+    let is_curly = |c| matches!(c, '\u{2018}'..='\u{201f}' | '«' | '»');
+    if value.starts_with(is_curly) || value.ends_with(is_curly) {
+        return Some(
+            "has curly quotes, as from a word processor, which become part of the value; remove them",
+        );
+    }
     if !is_quoted && (value.contains(" #") || value.contains("\t#")) {
         return Some(
             "has a # in its value, which does not start a comment here; put the comment on its own line, \
@@ -175,5 +181,19 @@ mod tests {
         assert_eq!((doubtful.variables.len(), lines), (12, vec!["1", "2", "3", "4", "5", "6", "7"]));
         let said = [contents.wrong, doubtful.notes].concat().concat();
         assert!(!said.contains("hunter2"), "{said}");
+    }
+
+    #[test]
+    fn curly_quotes_around_a_value_get_a_note() {
+        for (value, notes) in
+            [("“hush”", 1), ("‘hush’", 1), ("„hush“", 1), ("\"hush”", 1), ("hu’sh", 0), ("'“hush”'", 0)]
+        {
+            let found = read(&format!("A=1\nTOKEN={value}")).notes;
+            assert_eq!(found.len(), notes, "{value}");
+            assert!(
+                found.iter().all(|note| note.starts_with("line 2 of the file: TOKEN has curly")),
+                "{found:?}"
+            );
+        }
     }
 }

@@ -16,7 +16,7 @@ names! {
         NodeAddress = "node-address",
         Quorum = "quorum",
         NoQuorum = "no-quorum",
-        /// A `sync` or `picored1` handler works on no node, or gave up on this one.
+        /// A `sync` or `picored1` handler works on no node, or gave up on this one. Or an `event` handler fails here.
         HandlerFailing = "handler-failing",
         /// Too few witnesses answer.
         WitnessFailing = "witness-failing",
@@ -30,6 +30,9 @@ names! {
         /// A node's dry runs of a handler with `retest` fail, or all pass again.
         RetestFailing = "retest-failing",
         RetestRecovered = "retest-recovered",
+        /// An app's certificate should have been renewed by now, or no server has it any more.
+        CertificateExpiring = "certificate-expiring",
+        CertificateRenewed = "certificate-renewed",
     }
 }
 
@@ -66,6 +69,8 @@ impl EventKind {
             Self::WitnessRecovered => (OwnNode, Up, Recovery(Self::WitnessFailing)),
             Self::RetestFailing => (AnyNode, Down, Alarm(self)),
             Self::RetestRecovered => (AnyNode, Up, Recovery(Self::RetestFailing)),
+            Self::CertificateExpiring => (AnyApp, Up, Alarm(self)),
+            Self::CertificateRenewed => (AnyApp, Up, Recovery(Self::CertificateExpiring)),
             Self::NodeJoined => (AnyNode, Up, Recovery(Self::NodeFailed)),
             Self::NodeFailed => (AnyNode, Down, Alarm(self)),
             Self::NodeLeft => (AnyNode, Down, Recovery(Self::NodeFailed)),
@@ -122,6 +127,8 @@ impl EventKind {
             | Self::HandlerRecovered
             | Self::WitnessRecovered
             | Self::AppRemoved
+            | Self::CertificateExpiring
+            | Self::CertificateRenewed
             | Self::RetestFailing
             | Self::RetestRecovered => MemberEvent::Update,
         }

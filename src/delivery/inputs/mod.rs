@@ -5,4 +5,4 @@ pub mod env_file;
 pub(super) mod event_kind;
 pub(super) mod occurrence;
 pub mod tag;
-pub(super) mod world;
+pub mod world;

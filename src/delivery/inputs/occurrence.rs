@@ -32,6 +32,9 @@ objects! {
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
     pub struct Outage {
         pub why: Box<str>,
+        /// Tells causes apart, whatever their wording. An alarm with another key is news.
+        #[serde(skip_serializing_if = "str::is_empty")]
+        pub key: Box<str>,
         pub since: u64,
         pub ended: Option<u64>,
         pub is_reminder: bool,
@@ -93,6 +96,10 @@ impl Occurrence {
         self.outage.as_ref().map_or("", |outage| &outage.why)
     }
 
+    pub fn key(&self) -> &str {
+        self.outage.as_ref().map_or("", |outage| &outage.key)
+    }
+
     /// The cause of this alarm's outage, unless that is only maintenance.
     pub fn fault(&self) -> Option<&str> {
         let outage = self.outage.as_ref()?;
@@ -126,7 +133,9 @@ impl Occurrence {
 
     /// Whether two events about one subject say the same.
     pub fn agrees_with(&self, other: &Self) -> bool {
+        // Version 0.3 has no keys.
         self.kind == other.kind
+            && (self.key() == other.key() || self.key().is_empty() || other.key().is_empty())
             && (!self.is_alarm() || self.is_planned() == other.is_planned())
             && (self.kind != EventKind::NodeAddress || self.addrs == other.addrs)
     }
@@ -158,7 +167,12 @@ impl SavedEvent {
         let state = AppState::parse(&self.state)?;
         let Self { app, node, mut addrs, incarnation, outage, .. } = self;
         addrs.truncate(ADDRESSES_PER_INSTANCE_MAX);
-        let outage = outage.map(|it| Outage { why: one_line(&it.why), fault: one_line(&it.fault), ..it });
+        let outage = outage.map(|it| Outage {
+            why: one_line(&it.why),
+            key: one_line(&it.key),
+            fault: one_line(&it.fault),
+            ..it
+        });
         let is_valid = app.iter().chain([&node]).all(|name| name.len() <= NAME_MAX && !name.contains('\0'));
         is_valid.then(|| Occurrence { kind, app, node: node.into(), addrs, state, incarnation, outage })
     }

@@ -111,3 +111,9 @@ impl AppDecision {
         )
     }
 }
+
+/// Describes a failed member.
+pub fn why_failed(apps: &[AppDecision], node: &str) -> &'static str {
+    let serves = |app: &AppDecision| app.sites.iter().any(|(name, answers)| *answers && **name == *node);
+    if apps.iter().any(serves) { "its picored does not answer" } else { "not reachable" }
+}

@@ -123,15 +123,17 @@ impl Told {
         self.0.iter().any(|it| it.is_sure() && it.event.node == event.node && is_ahead(&it.event))
     }
 
-    /// A provider's fault makes a handler fail on every node. With `group`, the first one speaks for all.
+    /// A provider's fault makes a handler fail on every node. With `group`, the first one speaks for all. So does
+    /// the first of the servers that share a certificate.
     pub fn is_told_for_all(&self, world: &World<'_>, config: &Config, event: &Occurrence) -> bool {
         let is_alike = |other: &Occurrence| {
-            (other.kind, other.why()) == (event.kind, event.why())
+            (other.kind, &other.app, other.key(), other.why())
+                == (event.kind, &event.app, event.key(), event.why())
                 && other.node != event.node
                 && world.member(&other.node).is_some_and(|member| member.state.is_running())
         };
-        event.kind == EventKind::HandlerFailing
-            && config.group.is_some()
+        (event.kind == EventKind::CertificateExpiring
+            || (event.kind == EventKind::HandlerFailing && config.group.is_some()))
             && self.0.iter().any(|word| word.is_sure() && is_alike(&word.event))
     }
 

@@ -12,7 +12,7 @@ use super::run::Run;
 use crate::check::attempt::Exit;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::occurrence::one_line;
-use crate::encoding::hash::Fnv;
+use crate::encoding::hash::{Fnv, gist};
 use crate::encoding::json::objects;
 use crate::time::Instant;
 
@@ -36,6 +36,8 @@ pub struct Retest {
     started_unix: u64,
     /// In a row, with these settings.
     failures: usize,
+    /// The gist of the last failure.
+    cause: u32,
     pub last: SavedRetest,
 }
 
@@ -123,7 +125,12 @@ impl Retest {
         self.last.passed = None;
         self.due = Some(now + pause.unwrap_or(WHILE_FAILING).min(every));
         let words = one_line(&run.last_line());
-        if pause.is_none() && self.last.failure.replace(words.clone()).is_none() {
+        // Another cause counts the second time, so that a timeout in between makes no news.
+        let is_repeated = core::mem::replace(&mut self.cause, gist(&words)) == self.cause;
+        if pause.is_none()
+            && self.last.failure.as_ref().is_none_or(|told| is_repeated && gist(told) != self.cause)
+        {
+            self.last.failure = Some(words.clone());
             out.report(config, None, ReportKind::Retested { failure: Some(words) });
         }
     }

@@ -21,6 +21,8 @@ pub struct RunState {
     pub availability: Availability,
     pub retry: RetryState,
     pub last: Option<LastRun>,
+    /// The last line of the last run that failed. It stays during the next attempt.
+    pub last_failure: Box<str>,
     pub waiting: Option<Waiting>,
     /// A run that the previous process started may go on until then.
     pub orphan_until: Option<Instant>,
@@ -36,6 +38,7 @@ impl RunState {
             availability: Availability::Unable,
             retry: RetryState::default(),
             last: None,
+            last_failure: "".into(),
             waiting: None,
             orphan_until: None,
             started_unix: 0,
@@ -121,6 +124,7 @@ impl RunState {
 
     /// Counts and reports the failure of the last run.
     pub fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
+        self.last_failure = self.last.as_ref().map(LastRun::last_line).unwrap_or_default().into();
         let was_paused = self.retry.is_paused(now);
         self.retry.failed(now, result, &mut out.rng);
         self.report_end(now, config, out);

@@ -3,6 +3,7 @@
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::routes::{self, Address};
+use crate::check::attempt;
 use crate::config::address::is_private;
 use crate::membership::Target;
 
@@ -49,6 +50,20 @@ fn addrs(join: &[Target]) -> impl Iterator<Item = SocketAddr> {
 /// binding any address.
 pub fn is_own(ip: IpAddr) -> bool {
     source_address(ip) == Some(ip)
+}
+
+/// Behind NAT, the published address may not lead back to this machine, and no web server can be bound to it. A check of
+/// `{addr}` then uses `localhost`. Unlike [`is_own`], binding also finds a second address in the same subnet.
+pub fn without_nat(mut target: attempt::Target) -> attempt::Target {
+    if let attempt::Target::Http(http) = &mut target
+        && http.is_published
+        && std::net::UdpSocket::bind((http.addr.ip(), 0))
+            .is_err_and(|it| it.kind() == std::io::ErrorKind::AddrNotAvailable)
+    {
+        http.addr.set_ip(Ipv4Addr::LOCALHOST.into());
+        http.is_localhost = true;
+    }
+    target
 }
 
 /// Returns a documentation address, which only the default route leads to.

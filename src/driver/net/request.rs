@@ -1,14 +1,13 @@
 //! Makes one HTTP request and waits for its end. This is for `doctor` and `picored-https`; the daemon never blocks.
 
 use core::cell::Cell;
-use core::net::SocketAddr;
 use core::time::Duration;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Instant;
 
-use crate::check::attempt::Outcome;
-use crate::check::http::{Exchange, rest_limit};
+use crate::check::attempt::{Outcome, Target};
+use crate::check::http::{Exchange, proxy_line, rest_limit};
 
 /// A connection on which every call fails with [`ErrorKind::TimedOut`] after the deadline.
 pub struct Connection {
@@ -17,10 +16,10 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// For `fallback`, see [`crate::check::attempt::Target::fallback`].
-    pub fn open(addr: SocketAddr, fallback: Option<SocketAddr>, timeout: Duration) -> io::Result<Self> {
+    pub fn open(target: &Target, timeout: Duration) -> io::Result<Self> {
+        let addr = target.addr().ok_or(ErrorKind::Unsupported)?;
         let deadline = Cell::new(Instant::now() + timeout);
-        let stream = match (TcpStream::connect_timeout(&addr, timeout), fallback) {
+        let stream = match (TcpStream::connect_timeout(&addr, timeout), target.fallback()) {
             (Err(error), Some(addr)) if error.kind() == ErrorKind::ConnectionRefused => {
                 TcpStream::connect_timeout(&addr, timeout).map_err(|_| error)?
             }
@@ -28,6 +27,9 @@ impl Connection {
         };
         // Otherwise a request that follows a TLS handshake waits for a delayed ACK.
         stream.set_nodelay(true)?;
+        if target.has_proxy_line() {
+            send_proxy_line(&stream)?;
+        }
         Ok(Self { stream, deadline })
     }
 
@@ -63,6 +65,11 @@ impl Connection {
         let left = self.deadline.get().saturating_duration_since(Instant::now());
         if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
     }
+}
+
+/// A new connection has room for the line, so this does not block.
+pub fn send_proxy_line(mut stream: &TcpStream) -> io::Result<()> {
+    stream.write_all(proxy_line(stream.local_addr()?, stream.peer_addr()?).as_bytes())
 }
 
 impl Read for &Connection {

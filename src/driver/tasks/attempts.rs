@@ -29,6 +29,7 @@ pub struct Attempt {
     /// A TCP or Unix socket.
     socket: File,
     connected: bool,
+    owes_proxy_line: bool,
     /// See [`Target::fallback`].
     fallback: Fallback,
     /// `None` if connecting is the whole check.
@@ -60,7 +61,17 @@ impl Attempt {
             _ => None,
         };
         let fallback = target.fallback().map_or(Fallback::None, Fallback::Untried);
-        Ok(Self { id, socket, connected: false, fallback, exchange, sent: 0, timeout_at, rest_until: None })
+        Ok(Self {
+            id,
+            socket,
+            connected: false,
+            owes_proxy_line: target.has_proxy_line(),
+            fallback,
+            exchange,
+            sent: 0,
+            timeout_at,
+            rest_until: None,
+        })
     }
 
     /// Returns true once the connection is made. If the fallback fails too, the first refusal is the error.
@@ -99,6 +110,9 @@ impl Attempt {
             return Ok(None);
         }
         self.connected = true;
+        if core::mem::take(&mut self.owes_proxy_line) {
+            net::request::send_proxy_line(&OwnedFd::from(self.socket.try_clone()?).into())?;
+        }
         let Some(exchange) = &mut self.exchange else {
             return Ok(Some(Outcome::Pass("connected".into())));
         };
@@ -169,6 +183,7 @@ fn connect(addr: SocketAddr) -> io::Result<File> {
 
 impl Driver {
     pub fn start_attempt(&mut self, now: Instant, id: AttemptId, target: Target, timeout: Duration) {
+        let target = net::advertise::without_nat(target);
         if let Some(job) = Job::check(&target, timeout, &self.trusted) {
             let purpose = Purpose::Check { id, target: target.clone() };
             if let Err(error) = self.start_child(job, purpose, None) {

@@ -252,6 +252,7 @@ fn an_endpoint_is_the_template_at_the_address() {
     let host = |port, addr: &str| {
         let body = Body::Contains("OK".into());
         let http = Verify::Http {
+            extras: Default::default(),
             port,
             host: None,
             path: "/health".into(),
@@ -333,7 +334,15 @@ enum Site {
 /// Probes the first site, and compares it with the others. Returns whether it serves, and how many processes that took.
 fn probe_https(sites: &[Site]) -> (bool, usize) {
     let (host, path, body) = (Some("www.example.com".into()), "/".into(), crate::check::attempt::Body::Any);
-    let verify = Verify::Http { port: 443, host, path, status: vec![], body, tls: Some(Box::default()) };
+    let verify = Verify::Http {
+        extras: Default::default(),
+        port: 443,
+        host,
+        path,
+        status: vec![],
+        body,
+        tls: Some(Box::default()),
+    };
     let mut targets: Vec<_> = (0..sites.len() as u8).map(|n| verify.target(ip(n))).collect();
     let healthy_peers = targets.split_off(1);
     let (mut probes, mut now, mut processes) = (EndpointProbes::default(), at(0), 0);

@@ -16,6 +16,7 @@ pub fn of(format: &str) -> String {
         "tag_name" => r"^(?!(?:cluster|v|p)$|[aphm]\.|//)[^\u0000-\u001f\u007f-\u009f]+$".into(),
         "variable" => "^(?!PICORED_)[A-Za-z_][A-Za-z0-9_]*$".into(),
         "user" => "^[A-Za-z0-9._][A-Za-z0-9._-]*$".into(),
+        "header_name" => r"^[A-Za-z0-9!#$%&'*+.^_`|~-]+$".into(),
         "host_header" => "^[!-.0-~]+$".into(),
         "http_url" => url(),
         "https_url" => https_url(),
@@ -108,25 +109,29 @@ fn url_host() -> String {
     format!(r"(?:{v4}(?:{port})?|{V6}|\[{V6}\](?:{port})?|{LOCALHOST}(?:{port})?)")
 }
 
+fn check_host() -> String {
+    format!(r"(?:{}|\{{addr\}}(?:{})?)", url_host(), port())
+}
+
 fn tcp() -> String {
-    format!("^{}$", endpoint())
+    format!(r"^(?:{}|\{{addr\}}{})$", endpoint(), port())
 }
 
 fn url() -> String {
-    format!("^[Hh][Tt][Tt][Pp]://{}{PATH}$", url_host())
+    format!("^[Hh][Tt][Tt][Pp]://{}{PATH}$", check_host())
 }
 
 fn https_url() -> String {
     format!(
         r#"^[Hh][Tt][Tt][Pp][Ss]://(?:[!"$-.0->@-~]*@)?(?:{}|[A-Za-z0-9_.-]+(?:{})?){PATH}$"#,
-        url_host(),
+        check_host(),
         port()
     )
 }
 
 /// The address of a check, with or without a port.
 fn check_address() -> String {
-    format!("^{}$", url_host())
+    format!("^{}$", check_host())
 }
 
 fn witness() -> String {

@@ -96,6 +96,71 @@ fn a_server_without_its_picored_stays_only_while_a_visitor_gets_the_site() {
     assert!(code(&said) == 78 && text(&said).contains("picored-https is missing"), "{}", text(&said));
 }
 
+/// nginx listens only at the servers' own addresses, behind a load balancer, and wants a token.
+#[test]
+fn checks_and_probes_get_into_a_demanding_site_and_tell_of_its_limit_and_its_certificate() {
+    let Some(folder) = certificates("nginx") else { return };
+    let (home, plain, port) = (folder.path.display(), free_port(), free_port());
+    let listen = |n| {
+        format!("listen 127.0.0.{n}:{plain} proxy_protocol; listen 127.0.0.{n}:{port} ssl proxy_protocol;")
+    };
+    let site = format!(
+        "server {{ {} ssl_certificate {home}/soon.pem; ssl_certificate_key {home}/ec.key;
+         if ($http_x_token != s3same) {{ return 403; }} if ($http_user_agent != own) {{ return 403; }}
+         if ($proxy_protocol_addr != $remote_addr) {{ return 400; }}
+         location /limited {{ return 429; }} location / {{ return 200 OK; }} }}",
+        [2, 3].map(listen).concat()
+    );
+    let _nginx = serve("nginx", &folder, &site);
+    let app = |mut check: serde_json::Value| {
+        check["headers"] = json!({ "X-Token": "s3same", "user-agent": "own" });
+        check["proxy_protocol"] = json!(true);
+        check["body_contains"] = json!("OK");
+        json!({ "checks": [check], "interval": "5s", "grace": "0s", "fall": 1, "rise": 1 })
+    };
+    let url = format!("https://www.example.com:{port}/limited");
+    let apps = json!({
+        "plain": app(json!({ "http": format!("http://{{addr}}:{plain}/") })),
+        "strict": app(json!({ "http": format!("http://{{addr}}:{plain}/limited"), "status": [200] })),
+        "tls": app(json!({ "https": url, "address": "{addr}", "ca_file": folder.file("ca.crt") })),
+    });
+    let own = free_addr();
+    let nodes = json!({ "n1": { "publish": ["127.0.0.2"], "bind": own }, "n2": { "publish": ["127.0.0.3"], "bind": free_addr() } });
+    let mut node = Daemon::at("n1", own, json!({ "nodes": nodes, "apps": apps }));
+    node.start();
+    wait_for("the verdicts", SOON, || {
+        ["a.plain", "a.strict", "a.tls"].map(|tag| node.tag("n1", tag)) == ["up", "down", "up"]
+    });
+    let status = node.status();
+    assert!(
+        status["apps"][2]["certificate_days"] == 5
+            && status["apps"][2]["summary"].to_string().contains("429"),
+        "{status}"
+    );
+    assert!(status["problems"].to_string().contains("tls: the certificate on n1 has 5d"), "{status}");
+    let commands =
+        ["status --prometheus", "doctor", "status -v --json", "members --json", "check-config --show"];
+    let said =
+        commands.map(|command| text(&node.run(&Vec::from_iter(command.split(' '))))).concat() + &node.log();
+    for part in [
+        "picored_app_certificate_days{app=\"tls\"} 5",
+        &format!("127.0.0.3:{plain}/: http 200"),
+        &format!("127.0.0.3:{port}: WARNING"),
+    ] {
+        assert!(said.contains(part) && !said.contains("s3same"), "{part}: {said}");
+    }
+}
+
+#[test]
+fn behind_nat_a_check_of_the_own_address_uses_localhost() {
+    let server = App::start();
+    let checks = json!([{ "http": format!("http://{{addr}}:{}/pieces", server.port) }]);
+    let mut node =
+        Daemon::new("n1", json!({ "publish": ["192.0.2.1"], "apps": { "web": { "checks": checks } } }));
+    node.start();
+    wait_for("a pass", SOON, || node.tag("n1", "a.web") == "up");
+}
+
 /// Both programs in a folder of their own.
 struct Programs(Folder);
 

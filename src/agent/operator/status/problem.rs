@@ -73,7 +73,16 @@ pub enum Problem<'a> {
         wait: &'a FirstRunWait,
     },
     Handler(&'a control::Handler, HandlerFault),
-    DoorClosed(&'a control::Handler),
+    /// `node` is `None` for this one.
+    DoorClosed {
+        node: Option<&'a str>,
+        handler: &'a str,
+    },
+    Certificate {
+        app: &'a str,
+        nodes: Vec<String>,
+        left: Duration,
+    },
     Retest {
         node: &'a str,
         handler: &'a str,
@@ -162,10 +171,16 @@ impl fmt::Display for Problem<'_> {
                 wait.fmt(f)
             }
             Self::Handler(handler, fault) => of_handler(f, handler, *fault),
-            Self::DoorClosed(handler) => write!(
+            Self::DoorClosed { node, handler } => write!(
                 f,
-                "this server's door is closed by the handler {}, so visitors go to the other servers",
-                handler.name
+                "{}'s door is closed by the handler {handler}, so visitors go to the other servers",
+                node.unwrap_or("this server")
+            ),
+            Self::Certificate { app, nodes, left } => write!(
+                f,
+                "{app}: the certificate on {} has {} left; renew it, and reload the web server",
+                first_few(nodes.clone(), ", "),
+                duration(*left)
             ),
             Self::Retest { node, handler, words } => {
                 write!(f, "the dry run of {handler} fails on {node}: {words}; run `picored doctor` there")

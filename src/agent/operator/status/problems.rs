@@ -17,6 +17,7 @@ use crate::membership::State;
 use crate::safety::Reason;
 use crate::safety::addresses::has_instance;
 use crate::safety::outside::Reports;
+use crate::tags::Name;
 use crate::view::Instance;
 
 impl<'a> View<'a> {
@@ -45,6 +46,7 @@ impl<'a> View<'a> {
             of_instances(app, &self.identity.node, &mut problems);
         }
         status.handlers.iter().for_each(|handler| of_handler(handler, &mut problems));
+        self.doors_and_certificates(&mut problems);
         let retests = self.failed_retests().into_iter();
         problems.extend(retests.map(|(node, handler, words)| Problem::Retest { node, handler, words }));
         problems
@@ -89,6 +91,38 @@ impl<'a> View<'a> {
         problems.extend(self.store.log_problem().map(Problem::Logged));
         problems
             .extend(self.log_throttle.recent(self.now, Kind::Conflict).map(|it| Problem::Logged(it.into())));
+    }
+
+    /// The servers that share a certificate are one problem.
+    fn doors_and_certificates(&'a self, problems: &mut Vec<Problem<'a>>) {
+        for member in self.membership.members().filter(|member| member.state.is_running()) {
+            if let Some(handler) = member.tags().get(Name::Door)
+                && member.name != self.identity.node
+            {
+                problems.push(Problem::DoorClosed { node: Some(&member.name), handler });
+            }
+            for (app, until) in member.tags().each(Name::Certificate) {
+                let secs =
+                    until.parse::<u64>().unwrap_or_default().saturating_sub(self.wall.unix_secs(self.now));
+                let left = Duration::from_secs(secs);
+                let same = problems.iter_mut().find_map(|problem| match problem {
+                    Problem::Certificate { app: its, nodes, left: its_left }
+                        if (*its, *its_left) == (app, left) =>
+                    {
+                        Some(nodes)
+                    }
+                    _ => None,
+                });
+                match same {
+                    Some(nodes) => nodes.push(member.name.to_string()),
+                    None => problems.push(Problem::Certificate {
+                        app,
+                        nodes: vec![member.name.to_string()],
+                        left,
+                    }),
+                }
+            }
+        }
     }
 
     /// Until all of `join` are reached, a missing server is already a problem of its own.
@@ -177,7 +211,7 @@ fn of_instances<'a>(app: &'a control::App, me: &str, problems: &mut Vec<Problem<
 
 fn of_handler<'a>(handler: &'a control::Handler, problems: &mut Vec<Problem<'a>>) {
     if handler.door == Some(Door::Closed.into()) {
-        problems.push(Problem::DoorClosed(handler));
+        problems.push(Problem::DoorClosed { node: None, handler: &handler.name });
     }
     let worst = match () {
         () if handler.gave_up => Some(HandlerFault::GaveUp),

@@ -120,6 +120,10 @@ impl View<'_> {
             summary: if has_instance { own.app.summary(self.now) } else { "no checks here".into() },
             publish: publish.map(|publish| publish.iter().map(|address| address.addr.to_string()).collect()),
             guard: decision.overall.guard.as_ref().map(|guard| self.explain(guard)),
+            certificate_days: own
+                .app
+                .certificate()
+                .map(|it| it.at.saturating_sub(self.wall.unix_secs(self.now)) / 86_400),
             instances: instances.collect(),
             checks: checks.map(|check| check_status(self.now, check)).collect(),
         }

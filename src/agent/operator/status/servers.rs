@@ -4,6 +4,7 @@ use super::view::View;
 use crate::check::AppState;
 use crate::control;
 use crate::delivery::inputs::tag::{self, Availability, Tag};
+use crate::delivery::inputs::world::why_failed;
 use crate::delivery::{AppDecision, Config};
 use crate::membership::{Member, State};
 use crate::safety::addresses::has_instance;
@@ -53,7 +54,7 @@ impl<'a> View<'a> {
     fn obstacle(&self, member: &Member, config: &Config, app: &str) -> Option<String> {
         let name = &config.name;
         if !member.state.is_running() {
-            return Some("its picored does not answer".into());
+            return Some(why_failed(&self.decisions, &member.name).into());
         }
         if member.tags().has(Name::Retest(name)) {
             return Some(format!("its dry run of {name} fails"));

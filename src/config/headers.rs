@@ -1,0 +1,53 @@
+//! The setting `headers`. Its values are secrets, so no message repeats one.
+
+use super::file::Kind;
+use super::report::Report;
+use super::section::Section;
+
+/// In bytes. Many web servers refuse more.
+const HEADERS_MAX: usize = 8 * 1024;
+/// picored needs these as it sends them.
+const RESERVED: [&str; 5] = ["host", "connection", "content-length", "transfer-encoding", "accept-encoding"];
+
+/// Returns the lines of the request, each with its CRLF. For `secrets_allowed`, see [`super::Config::parse`].
+pub fn read(report: &mut Report, section: &Section<'_>, secrets_allowed: &Result<(), String>) -> Box<str> {
+    let Some(spot) = section.spot("headers") else { return "".into() };
+    if !matches!(spot.value.kind, Kind::Object(_)) {
+        report.at(&spot, "must be an object, such as { \"X-Token\": \"secret\" }");
+        return "".into();
+    }
+    if let Err(why) = secrets_allowed {
+        report
+            .at(&spot, format!("{why}; a file with headers must be readable by its owner only (chmod 600)"));
+    }
+    let (mut lines, mut names) = (String::new(), String::new());
+    for (name, at, header) in section.map(report, "headers") {
+        // RFC 9110, 5.6.2.
+        let is_token = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
+        if name.is_empty() || !name.bytes().all(is_token) {
+            report.problem(
+                at,
+                &spot.path,
+                "a header's name has letters, digits and hyphens, as in \"X-Token\"",
+            );
+        } else if RESERVED.contains(&&*name.to_ascii_lowercase()) {
+            report.problem(
+                at,
+                &header.path,
+                "cannot be set; for the site's name, use \"host\" or the https URL",
+            );
+        } else if let Some(value) = header.value.text()
+            && !value.contains(char::is_control)
+        {
+            lines += &format!("{name}: {value}\r\n");
+            names += &format!("{name} ");
+        } else {
+            report.at(&header, "must be a string without a line break or a tab");
+        }
+    }
+    if lines.len() > HEADERS_MAX {
+        report.at(&spot, format!("may have {HEADERS_MAX} bytes in all"));
+    }
+    report.show("// headers", names + "(values not shown)");
+    lines.into()
+}
