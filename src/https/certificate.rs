@@ -1,4 +1,4 @@
-//! Reads the names and dates of an X.509 certificate (RFC 5280, 4.1), which rustls does not hand out.
+//! Reads the names, dates and key of an X.509 certificate (RFC 5280, 4.1), which rustls does not hand out.
 
 /// The DER tag of the optional version.
 const VERSION: u8 = 0xa0;
@@ -9,6 +9,8 @@ const NAME_PARTS: [&[u8]; 3] = [&[0x55, 4, 3], &[0x55, 4, 11], &[0x55, 4, 10]];
 pub struct Certificate<'a> {
     pub issuer: &'a [u8],
     pub subject: &'a [u8],
+    /// The value of subjectPublicKeyInfo.
+    pub public_key: &'a [u8],
     /// In Unix time.
     pub not_before: u64,
     pub not_after: u64,
@@ -22,7 +24,8 @@ impl<'a> Certificate<'a> {
             elements(signed).skip_while(|(tag, _)| *tag == VERSION).skip(2).map(|(_, value)| value);
         let (issuer, mut validity, subject) =
             (fields.next()?, elements(fields.next()?).map(time), fields.next()?);
-        Some(Self { issuer, subject, not_before: validity.next()??, not_after: validity.next()?? })
+        let (not_before, not_after) = (validity.next()??, validity.next()??);
+        Some(Self { issuer, subject, public_key: fields.next()?, not_before, not_after })
     }
 
     pub fn is_self_signed(&self) -> bool {
@@ -44,19 +47,25 @@ impl<'a> Certificate<'a> {
 /// Returns the tag and the value of each DER element. It stops at the first malformed one.
 fn elements(mut rest: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     core::iter::from_fn(move || {
-        let (&[tag, first], after) = rest.split_first_chunk()?;
-        let (length, after) = match first {
-            ..=0x7f => (usize::from(first), after),
-            0x81..=0x83 => {
-                let (digits, after) = after.split_at_checked(usize::from(first - 0x80))?;
-                (digits.iter().fold(0, |length, &digit| length << 8 | usize::from(digit)), after)
-            }
-            _ => return None,
-        };
-        let (value, after) = after.split_at_checked(length)?;
+        let (tag, value, after) = element(rest)?;
         rest = after;
         Some((tag, value))
     })
+}
+
+/// Returns the tag and the value of the first DER element, and the bytes after it.
+pub fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+    let (&[tag, first], after) = der.split_first_chunk()?;
+    let (length, after) = match first {
+        ..=0x7f => (usize::from(first), after),
+        0x81..=0x83 => {
+            let (digits, after) = after.split_at_checked(usize::from(first - 0x80))?;
+            (digits.iter().fold(0, |length, &digit| length << 8 | usize::from(digit)), after)
+        }
+        _ => return None,
+    };
+    let (value, after) = after.split_at_checked(length)?;
+    Some((tag, value, after))
 }
 
 /// Converts `YYMMDDHHMMSSZ` or `YYYYMMDDHHMMSSZ` to Unix time. A date before 1970 becomes 0.

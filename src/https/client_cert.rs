@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use picored::driver::disk::files::read_bounded;
-use picored::driver::net::error_text;
-use picored::limits::CONFIG_FILE_MAX;
 use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
+
+use crate::certificate::{Certificate, element};
+use crate::file::{CertificateFile, Contents};
+
+const NO_KEY: &str = "has no private key; append the certificate's key to the file, in PEM format";
+const UNSUPPORTED: &str = "its key is of an unsupported kind, such as P-521; use P-256, P-384, Ed25519, or RSA with \
+                           2048, 3072 or 4096 bits";
+const MISMATCH: &str = "its key does not match the certificate; use the key that belongs to it";
 
 #[derive(Debug)]
 pub struct ClientCert {
@@ -20,10 +23,12 @@ pub struct ClientCert {
 }
 
 impl ClientCert {
-    /// `path` is a PEM file with the certificate, its chain and its key.
+    /// `path` is a file with the certificate, its chain and its key.
     pub fn load(path: Option<&str>, provider: &CryptoProvider) -> Result<Self, String> {
-        let key =
-            path.map(|path| read(path, provider).map_err(|why| format!("\"client_cert\" {path}: {why}")));
+        let key = path.map(|path| {
+            let file = CertificateFile::open("\"client_cert\"", path)?;
+            pair(file.read()?, provider).map_err(|why| file.complaint(why))
+        });
         Ok(Self { key: key.transpose()?.map(Arc::new), was_asked: false.into() })
     }
 
@@ -33,12 +38,18 @@ impl ClientCert {
     }
 }
 
-fn read(path: &str, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
-    let (text, _) = read_bounded(path.as_ref(), CONFIG_FILE_MAX).map_err(|error| error_text(&error))?;
-    let chain: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok).collect();
-    let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).ok().filter(|_| !chain.is_empty());
-    let key = key.ok_or("must hold a certificate and its key in PEM format, without a passphrase")?;
-    CertifiedKey::from_der(chain, key, provider).map_err(|error| error.to_string())
+/// Puts the key's certificate first. `CertifiedKey::from_der` would refuse X.509 version 1, which servers accept.
+fn pair(contents: Contents, provider: &CryptoProvider) -> Result<CertifiedKey, &'static str> {
+    let key = contents.keys.into_iter().next().ok_or(contents.key_flaw.unwrap_or(NO_KEY))?;
+    let key = provider.key_provider.load_private_key(key).map_err(|_| UNSUPPORTED)?;
+    let public_der = key.public_key().ok_or(UNSUPPORTED)?;
+    let (_, public_key, _) = element(&public_der).ok_or(UNSUPPORTED)?;
+    let mut chain = contents.certificates;
+    let own =
+        chain.iter().position(|der| Certificate::parse(der).is_some_and(|it| it.public_key == public_key));
+    let own = chain.remove(own.ok_or(contents.certificate_flaw.unwrap_or(MISMATCH))?);
+    chain.insert(0, own);
+    Ok(CertifiedKey::new(chain, key))
 }
 
 impl ResolvesClientCert for ClientCert {

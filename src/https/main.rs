@@ -4,6 +4,7 @@
 mod certificate;
 mod client_cert;
 mod errors;
+mod file;
 mod trust;
 
 use core::time::Duration;

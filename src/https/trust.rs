@@ -1,29 +1,28 @@
 //! Decides whether a visitor would accept the server's certificate, and says why not.
 //!
 //! rustls verifies the chain. This file only picks the roots: it reads the trust store once the chain has arrived, and
-//! keeps those that the chain names as an issuer.
+//! keeps those that the chain names as an issuer and that are in date. rustls ignores a root's dates.
 
 use core::fmt;
+use core::ops::RangeInclusive;
 use core::time::Duration;
-use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::sync::{Arc, OnceLock};
 
 use picored::check::attempt::{Outcome, Tls};
 use picored::check::https::Trusted;
-use picored::driver::net::error_text;
 use picored::text::{rfc3339, shortened};
 use picored::wire::base64;
 use ring::digest;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
 
 use crate::certificate::Certificate;
+use crate::file::CertificateFile;
 
 /// The system's trust store on Debian, Alpine and Arch; on Fedora and RHEL; on openSUSE; and elsewhere.
 const BUNDLES: [&str; 5] = [
@@ -47,31 +46,47 @@ pub struct Trust {
 
 #[derive(Debug)]
 struct Store {
-    file: File,
-    path: Box<str>,
+    file: CertificateFile,
     is_system: bool,
+}
+
+/// What the store has for one chain.
+struct Roots {
+    in_date: RootCertStore,
+    /// The Unix times at which all of `in_date` are valid.
+    period: RangeInclusive<u64>,
+    /// Whether the store has the server's certificate itself.
+    is_listed: bool,
+    /// Why a root that the chain may need was left out.
+    left_out: Option<String>,
 }
 
 impl Trust {
     pub fn open(tls: &Tls, trusted: Trusted, algorithms: WebPkiSupportedAlgorithms) -> Result<Self, String> {
         let open =
-            |path: &str, is_system| File::open(path).map(|file| Store { file, path: path.into(), is_system });
+            |role, path, is_system| CertificateFile::open(role, path).map(|file| Store { file, is_system });
         let store = match tls.ca_file.as_deref() {
             _ if tls.any_certificate => None,
-            Some(path) => {
-                Some(open(path, false).map_err(|it| format!("\"ca_file\" {path}: {}", error_text(&it)))?)
-            }
+            Some(path) => Some(open("\"ca_file\"", path, false)?),
             None => Some(
-                (BUNDLES.into_iter().find_map(|path| open(path, true).ok()))
+                (BUNDLES.into_iter().find_map(|path| open("the trust store", path, true).ok()))
                     .ok_or("this machine has no trust store; install ca-certificates, or set \"ca_file\"")?,
             ),
         };
         Ok(Self { store, algorithms, trusted, newly_trusted: OnceLock::new() })
     }
 
-    /// The hash of the server's chain, if it is valid and was not known to be.
+    /// The hash of the server's chain and the period of its roots, if it is valid and was not known to be.
     pub fn newly_trusted(&self) -> Option<&str> {
         self.newly_trusted.get().map(String::as_str)
+    }
+
+    fn remembers(&self, hash: &str, now: u64) -> bool {
+        let period = |entry: &str| {
+            let (from, until) = entry.strip_prefix(hash)?.trim_start().split_once(' ')?;
+            Some(from.parse::<u64>().ok()?..=until.parse().ok()?)
+        };
+        self.trusted.0.iter().any(|entry| period(entry).is_some_and(|period| period.contains(&now)))
     }
 
     fn verify(
@@ -85,20 +100,23 @@ impl Trust {
         let refuse = |why: String| Outcome::Fail(format!("certificate: {why}").into());
         let chain: Vec<_> =
             [own].into_iter().chain(others).map_while(|der| Certificate::parse(der)).collect();
-        let first = chain.first().ok_or_else(|| refuse("it is malformed".into()))?;
-        check_dates(first, now.as_secs()).map_err(refuse)?;
-        let parsed = ParsedCertificate::try_from(own).map_err(|error| refuse(error.to_string()))?;
+        let first = chain.first().ok_or_else(|| refuse("it is malformed; issue it again".into()))?;
+        check_dates(first, now.as_secs()).map_err(|why| refuse(format!("it {why}")))?;
+        let parsed = ParsedCertificate::try_from(own).map_err(|error| refuse(flaw(&error)))?;
         let hash = store.hash(own, others, now.as_secs());
-        if !self.trusted.0.iter().any(|known| Some(&**known) == hash.as_deref()) {
-            let (roots, is_listed) =
-                store.roots_for(own, &chain).map_err(|why| Outcome::NoResources(why.into()))?;
+        if !hash.as_ref().is_some_and(|hash| self.remembers(hash, now.as_secs())) {
+            let roots = store
+                .roots_for(own, &chain, now.as_secs())
+                .map_err(|why| Outcome::NoResources(why.into()))?;
             // A self-signed certificate mostly claims to be a CA. rustls does not allow that for a server's own.
-            if !is_listed {
-                verify_server_cert_signed_by_trust_anchor(&parsed, &roots, others, now, self.algorithms.all)
-                    .map_err(|error| refuse(store.explain(error, &chain, roots.is_empty())))?;
+            if !roots.is_listed {
+                let all = self.algorithms.all;
+                verify_server_cert_signed_by_trust_anchor(&parsed, &roots.in_date, others, now, all)
+                    .map_err(|error| refuse(store.explain(&error, &chain, &roots)))?;
             }
             if let Some(hash) = hash {
-                self.newly_trusted.get_or_init(|| hash);
+                self.newly_trusted
+                    .get_or_init(|| format!("{hash} {} {}", roots.period.start(), roots.period.end()));
             }
         }
         verify_server_name(&parsed, name).map_err(|error| refuse(wrong_name(&error, name)))
@@ -106,9 +124,9 @@ impl Trust {
 }
 
 impl Store {
-    /// Sums up all that the verification of a chain depends on.
+    /// Sums up all that the verification of a chain depends on, except the roots' dates.
     fn hash(&self, own: &CertificateDer<'_>, others: &[CertificateDer<'_>], now: u64) -> Option<String> {
-        let (file, mut hash) = (self.file.metadata().ok()?, digest::Context::new(&digest::SHA256));
+        let (file, mut hash) = (&self.file.metadata, digest::Context::new(&digest::SHA256));
         hash.update(
             format!("{} {} {} {} {}", file.dev(), file.ino(), file.len(), file.ctime(), file.ctime_nsec())
                 .as_bytes(),
@@ -121,50 +139,45 @@ impl Store {
         Some(base64::encode(hash.finish().as_ref()))
     }
 
-    /// Returns the roots that may have signed a part of the chain, and whether the store has `own` itself.
     fn roots_for(
         &self,
         own: &CertificateDer<'_>,
         chain: &[Certificate<'_>],
-    ) -> Result<(RootCertStore, bool), String> {
-        let (mut roots, mut is_listed, mut is_empty) = (RootCertStore::empty(), false, true);
-        for entry in CertificateDer::pem_reader_iter(&self.file) {
-            let der = match entry {
-                Ok(der) => der,
-                Err(pem::Error::Io(error)) => return Err(format!("{}: {}", self.path, error_text(&error))),
-                Err(_) => continue,
-            };
-            (is_listed, is_empty) = (is_listed || der == *own, false);
-            if Certificate::parse(&der).is_some_and(|root| chain.iter().any(|it| it.issuer == root.subject)) {
-                roots.add_parsable_certificates([der]);
+        now: u64,
+    ) -> Result<Roots, String> {
+        let contents = self.file.read()?;
+        let flaw = contents.certificate_flaw.filter(|_| !self.is_system);
+        let mut left_out = flaw.map(|flaw| format!("its issuer is not in \"ca_file\", which {flaw}"));
+        let (mut in_date, mut from, mut until) = (RootCertStore::empty(), 0, u64::MAX);
+        for der in &contents.certificates {
+            let root =
+                Certificate::parse(der).filter(|root| chain.iter().any(|it| it.issuer == root.subject));
+            let Some(root) = root else { continue };
+            if let Err(why) = check_dates(&root, now) {
+                let place = if self.is_system { "the system's trust store" } else { "\"ca_file\"" };
+                left_out = Some(format!("its CA in {place} {why}"));
+            } else if in_date.add(der.clone()).is_ok() {
+                (from, until) = (from.max(root.not_before), until.min(root.not_after));
             }
         }
-        if is_empty {
-            Err(format!("{} has no certificate in PEM format", self.path))
-        } else {
-            Ok((roots, is_listed))
+        Ok(Roots { in_date, period: from..=until, is_listed: contents.certificates.contains(own), left_out })
+    }
+
+    fn explain(&self, error: &Error, chain: &[Certificate<'_>], roots: &Roots) -> String {
+        match (chain, &roots.left_out) {
+            ([only], _) if only.is_self_signed() => {
+                "it is self-signed; name it in \"ca_file\", or set \"any_certificate\"".into()
+            }
+            (_, Some(why)) if roots.in_date.is_empty() => why.clone(),
+            ([.., last], _) if roots.in_date.is_empty() => self.unknown_issuer(last),
+            _ => flaw(error),
         }
     }
 
-    /// `has_no_root` means that the store has no issuer of the chain.
-    fn explain(&self, error: Error, chain: &[Certificate<'_>], has_no_root: bool) -> String {
-        match (error, chain.last()) {
-            (_, Some(last)) if has_no_root => self.unknown_issuer(last, chain.len()),
-            (Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }), _) => {
-                format!("an intermediate expired on {}; renew the chain", date(not_after.as_secs()))
-            }
-            (Error::InvalidCertificate(error), _) => format!("its chain is not valid ({error})"),
-            (error, _) => error.to_string(),
-        }
-    }
-
-    fn unknown_issuer(&self, last: &Certificate<'_>, count: usize) -> String {
+    fn unknown_issuer(&self, last: &Certificate<'_>) -> String {
         let name = last.issuer_name();
         let issuer = shortened(&name, NAME_MAX);
         match () {
-            () if count == 1 && last.is_self_signed() => {
-                "it is self-signed; name it in \"ca_file\", or set \"any_certificate\"".into()
-            }
             () if !self.is_system => {
                 format!("its issuer \"{issuer}\" is not in \"ca_file\"; or must the server send the whole chain?")
             }
@@ -179,15 +192,50 @@ impl Store {
     }
 }
 
+/// Says why rustls refuses a certificate or its chain.
+fn flaw(error: &Error) -> String {
+    use CertificateError::*;
+    const OTHER: &str =
+        "its chain is not valid; `openssl verify` tells why. If that accepts it, use checks/https";
+    let Error::InvalidCertificate(error) = error else { return OTHER.into() };
+    let text = match error {
+        ExpiredContext { not_after, .. } => {
+            &format!("an intermediate expired on {}; renew the chain", date(not_after.as_secs()))
+        }
+        NotValidYetContext { .. } => "an intermediate is not valid yet; check this machine's clock",
+        BadSignature => {
+            "its chain is not valid: it is signed by another CA of the same name, or with RSA below 2048 bits; \
+             check the server's chain and \"ca_file\""
+        }
+        UnsupportedSignatureAlgorithmContext { .. }
+        | UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            "its chain has an unsupported signature, such as P-521, SHA-1 or ECDSA with SHA-512; name the \
+             certificate itself in \"ca_file\", or use checks/https"
+        }
+        InvalidPurposeContext { .. } => "it is not for servers; issue it with extendedKeyUsage=serverAuth",
+        // rustls does not export the type of these errors.
+        Other(OtherError(inner)) => match &*inner.to_string() {
+            "UnsupportedCertVersion" => {
+                "it or an intermediate is X.509 version 1; issue it with subjectAltName, or use checks/https"
+            }
+            "CaUsedAsEndEntity" => {
+                "it is a CA's certificate; issue one with CA:FALSE, or name it in \"ca_file\""
+            }
+            _ => OTHER,
+        },
+        _ => OTHER,
+    };
+    text.into()
+}
+
 fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), String> {
     match now {
         _ if now > certificate.not_after => {
-            Err(format!("it expired on {}; renew it", date(certificate.not_after)))
+            Err(format!("expired on {}; renew it", date(certificate.not_after)))
         }
-        _ if now < certificate.not_before => Err(format!(
-            "it is not valid before {}; check this machine's clock",
-            date(certificate.not_before)
-        )),
+        _ if now < certificate.not_before => {
+            Err(format!("is not valid before {}; check this machine's clock", date(certificate.not_before)))
+        }
         _ => Ok(()),
     }
 }
@@ -197,10 +245,11 @@ fn wrong_name(error: &Error, name: &ServerName<'_>) -> String {
     let Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. }) = error else {
         return format!("it is not for {name}");
     };
-    // rustls writes each as `DnsName("example.com")`.
-    let names: Vec<_> = presented.iter().map(|it| it.split('"').nth(1).unwrap_or(it)).collect();
+    // rustls writes `DnsName("example.com")` and `IpAddress(192.0.2.1)`. Other kinds do not name a server.
+    let names = presented.iter().filter_map(|it| it.strip_prefix("DnsName").or(it.strip_prefix("IpAddress")));
+    let names: Vec<_> = names.map(|it| it.trim_matches(['(', '"', ')'])).collect();
     match names.is_empty() {
-        true => format!("it does not list {name}, or any other name, as subjectAltName"),
+        true => format!("it has no name as subjectAltName; issue it with one for {name}"),
         false => format!("it is for {}, not for {name}", shortened(&names.join(", "), NAME_MAX)),
     }
 }
@@ -269,6 +318,11 @@ impl ServerCertVerifier for Trust {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        let mut schemes = self.algorithms.supported_schemes();
+        // ring cannot verify these. If they were always offered, a server with two keys might pick the wrong one.
+        if self.store.is_none() {
+            schemes.extend([SignatureScheme::ECDSA_NISTP521_SHA512, SignatureScheme::ED448]);
+        }
+        schemes
     }
 }

@@ -1,6 +1,7 @@
 //! `picored-https` against real nginx, Caddy and HAProxy.
 
 mod daemons;
+mod forms;
 mod servers;
 
 use std::cell::RefCell;
@@ -95,7 +96,7 @@ fn checks_with(kind: &str) {
         ("expired", Some("expired.crt"), "fail certificate: it expired"),
         ("other", Some("other.crt"), "fail certificate: it is for other"),
         ("ec 1.3", Some("none.crt"), "untried \"ca_file\" /"),
-        ("ec 1.3", Some("ec.key"), "untried /"),
+        ("ec 1.3", Some("ec.key"), "untried \"ca_file\" /"),
     ] {
         site.expect(port, "/health", json!({ "ca_file": ca_file.map(file) }), begins);
     }

@@ -71,10 +71,14 @@ pub fn certificates(server: &str) -> Option<Folder> {
         return None;
     }
     let folder = Folder::public();
-    let done =
-        Command::new("sh").args(["-ec", CERTIFICATES]).current_dir(&folder.path).output().expect("sh starts");
-    assert!(done.status.success(), "{}", text(&done));
+    shell(&folder, CERTIFICATES);
     Some(folder)
+}
+
+pub fn shell(folder: &Folder, script: &str) {
+    let done =
+        Command::new("sh").args(["-ec", script]).current_dir(&folder.path).output().expect("sh starts");
+    assert!(done.status.success(), "{script}\n{}", text(&done));
 }
 
 /// A web server in front of an [`App`].
