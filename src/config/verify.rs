@@ -146,7 +146,15 @@ mod tests {
         let http = r#"{ "http": "http://127.0.0.1:8080/health", "host": "www.example.com", "status": [204], "body_contains": "OK" }"#;
         let as_check = |port| {
             let (host, body) = (Some("www.example.com".into()), Body::Contains("OK".into()));
-            Some(Verify::Http { port, host, path: "/health".into(), status: vec![204], body, tls: None })
+            Some(Verify::Http {
+                port,
+                host,
+                path: "/health".into(),
+                status: vec![204],
+                body,
+                extras: Default::default(),
+                tls: None,
+            })
         };
         assert_eq!(verify(http, ""), as_check(8080));
         assert_eq!(verify(http, r#", "verify": "http://{addr}/health""#), as_check(80));
@@ -155,6 +163,7 @@ mod tests {
         assert_eq!(verify(&format!(r#"{{ "tcp": "127.0.0.1:8080" }}, {http}"#), ""), as_check(8080));
         // For a different path, only the Host header is copied.
         let other = Verify::Http {
+            extras: Default::default(),
             port: 80,
             host: Some("www.example.com".into()),
             path: "/".into(),

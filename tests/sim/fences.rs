@@ -40,6 +40,7 @@ fn a_door_stays_closed_until_the_first_passing_check_and_then_nothing_runs() {
         let mut world = closed(cluster(seed, 2 + seed as usize % 3, |_| {}));
         assert_eq!(world.run_until(mins(5), |world| !is_closed(world, "n2")), None);
         assert!(said(&mut world, "status").contains("door is closed by the handler door"));
+        assert!(world.ask(0, r#"{"cmd":"status"}"#).to_string().contains("n2's door is closed"));
         assert!(said(&mut world, "why").contains("http 502; its door is closed"));
         assert!(world.count("handler-started") < 10, "renewals are not logged");
         world.set_health("n2", "web", Health::Up);
