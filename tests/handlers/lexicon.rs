@@ -88,7 +88,11 @@ fn records_at_powerdns_follow_the_set_and_an_equal_set_writes_nothing() {
 
         let serial = pdns.serial();
         let ended = run("2001:0DB8:0::01 192.0.2.10 192.0.2.1").env("DNS_TTL", "30").ends_with(0);
-        assert_eq!(ended.says("TTL of 60 s").last_line(), "unchanged: www.example.test already up to date");
+        assert_eq!(
+            ended.last_line(),
+            "unchanged: www.example.test already up to date. \
+             Failover of www.example.test is slow with a TTL of 60 s; lower it to 30 s at the provider"
+        );
         let ended = run("192.0.2.2 192.0.2.10").env("PICORED_DRY_RUN", "1").ends_with(0);
         assert_eq!(
             ended.says("the right to write was not tested").last_line(),

@@ -1,11 +1,15 @@
-"""A stand-in for the APIs of OVH, Porkbun, Vultr, INWX, netcup and GoDaddy: providers.py PORT FOLDER
+"""A stand-in for the APIs of twelve providers: providers.py PORT FOLDER
 
-It answers the requests that the library's source makes, and is no proof of what the services do. All APIs share the
-zones example.test and other.test. Every request reads FOLDER/state.json and writes it back:
+It answers the requests that the library's source makes, and is no proof of what the services do. lexicon.md says where
+the spellings and limits come from. All APIs share the zones example.test and other.test.
+
+Every request reads FOLDER/state.json and writes it back:
 
     records  [name, type, content] of each record
     writes   the records after each write
     served   the records at OVH's last refresh
+    ttl      the TTL of the last addition
+    requests how many there were
     fault    what goes wrong; see the uses of `fault` below
 """
 
@@ -41,17 +45,21 @@ class Zone:
         return f"{host}.{self.name}"
 
     def rows(self):
-        """Yields id, host, type and content. The TTL is always 3600."""
+        """Yields id, host, type and content."""
         for name, kind, content in self.state["records"]:
             if name.endswith(self.name):
                 host = name.removesuffix(self.name).rstrip(".") or self.apex
                 yield zlib.crc32(f"{name} {kind} {content}".encode()), host, kind, content
+
+    def table(self, keys, spell=str, **more):
+        return [dict(zip(keys.split(), (str(i), spell(h), *rest), strict=True), **more) for i, h, *rest in self.rows()]
 
     def add(self, host, kind, content, ttl=None, ttl_min=0):
         if ttl is not None and ttl < ttl_min:
             raise Refusal(400, "the TTL is too low")
         if self.fault == "refuses additions":
             raise Refusal(400, "the zone is full")
+        self.state["ttl"] = ttl
         records, new = self.state["records"], [self.full(host), kind, content]
         if self.fault == "an addition replaces the set":
             records = [record for record in records if record[:2] != new[:2]]
@@ -94,7 +102,7 @@ def ovh(state, method, path, query, body):
         return zone.add(body["subDomain"], body["fieldType"], body["target"]) or {"id": 0}
     if method == "DELETE":
         return zone.remove(path[5])
-    rows = [dict(zip(("id", "subDomain", "fieldType", "target"), row, strict=True), ttl=3600) for row in zone.rows()]
+    rows = [dict(zip(("id", "subDomain", "fieldType", "target"), row, strict=True), ttl=0) for row in zone.rows()]
     if len(path) == 6:
         return next(row for row in rows if row["id"] == int(path[5]))
     # The worst case: a search matches parts of a name, so the empty name of the zone itself matches all.
@@ -166,7 +174,91 @@ def inwx(state, method, options):
     return {"code": 1000, "resData": {"record": rows}}
 
 
+def scaleway(state, method, path, query, body):
+    if path[3] not in ZONES:
+        raise Refusal(403, "domain not found")
+    zone = Zone(state, path[3], "")
+    for change in body["changes"] if method == "PATCH" else []:
+        if "delete" in change:
+            zone.remove(change["delete"]["id"])
+        for new in change.get("add", {}).get("records", []):
+            zone.add(new["name"], new["type"], new["data"], new["ttl"], 60)
+    rows = zone.table("id name type data", ttl=3600)
+    return {"total_count": len(rows), "records": rows}
+
+
+def linode(state, method, path, query, body):
+    if len(path) == 2:  # the worst case: the filter is ignored
+        return {"data": [{"id": number, "domain": name} for number, name in enumerate(ZONES)]}
+    zone = Zone(state, ZONES[int(path[2])], "")
+    if method == "POST":
+        zone.add(body["name"], body["type"], body["target"], body["ttl_sec"])
+    if method == "DELETE":
+        zone.remove(path[4])
+    return {"pages": 1, "data": zone.table("id name type target", ttl_sec=0)}
+
+
+def luadns(state, method, path, query, body):
+    if len(path) == 2:
+        return [{"id": name, "name": name} for name in ZONES]
+    zone = Zone(state, path[2], "")
+    if method == "POST":
+        zone.add(body["name"].removesuffix(f"{zone.name}.")[:-1], body["type"], body["content"], body["ttl"], 300)
+    if method == "DELETE":
+        zone.remove(path[4])
+    return zone.table("id name type content", lambda host: f"{zone.full(host)}.", ttl=3600)
+
+
+def ionos(state, method, path, query, body):
+    if len(path) == 3:
+        return [{"id": name, "name": name} for name in ZONES]
+    zone = Zone(state, path[3], "")
+    for new in body or []:
+        zone.add(new["name"].removesuffix(zone.name)[:-1], new["type"], new["content"], new["ttl"], 300)
+    if method == "DELETE":
+        zone.remove(path[5])
+    disabled = {"id": "0", "name": zone.name, "type": "A", "content": "192.0.2.10", "ttl": 3600, "disabled": True}
+    return {"records": [disabled, *zone.table("id name type content", zone.full, ttl=3600, disabled=False)]}
+
+
+def misaka(state, method, path, query, body):
+    zone, sets = Zone(state, path[2], "@"), {}
+    for _, host, kind, content in zone.rows():
+        empty = {"name": host, "type": kind, "ttl": 3600, "filters": [], "records": []}
+        sets.setdefault((host, kind), empty)["records"].append({"value": content})
+    if len(path) == 4:
+        return {"id": 1, "results": list(sets.values())}
+    if method != "GET":
+        key = [zone.full(path[4]), path[5]]
+        new = [[*key, record["value"]] for record in body.get("records", [])]
+        return zone.write([record for record in state["records"] if record[:2] != key] + new)
+    if tuple(path[4:]) not in sets:
+        raise Refusal(404, "no such set")
+    return sets[tuple(path[4:])]
+
+
+def namesilo(state, operation, query):
+    try:
+        zone = Zone(state, query["domain"], "")
+        if operation == "dnsAddRecord":
+            zone.add(query["rrhost"], query["rrtype"], query["rrvalue"], int(query["rrttl"]), 3600)
+        if operation == "dnsDeleteRecord":
+            zone.remove(query["rrid"])
+    except Refusal as refusal:
+        return f"<code>{200 if refusal.args[0] == 404 else 280}</code><detail>{refusal.args[1]}</detail>"
+    spell = {"lists full names": zone.full, "lists an empty name": str}.get(zone.fault, lambda host: host or "@")
+    rows = zone.table("record_id host type value", spell, ttl=3600)
+    fields = ("".join(f"<{key}>{value}</{key}>" for key, value in row.items()) for row in rows)
+    return "<code>300</code>" + "".join(f"<resource_record>{one}</resource_record>" for one in fields)
+
+
 APIS = {
+    "api.timeweb.cloud": lambda *_: {"domain": {"id": 1}},  # only the login
+    "api.scaleway.com": scaleway,
+    "api.linode.com": linode,
+    "api.luadns.com": luadns,
+    "api.hosting.ionos.com": ionos,
+    "api.misaka.io": misaka,
     "api.vultr.com": vultr,
     "eu.api.ovh.com": ovh,
     "api.porkbun.com": porkbun,
@@ -196,6 +288,9 @@ class Api(BaseHTTPRequestHandler):
     def respond(self, state, body):
         url, fault = urlsplit(self.path), state.get("fault")
         host, *path = unquote(url.path).strip("/").split("/")
+        state["requests"] = state.get("requests", 0) + 1
+        if fault == "the third request is too fast" and state["requests"] == 3:
+            raise Refusal(503, "<html>")
         if fault == "other.test hangs" and "other.test" in path:
             raise Refusal(None, "")
         if fault == "www.example.test is busy" and "www.example.test" in path:
@@ -207,12 +302,14 @@ class Api(BaseHTTPRequestHandler):
         if host == "inwx":
             (options,), method = xmlrpc.client.loads(body)
             return xmlrpc.client.dumps((inwx(state, method, options),), methodresponse=True)
+        query = dict(parse_qsl(url.query, keep_blank_values=True))
+        if host == "www.namesilo.com":
+            return f"<namesilo><reply>{namesilo(state, path[1], query)}</reply></namesilo>"
         if host not in APIS:
             raise Refusal(403, "no API here")
-        query = dict(parse_qsl(url.query, keep_blank_values=True))
         return json.dumps(APIS[host](state, self.command, path, query, json.loads(body or "null")))
 
-    do_GET = do_POST = do_PUT = do_DELETE = answer
+    do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = answer
 
     def log_message(self, *_):
         pass

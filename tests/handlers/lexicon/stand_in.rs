@@ -12,13 +12,22 @@ use crate::support::{Folder, Server, free_port};
 /// Has characters that change in a URL and in JSON.
 const SECRET: &str = "hush\"hush/of the+tests";
 const WWW: &str = "www.example.test";
-const PROVIDERS: [(&str, &[&str]); 6] = [
+const BOTH: &str = "example.test www.example.test";
+const SLOW: &str = ". Failover of example.test www.example.test is slow with";
+const DEFAULT_TTL: &str = "the zone's default TTL, often an hour (3600 s) or more; lower it at the provider";
+const PROVIDERS: [(&str, &[&str]); 12] = [
     ("ovh", &["APPLICATION_KEY", "APPLICATION_SECRET", "CONSUMER_KEY"]),
     ("porkbun", &["KEY", "SECRET"]),
     ("vultr", &["TOKEN"]),
     ("inwx", &["USERNAME", "PASSWORD"]),
     ("netcup", &["CUSTOMER_ID", "API_KEY", "API_PASSWORD"]),
     ("godaddy", &["KEY", "SECRET"]),
+    ("scaleway", &["SECRET_KEY"]),
+    ("namesilo", &["TOKEN"]),
+    ("linode4", &["TOKEN"]),
+    ("luadns", &["USERNAME", "TOKEN"]),
+    ("ionos", &[]),
+    ("misaka", &["TOKEN"]),
 ];
 
 struct Api {
@@ -53,6 +62,7 @@ impl Api {
             run = run.env(&format!("LEXICON_{}_AUTH_{option}", provider.to_uppercase()), SECRET);
         }
         run.env("LEXICON_OVH_AUTH_ENTRYPOINT", "ovh-eu")
+            .env("LEXICON_IONOS_API_KEY", SECRET)
             .env("LEXICON_INWX_ENDPOINT", &format!("http://127.0.0.1:{}/inwx", self.port))
     }
 }
@@ -64,7 +74,7 @@ fn www(addresses: &[&str]) -> Value {
 /// The zone's own name is the hard case: the library finds nothing at Vultr, netcup and GoDaddy, and too much at OVH.
 /// GoDaddy's module would also download the public suffix list.
 #[test]
-fn six_providers_change_only_our_records_and_never_empty_a_name() {
+fn twelve_providers_change_only_our_records_and_never_empty_a_name() {
     let Some(api) = Api::start() else { return };
     let others =
         [json!(["example.test", "MX", "mail.example.test"]), json!(["www2.example.test", "A", "192.0.2.1"])];
@@ -79,15 +89,28 @@ fn six_providers_change_only_our_records_and_never_empty_a_name() {
     let after = json!([["example.test", "A", "192.0.2.10"], others[0], [WWW, "A", "192.0.2.10"], others[1]]);
     for (library, (provider, _)) in LIBRARIES.into_iter().flat_map(|one| PROVIDERS.map(|other| (one, other)))
     {
+        if library == DEBIAN && ["ionos", "scaleway"].contains(&provider) {
+            continue;
+        }
+        let warning = match provider {
+            "namesilo" => String::new(),
+            "linode4" | "ovh" => format!("{SLOW} {DEFAULT_TTL}"),
+            "godaddy" | "porkbun" => format!("{SLOW} a TTL of 3600 s; lower it to 600 s at the provider"),
+            "inwx" | "ionos" | "luadns" => {
+                format!("{SLOW} a TTL of 3600 s; lower it to 300 s at the provider")
+            }
+            _ => format!("{SLOW} a TTL of 3600 s; lower it to 60 s at the provider"),
+        };
         api.reset("", &before);
-        let ended =
-            api.run(library, provider, "192.0.2.10").env("DNS_NAME", "example.test www.example.test").ends();
+        let ended = api.run(library, provider, "192.0.2.10").env("DNS_NAME", BOTH).ends();
         assert_eq!(
             (ended.code, ended.last_line()),
             (
                 0,
-                "example.test: added A 192.0.2.10, removed A 192.0.2.1; \
-                 www.example.test: removed A 192.0.2.1, removed AAAA 2001:db8::1"
+                &*format!(
+                    "example.test: added A 192.0.2.10, removed A 192.0.2.1; \
+                 www.example.test: removed A 192.0.2.1, removed AAAA 2001:db8::1{warning}"
+                )
             ),
             "{provider} in {library}"
         );
@@ -97,6 +120,87 @@ fn six_providers_change_only_our_records_and_never_empty_a_name() {
             let has = |name: &str| records.iter().any(|record| record[0] == name && record[1] == "A");
             assert!(has("example.test") && has(WWW), "{provider} in {library}: {records:?}");
         }
+    }
+}
+
+fn both(address: &str) -> Value {
+    json!([["example.test", "A", address], [WWW, "A", address]])
+}
+
+#[test]
+fn a_relative_name_that_ends_like_the_zone_is_another_name() {
+    let Some(api) = Api::start() else { return };
+    let stray = json!(["example.test.example.test", "A", "192.0.2.2"]);
+    for provider in ["scaleway", "linode", "ovh", "vultr"] {
+        api.reset("", &json!([["example.test", "A", "192.0.2.1"], stray]));
+        let run = api.run(CURRENT, provider, "192.0.2.2").env("LEXICON_LINODE_AUTH_TOKEN", SECRET);
+        run.env("DNS_NAME", "example.test").ends_with(0);
+        assert_eq!(api.state("records"), json!([["example.test", "A", "192.0.2.2"], stray]), "{provider}");
+    }
+}
+
+#[test]
+fn namesilo_may_spell_names_in_any_way() {
+    let Some(api) = Api::start() else { return };
+    for spelling in ["lists full names", "lists an empty name"] {
+        api.reset(spelling, &both("192.0.2.1"));
+        api.run(DEBIAN, "namesilo", "192.0.2.2").env("DNS_NAME", BOTH).ends_with(0);
+        assert_eq!(api.state("records"), both("192.0.2.2"), "{spelling}");
+    }
+}
+
+#[test]
+fn the_last_line_of_a_dry_run_warns_of_a_slow_ttl() {
+    let Some(api) = Api::start() else { return };
+    for (provider, records, why) in [
+        ("ovh", both("192.0.2.1"), DEFAULT_TTL),
+        ("netcup", json!([]), DEFAULT_TTL),
+        ("vultr", both("192.0.2.2"), "a TTL of 3600 s; lower it to 60 s at the provider"),
+        ("namesilo", json!([]), "a TTL of 3600 s, the usual minimum at namesilo"),
+    ] {
+        api.reset("", &records);
+        let run = api.run(DEBIAN, provider, "192.0.2.1").env("DNS_NAME", BOTH);
+        let ended = run.env("PICORED_DRY_RUN", "1").ends_with(0);
+        assert!(ended.last_line().ends_with(&format!("{SLOW} {why}")), "{}", ended.output);
+        assert_eq!(api.state("writes"), json!([]));
+    }
+}
+
+#[test]
+fn a_new_record_gets_a_ttl_that_the_provider_takes() {
+    let Some(api) = Api::start() else { return };
+    for (provider, ttl) in [("luadns", 300), ("linode4", 30)] {
+        api.reset("", &json!([]));
+        api.run(DEBIAN, provider, "192.0.2.1").env("DNS_TTL", "30").ends_with(0);
+        assert_eq!(api.state("ttl"), ttl, "{provider}");
+    }
+}
+
+#[test]
+fn a_dry_run_refuses_a_cname_or_an_alias_even_beside_an_address() {
+    let Some(api) = Api::start() else { return };
+    for (provider, kind) in [("namesilo", "CNAME"), ("porkbun", "ALIAS")] {
+        api.reset("", &json!([[WWW, kind, "parked.test"], [WWW, "A", "192.0.2.1"]]));
+        let run = api.run(DEBIAN, provider, "192.0.2.1").env("PICORED_DRY_RUN", "1");
+        run.ends_with(1).says(&format!("delete the {kind}"));
+    }
+}
+
+#[test]
+fn a_dry_run_refuses_a_bare_domain_that_the_library_cannot_change() {
+    let Some(api) = Api::start() else { return };
+    api.reset("", &json!([]));
+    let run = api.run(CURRENT, "timeweb", "192.0.2.1").env("LEXICON_TIMEWEB_AUTH_TOKEN", SECRET);
+    run.env("DNS_NAME", "example.test").env("PICORED_DRY_RUN", "1").ends_with(78).says("bare domain");
+}
+
+#[test]
+fn porkbun_is_read_only_after_a_write_and_asked_again_when_busy() {
+    let Some(api) = Api::start() else { return };
+    for (fault, set, requests) in [("", "192.0.2.1", 2), ("the third request is too fast", "192.0.2.2", 11)] {
+        api.reset(fault, &both("192.0.2.1"));
+        api.run(DEBIAN, "porkbun", set).env("DNS_NAME", BOTH).ends_with(0);
+        assert_eq!((api.state("records"), api.state("requests")), (both(set), json!(requests)));
     }
 }
 
@@ -159,9 +263,9 @@ fn a_zone_that_hangs_ends_the_run_in_time_and_does_not_block_another() {
 #[test]
 fn a_temporary_failure_exits_with_75_and_does_not_pass_for_a_missing_zone() {
     let Some(api) = Api::start() else { return };
-    for fault in ["www.example.test is busy", "shows a login page"] {
+    for (provider, fault) in [("godaddy", "www.example.test is busy"), ("porkbun", "shows a login page")] {
         api.reset(fault, &json!([]));
-        api.run(DEBIAN, "porkbun", "192.0.2.1").ends_with(75);
+        api.run(DEBIAN, provider, "192.0.2.1").ends_with(75);
         assert_eq!(api.state("writes"), json!([]));
     }
 }
