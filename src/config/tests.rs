@@ -129,7 +129,7 @@ fn the_example_is_parsed_as_written() {
         (Mode::Sync, Place::One, 4, Some("nobody"))
     );
     for told in [mail, chat] {
-        assert_eq!((told.mode, told.events.len(), told.apps.len()), (Mode::Event, 16, 1));
+        assert_eq!((told.mode, told.events.len(), told.apps.len()), (Mode::Event, 18, 1));
     }
     let programs: Vec<&str> = config.programs.iter().map(|program| program.text.as_str()).collect();
     assert_eq!(
