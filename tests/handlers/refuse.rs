@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::support::namespaces::net::{self, Net, addr, addr6, pipe};
-use crate::support::{run, shells, skip, wait_for};
+use crate::support::{Folder, run, shells, skip, wait_for, which};
 
 const SOON: Duration = Duration::from_secs(20);
 const CLOSE: [(&str, &str); 5] = [
@@ -48,6 +48,12 @@ fn assert_reset(mut stream: TcpStream) {
     assert_eq!(stream.read(&mut [0]).map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
 }
 
+fn assert_udp_refused(ip: IpAddr) {
+    let udp = UdpSocket::bind(("::", 0)).expect("a port");
+    udp.connect((ip, 443)).and(udp.set_read_timeout(Some(SOON))).and(udp.send(b"quic")).expect("a route");
+    assert_eq!(udp.recv(&mut [0]).map_err(|error| error.kind()), Err(ErrorKind::ConnectionRefused));
+}
+
 fn rules(net: &Net) -> String {
     net.within(1, || run(Command::new("nft").args(["list", "ruleset"])).1)
 }
@@ -69,9 +75,7 @@ fn it_refuses_new_and_old_connections_and_udp_and_leaves_the_firewall_as_it_was(
         assert_reset(kept_alive);
         assert!(is_refused(ip, 443) && !is_refused(ip, 8443));
         assert!(!net.within(1, || is_refused(ip, 443)), "the server's own checks get through");
-        let udp = UdpSocket::bind(("::", 0)).expect("a port");
-        udp.connect((ip, 443)).and(udp.set_read_timeout(Some(SOON))).and(udp.send(b"quic")).expect("a route");
-        assert_eq!(udp.recv(&mut [0]).map_err(|error| error.kind()), Err(ErrorKind::ConnectionRefused));
+        assert_udp_refused(ip);
         for _ in 0..2 {
             assert_eq!(refuse(&net, &["443"], &[OPEN]).0, 0);
         }
@@ -80,35 +84,133 @@ fn it_refuses_new_and_old_connections_and_udp_and_leaves_the_firewall_as_it_was(
     }
 }
 
-/// Node 2 is the container. The rules are those that Docker writes for `-p 443:8080`.
-#[test]
-fn it_covers_a_published_port_but_not_traffic_that_is_only_routed() {
-    let Some(net) = network() else { return };
-    let (container, bridge) = ("172.17.0.2", "172.17.0.1");
+fn configure(net: &Net, n: u8, commands: &str) {
+    // One batch would remember the index of a link that it has deleted.
+    net.within(n, || commands.lines().for_each(|line| pipe("ip", &["-batch", "-"], &format!("{line}\n"))));
+}
+
+/// Makes node 2 a container on the server's bridge `pods`, with NAT as for Docker's `-p 443:8080`.
+fn add_container(net: &Net) {
     let host = net.within(1, || fs::File::open("/proc/thread-self/ns/net").expect("Linux"));
     let host = format!("/proc/{}/fd/{}", std::process::id(), std::os::fd::AsRawFd::as_raw_fd(&host));
-    let inner = format!(
-        "link del eth0\nlink add eth0 type veth peer name docker0 netns {host}\nlink set eth0 up\n\
-         addr add {container}/16 dev eth0\nroute add default via {bridge}\n"
-    );
-    net.within(2, || inner.lines().for_each(|line| pipe("ip", &["-batch", "-"], &format!("{line}\n"))));
-    let nat = format!(
-        "table ip nat {{
-            chain pre {{ type nat hook prerouting priority -100; fib daddr type local tcp dport 443 dnat to {container}:8080; }}
-            chain post {{ type nat hook postrouting priority 100; ip saddr {container} masquerade; }}
-        }}\n"
-    );
+    let nat = "table inet nat {
+        chain pre { type nat hook prerouting priority -100;
+            fib daddr type local meta l4proto { tcp, udp } th dport 443 dnat ip to 172.17.0.2:8080
+            fib daddr type local meta l4proto { tcp, udp } th dport 443 dnat ip6 to [fd17::2]:8080; }
+        chain post { type nat hook postrouting priority 100;
+            ip saddr 172.17.0.2 masquerade; ip6 saddr fd17::2 meta l4proto tcp masquerade; }
+    }\n";
     net.within(1, || {
-        fs::write(net::FORWARDING, "1").expect("namespaces have settings of their own");
-        pipe("ip", &["-batch", "-"], &format!("link set docker0 up\naddr add {bridge}/16 dev docker0\n"));
-        pipe("nft", &["-f", "-"], &nat);
+        fs::write(net::FORWARDING, "1")
+            .and(fs::write("/proc/sys/net/ipv6/conf/all/forwarding", "1"))
+            .and(fs::write("/proc/sys/net/ipv6/conf/default/accept_dad", "0"))
+            .expect("namespaces have settings of their own");
+        pipe("nft", &["-f", "-"], nat);
     });
-    let _listeners = [listen(&net, 2, 8080), listen(&net, 0, 443)];
-    let kept_alive = TcpStream::connect((addr(1), 443)).expect("it is published");
-    assert_eq!(refuse(&net, &["443"], &[]).0, 0);
-    assert_reset(kept_alive);
-    assert!(is_refused(addr(1), 443));
-    assert!(!net.within(2, || is_refused(net::ROUTER.into(), 443)), "the container reaches other hosts");
+    let container = format!(
+        "link del eth0
+        link add eth0 up type veth peer name pod1 netns {host}
+        addr add 172.17.0.2/16 dev eth0
+        addr add fd17::2/64 dev eth0 nodad
+        route add default via 172.17.0.1
+        route add ::/0 via fd17::1"
+    );
+    configure(net, 2, &container);
+    let bridge = "link add pods up type bridge
+        link set pod1 up master pods
+        link set pod1 type bridge_slave hairpin on
+        addr add 172.17.0.1/16 dev pods
+        addr add fd17::1/64 dev pods";
+    configure(net, 1, bridge);
+}
+
+/// Moves the server's addresses and routes to a bridge.
+fn bridge_the_uplink(net: &Net) {
+    let (v4, v6, router, router6) = (addr(1), addr6(1), net::ROUTER, addr6(u8::MAX));
+    let commands = format!(
+        "link set eth0 down
+        addr flush dev eth0
+        link add br0 up type bridge
+        link set eth0 up master br0
+        addr add {v4}/24 dev br0
+        addr add {v6}/64 dev br0
+        route add default via {router}
+        route add ::/0 via {router6}"
+    );
+    configure(net, 1, &commands);
+    configure(net, 0, "neigh flush dev n1");
+}
+
+/// Port 80 is the server's own, and 443 is the container's.
+fn assert_closed_only_to_visitors(net: &Net) {
+    let _listeners = [listen(net, 1, 80), listen(net, 2, 8080), listen(net, 0, 443)];
+    let _http3 = net.within(2, || UdpSocket::bind(("::", 8080)).expect("the namespace is new"));
+    // With br_netfilter, the rules also see bridged packets, and the kernel sends resets in another way.
+    for filters_bridges in ["0", "1"] {
+        for (ip, elsewhere, tables) in
+            [(addr(1), net::ROUTER.into(), "iptables"), (addr6(1), addr6(u8::MAX), "ip6tables")]
+        {
+            println!("{ip}, br_netfilter {filters_bridges}");
+            // The module may be missing.
+            let setting = format!("/proc/sys/net/bridge/bridge-nf-call-{tables}");
+            drop(net.within(1, || fs::write(setting, filters_bridges)));
+            let kept_alive = [80, 443]
+                .map(|port| TcpStream::connect_timeout(&(ip, port).into(), SOON).expect("it is open"));
+            assert_eq!(refuse(net, &["80", "443"], &[]), (0, "refuses port 80 443\n".into()));
+            kept_alive.into_iter().for_each(assert_reset);
+            assert!(is_refused(ip, 80) && is_refused(ip, 443));
+            assert_udp_refused(ip);
+            for (target, port) in [(elsewhere, 443), (ip, 80), (ip, 443)] {
+                assert!(!net.within(2, || is_refused(target, port)), "the container reaches {target} {port}");
+            }
+            assert_eq!(refuse(net, &["80", "443"], &[OPEN]).0, 0);
+        }
+    }
+}
+
+#[test]
+fn it_closes_a_published_port_to_visitors_but_not_to_containers() {
+    let Some(net) = network() else { return };
+    add_container(&net);
+    assert_closed_only_to_visitors(&net);
+}
+
+#[test]
+fn it_refuses_visitors_if_the_uplink_is_a_bridge() {
+    let Some(net) = network() else { return };
+    add_container(&net);
+    bridge_the_uplink(&net);
+    assert_closed_only_to_visitors(&net);
+}
+
+#[test]
+fn a_bridge_is_refused_while_it_leads_outside() {
+    let Some(net) = network() else { return };
+    add_container(&net);
+    let _listener = listen(&net, 1, 80);
+    for change in [
+        "route add default via 172.17.0.9 table 7",
+        "route add ::/0 via fd17::9 metric 2000",
+        "route add default metric 9 nexthop via 10.77.0.254 nexthop via 172.17.0.9",
+        "link add lan link eth0 master pods type macvlan",
+    ] {
+        for (verb, leads_outside) in [("add", true), ("del", false)] {
+            configure(&net, 1, &change.replace("add", verb));
+            assert_eq!(refuse(&net, &["80"], &[]).0, 0);
+            assert_eq!(net.within(2, || is_refused(addr(1), 80)), leads_outside, "{change}");
+        }
+    }
+}
+
+#[test]
+fn with_the_ip_of_busybox_it_closes_and_asks_for_iproute2() {
+    let Some(net) = network() else { return };
+    let Some(busybox) = which("busybox") else { return skip("busybox is not installed") };
+    let (folder, _listener) = (Folder::public(), listen(&net, 1, 443));
+    std::os::unix::fs::symlink(busybox, folder.path.join("ip")).expect("a link");
+    let (exit, said) =
+        refuse(&net, &["443"], &[("PATH", &format!("{}:/usr/bin:/bin", folder.path.display()))]);
+    assert!(exit == 0 && said.contains("install the package iproute2") && is_refused(addr(1), 443), "{said}");
 }
 
 #[test]
