@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use picored::check::AppState;
 use picored::delivery::{EventKind, Role};
 
-use crate::outages::{LENGTHS, NOT_SECONDS, OUTAGE};
+use crate::outages::{LENGTHS, NOT_SECONDS, OUTAGE, TITLES, grouped};
 use crate::support::{Folder, Shell, code, executable, shells, skip, text, which};
 
 /// A mail server with a configurable reply to one command. Its threads end with the test process.
@@ -199,7 +199,7 @@ fn text_arrives_unchanged_and_truncation_is_marked() {
         let got = mail(&"\u{e9}".repeat(5000), &"x".repeat(9000));
         assert!(got.lines().all(|line| line.len() < 990) && got.contains("x [cut]\r\n"), "{got}");
         let subject = subject(&got);
-        assert!(subject.ends_with("\u{e9} [cut]") && subject.len() < 210, "{subject}");
+        assert!(subject.ends_with("\u{e9}...") && subject.len() <= 72, "{subject}");
         assert!(got.split("\r\n\r\n").next().is_some_and(|head| head.is_ascii()), "{got}");
     }
 }
@@ -237,8 +237,7 @@ fn every_recovery_reads_as_one() {
 fn a_mail_says_why_since_when_and_what_is_published() {
     for shell in shells() {
         let alarm = [
-            "Subject: picored: app-down web nyc1: 3/3 failed: connection refused \
-             [published mail: none; web: fra1 par1]",
+            "Subject: picored: app-down web nyc1: 3/3 failed: connection refused",
             "why:        3/3 failed: connection refused",
             "since:      2023-11-14 22:13:20 UTC",
             "so far:     2s",
@@ -263,7 +262,7 @@ fn a_mail_says_why_since_when_and_what_is_published() {
             ("PICORED_DOWN_FOR", ""),
         ];
         let mail = outage_mail(&shell, &joined);
-        let subject = "Subject: picored: node-joined nyc1 [published mail: none; web: fra1 par1]";
+        let subject = "Subject: picored: node-joined nyc1";
         assert_lines(
             &mail,
             &[subject, "since:      2023-11-14 22:13:20 UTC", "published:  mail: none; web: fra1 par1"],
@@ -292,6 +291,22 @@ fn the_subject_says_how_long_the_outage_has_lasted() {
 }
 
 #[test]
+fn the_subject_is_short_and_the_text_has_the_rest() {
+    for shell in shells() {
+        for (changes, title, rest) in TITLES {
+            let mail = outage_mail(&shell, changes);
+            let (head, text) = mail.split_once("\n\n").expect("a text");
+            assert_lines(head, &[&format!("Subject: {title}")]);
+            assert!(title.len() <= 72 && text.contains(rest), "{mail}");
+        }
+        let (summary, text) = grouped();
+        let mail = outage_mail(&shell, &[("PICORED_SUMMARY", summary), ("PICORED_TEXT", &text)]);
+        assert_lines(&mail, &[&format!("Subject: picored: {summary}")]);
+        assert!(mail.contains(&format!("8bit\n\n{text}\n")), "{mail}");
+    }
+}
+
+#[test]
 fn a_malformed_time_is_left_out() {
     for shell in shells() {
         for bad in NOT_SECONDS {
@@ -314,12 +329,12 @@ fn a_cause_stays_text_and_only_the_subject_shortens_it() {
 
         let got = mail("a\r\nBcc: x@y.z\n\n\u{1b}[1m \"\u{e0}\" \\n `id` %s =?utf-8?Q?x?=");
         let shown = "a  Bcc: x@y.z   [1m \"\u{e0}\" \\n `id` %s =?utf-8?Q?x?=";
-        assert_eq!(decoded(&got), format!("picored: app-down web nyc1: {shown} [published {shown}]"));
+        assert_eq!(decoded(&got), format!("picored: app-down web nyc1: {}...", &shown[..41]));
         assert_lines(&got, &[&format!("why:        {shown}"), &format!("published:  {shown}")]);
 
         let long = "\u{20ac}".repeat(60);
-        let (got, short) = (mail(&long), "\u{20ac}".repeat(33) + " [cut]");
-        assert_eq!(decoded(&got), format!("picored: app-down web nyc1: {short} [published {short}]"));
+        let (got, short) = (mail(&long), "\u{20ac}".repeat(13) + "...");
+        assert_eq!(decoded(&got), format!("picored: app-down web nyc1: {short}"));
         assert_lines(&got, &[&format!("why:        {long}"), &format!("published:  {long}")]);
     }
 }

@@ -31,3 +31,54 @@ pub const OUTAGE: [(&str, &str); 6] = [
 
 pub const NOT_SECONDS: [&str; 9] =
     ["", "soon", "-5", "1.5", "1e3", "007", "12\n13", "1,\"x\":2", "99999999999999999999"];
+
+const LONG_NAME: (&str, &str) = ("PICORED_NODE", "ip-172-31-255-254.ap-southeast-2.compute.internal");
+const EXPIRING: (&str, &str) = ("PICORED_EVENT", "certificate-expiring");
+const EXPIRES: (&str, &str) = ("PICORED_WHY", "the certificate expires on 2027-01-05");
+
+type Changes = &'static [(&'static str, &'static str)];
+
+/// Changes to the [`OUTAGE`], the title, and a part of the text.
+pub const TITLES: [(Changes, &str, &str); 7] = [
+    (
+        &[("PICORED_WHY", "this cause is just as long as the title lets")],
+        "picored: app-down web nyc1: this cause is just as long as the title lets",
+        "web: fra1 par1",
+    ),
+    (
+        &[("PICORED_WHY", "this cause is one character too long to stay.")],
+        "picored: app-down web nyc1: this cause is one character too long to s...",
+        "too long to stay.",
+    ),
+    (
+        &[LONG_NAME],
+        "picored: app-down web ip-172-31-255-254.ap-southeast-2.compute.internal",
+        "connection refused",
+    ),
+    (
+        &[LONG_NAME, ("PICORED_EVENT", "app-up"), ("PICORED_OVER", "1")],
+        "picored: app-up web ip-172-31-255-254.ap-sou... after 2s, NO LONGER TRUE",
+        LONG_NAME.1,
+    ),
+    (
+        &[EXPIRING, EXPIRES, ("PICORED_STATE", "down")],
+        "picored: certificate-expiring web nyc1: expires on 2027-01-05",
+        " web\nup now:",
+    ),
+    (
+        &[EXPIRING, EXPIRES, ("PICORED_REMINDER", "1"), ("PICORED_DOWN_FOR", "86400")],
+        "picored: certificate-expiring web nyc1: expires on 2027-01-05",
+        "1d 0h",
+    ),
+    (
+        &[("PICORED_EVENT", "certificate-renewed"), EXPIRES],
+        "picored: certificate-renewed web nyc1, was: expires on 2027-01-05",
+        EXPIRES.1,
+    ),
+];
+
+/// `PICORED_SUMMARY` and `PICORED_TEXT`, whose first line is long.
+pub fn grouped() -> (&'static str, String) {
+    let summary = "web: par1 is down (connection refused) and was removed";
+    (summary, format!("{}; 2 of 15 servers serve\n\ndetails", [summary; 13].join("; ")))
+}

@@ -2,8 +2,9 @@
 
 use serde_json::Value;
 
+use crate::outages::{TITLES, grouped};
 use crate::support::run;
-use crate::webhook::with_hook;
+use crate::webhook::{outage_post, with_hook};
 
 #[test]
 fn a_grouped_message_keeps_one_incident_for_each_subject() {
@@ -47,6 +48,34 @@ fn an_alarm_that_is_planned_or_over_says_so_and_has_no_raised_priority() {
             assert_eq!(run(handler.env(variable, "1").env("PICORED_DOWN_FOR", "5")).0, 0);
             let body = hook.bodies().pop().expect("a post");
             assert_eq!((&body["title"], &body["priority"]), (&title.into(), &priority.into()));
+        }
+    });
+}
+
+#[test]
+fn the_title_is_short_and_the_message_has_the_rest() {
+    with_hook(|hook, shell| {
+        for (changes, title, rest) in TITLES {
+            let body = outage_post(hook, shell, "ntfy", changes);
+            assert_eq!(body["title"], title);
+            assert!(body["message"].as_str().expect("text").contains(rest), "{body}");
+        }
+        let (summary, text) = grouped();
+        let body = outage_post(hook, shell, "ntfy", &[("PICORED_SUMMARY", summary), ("PICORED_TEXT", &text)]);
+        assert_eq!(body["title"], format!("picored: {summary}"));
+        assert!(body["message"].as_str().expect("text").starts_with(&text), "{body}");
+    });
+}
+
+#[test]
+fn a_certificate_has_its_own_incident() {
+    with_hook(|hook, shell| {
+        for (event, action) in [("certificate-expiring", "trigger"), ("certificate-renewed", "resolve")] {
+            let body = outage_post(hook, shell, "pagerduty", &[("PICORED_EVENT", event)]);
+            assert_eq!(
+                [&body["event_action"], &body["dedup_key"]],
+                [action, "picored tny certificate web nyc1"]
+            );
         }
     });
 }

@@ -155,7 +155,7 @@ fn a_name_causes_no_mention_and_a_long_one_is_truncated() {
 }
 
 /// Returns the JSON that is posted during the [`OUTAGE`], with `changes` to the environment.
-fn outage_post(hook: &Hook, shell: &Shell, template: &str, changes: &[(&str, &str)]) -> Value {
+pub fn outage_post(hook: &Hook, shell: &Shell, template: &str, changes: &[(&str, &str)]) -> Value {
     let mut handler = hook.handler(shell, "ok/topic", template);
     let said = run(handler.envs(OUTAGE).envs(changes.iter().copied()));
     assert_eq!(said, (0, "posted: 200\n".into()), "{}: {template} {changes:?}", shell.name);
@@ -183,18 +183,12 @@ fn outage_fields(body: &Value) -> Value {
 #[test]
 fn each_template_says_why_since_when_and_what_is_published() {
     with_hook(|hook, shell| {
-        let alarm = "picored: app-down web nyc1: 3/3 failed: connection refused \
-                     [published mail: none; web: fra1 par1]\n\
+        let alarm = "picored: app-down web nyc1: 3/3 failed: connection refused\n\
                      why: 3/3 failed: connection refused\nsince: 2023-11-14 22:13:20 UTC\nso far: 2s\n\
                      published: mail: none; web: fra1 par1\nnode: nyc1 192.0.2.5 2001:db8::5\napp: web down\n\
                      up now: fra1 par1\naddresses: 192.0.2.1 2001:db8::1\ntold by: fra1 in cluster tny";
         for template in ["json", "slack", "discord", "ntfy", "teams", "gotify", "pagerduty"] {
-            let expected = if template == "discord" { alarm.replace('[', r"\[") } else { alarm.into() };
-            assert_eq!(
-                whole_text(template, &outage_post(hook, shell, template, &[])),
-                expected,
-                "{template}"
-            );
+            assert_eq!(whole_text(template, &outage_post(hook, shell, template, &[])), alarm, "{template}");
         }
         let recovery = [("PICORED_EVENT", "app-up"), ("PICORED_DOWN_FOR", "93600")];
         let text = whole_text("json", &outage_post(hook, shell, "json", &recovery));
@@ -278,18 +272,18 @@ fn a_cause_stays_text_and_the_title_shortens_it() {
         for (_, text) in HOSTILE {
             let body = post("json", text);
             assert_eq!([&body["why"], &body["published"]], [text; 2]);
-            // Each appears in the title and in its own line.
+            // Each has its own line, and the cause is also in the title.
             let shown = text.replace(|char: char| char.is_ascii_control(), " ");
-            assert_eq!(whole_text("json", &body).matches(&shown).count(), 4, "{body}");
+            assert_eq!(whole_text("json", &body).matches(&shown).count(), 3, "{body}");
         }
         for (template, shown) in [("slack", "&lt;!channel&gt; *a*"), ("discord", r"\<!channel> \*a\*")] {
             let text = whole_text(template, &post(template, "<!channel>\n*a*"));
-            assert_eq!(text.matches(shown).count(), 4, "{text}");
+            assert_eq!(text.matches(shown).count(), 3, "{text}");
         }
-        // The title has room for 100 bytes, and completes the last character.
+        // The title ends with a whole character.
         let long = "\u{20ac}".repeat(60);
-        let (body, short) = (post("ntfy", &long), "\u{20ac}".repeat(34) + " [cut]");
-        assert_eq!(body["title"], format!("picored: app-down web nyc1: {short} [published {short}]"));
+        let (body, short) = (post("ntfy", &long), "\u{20ac}".repeat(13) + "...");
+        assert_eq!(body["title"], format!("picored: app-down web nyc1: {short}"));
         assert!(body["message"].as_str().expect("text").starts_with(&format!("why: {long}\n")), "{body}");
     });
 }
