@@ -1,4 +1,7 @@
-"""Tests what etc/docs/fallback.md says, on three servers with the page's configuration. Requests go to n1."""
+"""Tests what etc/docs/fallback.md says, on three servers with the page's configuration.
+
+Requests go to n1, over IPv6 if it has that.
+"""
 
 import itertools
 import os
@@ -51,6 +54,7 @@ class Claims:
         expect(self.site.is_published(1), True)
         self.stop_applications(1)
         expect([self.get("/").status, self.get("/health").status], [200, 502])
+        expect(self.home.curl("--connect-to", f"::{self.site.addresses[0]}:", f"https://{self.site.name}/").status, 200)
         time.sleep(25)
         expect(self.get("/health").status, 502)
         expect([self.site.is_published(i) for i in self.site.servers], [False, True, True])
@@ -73,11 +77,13 @@ class Claims:
     def a_post_arrives_once_and_whole_with_its_headers(self) -> None:
         self.stop_applications(1)
         self.let_caddy_notice(2)
+        homes, place = self.home.internet.homes, self.home.place
+        visitor = homes.address6(place) if self.site.setup.ipv6 else homes.address(place)
         for _ in range(4):
             status, received = self.post("/form")
             expect((status, [one.body == self.body.read_text() for one in received]), (200, [True]))
             expect([received[0].host, received[0].forwarded_proto], [self.site.name, "https"])
-            expect(received[0].forwarded_for.split(",")[0], self.home.internet.homes.address(self.home.place))
+            expect(received[0].forwarded_for.split(",")[0], visitor)
 
     def the_third_server_answers_if_the_second_is_dead(self) -> None:
         self.stop_applications(1)
@@ -104,7 +110,8 @@ class Claims:
         self.stop_applications(1)
         expect(self.get_as_peer(*self.credentials("fallback")).status in (0, 502), True)
         self.stop_applications(2, 3)
-        expect({self.get("/").status, self.get("/form", "--data", "short").status} - {502, 503}, set())
+        # Caddy answers without reading the body. Over HTTP/2, curl 7.88 then sometimes reports a stream error instead.
+        expect({self.get("/").status, self.get("/form", "--http1.1", "--data", "short").status} - {502, 503}, set())
 
     def a_client_needs_the_key(self) -> None:
         self.site.make_key("other-client")
@@ -113,7 +120,7 @@ class Claims:
             self.get_as_peer(),
             self.get_as_peer(*self.credentials("other-client")),
             self.get("/", "-H", "Host: fallback.internal", port=8443),
-            *(self.home.curl(f"http://{self.site.addresses[0]}:{port}/") for port in (8081, 8443)),
+            *(self.home.curl(f"http://{self.site.host(1)}:{port}/") for port in (8081, 8443)),
         ]
         expect([answer for answer in answers if answer.status == 200], [])
 
@@ -123,7 +130,8 @@ class Claims:
             folder = self.site.make_key(f"other-server-{i}")
             server = f"ssl_certificate {folder}/cert.pem; ssl_certificate_key {folder}/key.pem; return 200;"
             self.site.fail(i, Fault.WEB_SERVER)
-            self.site.spawn("web", i, services.nginx(services.find("nginx"), folder, "8443 ssl", server))
+            listen = f"{self.site.host(i)}:8443 ssl"
+            self.site.spawn("web", i, services.nginx(services.find("nginx"), folder, listen, server))
         time.sleep(RECOVERY)
         expect(self.get_as_peer(server=2).status, 200)
         self.stop_applications(1)
@@ -139,7 +147,7 @@ class Claims:
             self.site.fail(i, Fault.APPLICATION)
 
     def get(self, path: str, *words: str, port: int = 443) -> Answer:
-        target = f"::{self.site.addresses[0]}:{port}"
+        target = f"::{self.site.host(1)}:{port}"
         return self.home.curl("--connect-to", target, f"https://{self.site.name}{path}", *words)
 
     def post(self, page: str) -> tuple[int, list[Received]]:
@@ -151,7 +159,7 @@ class Claims:
         return status, [one for one in self.site.received() if one.path == path]
 
     def get_as_peer(self, *words: str, server: int = 1) -> Answer:
-        target = f"::{self.site.wire.address(server)}:"
+        target = f"::{self.site.host(server)}:"
         return self.home.curl("--insecure", "--connect-to", target, "https://fallback.internal:8443/", *words)
 
     def credentials(self, name: str) -> list[str]:

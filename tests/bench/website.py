@@ -27,7 +27,7 @@ PLAIN_NGINX = f"""server {{
     location / {{ proxy_pass http://127.0.0.1:{application.PORT}; }}
 }}"""
 # Outgoing packets are dropped too. Otherwise the kernel would close the connections of the killed programs.
-SILENCE = """table ip dead {
+SILENCE = """table inet dead {
     chain in { type filter hook prerouting priority -500; policy drop; }
     chain out { type filter hook output priority -500; policy drop; }
 }"""
@@ -39,6 +39,8 @@ class Setup(NamedTuple):
     ttl: int = 60
     refuse: bool = False
     recipe: Literal["nginx", "caddy", None] = None
+    # The servers also publish an IPv6 address, and the recipe passes requests to it.
+    ipv6: bool = False
 
 
 class Fault(enum.Enum):
@@ -61,7 +63,7 @@ class Website:
         has_gdnsd = self.setup.failover == "gdnsd"
         # One site at a time, so that the starts do not delay the sites that are being measured.
         with self.internet.starting:
-            self.wire = self.internet.network(GDNSD_PLACE if has_gdnsd else len(self.servers))
+            self.wire = self.internet.network(GDNSD_PLACE if has_gdnsd else len(self.servers), self.setup.ipv6)
             self.name = f"s{self.wire.number}.{GDNSD_ZONE if has_gdnsd else services.ZONE}"
             self.addresses = [self.wire.address(i) for i in self.servers]
             self.key = self.make_key("fallback")
@@ -71,7 +73,7 @@ class Website:
             if has_gdnsd:
                 self.spawn("gdnsd", GDNSD_PLACE, self._gdnsd())
             else:
-                self.internet.publish(self.name, self.setup.ttl, self.addresses)
+                self.internet.publish(self.name, self.setup.ttl, sum(map(self.addresses_of, self.servers), []))
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -79,6 +81,13 @@ class Website:
             self._kill(program, i)
         self.wire.close()
         self.log_file.close()
+
+    def addresses_of(self, i: int) -> list[str]:
+        return [self.wire.address(i), *([self.wire.address6(i)] if self.setup.ipv6 else [])]
+
+    def host(self, i: int) -> str:
+        """The address of server `i` as it is written before a port. IPv6 is preferred."""
+        return f"[{self.wire.address6(i)}]" if self.setup.ipv6 else self.wire.address(i)
 
     def make_key(self, name: str) -> pathlib.Path:
         """Runs the recipe's commands, and returns the directory that stands for /etc/fallback."""
@@ -101,7 +110,11 @@ class Website:
 
     def is_published(self, i: int) -> bool:
         server = self.wire.address(GDNSD_PLACE) if self.setup.failover == "gdnsd" else sites.DNS
-        return self.wire.address(i) in shell(f"dig +short @{server} {self.name}", self.folder).split()
+        records = shell(f"dig +short @{server} {self.name} A {self.name} AAAA", self.folder).split()
+        found = [address in records for address in self.addresses_of(i)]
+        if any(found) != all(found):
+            raise Trouble(f"{self.label}: only one address of n{i} is in DNS: {records}")
+        return all(found)
 
     def received(self) -> list[application.Received]:
         return [one for i in self.servers for one in application.received(self.folder / f"n{i}/application")]
@@ -127,7 +140,7 @@ class Website:
 
     def repair(self, i: int) -> None:
         self.log(f"REPAIR of n{i}")
-        self._nft(i, "add table ip dead; delete table ip dead")
+        self._nft(i, "add table inet dead; delete table inet dead")
         self.start(i)
 
     def log(self, text: str) -> None:
@@ -177,6 +190,7 @@ class Website:
             "node": f"n{i}",
             "bind": f"{self.wire.address(i)}:{peers.PORT}",
             "join": self.addresses,
+            "publish": self.addresses_of(i),
             "keys": [peers.KEY],
             "apps": {"web": web},
             "handlers": handlers,
@@ -207,7 +221,7 @@ class Website:
 
     def _localize(self, text: str, i: int) -> str:
         """Replaces the recipe's paths, name and addresses. A pair loses the line of the third server."""
-        others = [self.wire.address(j) for j in self.servers if j != i]
+        others = [self.host(j) for j in self.servers if j != i]
         for old, new in (
             (f"{RECIPE_CERTIFICATES}/fullchain.pem", f"{self.internet.folder}/site.pem"),
             (f"{RECIPE_CERTIFICATES}/privkey.pem", f"{self.internet.folder}/site.key"),
