@@ -54,7 +54,7 @@ fn each_backup_takes_over_in_turn() {
             world.run_for(mins(1));
         }
         world.set_health("n2", "web", Health::Up);
-        assert!(time_until(&mut world, "n2", true) >= secs(15));
+        assert!(time_until(&mut world, "n2", true) < secs(20), "the only server that is up is not held");
         assert_history(&mut world, &["n3", "n2", "n1", "n2"]);
     });
 }

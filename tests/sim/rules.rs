@@ -465,7 +465,14 @@ impl Case<'_> {
                 // if a place is free.
                 let takes_a_place = || self.removed.iter().any(|addr| self.may_go(world, *addr).is_err());
                 let has_one_place = |backup: &Backup| backup.publish_max == 1 && takes_a_place();
-                let knows = self.told.has_previous && self.settings.backup.as_ref().is_none_or(has_one_place);
+                // Any server is added at once if no published one is up.
+                let stays = |addr: &IpAddr| self.told.addrs.contains(addr) && !self.told.add.contains(addr);
+                let serves = |other: &Shown| {
+                    other.member == "alive" && other.app == "up" && other.addrs.iter().any(stays)
+                };
+                let can_wait = self.told.members.iter().any(serves);
+                let knows =
+                    self.told.has_previous && self.settings.backup.as_ref().map_or(can_wait, has_one_place);
                 knows && shown.node != node.name && back.is_some_and(|at| world.now.since(at) < HOLD_UP)
             };
             // If the published set is unknown, a failed node counts as published until it stops serving.
