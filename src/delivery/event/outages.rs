@@ -8,7 +8,7 @@ use crate::check::AppState;
 use crate::check::cause::Cause;
 use crate::delivery::inputs::event_kind::{EventKind, Role};
 use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
-use crate::delivery::inputs::world::{World, why_failed};
+use crate::delivery::inputs::world::{ONLY_PICORED_FAILED, World, why_failed};
 use crate::delivery::runs::context::Turn;
 use crate::limits::OUTAGES_MAX;
 use crate::membership::{Member, State};
@@ -189,12 +189,12 @@ impl Outages {
             open.missed_start.get_or_insert_with(|| start_of(member));
         }
         let is_news = !open.alarm.agrees_with(&alarm);
-        if !is_news && alarm.key().is_empty() {
+        if !is_news && alarm.key().is_empty() && open.alarm.why() != ONLY_PICORED_FAILED {
             open.alarm.incarnation = alarm.incarnation;
             open.alarm.addrs = alarm.addrs;
             return None;
         }
-        // An alarm with a key takes the latest wording, for its reminders.
+        // Later messages get the latest cause, also if the site has followed its picored.
         continue_outage(&open.alarm, &mut alarm);
         open.alarm = alarm.clone();
         is_news.then_some(alarm)
