@@ -174,7 +174,9 @@ fn tags_and_syncs(setting: &Setting) -> String {
     let found = answer["members"].as_array().into_iter().flatten().find(|member| member["name"] == "n1");
     assert_eq!(found.expect("they agree")["tags"]["role"], "db", "{answer}");
 
-    let output = serf::Serf::command(cluster.peers[0].process(), &["tags", "-set", "role=cache"]);
+    // Right after joins, Serf can lose its own broadcast and time out. memberlist's queue.go reuses the IDs of entries.
+    let set_tag = || serf::Serf::command(cluster.peers[0].process(), &["tags", "-set", "role=cache"]);
+    let output = Some(set_tag()).filter(|output| output.status.success()).unwrap_or_else(set_tag);
     assert!(output.status.success(), "{output:?}");
     let changed = cluster.wait_for_all("n1's tag is changed", EVENTUALLY, |peer| {
         peer.members().remove("n1").is_some_and(|member| member.tags["role"] == "cache")
