@@ -73,6 +73,9 @@ class Ssh:
 
     def close(self) -> None:
         """Each shell cleans up when its input ends."""
+        if self.asking.locked():
+            # Control-C at the prompt does not reach the thread that has turned the echo off.
+            subprocess.run("stty echo </dev/tty", shell=True)
         for shell in self.shells:
             with contextlib.suppress(OSError):
                 shell.input.close()

@@ -147,8 +147,11 @@ class Deployment:
             files = with_keys(work.files, self.rotation.during)
             say(f"{server.name}: {server.apply(files, facts.files, work.supervisor)}")
             facts.files = files
+        # Until the dead are forgotten, the others may have no quorum. The running ones stay until the new ones serve.
+        running = {server.name for server in self.leaving if self.facts[server.name].members}
+        self.retire({entry.name for entry in self.former} - running)
         self.wait("the servers have the new file, but do not work together", self.membership_faults)
-        self.retire()
+        self.retire(running)
         for server in busy:
             files, current = self.work[server.name].files, self.facts[server.name].files
             if files != current:
@@ -174,11 +177,10 @@ class Deployment:
                 server.attempt("ask", "reload")
             facts.files = files
 
-    def retire(self) -> None:
-        for server in self.leaving:
+    def retire(self, names: set[str]) -> None:
+        for server in (server for server in self.leaving if server.name in names):
             server.call("retire")
             say(f"{server.name}: retired. Its secrets stay until you run scripts/uninstall --purge there")
-        names = {entry.name for entry in self.former}
 
         def forget(server: Server) -> list[str]:
             known = sorted(names & {member["name"] for member in server.ask("members").get("members", [])})

@@ -48,6 +48,23 @@ fn dns_is_right_after_each_step() {
     retire_a_running_and_a_dead_server(&net);
 }
 
+#[test]
+fn retiring_a_dead_majority_gives_the_last_server_its_quorum_back() {
+    let Some(net) = with_bind(THREE, "") else { return };
+    let desk = net.at("desk");
+    init(desk, SITE, NODES);
+    deploy(desk, "");
+    power_off(net.at("par1"));
+    power_off(net.at("nyc1"));
+    wait_up_to(Duration::from_secs(150), "both to fail", || {
+        (status(net.at("fra1"))["members"]["failed"] == 2).then_some(())
+    });
+    assert_eq!(dns(desk), ADDRESSES);
+    init(desk, SITE, &format!("fra1={FRA1}"));
+    deploy(desk, "");
+    assert_eq!(dns(desk), [FRA1]);
+}
+
 /// Returns the option that installs version 0.3. A shallow clone does not have that, and begins with this version.
 fn released(desk: &Machine) -> &'static str {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/dev/released");
