@@ -34,6 +34,8 @@ pub enum Name<'a> {
     RetestHash,
     /// When this app's certificate expires, in seconds since 1970, once that is near.
     Certificate(&'a str),
+    /// The number of this app's last failure, if the app has backups.
+    LastFailure(&'a str),
     /// The handler that has closed the node's door.
     Door,
     /// Hashes of the settings that all nodes must share.
@@ -74,6 +76,7 @@ impl<'a> Name<'a> {
             .chain(subject.strip_prefix("m.").map(Self::MaintWhy))
             .chain(subject.strip_prefix("h.").map(Self::Retest))
             .chain(subject.strip_prefix("c.").map(Self::Certificate))
+            .chain(subject.strip_prefix("f.").map(Self::LastFailure))
             .chain(with_subject.map(|kind| kind(subject)))
             .find(|known| known.is(name.as_bytes()))
     }
@@ -98,6 +101,7 @@ impl<'a> Name<'a> {
             Self::Retest(handler) => ("w.h.", handler),
             Self::RetestHash => ("t.dry", ""),
             Self::Certificate(app) => ("w.c.", app),
+            Self::LastFailure(app) => ("w.f.", app),
             Self::Door => ("t.door", ""),
             Self::Fingerprint => ("t.file", ""),
             Self::Handler(job) => ("h.", job),

@@ -24,6 +24,8 @@ pub struct Instance {
     /// When the member entered its state.
     pub since: Instant,
     pub absences: Absences,
+    /// See `safety/steadiness.rs`.
+    pub last_failure: Option<u32>,
     /// The sorted addresses from `p.APP`, or else from `p`, or else the gossip address.
     pub addrs: Vec<IpAddr>,
     /// Set by the safety rules, not read from its tags.
@@ -144,6 +146,7 @@ fn instance(app: &str, member: &Member) -> Option<Instance> {
         withdrawn_by: None,
         since: member.since,
         absences: member.absences,
+        last_failure: tags.get(Name::LastFailure(app)).and_then(|number| number.parse().ok()),
         addrs: addrs.unwrap_or_else(|| published_by(member)),
         fault: None,
     })

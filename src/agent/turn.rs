@@ -5,7 +5,7 @@ use crate::agent::logging::throttle::Kind;
 use crate::agent::outputs::tags;
 use crate::agent::{Action, Agent};
 use crate::delivery::{self, MemberEvent, ReportKind};
-use crate::membership::Member;
+use crate::membership::{Member, SILENCE_LONG};
 use crate::text;
 use crate::time::Instant;
 
@@ -14,6 +14,9 @@ impl Agent {
     pub(super) fn begin(&mut self, now: Instant) {
         if let Some(late) = self.lateness.note(now, self.lateness.deadline.get()) {
             self.rules.was_late(now);
+            if late > SILENCE_LONG {
+                self.note_absence();
+            }
             self.dirty = true;
             let late = text::duration(late);
             let event = self.log_throttle.hit(now, Kind::Late, 1, || {
@@ -53,6 +56,7 @@ impl Agent {
         self.read_reports();
         self.decide_sets(now);
         self.note_servers_out(now);
+        self.number_failures();
         self.report_reachability(now);
         let wanted = [self.watch_suspects(now), self.observe(now)].concat();
         self.update_probes(now, wanted);

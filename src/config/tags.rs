@@ -74,6 +74,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::Retest(_)
             | Name::RetestHash
             | Name::Certificate(_)
+            | Name::LastFailure(_)
             | Name::Door
             | Name::Fingerprint,
         ) => true,

@@ -162,6 +162,7 @@ impl Scene {
             fault: None,
             since: Instant::ZERO,
             absences: Default::default(),
+            last_failure: None,
             addrs: vec![ip(n)],
         };
         let address = |&n: &u8| Address { addr: ip(n), node: format!("n{n}").into() };

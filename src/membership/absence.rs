@@ -8,7 +8,7 @@ use crate::time::flap;
 /// A shorter silence is no absence.
 const SILENCE_SHORT: Duration = Duration::from_secs(4);
 /// A longer silence is an outage, like a failure. Packet loss rarely causes one.
-const SILENCE_LONG: Duration = Duration::from_secs(10);
+pub const SILENCE_LONG: Duration = Duration::from_secs(10);
 /// A server that pauses once tends to pause again within this time.
 const PAUSES_FOR: Duration = Duration::from_secs(3_600);
 

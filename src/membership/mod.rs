@@ -50,7 +50,7 @@ use crate::rng::{Rng, Seed};
 use crate::time::Instant;
 use crate::wire::Message;
 use crate::wire::packet::{self, Envelope};
-pub use absence::Absences;
+pub use absence::{Absences, SILENCE_LONG};
 pub use config::{Changeable, Cidr, Config, Target, Timing};
 pub use counters::{Counters, Refusal};
 pub use event::{

@@ -3,7 +3,8 @@
 use std::rc::Rc;
 
 use super::addresses::{Address, contains};
-use super::{Decision, Reason};
+use super::{Decision, Reason, steadiness};
+use crate::view::Instance;
 
 /// An app's `publish_max` and `prefer`.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,15 +17,29 @@ impl Backup {
     /// Moves the surplus servers from the desired set to `decision.backups`.
     ///
     /// `usable` are the addresses that the rules before min_up would publish. Their servers come first. Ties are broken by
-    /// `prefer`, then in favour of the `incumbents`, then by name.
-    pub(super) fn limit(&self, usable: &[Address], incumbents: &[Address], decision: &mut Decision) {
+    /// `prefer`, then in favour of the `incumbents`, then by steadiness, then by name.
+    pub(super) fn limit(
+        &self,
+        instances: &[Instance],
+        usable: &[Address],
+        incumbents: &[Address],
+        decision: &mut Decision,
+    ) {
         let Some(desired) = &decision.desired else { return };
+        let last_failure = steadiness::order(instances);
         let rank = |it: &&Address| {
             let place = self.prefer.iter().position(|name| **name == *it.node).unwrap_or(usize::MAX);
             let is_incumbent = incumbents.iter().any(|old| old.node == it.node || old.addr == it.addr);
             let is_usable = contains(usable, it.addr);
             // A switch between two broken servers helps nobody.
-            (!is_usable, !is_usable && !is_incumbent, place, !is_incumbent, it.node.clone())
+            (
+                !is_usable,
+                !is_usable && !is_incumbent,
+                place,
+                !is_incumbent,
+                last_failure(&it.node),
+                it.node.clone(),
+            )
         };
         // Fallback addresses belong to no server.
         let mut ranked: Vec<&Address> = desired.iter().filter(|it| !it.node.is_empty()).collect();
@@ -39,8 +54,14 @@ impl Backup {
         let (kept, backups): (Vec<_>, Vec<_>) = desired.iter().cloned().partition(stays);
         decision.desired = Some(kept.into());
         decision.held.retain(|(held, _)| !contains(&backups, held.addr));
-        let reason = Reason::Backup { first: first.into() };
+        let first: Rc<[Rc<str>]> = first.into();
+        let unlisted = first.iter().filter(|node| self.prefer.iter().all(|name| **name != ***node));
+        let latest = unlisted.map(|node| last_failure(node)).max();
+        let explained = |address: Address| {
+            let is_less_steady = latest.is_some_and(|latest| last_failure(&address.node) > latest);
+            (address, Reason::Backup { first: first.clone(), is_less_steady })
+        };
         let backups = backups.into_iter().filter(|it| contains(usable, it.addr));
-        decision.backups = backups.map(|address| (address, reason.clone())).collect();
+        decision.backups = backups.map(explained).collect();
     }
 }

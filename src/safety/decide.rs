@@ -64,7 +64,7 @@ pub fn decide(facts: &Facts<'_>) -> Decision {
         (desired.map(Into::into), Some(guard))
     };
     if let Some(backup) = &facts.policy.backup {
-        backup.limit(&set, facts.incumbents, &mut decision);
+        backup.limit(facts.instances, &set, facts.incumbents, &mut decision);
     }
     let mut reasons = decision.held.iter().map(|(_, reason)| reason);
     decision.guard = decision.guard.or_else(|| reasons.find(|reason| !reason.guard().is_empty()).cloned());

@@ -5,7 +5,8 @@
 //!   and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
 //! - Whether this server refuses its visitors: [`fence`].
-//! - Support: [`voters`] counts the votes, [`verify`] schedules probes, and [`addresses`] has the set operations.
+//! - Support: [`voters`] counts the votes, [`verify`] schedules probes, [`steadiness`] orders backups,
+//!   and [`addresses`] has the set operations.
 
 pub mod addresses;
 pub mod backup;
@@ -19,6 +20,7 @@ pub mod quorum;
 mod reason;
 pub mod self_check;
 pub mod settle;
+pub mod steadiness;
 pub mod stranger;
 pub mod verify;
 pub mod voters;

@@ -58,7 +58,7 @@ pub enum Reason {
     /// The node has a private address and no `publish` setting, while others have public addresses.
     PrivateAddress { node: Rc<str> },
     /// Backup: these servers fill `publish_max`.
-    Backup { first: Rc<[Rc<str>]> },
+    Backup { first: Rc<[Rc<str>]>, is_less_steady: bool },
     /// Stranger: the server is published, but this node never saw it alive.
     Stranger { node: Rc<str> },
     /// min_up with `keep`: the published addresses stay.
@@ -245,9 +245,11 @@ impl fmt::Display for Reason {
                 write!(f, "{node} has only a private address while others have public ones: not published")?;
                 advise(f, format_args!("set \"publish\" on {node}"))
             }
-            Self::Backup { first } => {
+            Self::Backup { first, is_less_steady } => {
                 let verb = if first.len() == 1 { "comes" } else { "come" };
-                write!(f, "backup: {} {verb} first", first.join(", "))
+                let why =
+                    if *is_less_steady { "; this server has failed more recently, or is newer" } else { "" };
+                write!(f, "backup: {} {verb} first{why}", first.join(", "))
             }
             Self::Stranger { node } => {
                 write!(f, "{node} is published, but this node has never seen it alive and makes no changes")?;

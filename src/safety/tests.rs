@@ -68,6 +68,7 @@ fn instance(node: u8, member: State, app: AppState) -> Instance {
         fault: None,
         since: crate::time::Instant::ZERO,
         absences: Default::default(),
+        last_failure: None,
         addrs: vec![ip(node)],
     }
 }

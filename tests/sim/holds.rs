@@ -74,7 +74,7 @@ fn nodes_with_different_histories_agree_without_a_handler() {
         world.run_for(secs(2));
         world.start("n3");
         world.set_health("n1", "web", Health::Up);
-        assert_moves_to(&mut world, &["n1"]);
+        assert_moves_to(&mut world, &["n2"]);
         world.names().iter().for_each(|name| world.set_health(name, "web", Health::Down));
         assert_moves_to(&mut world, &[]);
     });

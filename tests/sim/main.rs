@@ -45,6 +45,7 @@ mod settings;
 mod soak;
 mod splits;
 mod starts;
+mod steadiness;
 mod stories;
 mod stories_count;
 mod stories_memory;

@@ -2,6 +2,7 @@
 
 pub mod attempts;
 pub mod evidence;
+mod failures;
 pub mod lateness;
 mod members;
 mod observations;

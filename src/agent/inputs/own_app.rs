@@ -11,6 +11,7 @@ use crate::check::{self, AppState};
 use crate::delivery::{Delivery, Record};
 use crate::rng::Rng;
 use crate::safety::publish::Histories;
+use crate::safety::steadiness::LastFailure;
 use crate::safety::{self};
 use crate::time::Instant;
 use core::net::IpAddr;
@@ -30,6 +31,7 @@ pub struct OwnApp {
     /// The nodes whose fault the log has reported.
     pub logged_faults: Vec<Rc<str>>,
     pub observer: Observer,
+    pub last_failure: LastFailure,
 }
 
 impl OwnApp {
@@ -46,6 +48,7 @@ impl OwnApp {
             logged: Default::default(),
             logged_faults: Vec::new(),
             observer: Observer::default(),
+            last_failure: LastFailure::default(),
         }
     }
 

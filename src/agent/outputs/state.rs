@@ -52,6 +52,9 @@ objects! {
         /// Since when each server has been out, in Unix time.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub out_since: Vec<(Rc<str>, u64)>,
+        /// The number of the last failure of each app that has backups.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub last_failures: Vec<(Rc<str>, u64)>,
     }
 }
 
@@ -74,6 +77,8 @@ struct Saving<'a> {
     started_apps: Option<Vec<Box<str>>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     out_since: Vec<(Rc<str>, u64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    last_failures: Vec<(Rc<str>, u64)>,
 }
 
 impl Saved {
@@ -124,6 +129,7 @@ impl Saved {
             self.membership.incarnation = 0;
             self.delivery.drop_own();
             self.started_apps = None;
+            self.last_failures.clear();
             (self.safety, self.overrides, self.check_results, self.acts_since) = Default::default();
         }
     }
@@ -194,6 +200,10 @@ impl Agent {
         for own in self.apps.iter_mut().filter(|own| saved.has_started(&own.app.config().name)) {
             own.app.end_grace(now);
         }
+        for own in &mut self.apps {
+            let found = saved.last_failures.iter().find(|(app, _)| **app == *own.app.config().name);
+            own.last_failure.0 = found.and_then(|&(_, number)| number.try_into().ok());
+        }
         self.membership.restore(now, date, saved.membership);
         (self.store.boot, self.rules.acts_since) = (saved.boot, saved.acts_since.map(|unix| date.past(unix)));
         self.operator.out_since =
@@ -216,6 +226,7 @@ impl Agent {
         let before = core::mem::replace(&mut self.store.boot, boot.into());
         if !before.is_empty() && *before != *boot {
             self.apps.iter_mut().for_each(|own| own.app.begin_grace(now));
+            self.note_absence();
             self.delivery.handle_reboot(self.membership.members().len() == 1);
         }
         self.dirty = true;
@@ -238,6 +249,11 @@ impl Agent {
             check_results: self.transitions.check_results(&self.identity.node).collect(),
             boot: &self.store.boot,
             out_since: self.operator.out_since.iter().map(dated).collect(),
+            last_failures: self
+                .apps
+                .iter()
+                .filter_map(|own| Some(((*own.app.config().name).into(), own.last_failure.0?.into())))
+                .collect(),
             started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };

@@ -69,6 +69,10 @@ pub fn own_meta(
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
         push_if_fits(&mut tags, Name::Publish.with(view::UNSET));
     }
+    for own in apps.iter().filter(|own| own.policy.backup.is_some() && own.app.has_instance()) {
+        let number = own.last_failure.number().to_string();
+        push_if_fits(&mut tags, Name::LastFailure(&own.app.config().name).with(&number));
+    }
     // A failure is announced even if its words find no room.
     let retests = || delivery.failed_retests().map(|(name, words)| (Name::Retest(name).to_string(), words));
     retests().for_each(|(name, _)| push_if_fits(&mut tags, (name, "?".into())));

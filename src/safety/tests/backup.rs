@@ -73,3 +73,13 @@ fn a_server_counts_once_however_many_addresses_it_has() {
     assert_eq!((backup.addr, &*reason.to_string()), (ip(1), "backup: n2, n3 come first"));
     assert_eq!(decision.guard, None);
 }
+
+#[test]
+fn the_name_decides_while_an_older_version_runs() {
+    for (old, expected) in [(State::Alive, 1), (State::Dead, 2)] {
+        let mut instances = [alive(&[Up; 2]), vec![instance(3, old, Down)]].concat();
+        instances[0].last_failure = Some(1);
+        instances[1].last_failure = Some(0);
+        assert_eq!(decide(&instances, Some(&set(&[3])), &at_most(1, &[])).desired, Some(set(&[expected])));
+    }
+}

@@ -1,0 +1,43 @@
+//! Orders an app's servers by their last failure, for the backup rule.
+//!
+//! The servers' dates may differ, so this is a Lamport clock: a server that recovers takes a number above all that it
+//! sees, and announces it in a tag. The one with the lowest number has gone longest without a failure.
+
+use crate::view::Instance;
+
+/// Stands for the number while a failure lasts.
+const FAILING: u32 = u32::MAX;
+
+/// The number of this node's instance. A new server has none until it has heard the others.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct LastFailure(pub Option<u32>);
+
+impl LastFailure {
+    pub fn handle_failure(&mut self) {
+        self.0 = Some(FAILING);
+    }
+
+    /// The instance is up, and `instances` are current. A new server has proved nothing yet, so it comes last too, unless
+    /// none has ever failed.
+    pub fn handle_up(&mut self, instances: &[Instance]) {
+        if matches!(self.0, None | Some(FAILING)) {
+            let numbers = instances.iter().filter_map(|instance| instance.last_failure);
+            let latest = numbers.filter(|&number| number < FAILING).max().unwrap_or(0);
+            self.0 = Some(if self.0.is_none() && latest == 0 { 0 } else { latest + 1 });
+        }
+    }
+
+    pub fn number(self) -> u32 {
+        self.0.unwrap_or(0)
+    }
+}
+
+/// Returns a function that gives each node's place. All are equal while a running one has no number, because an older
+/// version chooses by name, and all nodes must choose alike.
+pub fn order(instances: &[Instance]) -> impl Fn(&str) -> u32 {
+    let is_agreed = instances.iter().all(|it| it.last_failure.is_some() || !it.member.is_running());
+    move |node| match instances.binary_search_by(|instance| (*instance.node).cmp(node)) {
+        Ok(index) if is_agreed => instances[index].last_failure.unwrap_or(FAILING),
+        _ => FAILING,
+    }
+}
