@@ -133,11 +133,12 @@ fn label(report: &mut Report, root: &Section<'_>) -> Box<[u8]> {
 
 fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> {
     let mut targets = Vec::new();
+    let mut seen = SortedMap::default();
     let mut hosts: SortedMap<(String, u16), Box<str>> = SortedMap::default();
     for (text, spot) in root.texts(report, "join", "entries") {
         note_unclear(report, &spot, text);
         let Some(target) = report.ok(&spot, address::join_target(text)) else { continue };
-        if targets.contains(&target) {
+        if seen.get(&target).is_some() {
             report.at(&spot, "appears twice; remove one");
             continue;
         }
@@ -156,6 +157,7 @@ fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> 
                 }
             }
         }
+        seen.insert(target.clone(), ());
         targets.push(target);
     }
     targets
