@@ -1,7 +1,7 @@
 //! Work must grow linearly with its input: ten times the input must take less than 25 times as long.
 //!
-//! Each size is measured several times, and the fastest counts. The clock is this thread's CPU time, so other load
-//! does not matter.
+//! The clock is this thread's CPU time. Other load still changes the processor's speed from moment to moment, so each
+//! round measures both sizes back to back, for about equally long, and the median of the rounds counts.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 const ROUNDS: usize = 7;
 const FACTOR: usize = 10;
-const GROWTH_MAX: u32 = 25;
+const GROWTH_MAX: f64 = 25.0;
 
 /// Compares `size` with a tenth of it. `work` prepares the input and returns the closure to measure.
 fn assert_linear<W: FnOnce()>(what: &str, size: usize, work: impl Fn(usize) -> W) {
@@ -30,11 +30,15 @@ fn assert_linear<W: FnOnce()>(what: &str, size: usize, work: impl Fn(usize) -> W
         work();
         processor_time() - began
     };
-    let fastest = |size| (0..ROUNDS).map(|_| once(size)).min().unwrap_or_default();
-    let (small, large) = (fastest(size / FACTOR), fastest(size));
-    let grown = large.as_nanos() / small.as_nanos().max(1);
-    println!("{what}: {size} in {large:?}, a tenth in {small:?}");
-    assert!(large < small * GROWTH_MAX, "{what}: {size} take {grown} times as long as a tenth of them");
+    let round = |_| {
+        let small = (0..FACTOR).map(|_| once(size / FACTOR)).sum::<Duration>() / FACTOR as u32;
+        once(size).div_duration_f64(small)
+    };
+    let mut ratios: Vec<f64> = (0..ROUNDS).map(round).collect();
+    ratios.sort_by(f64::total_cmp);
+    println!("{what}: {size} against a tenth: {ratios:.1?}");
+    let grown = ratios[ROUNDS / 2];
+    assert!(grown < GROWTH_MAX, "{what}: {size} take {grown:.0} times as long as a tenth of them");
 }
 
 fn processor_time() -> Duration {
