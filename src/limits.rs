@@ -8,6 +8,14 @@ use core::time::Duration;
 pub const MEMBERS_MAX: usize = 1_000;
 /// Metadata of one member (memberlist's `MetaMaxSize`).
 pub const META_MAX: usize = 512;
+/// All tags of one member, as they travel when they exceed [`META_MAX`]. A file may need half; the rest is for causes.
+pub const LONG_TAGS_MAX: usize = 48 * 1024;
+/// Their number. An app has up to eight.
+pub const LONG_TAGS_COUNT_MAX: usize = 1_024;
+/// The servers of a file that needs long tags. Each change of them costs every node a push/pull.
+pub const LONG_TAGS_NODES_MAX: usize = 64;
+/// Its servers times its apps. Every pass looks at each of these.
+pub const INSTANCES_MAX: usize = 1_024;
 /// A node's name in bytes (Serf's limit).
 pub const NAME_MAX: usize = 128;
 /// The highest accepted incarnation. A node near `u32::MAX` could no longer refute. At one refutation or tag change per
@@ -54,8 +62,8 @@ pub const KEY_QUERIES_MAX: usize = 16;
 pub const KEYS_MAX: usize = 16;
 /// Indirect pings that we relay for others at once (56 bytes each).
 pub const RELAYS_MAX: usize = 32;
-/// Small replies (acks, nacks, pings) waiting to be written.
-pub const REPLIES_MAX: usize = 256;
+/// Small replies (acks, nacks, pings) waiting to be written. A watch asks half of the members at once.
+pub const REPLIES_MAX: usize = 256 + WATCHES_MAX * NODES_MAX / 2;
 /// Host names of `join` being looked up at once.
 pub const RESOLVES_MAX: usize = 4;
 
@@ -74,8 +82,8 @@ pub const TRYING_TIME_MAX: Duration = Duration::from_secs(120);
 /// Names removed by `picored forget`. The oldest is dropped first.
 pub const TOMBSTONES_MAX: usize = 256;
 
-/// Attempts (checks, witnesses, verify) under way at once.
-pub const ATTEMPTS_MAX: usize = 64;
+/// Attempts (checks, witnesses, verify) under way at once. When the web server hangs, all checks do.
+pub const ATTEMPTS_MAX: usize = 2 * APPS_MAX + 32;
 /// Servers that one node observes for an app with `outside`. It is two if every node is an observer. Each takes 10 bytes
 /// of the gossip metadata.
 pub const OBSERVED_MAX: usize = 4;
@@ -86,13 +94,17 @@ pub const VERIFY_TRIES_MAX: usize = 2 * ADDRESSES_PER_INSTANCE_MAX;
 /// Endpoints of `witness`.
 pub const WITNESSES_MAX: usize = 32;
 /// Child processes at once: handlers, exec checks, look-ups.
-pub const CHILDREN_MAX: usize = 64;
-/// Configured apps. As with handlers, the gossip metadata usually fills up first.
-pub const APPS_MAX: usize = 32;
+pub const CHILDREN_MAX: usize = APPS_MAX + 64;
+/// Configured apps.
+pub const APPS_MAX: usize = 64;
 /// Entries of `nodes`. The file is read once for each of them.
-pub const NODES_MAX: usize = 128;
-/// Configured handlers.
-pub const HANDLERS_MAX: usize = 16;
+pub const NODES_MAX: usize = 512;
+/// Configured handlers: one for each app, and some for all.
+pub const HANDLERS_MAX: usize = APPS_MAX + 16;
+/// Runs and dry runs of `sync` and `picored1` handlers at once. Alerts and doors never wait for them.
+pub const RUNS_MAX: usize = 16;
+/// Those of one program. A provider that hangs thus leaves room for the others.
+pub const RUNS_PER_PROGRAM_MAX: usize = 4;
 /// Checks of one app.
 pub const CHECKS_MAX: usize = 16;
 /// The head of an HTTP response, including interim responses. Browsers and proxies with large buffers accept as much.

@@ -4,7 +4,8 @@
 
 use core::fmt;
 
-use crate::limits::META_MAX;
+use crate::encoding::hash::Fnv;
+use crate::limits::LONG_TAGS_COUNT_MAX;
 use crate::wire::serf;
 
 /// The name of one of picored's own tags.
@@ -48,6 +49,8 @@ pub enum Name<'a> {
     Claim,
     /// When the node's turn ends at the latest, in seconds since 1970.
     Until,
+    /// See [`Announcement`].
+    Long,
 }
 
 /// A tag's name and value.
@@ -70,6 +73,7 @@ impl<'a> Name<'a> {
             Self::Fingerprint,
             Self::RetestHash,
             Self::Door,
+            Self::Long,
         ];
         plain
             .into_iter()
@@ -108,6 +112,7 @@ impl<'a> Name<'a> {
             Self::Start => ("t.start", ""),
             Self::Claim => ("t.claim", ""),
             Self::Until => ("t.until", ""),
+            Self::Long => ("t.long", ""),
         }
     }
 
@@ -125,14 +130,29 @@ impl fmt::Display for Name<'_> {
     }
 }
 
-/// The tags in a member's metadata.
+/// A member's tags: those in its metadata, or else its long tags.
 #[derive(Clone, Copy)]
-pub struct Tags<'a>(pub &'a [u8]);
+pub struct Tags<'a> {
+    meta: &'a [u8],
+    long: &'a [Entry],
+}
 
 impl<'a> Tags<'a> {
+    pub fn of(meta: &'a [u8]) -> Self {
+        Self { meta, long: &[] }
+    }
+
+    /// The entries must be [`sorted`].
+    pub fn long(long: &'a [Entry]) -> Self {
+        Self { meta: serf::NO_TAGS, long }
+    }
+
     /// The last duplicate wins, as in Go's map.
     pub fn get(self, name: Name<'_>) -> Option<&'a str> {
-        let named = serf::raw_tags(self.0).filter(|(key, _)| name.is(key));
+        if let Some((key, value)) = self.long_from(name).first() {
+            return name.is(key.as_bytes()).then_some(value);
+        }
+        let named = serf::raw_tags(self.meta).filter(|(key, _)| name.is(key));
         named.filter_map(|(_, value)| core::str::from_utf8(value).ok()).last()
     }
 
@@ -142,13 +162,70 @@ impl<'a> Tags<'a> {
 
     /// The subject and the value of each tag of one kind. `each(Name::App)` yields pairs such as `("web", "up")`.
     pub fn each(self, kind: fn(&'a str) -> Name<'a>) -> impl Iterator<Item = (&'a str, &'a str)> {
-        let (start, _) = kind("").parts();
-        self.all().filter_map(move |(name, value)| Some((name.strip_prefix(start)?, value)))
+        self.starting(kind(""))
+    }
+
+    /// The same for the subjects that begin like that of `first`.
+    pub fn starting(self, first: Name<'a>) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let (start, rest) = first.parts();
+        let subject =
+            move |name: &'a str| name.strip_prefix(start).filter(|subject| subject.starts_with(rest));
+        let long = self.long_from(first);
+        let long = &long[..long.iter().take_while(|&(name, _)| subject(name).is_some()).count()];
+        Self { long, ..self }.all().filter_map(move |(name, value)| Some((subject(name)?, value)))
     }
 
     /// All names and values, including the operator's.
     pub fn all(self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        serf::tags(self.0)
+        serf::tags(self.meta).chain(self.long.iter().map(|(name, value)| (&**name, &**value)))
+    }
+
+    /// A [`sorted`] copy.
+    pub fn entries(self) -> Vec<Entry> {
+        sorted(
+            self.all().take(LONG_TAGS_COUNT_MAX).map(|(name, value)| (name.into(), value.into())).collect(),
+        )
+    }
+
+    /// Whether they are those of a picored that reads no long tags.
+    pub fn predate_long_tags(self) -> bool {
+        self.get(Name::Version)
+            .is_some_and(|version| matches!(version.get(..4), Some("0.1." | "0.2." | "0.3.")))
+    }
+
+    /// The long tags that do not sort before `name`.
+    fn long_from(self, name: Name<'_>) -> &'a [Entry] {
+        let (start, rest) = name.parts();
+        let is_before =
+            |(key, _): &Entry| key.strip_prefix(start).map_or_else(|| **key < *start, |key| key < rest);
+        &self.long[self.long.partition_point(is_before)..]
+    }
+}
+
+/// The tag `t.long`: the hash of the member's long tags, and `!` if they are needed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Announcement {
+    hash: u32,
+    /// The metadata lacks more than explanations.
+    pub is_needed: bool,
+}
+
+impl Announcement {
+    pub fn of(meta: &[u8]) -> Option<Self> {
+        let value = Tags::of(meta).get(Name::Long)?;
+        Some(Self { hash: u32::from_str_radix(value.get(..8)?, 16).ok()?, is_needed: value.ends_with('!') })
+    }
+
+    pub fn entry(long: &[u8], is_needed: bool) -> Entry {
+        Name::Long.with(&format!(
+            "{:08x}{}",
+            Fnv::start().write(long).hash(),
+            if is_needed { "!" } else { "" }
+        ))
+    }
+
+    pub fn is_of(self, long: &[u8]) -> bool {
+        self.hash == Fnv::start().write(long).hash()
     }
 }
 
@@ -165,22 +242,29 @@ pub fn to_text(value: &str) -> String {
     value.replace(COMMA, ",")
 }
 
-/// Returns the metadata, or `None` if it would exceed [`META_MAX`]. The first entry of a name wins.
-pub fn encode(entries: &[Entry]) -> Option<Vec<u8>> {
-    let mut sorted: Vec<(&str, &str)> = entries.iter().map(|(name, value)| (&**name, &**value)).collect();
-    sorted.sort_by_key(|&(name, _)| name);
-    sorted.dedup_by_key(|&mut (name, _)| name);
-    Some(serf::encode_tags(sorted.into_iter())).filter(|meta| meta.len() <= META_MAX)
+/// Sorts by name. The first entry of a name wins.
+pub fn sorted(mut entries: Vec<Entry>) -> Vec<Entry> {
+    entries.sort_by(|a, b| a.0.cmp(&b.0));
+    entries.dedup_by(|a, b| a.0 == b.0);
+    entries.shrink_to_fit();
+    entries
+}
+
+pub fn encode(entries: &[Entry]) -> Vec<u8> {
+    serf::encode_tags(entries.iter().map(|(name, value)| (&**name, &**value)))
 }
 
 /// The bytes that the entries take as metadata.
 pub fn size(entries: &[Entry]) -> usize {
-    serf::encode_tags(entries.iter().map(|(name, value)| (&**name, &**value))).len()
+    // The type byte, and MessagePack's head of a map.
+    let head = if entries.len() < 16 { 2 } else { 4 };
+    head + entries.iter().map(size_of).sum::<usize>()
 }
 
 /// The bytes that one entry adds.
-pub fn size_of(entry: &Entry) -> usize {
-    size(core::slice::from_ref(entry)) - size(&[])
+pub fn size_of((name, value): &Entry) -> usize {
+    let with_head = |text: &str| text.len() + if text.len() < 32 { 1 } else { 3 };
+    with_head(name) + with_head(value)
 }
 
 /// The node whose maintenance the tag with this name announces.
@@ -212,6 +296,7 @@ mod tests {
             (Name::Start, "t.start"),
             (Name::Claim, "t.claim"),
             (Name::Until, "t.until"),
+            (Name::Long, "t.long"),
         ] {
             assert_eq!((name.to_string(), Name::parse(text)), (text.to_owned(), Some(name)));
         }
@@ -223,11 +308,20 @@ mod tests {
     #[test]
     fn tags_are_found_by_their_whole_name() {
         let meta = serf::encode_tags([("a.web", "up"), ("a.web2", "down"), ("p.web", "x")].into_iter());
-        let tags = Tags(&meta);
-        assert_eq!(
-            [Name::App("web"), Name::App("we"), Name::Publish].map(|it| tags.get(it)),
-            [Some("up"), None, None]
-        );
-        assert!(tags.each(Name::App).eq([("web", "up"), ("web2", "down")]));
+        let entries = Tags::of(&meta).entries();
+        for tags in [Tags::of(&meta), Tags::long(&entries)] {
+            let names = [Name::App("web"), Name::App("we"), Name::Publish, Name::Version];
+            assert_eq!(names.map(|it| tags.get(it)), [Some("up"), None, None, None]);
+            assert!(tags.each(Name::App).eq([("web", "up"), ("web2", "down")]));
+            assert!(tags.starting(Name::App("web2")).eq([("web2", "down")]));
+        }
+    }
+
+    #[test]
+    fn the_size_is_that_of_the_encoding() {
+        let entries: Vec<Entry> = (0..300).map(|len| ("n".repeat(len), "v".repeat(300 - len))).collect();
+        for count in 0..entries.len() {
+            assert_eq!(size(&entries[..count]), encode(&entries[..count]).len());
+        }
     }
 }

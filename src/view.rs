@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::check::AppState;
 use crate::limits::ADDRESSES_PER_INSTANCE_MAX;
-use crate::membership::{Absences, Member, Membership, State};
+use crate::membership::{Absences, Knowledge, Member, Membership, State};
 use crate::tags::Name;
 use crate::time::Instant;
 
@@ -128,10 +128,11 @@ pub fn lists_app(value: &str, app: &str) -> bool {
     value.split(',').map(str::trim).any(|name| name == "*" || name == app)
 }
 
-/// `member`'s instance of `app`, if its tags show one.
+/// `member`'s instance of `app`, if its tags show one or have not arrived.
 fn instance(app: &str, member: &Member) -> Option<Instance> {
     let tags = member.tags();
-    let state = tags.get(Name::App(app))?;
+    let assumed = (member.knowledge() == Knowledge::Partial).then_some(AppState::Unknown.as_str());
+    let state = tags.get(Name::App(app)).or(assumed)?;
     // A state from a later version counts as unknown, so it neither adds nor removes an address.
     let (announced, forced) = parse_state(state).unwrap_or((AppState::Unknown, state.ends_with('!')));
     // The tags of a running member that is known only from the state file may be stale.

@@ -240,11 +240,14 @@ impl Agent {
             voters = core::mem::take(&mut saved.safety);
         }
         let rules = NodeRules::new(config.safety, &config.membership, voters, now);
-        let meta = tags::own_meta(&identity, &apps, &delivery, &overrides, &[], false).bytes;
+        let tags::Encoded { meta, long, .. } =
+            tags::own(&identity, &apps, &delivery, &overrides, &[], false).encode(&[]);
         let operator = Operator { overrides, ..Operator::default() };
         let seed = Seed { rng: rng.next_u64(), nonce: seed.nonce };
+        let mut membership = Membership::new(config.membership, &meta, seed, now);
+        membership.set_meta(now, &meta, &long);
         Self {
-            membership: Membership::new(config.membership, &meta, seed, now),
+            membership,
             identity,
             last_app_number: apps.len(),
             apps,
@@ -350,7 +353,9 @@ impl Agent {
     /// Takes the answer to [`Agent::poll_listener`]: whether a socket on this machine listens at `addr`.
     pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool) {
         self.begin(now);
-        self.apps.iter_mut().for_each(|own| own.app.handle_listener(now, addr, exists));
+        for (place, own) in (0..).zip(&mut self.apps) {
+            own.app.handle_listener(now, addr, exists, EARLY_CHECKS_APART * place);
+        }
         self.finish(now);
     }
     /// A handler's run ended; `output` is the end of what it printed.
@@ -498,5 +503,7 @@ impl Agent {
     }
 }
 
+/// A web server that has just started does not get the checks of all its sites at once.
+const EARLY_CHECKS_APART: Duration = Duration::from_millis(15);
 /// Stands in for the peer in log messages when its address is unknown.
 const UNKNOWN_SOURCE: SocketAddr = SocketAddr::new(IpAddr::V4(core::net::Ipv4Addr::UNSPECIFIED), 0);

@@ -70,8 +70,10 @@ impl Agent {
         let (withdrawn, overrides) = (self.shutdown.is_leaving(), &self.operator.overrides);
         let mut retired: Vec<&str> = self.rules.config.retired.iter().map(|name| &**name).collect();
         retired.retain(|name| self.membership.member(name).is_some());
-        let own = tags::own_meta(&self.identity, &self.apps, &self.delivery, overrides, &retired, withdrawn);
-        let (meta, tags_problem) = (own.bytes, tags::tags_problem(&own.left_out));
+        let own = tags::own(&self.identity, &self.apps, &self.delivery, overrides, &retired, withdrawn);
+        let peers: Vec<&Member> =
+            self.membership.members().filter(|it| it.name != self.identity.node).collect();
+        let tags::Encoded { meta, long, problem: tags_problem } = own.encode(&peers);
         if tags_problem != self.operator.tags_problem {
             if let Some(text) = &tags_problem {
                 let event = self.log_throttle.hit(now, Kind::TagsTooLong, 1, || text.clone());
@@ -82,7 +84,7 @@ impl Agent {
         if meta == self.meta {
             return;
         }
-        self.membership.set_meta(now, &meta);
+        self.membership.set_meta(now, &meta, &long);
         self.meta = meta;
         let node = self.identity.node.clone();
         self.delivery.handle_member(now, MemberEvent::Update, &node, self.membership.member(&node));

@@ -234,11 +234,11 @@ impl App {
         due.filter(|(_, check)| check.listener.is_due(now, &check.schedule)).find_map(|(it, _)| it.listener)
     }
 
-    /// Takes whether a socket listens at `addr`.
-    pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool) {
+    /// Takes whether a socket listens at `addr`. If that is news, its checks run after `delay`.
+    pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool, delay: Duration) {
         for (config, check) in self.config.checks.iter().zip(&mut self.checks) {
             if config.listener == Some(addr) && check.listener.update(now, exists) {
-                check.schedule.run_early(now, exists);
+                check.schedule.run_early(now + delay, exists);
             }
         }
     }

@@ -392,7 +392,7 @@ impl World {
         let (end, mut lookups) = (self.now + time, 0);
         while self.now < end {
             if let Some(addr) = self.app.poll_listener(self.now) {
-                self.app.handle_listener(self.now, addr, exists);
+                self.app.handle_listener(self.now, addr, exists, Duration::ZERO);
                 lookups += 1;
             }
             self.run_for(Duration::from_millis(100));

@@ -212,13 +212,10 @@ fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
 
 /// Returns the function that compares a reloaded file with the running configuration.
 fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
-    Box::new(move |mut disk, words| {
+    Box::new(move |mut disk| {
         let new = files::load_from(&config_path, &mut disk)
             .map_err(|failure| failure.text(", nothing was changed"))?;
         // Check everything first, so that a failed reload changes nothing.
-        if let Some(problem) = running.reload_problem(&new, words) {
-            return Err(format!("{}: {problem}; nothing was changed", config_path.display()));
-        }
         log::try_file(new.log.file.as_deref(), "", &mut disk)
             .map_err(|why| format!("{}: log.file: {why}; nothing was changed", config_path.display()))?;
         let log = (new.log != running.log).then(|| new.log.clone());

@@ -68,6 +68,7 @@ fn handler(
         timeout: section.duration(report, "timeout"),
         debounce,
         removal_debounce: if section.is_set("debounce") { debounce } else { Duration::ZERO },
+        spacing: section.duration(report, "spacing"),
         min_interval: section.duration(report, "min_interval"),
         resync,
         later_half_resync: if section.is_set("resync") { resync } else { resync * 3 / 2 },

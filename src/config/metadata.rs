@@ -1,11 +1,11 @@
-//! Checks that a node's tags fit into memberlist's 512 bytes of metadata.
+//! Checks that a node's tags fit into memberlist's 512 bytes of metadata, or else may travel as long tags.
 
 use core::cmp::Reverse;
 
 use crate::agent;
-use crate::agent::outputs::tags::Node;
-use crate::limits::META_MAX;
-use crate::tags::{Entry, node_in_maint, size, size_of};
+use crate::agent::outputs::tags::{Node, longest};
+use crate::limits::{INSTANCES_MAX, LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX, LONG_TAGS_NODES_MAX, META_MAX};
+use crate::tags::{Announcement, Entry, size, size_of};
 use crate::text::{cut, printable};
 
 /// The error message lists at most this many tags, preferring the largest.
@@ -15,33 +15,32 @@ const PART_NAME_MAX: usize = 128;
 
 /// Returns an error if the tags, including the operator's, could exceed the limit.
 pub fn problem(config: &agent::Config) -> Option<String> {
-    too_long(&longest(&config.membership.cluster, config, &[]))
-}
-
-/// Returns an error if `new` leaves no room for the maintenance tags (`m.NODE`). If they did not fit before
-/// either, only further growth is an error.
-pub fn problem_of_reload(old: &agent::Config, new: &agent::Config, maint_tags: &[Entry]) -> Option<String> {
-    if maint_tags.is_empty() {
+    let cluster = &config.membership;
+    let node = Node { cluster: &cluster.cluster, gossip: None, publish: &config.publish, tags: &config.tags };
+    let all = longest(&node, &config.apps, &config.handlers);
+    let total = size(&all);
+    if total <= META_MAX {
         return None;
     }
-    // The name of the cluster stays until a restart.
-    let longest = |config| longest(&old.membership.cluster, config, maint_tags);
-    let tags = longest(new);
-    if size(&tags) <= META_MAX.max(size(&longest(old))) {
-        return None;
+    // Serf agents read the operator's tags, and know no long tags.
+    let mut in_meta = longest(&node, &[], &[]);
+    in_meta.push(Announcement::entry(&[], true));
+    if let Some(problem) = too_long(&in_meta) {
+        return Some(problem);
     }
-    let nodes: Vec<&str> = maint_tags.iter().filter_map(|(name, _)| node_in_maint(name)).collect();
-    Some(format!(
-        "{}, or end the maintenance of {} that was set here (`picored maint off --node`) and set it on \
-         another node",
-        too_long(&tags)?,
-        printable(&nodes.join(", ")),
+    let (servers, apps) = (cluster.members.len().max(cluster.join.len()), config.apps.len());
+    if servers > LONG_TAGS_NODES_MAX || servers * apps > INSTANCES_MAX {
+        return Some(format!(
+            "{servers} servers with {apps} apps are too many: these apps and handlers exceed {META_MAX} bytes of \
+             gossip metadata, which works for up to {LONG_TAGS_NODES_MAX} servers, and up to {INSTANCES_MAX} servers \
+             times apps; split the cluster, or give one app several DNS names"
+        ));
+    }
+    let (bytes_max, count_max) = (LONG_TAGS_MAX / 2, LONG_TAGS_COUNT_MAX / 2);
+    (total > bytes_max || all.len() > count_max).then(|| format!(
+        "these apps and handlers need more than {count_max} tags or {bytes_max} bytes of them; a handler takes one \
+         for each of its \"apps\", which are all by default, so list only those that it is for"
     ))
-}
-
-fn longest(cluster: &str, config: &agent::Config, maint_tags: &[Entry]) -> Vec<Entry> {
-    let node = Node { cluster, gossip: None, publish: &config.publish, tags: &config.tags };
-    agent::outputs::tags::longest(&node, &config.apps, &config.handlers, maint_tags)
 }
 
 /// Returns an error with the size of each tag if they do not fit.
@@ -62,7 +61,7 @@ fn too_long(tags: &[Entry]) -> Option<String> {
     }
     Some(format!(
         "this node's gossip metadata could reach {total} bytes, and the limit is {META_MAX}: {}; use \
-         shorter names, fewer addresses, apps, handlers or tags",
+         shorter names, fewer addresses or tags",
         parts.join(", ")
     ))
 }

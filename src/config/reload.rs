@@ -58,13 +58,6 @@ impl Config {
         }
     }
 
-    /// Returns an error if `new` leaves no room for the maintenance tags (`m.NODE`). Call this before
-    /// [`Config::reload`].
-    pub fn reload_problem(&self, new: &Self, maint_tags: &[(String, String)]) -> Option<String> {
-        let problem = || metadata::problem_of_reload(&self.agent, &new.agent, maint_tags);
-        self.new_tags_fit(new).then(problem).flatten()
-    }
-
     /// Whether the new tags fit together with the old cluster name, which stays until a restart.
     fn new_tags_fit(&self, new: &Self) -> bool {
         let mut agent = new.agent.clone();
@@ -221,35 +214,5 @@ mod tests {
         assert!(reload.at_restart.contains(&format!("apps.{}5", "x".repeat(60))), "{reload:?}");
         assert_eq!((reload.changed, reload.apps.len()), (vec![], 1));
         assert_eq!(running.reload(config(64, 2)).apps.len(), 2);
-    }
-
-    #[test]
-    fn a_reload_must_leave_room_for_maintenance_tags() {
-        let config = |tag: usize| {
-            let tag = "t".repeat(tag);
-            parse(&format!(r#"{{ "bind": "127.0.0.1", "tags": {{ "dc": "{tag}" }} }}"#))
-        };
-        let word = |len: usize| vec![("m.par1".to_owned(), "w".repeat(len))];
-        let running = config(200);
-        assert_eq!(running.reload_problem(&config(400), &[]), None, "alone it fits");
-        let refused = running.reload_problem(&config(400), &word(200)).unwrap();
-        assert!(refused.contains("m.par1 210") && refused.contains("maintenance of par1"), "{refused}");
-        assert_eq!(running.reload_problem(&config(200), &word(200)), None);
-        // Restored tags may already exceed the limit. A reload that adds nothing is then accepted.
-        let long = word(400);
-        assert_eq!(running.reload_problem(&config(200), &long), None);
-        assert_eq!(running.reload_problem(&config(100), &long), None);
-        assert!(running.reload_problem(&config(201), &long).is_some());
-    }
-
-    #[test]
-    fn settings_that_wait_for_a_restart_take_no_room() {
-        let config = |cluster: usize, tag: usize| {
-            let (cluster, tag) = ("c".repeat(cluster), "t".repeat(tag));
-            let text = r#"{ "bind": "127.0.0.1", "cluster": "CLUSTER", "tags": { "dc": "TAG" } }"#;
-            parse(&text.replace("CLUSTER", &cluster).replace("TAG", &tag))
-        };
-        let word = [("m.par1".to_owned(), "web".to_owned())];
-        assert_eq!(config(64, 10).reload_problem(&config(1, 450), &word), None);
     }
 }

@@ -76,6 +76,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::Certificate(_)
             | Name::LastFailure(_)
             | Name::Door
+            | Name::Long
             | Name::Fingerprint,
         ) => true,
         Some(Name::Why(name)) => app(name).is_some(),

@@ -15,6 +15,7 @@ use super::records::replica::Replica;
 use super::runs::child::Child;
 use super::runs::context::{HandlerContext, Outbox, Turn};
 use super::runs::output::{HandlerStatus, Phase, RunId};
+use super::runs::pace::Load;
 use super::runs::retest::Retest;
 use super::runs::run::Run;
 use super::runs::run_state::RunState;
@@ -42,6 +43,8 @@ pub struct Handler {
     blocked: Option<Blocked>,
     /// The job that is asked first next time, so that none starves.
     next_job: usize,
+    /// When its last run started.
+    pub last_start: Option<Instant>,
 }
 
 pub enum Work {
@@ -83,6 +86,7 @@ impl Handler {
             peer_runs: PeerRuns::default(),
             blocked,
             next_job: 0,
+            last_start: None,
         }
     }
 
@@ -137,7 +141,7 @@ impl Handler {
 
     /// A peer still has these tags of this node.
     pub fn handle_own_tags(&mut self, now: Instant, unix_now: u64, meta: &[u8]) {
-        let tag = |state: &RunState| Tags(meta).get(Name::Handler(&state.key)).and_then(Tag::parse);
+        let tag = |state: &RunState| Tags::of(meta).get(Name::Handler(&state.key)).and_then(Tag::parse);
         for job in self.work.jobs_mut() {
             if let Some(tag) = tag(&job.state) {
                 job.replica.handle_tag(now, &job.replica.me.clone(), tag);
@@ -192,6 +196,7 @@ impl Handler {
         };
         if let Some((app, run)) = started {
             self.retest.give_way(turn.out);
+            self.last_start = Some(turn.now);
             self.child = Some(Child::start(turn.now, turn.out, &self.config, app, run));
         }
     }
@@ -264,6 +269,15 @@ impl Handler {
     /// Whether a run is under way that is not stuck.
     pub fn is_running(&self) -> bool {
         self.child.as_ref().is_some_and(|child| !child.is_stuck())
+    }
+
+    pub fn load(&self) -> Load {
+        let jobs = self.work.jobs();
+        Load {
+            running: usize::from(self.is_running() || self.retest.child.is_some()),
+            jobs: jobs.len(),
+            own_jobs: jobs.iter().filter(|job| job.runs_here()).count(),
+        }
     }
 
     pub fn jobs(&self) -> impl Iterator<Item = (&Config, &Job)> {

@@ -74,7 +74,13 @@ impl Delivery {
             outages: Outages::default(),
             news: Vec::new(),
             lifecycle: Lifecycle::Running,
-            out: Outbox { actions: VecDeque::new(), deadline: None, rng: Rng::new(seed), next_id: 1 },
+            out: Outbox {
+                actions: VecDeque::new(),
+                deadline: None,
+                rng: Rng::new(seed),
+                next_id: 1,
+                pace: Default::default(),
+            },
         };
         delivery.reconfigure(configs, now);
         delivery
@@ -107,6 +113,7 @@ impl Delivery {
 
     /// Enforces timeouts and starts the runs that are due.
     pub fn update(&mut self, now: Instant, world: &World<'_>) {
+        self.out.pace.count(self.handlers.iter().chain(&self.retired).map(|it| (&it.config, it.load())));
         self.update_handlers(now, world);
         self.start_retests(now, world);
     }
@@ -127,7 +134,10 @@ impl Delivery {
         // The `event` handlers come last, because they report on the others.
         let (mut of_events, mut others): (Vec<&mut Handler>, Vec<&mut Handler>) =
             self.handlers.iter_mut().partition(|handler| handler.config.mode == Mode::Event);
-        others.iter_mut().for_each(|handler| update(handler, &mut turn, None));
+        // The handler that has not run for longest is asked first, so that the Pace rule starves none.
+        let mut order: Vec<usize> = (0..others.len()).collect();
+        order.sort_by_key(|&index| others[index].last_start);
+        order.into_iter().for_each(|index| update(others[index], &mut turn, None));
         let mut events = core::mem::take(&mut self.news);
         if of_events.is_empty() {
             return;

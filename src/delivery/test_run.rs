@@ -13,6 +13,7 @@ use super::inputs::world::{AppDecision, World};
 use super::runs::child::Child;
 use super::runs::context::Turn;
 use super::runs::output::RunId;
+use super::runs::pace::Purpose;
 use super::runs::retry::RunResult;
 use super::runs::run::{Run, RunInput, nodes};
 use super::serf::coalesce::{Batch, Line};
@@ -78,9 +79,12 @@ impl Delivery {
             let app = config.apps.get(app).map(|app| &**app);
             let desired = app.and_then(|app| world.app(app)?.decision_for(&config.name).desired.as_ref());
             let test = TestRequest { handler: &config.name, event: None, app, node: None, sends: false };
-            if (desired.is_some_and(|set| !set.is_empty()) || !config.mode.publishes())
-                && let Ok(run) = self.test_run(now, world, test)
-            {
+            if desired.is_none_or(|set| set.is_empty()) && config.mode.publishes() {
+                continue;
+            }
+            if let Err(until) = self.out.pace.admit(now, config, Purpose::Retest) {
+                Turn { now, world, out: &mut self.out }.wake_at(until);
+            } else if let Ok(run) = self.test_run(now, world, test) {
                 let Handler { retest, config, .. } = &mut self.handlers[index];
                 retest.start(&mut Turn { now, world, out: &mut self.out }, config, run);
             }
@@ -174,7 +178,7 @@ pub fn without_daemon(config: &Config, node: &str, cluster: &str, app: &str, set
         let addrs: Vec<_> = set.iter().filter(|it| *it.node == **name).map(|it| it.addr).collect();
         let publish = Name::Publish.with(&view::publish_tag(&addrs, &[]).unwrap_or_default());
         let mut member = Member::new(name, (addrs[0], 0).into(), now);
-        member.meta = tags::encode(&[Name::App(app).with("up"), publish]).unwrap_or_default().into();
+        member.meta = tags::encode(&[Name::App(app).with("up"), publish]).into();
         member
     };
     let members: Vec<Member> = nodes(set).iter().map(member).collect();

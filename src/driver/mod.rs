@@ -62,12 +62,11 @@ const READ_SIZE: usize = 8 * 1024;
 const EVENTS_PER_TURN: usize = 64;
 
 /// See [`Reader::reload`].
-pub type Reloader = Box<dyn FnMut(Disk, &[(String, String)]) -> Result<Box<Reload>, String>>;
+pub type Reloader = Box<dyn FnMut(Disk) -> Result<Box<Reload>, String>>;
 
 /// What the driver needs to reload the configuration.
 pub struct Reader {
-    /// Parses the files that a child has read, applies the log settings, and returns the changes for the agent. The
-    /// second argument lists tags that must still fit beside the configured ones.
+    /// Parses the files that a child has read, applies the log settings, and returns the changes for the agent.
     pub reload: Reloader,
     pub path: PathBuf,
 }

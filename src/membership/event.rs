@@ -54,7 +54,7 @@ pub enum Event {
         cluster: Box<str>,
         addr: SocketAddr,
     },
-    /// A peer supplied newer tags of a failed member. Serf has no such event.
+    /// Its long tags changed, or a peer supplied newer tags of a failed member. Serf has no such event.
     LastTags {
         node: Rc<str>,
     },

@@ -6,10 +6,11 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::absence::Absences;
+use super::long_tags::{Knowledge, LongTags};
 use super::suspicion::Suspicion;
 use crate::encoding::names::names;
 use crate::rng::Rng;
-use crate::tags::Tags;
+use crate::tags::{Name, Tags};
 use crate::time::Instant;
 use crate::wire::stream::WireState;
 use crate::wire::{Alive, Claim};
@@ -64,6 +65,8 @@ pub struct Member {
     pub(super) unsendable: bool,
     /// See [`Member::tags`].
     pub meta: Box<[u8]>,
+    /// Set while `meta` announces long tags.
+    pub(super) long_tags: Option<Box<LongTags>>,
     pub vsn: [u8; 6],
     /// It is reachable by TCP or through relays, but direct UDP pings go unanswered.
     pub udp_blocked: bool,
@@ -113,6 +116,7 @@ impl Member {
             source: Source::Own,
             unsendable: false,
             meta: [].into(),
+            long_tags: None,
             vsn: [0; 6],
             udp_blocked: false,
             udp_streak: 0,
@@ -128,11 +132,36 @@ impl Member {
     }
 
     pub fn tags(&self) -> Tags<'_> {
-        Tags(&self.meta)
+        self.long_tags.as_ref().map_or(Tags::of(&self.meta), |long| Tags::long(&long.entries))
+    }
+
+    pub fn knowledge(&self) -> Knowledge {
+        self.long_tags.as_ref().map_or(Knowledge::Current, |long| long.knowledge())
+    }
+
+    /// `goes_on`: the tags so far are those of the same process, which was not away.
+    pub(super) fn set_meta(&mut self, now: Instant, meta: &[u8], goes_on: bool) {
+        if *self.meta != *meta {
+            let long = LongTags::announced(now, meta, self.tags(), self.long_tags.as_deref(), goes_on);
+            self.long_tags = long.map(Box::new);
+            self.meta = meta.into();
+        }
+    }
+
+    /// Sets metadata and long tags that come together. The long tags may be empty or outdated.
+    pub(super) fn set_tags(&mut self, now: Instant, meta: &[u8], long: &[u8]) {
+        self.long_tags = LongTags::announced(now, meta, Tags::of(long), None, false).map(Box::new);
+        self.meta = meta.into();
+    }
+
+    /// Whether `meta` is from another process than the present metadata.
+    pub(super) fn has_restarted(&self, meta: &[u8]) -> bool {
+        Tags::of(meta).get(Name::Start) != Tags::of(&self.meta).get(Name::Start)
     }
 
     /// Stores the contents of an accepted alive message.
     pub(super) fn set_alive(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr) {
+        self.set_meta(now, alive.meta, self.is_known_to_run() && !self.has_restarted(alive.meta));
         let to = addr.socket();
         if self.addr != to || !self.state.is_running() {
             (self.udp_blocked, self.udp_streak) = (false, 0);
@@ -144,9 +173,6 @@ impl Member {
         (self.heard, self.source) = (true, Source::Own);
         (self.incarnation, self.meta_incarnation) = (alive.incarnation, alive.incarnation);
         (self.suspicion, self.said_goodbye, self.failed_elsewhere) = (None, false, false);
-        if *self.meta != *alive.meta {
-            self.meta = alive.meta.into();
-        }
         if let Ok(vsn) = alive.vsn.try_into() {
             self.vsn = vsn;
         }

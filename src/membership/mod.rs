@@ -22,6 +22,7 @@ mod dissemination;
 mod enquiry;
 mod event;
 mod join;
+mod long_tags;
 mod member;
 mod operator;
 mod probe;
@@ -47,7 +48,7 @@ use std::rc::Rc;
 use crate::collections::queue;
 use crate::limits;
 use crate::rng::{Rng, Seed};
-use crate::time::Instant;
+use crate::time::{Instant, earliest};
 use crate::wire::Message;
 use crate::wire::packet::{self, Envelope};
 pub use absence::{Absences, SILENCE_LONG};
@@ -57,6 +58,7 @@ pub use event::{
     Action, Answer, Event, KeyChange, Pinged, QueryId, ResolveId, SendError, StreamEvent, StreamId, Tried,
     TryId,
 };
+pub use long_tags::Knowledge;
 use member::Table;
 pub use member::{Member, State};
 pub use probe::Evidence;
@@ -215,6 +217,7 @@ impl Membership {
         if self.sync.next_at <= now {
             self.periodic_push_pull(now);
         }
+        self.request_long_tags(now);
         self.join_when_due(now);
         self.expire_streams(now);
         self.expire_pings(now);
@@ -226,15 +229,18 @@ impl Membership {
     // Commands and outputs.
 
     /// Sets this node's metadata and gossips it if it changed. Ignores more than [`limits::META_MAX`] bytes.
-    pub fn set_meta(&mut self, now: Instant, meta: &[u8]) {
+    /// `long` are the long tags, if it announces any.
+    pub fn set_meta(&mut self, now: Instant, meta: &[u8], long: &[u8]) {
         self.begin_input(now);
         debug_assert!(meta.len() <= limits::META_MAX, "metadata is checked when the configuration is loaded");
         let unchanged = *self.me().meta == *meta;
-        if !unchanged && meta.len() <= limits::META_MAX && self.leaving.is_none() {
+        if meta.len() <= limits::META_MAX && self.leaving.is_none() {
             let me = self.me_mut();
-            me.meta = meta.into();
-            me.incarnation = me.incarnation.saturating_add(1);
-            self.broadcast_own_alive();
+            me.set_tags(now, meta, long);
+            if !unchanged {
+                me.incarnation = me.incarnation.saturating_add(1);
+                self.broadcast_own_alive();
+            }
         }
         self.finish_input(now);
     }
@@ -314,9 +320,15 @@ impl Membership {
     }
 
     fn earliest_deadline(&self) -> Option<Instant> {
-        let suspicions =
-            self.table.members().iter().filter_map(|m| m.suspicion.as_ref().map(|s| s.deadline()));
-        suspicions
+        let of_member = |member: &Member| match (&member.suspicion, &member.long_tags) {
+            (None, None) => None,
+            (suspicion, long) => earliest([
+                suspicion.as_ref().map(|suspicion| suspicion.deadline()),
+                long.as_ref().and_then(|long| long.deadline(member.is_known_to_run())),
+            ]),
+        };
+        self.members()
+            .filter_map(of_member)
             .chain(self.prober.deadlines())
             .chain(self.enquiries.iter().map(|enquiry| enquiry.deadline))
             // A leaving node starts no joins, so an overdue attempt must not keep waking it.

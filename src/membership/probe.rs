@@ -20,6 +20,8 @@ pub(super) const NACK_FROM: u8 = 4;
 /// The consecutive probes after which UDP to a member counts as blocked, or as working again. At 1 % packet loss,
 /// this many fail by chance twice in ten million probes.
 const UDP_PROBES: u8 = 4;
+/// From this many members on, every second probe goes to the successor.
+const SUCCESSOR_FROM: usize = 48;
 /// A round may start early by the probe interval divided by this.
 pub(super) const EARLY: u32 = 10;
 
@@ -32,7 +34,7 @@ pub(super) struct Prober {
     pub rounds: u64,
     pub probe: Option<Probe>,
     pub missed: Option<Missed>,
-    /// The last probe checked a challenged member. The next one follows the normal order, so challenges cannot starve it.
+    /// The last probe checked a challenged member or the successor. The next one follows the normal order.
     probed_out_of_turn: bool,
     pub relays: Vec<Relay>,
     /// The sequence number of the last ping of any kind.
@@ -160,10 +162,14 @@ impl Membership {
         if self.prober.probe.is_some() {
             return;
         }
-        let challenged = if self.prober.probed_out_of_turn { None } else { self.challenged() };
-        self.prober.probed_out_of_turn = challenged.is_some();
-        let (at, wrapped) = if challenged.is_some() {
-            (challenged, false)
+        let out_of_turn = if self.prober.probed_out_of_turn {
+            None
+        } else {
+            self.challenged().or_else(|| self.successor())
+        };
+        self.prober.probed_out_of_turn = out_of_turn.is_some();
+        let (at, wrapped) = if out_of_turn.is_some() {
+            (out_of_turn, false)
         } else {
             let me = &self.config.node;
             let wanted = |m: &Member| m.state.is_running() && m.name != *me;
@@ -175,6 +181,14 @@ impl Membership {
         if wrapped {
             self.forget_old(now);
         }
+    }
+
+    /// The index of the next alive member by name, in a large cluster. In SWIM's random order, one dead member in twenty
+    /// goes three rounds without a probe. This limits it to two, with no more packets.
+    fn successor(&self) -> Option<usize> {
+        let members = Some(self.table.members()).filter(|members| members.len() >= SUCCESSOR_FROM)?;
+        let own = members.partition_point(|member| member.name < self.config.node);
+        (own + 1..members.len()).chain(0..own).find(|&at| members[at].state == State::Alive)
     }
 
     fn start_probe(&mut self, now: Instant, at: usize) {

@@ -103,7 +103,7 @@ impl Membership {
             self.counters.not_allowed += 1;
             return None;
         }
-        let cluster = Tags(alive.meta).get(Name::Cluster);
+        let cluster = Tags::of(alive.meta).get(Name::Cluster);
         if let Some(cluster) = cluster.filter(|cluster| **cluster != *self.config.cluster) {
             self.refuse_foreign(now, alive, cluster, addr, from);
             return None;
@@ -186,7 +186,7 @@ impl Membership {
                 State::Dead => Duration::MAX,
                 State::Alive | State::Left => Duration::ZERO,
             };
-            let is_new_process = Tags(alive.meta).get(Name::Start) != member.tags().get(Name::Start);
+            let is_new_process = member.has_restarted(alive.meta);
             member.absences.handle_return(now, silence, is_new_process);
             // A leave intent from before its return no longer applies.
             member.intent_leaves &= before.is_running();

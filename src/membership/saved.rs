@@ -12,6 +12,7 @@ use super::{Absences, Event, Member, Membership, State};
 use crate::encoding::json::objects;
 use crate::encoding::names::names;
 use crate::limits;
+use crate::tags;
 use crate::time::{Date, Instant};
 use crate::wire::stream::NodeState;
 use crate::wire::{Alive, base64};
@@ -60,6 +61,8 @@ struct SavedMember {
     absences: Option<(Option<u64>, Option<u64>, u32)>,
     /// Tags as they go over the wire, in Base64.
     tags: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    long_tags: Option<String>,
     vsn: [u8; 6],
 }
 
@@ -185,6 +188,7 @@ impl Membership {
             vsn: &saved.vsn,
         };
         let Some(mut member) = self.unheard_member(now, &alive) else { return };
+        member.set_tags(now, &meta, &saved.long_tags.as_deref().and_then(base64::decode).unwrap_or_default());
         member.state = match saved.state {
             SavedState::Alive => State::Alive,
             SavedState::Failed => State::Dead,
@@ -219,7 +223,7 @@ impl Membership {
         member.mapped = addr.is_mapped();
         (member.incarnation, member.meta_incarnation) = (alive.incarnation, alive.incarnation);
         (member.heard, member.source) = (false, Source::Peer);
-        member.meta = alive.meta.into();
+        member.set_meta(now, alive.meta, false);
         member.vsn = alive.vsn.try_into().unwrap_or_default();
         Some(member)
     }
@@ -238,7 +242,7 @@ impl Membership {
     /// Adds an unknown member that a peer lists as failed, unless it was forgotten recently. memberlist ignores
     /// such entries, but a node that removes an address must know whose it was.
     pub(super) fn add_failed(&mut self, now: Instant, node: &NodeState<'_>) {
-        self.take_last_tags(node);
+        self.take_last_tags(now, node);
         if self.is_forgotten(now, node.name) {
             return;
         }
@@ -259,14 +263,14 @@ impl Membership {
 
     /// Adopts newer tags of a failed member. Its last update, such as entering maintenance, may have reached only
     /// the peer, and all nodes must count it the same way. memberlist does not do this.
-    fn take_last_tags(&mut self, node: &NodeState<'_>) {
+    fn take_last_tags(&mut self, now: Instant, node: &NodeState<'_>) {
         let Some(member) = self.table.get_mut(node.name) else { return };
         let is_same = WireAddr::parse(node.addr, node.port) == Some(member.wire_addr());
         let is_news = node.incarnation > member.meta_incarnation && *node.meta != *member.meta;
         if member.state != State::Dead || !is_same || !is_news || node.meta.len() > limits::META_MAX {
             return;
         }
-        member.meta = node.meta.into();
+        member.set_meta(now, node.meta, false);
         member.meta_incarnation = node.incarnation;
         member.incarnation = member.incarnation.max(node.incarnation);
         self.joins.needs_review = true;
@@ -279,7 +283,8 @@ impl Membership {
         let is_here = WireAddr::parse(node.addr, node.port) == Some(me.wire_addr());
         let is_gone = node.state != crate::wire::stream::WireState::Alive;
         if (is_here || is_gone) && *node.meta != *me.meta && node.meta.len() <= limits::META_MAX {
-            self.events.push_back(Event::OwnSeen { meta: node.meta.into() });
+            let long = node.long_tags.filter(|long| (1..=limits::LONG_TAGS_MAX).contains(&long.len()));
+            self.events.push_back(Event::OwnSeen { meta: long.unwrap_or(node.meta).into() });
         }
     }
 
@@ -345,6 +350,7 @@ impl SavedMember {
             returned,
             absences: paused.or(recovered).map(|_| (paused, recovered, flaps)),
             tags: base64::encode(&member.meta),
+            long_tags: member.long_tags.as_ref().map(|long| base64::encode(&tags::encode(&long.entries))),
             vsn: member.vsn,
         }
     }

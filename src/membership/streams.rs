@@ -10,7 +10,7 @@ use super::{Action, Event, Membership, Refusal, StreamEvent, StreamId, TryId};
 use crate::limits;
 use crate::time::Instant;
 use crate::wire::packet::Envelope;
-use crate::wire::stream::{self, Reader, Received, StreamError, StreamMessage};
+use crate::wire::stream::{self, PushPull, Reader, Received, StreamError, StreamMessage};
 use crate::wire::{self, Ack, Message, Ping};
 
 /// The time limit for connecting, sending a request for records and receiving the answer.
@@ -36,7 +36,7 @@ enum Purpose {
 pub(super) enum Cause {
     /// To bring our table and a member's into agreement.
     Member,
-    /// To fetch the refutation of a suspect that has just learned of the suspicion.
+    /// To fetch the refutation of a suspect that has just learned of the suspicion, or to supply our long tags.
     Refutation,
     /// To join the target with this index.
     Target(usize),
@@ -50,6 +50,14 @@ impl Cause {
     pub fn is_join(self) -> bool {
         !matches!(self, Self::Member | Self::Refutation)
     }
+}
+
+/// One half of a push/pull.
+#[derive(Clone, Copy)]
+pub(super) enum Exchange<'a> {
+    Request(Cause),
+    /// To the peer with this table.
+    Reply(&'a PushPull<'a>),
 }
 
 /// One TCP exchange.
@@ -106,6 +114,12 @@ impl Streams {
         let others = self.open.iter().map(|stream| stream.reader.held()).sum::<usize>() - reader.held();
         let reserved = if matches!(purpose, Purpose::Accepted) { limits::STREAM_MAX } else { 0 };
         others + reader.held_with(more) + reserved <= limits::STREAMS_TOTAL_MAX
+    }
+
+    /// Whether enough of our own streams would be left for probes and joins.
+    pub fn has_spare(&self) -> bool {
+        let own = self.open.iter().filter(|stream| !matches!(stream.purpose, Purpose::Accepted));
+        own.count() < limits::OWN_STREAMS - 2
     }
 
     fn position(&self, id: StreamId) -> Option<usize> {
@@ -219,7 +233,7 @@ impl Membership {
 
     /// Starts a push/pull. Returns false if no stream is free.
     pub(super) fn push_pull(&mut self, now: Instant, to: SocketAddr, cause: Cause) -> bool {
-        let request = self.encode_table(now, cause.is_join());
+        let request = self.encode_table(now, Exchange::Request(cause));
         let deadline = now + self.config.timing.tcp_timeout;
         self.open_stream(to, Purpose::PushPull { cause }, request, deadline)
     }
@@ -329,7 +343,7 @@ impl Membership {
         match message {
             StreamMessage::PushPull(table) => {
                 // Like memberlist, reply before merging.
-                let reply = self.encode_table(now, table.join);
+                let reply = self.encode_table(now, Exchange::Reply(&table));
                 self.reply(at, &reply);
                 let Stream { peer: addr, .. } = self.close_stream(at);
                 if let Err(error) = self.merge(now, &table, None) {

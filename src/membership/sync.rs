@@ -5,11 +5,13 @@ use core::time::Duration;
 
 use super::enquiry::ask_now;
 use super::member::{Source, State, WireAddr};
-use super::streams::Cause;
+use super::streams::{Cause, Exchange};
 use super::target::JoinError;
 use super::versions::{Versions, speaks, verify_protocol};
 use super::{Event, Member, Membership};
+use crate::limits::{LONG_TAGS_NODES_MAX, STREAM_MAX};
 use crate::rng::Rng;
+use crate::tags;
 use crate::time::Instant;
 use crate::wire::stream::{self, NodeState, PushPull, WireState};
 use crate::wire::{Claim, Ping};
@@ -59,28 +61,96 @@ impl Membership {
 
     /// Encodes the table as a push/pull. It omits second-hand members ([`Membership::is_passed_on`]), members due
     /// to be forgotten, and long-gone members whose versions could make the peer reject the table.
-    pub(super) fn encode_table(&self, now: Instant, join: bool) -> Vec<u8> {
+    pub(super) fn encode_table(&self, now: Instant, exchange: Exchange<'_>) -> Vec<u8> {
         let dead_time = self.config.timing.gossip_to_the_dead;
         let own = self.own_vsn();
-        let shown: Vec<(&Member, WireAddr)> = self
+        // Long tags that find no room follow in the next exchange.
+        let mut room = STREAM_MAX / 4;
+        let shown: Vec<(&Member, WireAddr, Option<Vec<u8>>)> = self
             .members()
             .filter(|m| self.is_passed_on(now, m) && !self.is_overdue(now, m))
             .filter(|m| m.is_current(now, dead_time) || speaks(&m.vsn, &own))
-            .map(|m| (m, m.wire_addr()))
+            .map(|m| (m, m.wire_addr(), self.long_tags_field(m, exchange, &mut room)))
             .collect();
-        let nodes = shown.iter().map(|(m, addr)| NodeState {
+        let nodes = shown.iter().map(|(m, addr, long)| NodeState {
             name: &m.name,
             addr: addr.bytes(),
             port: m.addr.port(),
             incarnation: m.incarnation,
             meta: &m.meta,
             state: m.wire_state(),
+            long_tags: long.as_deref(),
             vsn: &m.vsn,
         });
+        let join = match exchange {
+            Exchange::Request(cause) => cause.is_join(),
+            Exchange::Reply(table) => table.join,
+        };
         let user_state = self.serf.encode_user_state(self.table.members(), &self.queries);
         let mut out = Vec::new();
         stream::encode_push_pull(join, nodes, &user_state, &mut out);
         out
+    }
+
+    /// A reply has the long tags that the peer lacks. A request has only ours, and only if the peer probably lacks them.
+    /// So an idle cluster sends none.
+    fn long_tags_field(&self, member: &Member, exchange: Exchange<'_>, room: &mut usize) -> Option<Vec<u8>> {
+        let long = member.long_tags.as_ref()?;
+        if !long.has_arrived() {
+            return Some(Vec::new());
+        }
+        let lacks = |known: &NodeState<'_>| match *known.meta == *member.meta {
+            true => known.long_tags == Some(&[]),
+            false => known.incarnation <= member.incarnation,
+        };
+        let is_own = member.name == self.config.node;
+        let is_wanted = match exchange {
+            Exchange::Request(cause) => is_own && cause != Cause::Member,
+            Exchange::Reply(table) => {
+                table.nodes.iter().find(|node| *node.name == *member.name).is_none_or(lacks)
+            }
+        };
+        let bytes = (is_wanted && (is_own || *room > 0)).then(|| tags::encode(&long.entries))?;
+        *room = room.saturating_sub(bytes.len());
+        Some(bytes)
+    }
+
+    /// Asks for the long tags that have not arrived: their member and a random other one in turn.
+    pub(super) fn request_long_tags(&mut self, now: Instant) {
+        let mut due = Vec::new();
+        for member in self.table.members_mut() {
+            let is_running = member.is_known_to_run();
+            let Some(long) = &mut member.long_tags else { continue };
+            if long.handle_timeout(now, &member.meta) {
+                self.events.push_back(Event::LastTags { node: member.name.clone() });
+            }
+            if let Some(requests) = long.poll_request(now)
+                && is_running
+            {
+                due.push((member.addr, requests % 2));
+            }
+        }
+        for (addr, others) in due {
+            let is_other =
+                |m: &Member| m.state == State::Alive && m.name != self.config.node && m.addr != addr;
+            let to =
+                self.table.pick(&mut self.rng, others as usize, is_other).first().map_or(addr, |m| m.addr);
+            if self.streams.has_spare() {
+                self.sync_with(now, to);
+            }
+        }
+    }
+
+    fn take_long_tags(&mut self, node: &NodeState<'_>) {
+        let Some(bytes) = node.long_tags else { return };
+        // Failed members keep theirs, so a cluster within the limit may have more.
+        let holds =
+            |m: &&Member| *m.name != *node.name && m.long_tags.as_ref().is_some_and(|it| it.has_arrived());
+        let has_room = self.members().filter(holds).count() < 2 * LONG_TAGS_NODES_MAX;
+        let long = self.table.get_mut(node.name).and_then(|member| member.long_tags.as_mut());
+        if has_room && long.is_some_and(|long| long.accept(bytes)) {
+            self.events.push_back(Event::LastTags { node: node.name.into() });
+        }
     }
 
     /// Merges a peer's table. `from` is the peer's address if we opened the stream. An error changes nothing.
@@ -118,6 +188,7 @@ impl Membership {
         for node in believed.iter().filter(|node| node.state == WireState::Dead) {
             self.add_failed(now, node);
         }
+        believed.iter().for_each(|node| self.take_long_tags(node));
         Ok(())
     }
 
@@ -151,9 +222,13 @@ impl Membership {
         self.note_own_address(cause, peer, table);
         let error = self.merge(now, table, Some(peer)).err();
         let error = error.or_else(|| self.join_error(cause, peer, table).map(Into::into));
-        let is_suspect = |m: &Member| m.addr == peer && m.state == State::Suspect;
-        if error.is_none() && cause != Cause::Refutation && self.table.members().iter().any(is_suspect) {
-            // The peer replied before it read that it is suspected, and its gossip may not reach anybody.
+        // The peer replied before it read that it is suspected, and its gossip may not reach anybody.
+        let is_suspect = self.members().any(|m| m.addr == peer && m.state == State::Suspect);
+        // A firewall may keep it from fetching our long tags.
+        let lacks_ours =
+            |node: &NodeState<'_>| *node.name == *self.config.node && node.long_tags == Some(&[]);
+        let lacks_ours = cause == Cause::Member && table.nodes.iter().any(lacks_ours);
+        if error.is_none() && cause != Cause::Refutation && (is_suspect || lacks_ours) {
             self.push_pull(now, peer, Cause::Refutation);
         }
         self.push_pull_done(now, peer, cause, error.as_deref().map(JoinError::new));

@@ -299,12 +299,12 @@ fn new_metadata_reach_everybody() {
     let mut net = Net::new(&["a", "b", "c", "d"]);
     net.run(5 * SECOND);
     let meta = encode_tags([("cluster", "default"), ("a.web", "up")].into_iter());
-    net.nodes[3].set_meta(net.now, &meta);
+    net.nodes[3].set_meta(net.now, &meta, &[]);
     net.settle();
     net.run(2 * SECOND);
     assert!((0..4).all(|i| *net.nodes[i].member("d").expect("known").meta == *meta));
     let before = net.nodes[3].member("d").expect("me").incarnation;
-    net.nodes[3].set_meta(net.now, &meta);
+    net.nodes[3].set_meta(net.now, &meta, &[]);
     assert_eq!(net.nodes[3].member("d").expect("me").incarnation, before, "the same again is no news");
 }
 
@@ -314,7 +314,7 @@ fn a_restarted_node_exceeds_its_previous_incarnation() {
     net.run(5 * SECOND);
     for i in 0..3u8 {
         let meta = encode_tags([("cluster", "default"), ("n", ["0", "1", "2"][usize::from(i)])].into_iter());
-        net.nodes[1].set_meta(net.now, &meta);
+        net.nodes[1].set_meta(net.now, &meta, &[]);
         net.settle();
         net.run(SECOND);
     }

@@ -14,9 +14,8 @@ use crate::time::Instant;
 const ROUND: Duration = Duration::from_secs(1);
 /// A ping counts as unanswered after this time, which covers a round trip between continents.
 const ACK_TIME: Duration = Duration::from_millis(300);
-/// The relays of one round. The rule needs nacks from a majority within three rounds, so it works with about 100
-/// voters.
-const RELAYS: usize = 24;
+/// The fewest relays of one round. The rule needs recent nacks from a majority, so a large cluster uses half its members.
+const RELAYS_MIN: usize = 24;
 
 /// What the pings have shown about one suspect. It is dropped when the member refutes, or this process stalls.
 #[derive(Clone, Debug)]
@@ -128,7 +127,8 @@ impl Membership {
         let (addr, target, suspect) = (member.addr, member.wire_addr(), Some(member.incarnation));
         self.send(addr, Outgoing::Ping { node: node.clone(), seq: *seq, suspect });
         let me = &self.config.node;
-        let picked = self.table.pick(&mut self.rng, RELAYS, |m| {
+        let count = (self.members().len() / 2).max(RELAYS_MIN);
+        let picked = self.table.pick(&mut self.rng, count, |m| {
             m.state == State::Alive && m.name != *me && m.vsn[1] >= NACK_FROM
         });
         for (name, to) in picked.iter().map(|relay| (relay.name.clone(), relay.addr)).collect::<Vec<_>>() {

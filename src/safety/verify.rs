@@ -3,6 +3,8 @@
 //!
 //! An HTTPS request needs a child process, so it is made only after a plain connection has succeeded. That connection
 //! decides if the request cannot be started, or gets no answer from healthy servers either.
+//!
+//! The sites on one port of a server are probed a few at a time. If all of those time out, the others share that result.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -22,6 +24,11 @@ pub const HEALTHY_PEERS_MAX: usize = 3;
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay before retrying a probe that could not be started.
 pub const UNTRIED_RETRY: Duration = Duration::from_secs(2);
+
+/// The sites on one port that are probed at once.
+const SITES_AT_ONCE: usize = 4;
+/// A probe that fails sooner has not kept the others waiting, so they can have their own turn.
+const SILENCE_MIN: Duration = Duration::from_secs(1);
 
 /// Identifies one connection of a probe.
 pub type ProbeId = u32;
@@ -74,6 +81,18 @@ pub struct Wanted {
     pub every: Duration,
 }
 
+impl Wanted {
+    fn has_port_of(&self, other: &Self) -> bool {
+        let (Key::Node { node, purpose, .. }, Key::Node { node: its_node, purpose: its_purpose, .. }) =
+            (&self.key, &other.key)
+        else {
+            return false;
+        };
+        (purpose, node) == (its_purpose, its_node)
+            && self.targets.iter().map(Target::addr).eq(other.targets.iter().map(Target::addr))
+    }
+}
+
 /// An action for the driver.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
@@ -99,6 +118,10 @@ struct Entry {
     unsendable_at: Option<Instant>,
     /// A run is waiting for a probe that begins at or after this time.
     asked: Option<Instant>,
+    /// The last result is from its own probe, which waited in vain for any answer.
+    was_silent: bool,
+    /// The same for all entries that differ only in the app.
+    group: usize,
     phase: Phase,
 }
 
@@ -239,9 +262,19 @@ impl EndpointProbes {
                     first_answered: None,
                     unsendable_at: None,
                     asked: None,
+                    was_silent: false,
+                    group: 0,
                     phase: Phase::Waiting { at: now },
                 }),
             }
+        }
+        let mut groups: Vec<usize> = Vec::new();
+        for index in 0..self.entries.len() {
+            let is_alike =
+                |&first: &usize| self.entries[first].wanted.has_port_of(&self.entries[index].wanted);
+            let first = groups.iter().copied().find(is_alike);
+            groups.extend(first.is_none().then_some(index));
+            self.entries[index].group = first.unwrap_or(index);
         }
         before.into_iter().for_each(|gone| self.steps.queue.extend(gone.phase.aborts()));
         self.start_due(now);
@@ -303,6 +336,29 @@ impl EndpointProbes {
         }
     }
 
+    /// Ends the due probes of the other sites on a port, once several were silent together and none has answered.
+    fn share_silence(&mut self, now: Instant, index: usize) {
+        let Entry { was_silent: true, last: Some(LastProbe { began, .. }), group, .. } = self.entries[index]
+        else {
+            return;
+        };
+        let mut sites = self.entries.iter().filter(|entry| entry.group == group);
+        let is_silent =
+            |entry: &&Entry| entry.was_silent && entry.last.is_some_and(|last| last.ended >= began);
+        if sites.clone().filter(is_silent).count() < SITES_AT_ONCE
+            || sites.any(|it| it.answered_at >= Some(began))
+        {
+            return;
+        }
+        for entry in self.entries.iter_mut().filter(|it| it.group == group && it.wanted.since <= began) {
+            let is_due = !matches!(entry.phase, Phase::Waiting { at } if at > now);
+            if is_due && entry.last.is_none_or(|last| last.began < began) && entry.asked <= Some(began) {
+                self.steps.queue.extend(entry.phase.aborts());
+                entry.set_result(LastProbe { began, ended: now, answered: false });
+            }
+        }
+    }
+
     /// Times out connections and starts due probes. Returns true if a probe ended.
     pub fn handle_timeout(&mut self, now: Instant) -> bool {
         let mut ended = false;
@@ -326,6 +382,7 @@ impl EndpointProbes {
         let Some(target) = next.filter(|_| !is_alike && !comparison.wrong.is_empty()) else {
             let serves = is_alike || comparison.serves();
             self.steps.queue.extend(entry.end(now, serves));
+            self.share_silence(now, index);
             return true;
         };
         comparison.asked += 1;
@@ -394,13 +451,16 @@ impl EndpointProbes {
         self.entries.get(at)
     }
 
-    /// Returns the due time and index of the earliest waiting probe.
+    /// Returns the due time and index of the earliest waiting probe whose port has room. Silent sites let others go first.
     fn next_waiting(&self) -> Option<(Instant, usize)> {
-        let at = |(index, entry): (usize, &Entry)| match entry.phase {
-            Phase::Waiting { at } => Some((at, index)),
-            Phase::Running { .. } => None,
+        let running = self.entries.iter().filter(|entry| matches!(entry.phase, Phase::Running { .. }));
+        let running: Vec<usize> = running.map(|entry| entry.group).collect();
+        let is_free = |group| running.iter().filter(|&&its| its == group).count() < SITES_AT_ONCE;
+        let rank = |(index, entry): (usize, &Entry)| match entry.phase {
+            Phase::Waiting { at } if is_free(entry.group) => Some((at, entry.was_silent, index)),
+            _ => None,
         };
-        self.entries.iter().enumerate().filter_map(at).min()
+        self.entries.iter().enumerate().filter_map(rank).min().map(|(at, _, index)| (at, index))
     }
 
     /// Whether the probe's connections fit. A single probe always fits.
@@ -428,7 +488,7 @@ impl Entry {
     fn end(&mut self, now: Instant, answered: bool) -> Vec<Step> {
         let waits = Phase::Waiting { at: now };
         let phase = core::mem::replace(&mut self.phase, waits);
-        let Phase::Running { began, made, .. } = phase else { return Vec::new() };
+        let Phase::Running { began, made, ref comparison, .. } = phase else { return Vec::new() };
         self.unsendable_at = (made == 0).then_some(began);
         if self.unsendable_at.is_some() {
             // An old answer stays valid. An old failure must not justify a removal.
@@ -442,15 +502,24 @@ impl Entry {
                 Phase::Waiting { at: now + if is_observer { self.wanted.every } else { UNTRIED_RETRY } };
             return phase.aborts();
         }
+        self.set_result(LastProbe { began, ended: now, answered });
+        let has_no_reply = comparison.wrong.iter().all(|it| *it == Outcome::Wrong("".into()));
+        self.was_silent = !answered && has_no_reply && now.since(began) >= SILENCE_MIN;
+        phase.aborts()
+    }
+
+    fn set_result(&mut self, result: LastProbe) {
+        let LastProbe { began, ended: now, answered } = result;
+        self.was_silent = false;
+        self.unsendable_at = None;
         self.asked = self.asked.filter(|&asked| asked > began);
         let next = self.asked.unwrap_or((began + self.wanted.every).max(now));
         self.phase = Phase::Waiting { at: next };
-        self.last = Some(LastProbe { began, ended: now, answered });
+        self.last = Some(result);
         if answered {
             self.answered_at = Some(now);
             self.first_answered.get_or_insert(began);
         }
-        phase.aborts()
     }
 
     /// Takes a new interval and new healthy servers. A shorter interval counts from the last probe.
@@ -489,7 +558,7 @@ impl Phase {
         if let Self::Running { open, .. } = self { open } else { &[] }
     }
 
-    fn aborts(self) -> Vec<Step> {
+    fn aborts(&self) -> Vec<Step> {
         self.open().iter().map(|it| Step::Abort { id: it.id }).collect()
     }
 }

@@ -18,6 +18,8 @@ const QUERY: u8 = 4;
 const RELAY: u8 = 9;
 /// Before the tags in the metadata.
 const TAGS: u8 = 0xFF;
+/// Metadata with an empty map.
+pub const NO_TAGS: &[u8] = &[TAGS, 0x80];
 
 /// A Serf message in a memberlist user message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

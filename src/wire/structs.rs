@@ -8,6 +8,11 @@ pub trait Value<'a>: Sized {
     fn read(reader: &mut Reader<'a>) -> Result<Self, Error>;
     fn write(&self, out: &mut Vec<u8>);
 
+    /// Whether a struct leaves out the field that has this value.
+    fn is_omitted(&self) -> bool {
+        false
+    }
+
     /// Appends the type byte `kind` and this value.
     fn write_as(&self, kind: u8, out: &mut Vec<u8>) {
         out.push(kind);
@@ -45,11 +50,13 @@ macro_rules! go_struct {
             }
 
             fn write(&self, out: &mut Vec<u8>) {
-                $crate::wire::msgpack::write_map(out, [$($key),+].len());
+                $crate::wire::msgpack::write_map(out, 0 $(+ usize::from(!self.$field.is_omitted()))+);
                 $(
                     let value = self.$field;
                     $(let value = $check(value).unwrap_or_default();)?
-                    $crate::wire::structs::field(out, $key, value);
+                    if !value.is_omitted() {
+                        $crate::wire::structs::field(out, $key, value);
+                    }
                 )+
             }
         }
@@ -78,6 +85,20 @@ pub fn read_field<'a, T: Default>(
         Ok(is_wanted)
     })?;
     Ok(found)
+}
+
+impl<'a> Value<'a> for Option<&'a [u8]> {
+    fn read(reader: &mut Reader<'a>) -> Result<Self, Error> {
+        reader.bytes().map(Some)
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        msgpack::write_bytes(out, self.unwrap_or_default());
+    }
+
+    fn is_omitted(&self) -> bool {
+        self.is_none()
+    }
 }
 
 /// Makes plain types values, each with a method of [`Reader`] and a function of [`msgpack`].

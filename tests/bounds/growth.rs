@@ -116,6 +116,7 @@ fn table(count: usize) -> Vec<u8> {
         incarnation: 1,
         meta: &meta,
         state: WireState::Alive,
+        long_tags: None,
         vsn: &[1, 5, 2, 2, 5, 5],
     });
     let mut out = Vec::new();

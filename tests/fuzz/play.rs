@@ -426,6 +426,7 @@ fn table(script: &mut Script<'_>) -> Vec<u8> {
         incarnation: *incarnation,
         meta,
         state: *state,
+        long_tags: None,
         vsn: VSNS[0],
     });
     let mut out = Vec::new();

@@ -320,6 +320,7 @@ impl Settings {
             after: Duration::ZERO,
             removal_debounce: secs(if self.patient { 3 } else { 0 }),
             min_interval: secs(5),
+            spacing: Duration::from_millis(200),
             resync: self.resync,
             later_half_resync: self.resync * 3 / 2,
             env: Vec::new(),

@@ -5,6 +5,7 @@ use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::delivery::{self, AppDecision, Delivery, Place, Record};
+use crate::membership::Knowledge;
 use crate::safety::publish::{self, Histories, Scope};
 use crate::safety::{Reason, fence};
 use crate::time::{Instant, earliest};
@@ -30,6 +31,7 @@ impl Agent {
     fn decide_app(&self, now: Instant, own: &OwnApp, histories: &mut Histories) -> AppDecision {
         let name = &own.app.config().name;
         let mut instances = view::instances(name, self.membership.members());
+        self.assume_addresses(own, &mut instances);
         let evidence = self.evidence(now);
         publish::mark_own_return(&own.policy, &self.identity.node, self.started, &mut instances);
         own.observer.mark_unreachable(&self.membership, &self.identity.node, name, &mut instances);
@@ -63,6 +65,20 @@ impl Agent {
             cause: own.cause(&self.operator.overrides).map(Into::into),
             sites: Vec::new(),
             has_backups: own.policy.backup.is_some(),
+        }
+    }
+
+    /// While a member's long tags are missing, so is its `p.APP`. Its published addresses must stay its own.
+    fn assume_addresses(&self, own: &OwnApp, instances: &mut [Instance]) {
+        for instance in instances.iter_mut().filter(|it| it.app == AppState::Unknown) {
+            if self.membership.member(&instance.node).is_some_and(|it| it.knowledge() == Knowledge::Partial) {
+                let published = own.published(&self.delivery).unwrap_or_default();
+                let addrs: Vec<_> =
+                    published.iter().filter(|it| it.node == instance.node).map(|it| it.addr).collect();
+                if !addrs.is_empty() {
+                    instance.addrs = addrs;
+                }
+            }
         }
     }
 

@@ -84,7 +84,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// Combines the overlapping probes of one app of a suspect, and those of the rules verify and outside.
-    fn endpoint(&self, own: &OwnApp, watch: &Watch) -> Endpoint {
+    pub fn endpoint(&self, own: &OwnApp, watch: &Watch) -> Endpoint {
         let (probes, mut answered_at, mut failed) = (&self.rules.probes, None, None);
         for purpose in (0..PROBES).map(Purpose::Suspect).chain([Purpose::Failed, Purpose::Observed]) {
             let key = Key::node(&own.app.config().name, &watch.node, purpose);

@@ -52,14 +52,6 @@ impl OwnApp {
         }
     }
 
-    pub fn config(&self) -> AppConfig {
-        AppConfig {
-            check: self.app.config().clone(),
-            policy: self.policy.clone(),
-            publish: self.publish.clone(),
-        }
-    }
-
     /// The addresses that any handler may have published. An app without handlers pretends that its decisions take effect.
     pub fn published(&self, delivery: &Delivery) -> Option<safety::Addresses> {
         let mut jobs = delivery.jobs_of(&self.app.config().name).peekable();

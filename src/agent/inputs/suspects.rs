@@ -15,6 +15,11 @@ use crate::safety::verify::{Key, Purpose, Wanted};
 use crate::time::Instant;
 use crate::view::Instance;
 
+/// Of all sites of one suspect, while they answer.
+const PROBES_PER_SECOND: usize = 16;
+/// With more members, only the runners of shared jobs watch. If all did, each would ask all others.
+const ALL_WATCH_UP_TO: usize = 128;
+
 impl Agent {
     /// Pings the suspects that this node would remove. Returns the probes of their endpoints, and of the witnesses.
     pub(crate) fn watch_suspects(&mut self, now: Instant) -> Vec<Wanted> {
@@ -37,10 +42,15 @@ impl Agent {
                 let Some(watch) = evidence.watch_of(instance).filter(|watch| !watch.answered) else {
                     continue;
                 };
+                // A server whose picored alone has failed would get a request for every site each second.
+                let endpoint = evidence.endpoint(own, watch);
+                let serves = endpoint.answered_at.is_some() && !endpoint.has_failed;
+                let pause = if serves { self.apps.len().div_ceil(PROBES_PER_SECOND) as u32 } else { 1 };
+                let every = Duration::from_secs(PROBES.into()) * pause;
                 let begun = (0..PROBES).filter(|&nth| now.since(watch.since).as_secs() >= nth.into());
                 wanted.extend(begun.filter_map(|nth| {
                     let probe = prober.endpoint(instance, Purpose::Suspect(nth))?;
-                    Some(Wanted { since: watch.since, every: Duration::from_secs(PROBES.into()), ..probe })
+                    Some(Wanted { since: watch.since, every, ..probe })
                 }));
             }
         }
@@ -53,6 +63,7 @@ impl Agent {
         let would_remove = move |instance: &Instance, config: &Config, job: &Job| {
             let members: Vec<&Member> = self.membership.members().collect();
             job.record().possibly_published().is_some_and(|set| has_instance(&set, instance))
+                && (config.place.is_one() || members.len() <= ALL_WATCH_UP_TO)
                 && job.would_remove(config, &self.world(now, &members))
         };
         let evidence = self.evidence(now);

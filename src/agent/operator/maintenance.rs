@@ -2,16 +2,15 @@
 
 use core::time::Duration;
 
+use crate::agent::Agent;
 use crate::agent::logging::event_text;
 use crate::agent::operator::claim::Claim;
 use crate::agent::operator::overrides::{Override, Scope};
-use crate::agent::outputs::tags;
-use crate::agent::{Agent, OwnApp};
 use crate::check::AppState;
 use crate::control::{self, ForceTo};
-use crate::limits::{META_MAX, NAME_MAX, OVERRIDES_MAX};
+use crate::limits::{NAME_MAX, OVERRIDES_MAX};
 use crate::membership::{Member, Membership};
-use crate::tags::{Entry, Name, node_in_maint, size, size_of};
+use crate::tags::Name;
 use crate::text::{duration, typed, visible};
 use crate::time::Instant;
 use crate::view;
@@ -233,23 +232,15 @@ impl Agent {
         }
     }
 
-    /// Adds the overrides and replaces the claim, if both the list and the gossip metadata have room for them.
+    /// Adds the overrides and replaces the claim, if the list has room for them.
     pub(super) fn set_overrides(&mut self, entries: &[Override], claim: Option<Claim>) -> Result<(), String> {
         let mut overrides = self.operator.overrides.clone();
         overrides.claim = claim;
         if !entries.iter().all(|entry| overrides.insert(entry.clone())) {
             return Err(format!("{OVERRIDES_MAX} overrides (`maint`, `app`) are already set; end one first"));
         }
-        let configs: Vec<_> = self.delivery.configs().cloned().collect();
-        let apps: Vec<_> = self.apps.iter().map(OwnApp::config).collect();
-        fits(&tags::longest(&self.identity.in_tags(), &apps, &configs, &overrides.tags()))?;
         self.operator.overrides = overrides;
         Ok(())
-    }
-
-    /// Returns the tags that the overrides need.
-    pub fn maintenance_tags(&self) -> Vec<Entry> {
-        self.operator.overrides.tags()
     }
 }
 
@@ -287,19 +278,4 @@ fn quoted(argument: &str) -> String {
         true => argument.into(),
         false => format!("'{}'", argument.replace('\'', r"'\''")),
     }
-}
-
-/// Checks that the tags fit into the gossip metadata.
-fn fits(tags: &[Entry]) -> Result<(), String> {
-    let total = size(tags);
-    if total <= META_MAX {
-        return Ok(());
-    }
-    let of_maint = tags.iter().filter(|(name, _)| node_in_maint(name).is_some());
-    let parts: Vec<String> = of_maint.map(|tag| format!("{} {}", visible(&tag.0), size_of(tag))).collect();
-    Err(format!(
-        "this node's gossip metadata could reach {total} bytes, and the limit is {META_MAX} (maintenance \
-         takes: {}); end another maintenance here, or run the command on another node",
-        if parts.is_empty() { "nothing".into() } else { parts.join(", ") }
-    ))
 }

@@ -7,36 +7,47 @@ use crate::agent::operator::overrides::{Override, Overrides};
 use crate::agent::outputs::fingerprint;
 use crate::agent::{AppConfig, Identity, OwnApp};
 use crate::check::AppState;
+use crate::delivery::inputs::tag::jobs_of;
 use crate::delivery::{self, Delivery};
 use crate::encoding::hash::gist;
-use crate::limits::{META_MAX, REASON_MAX};
+use crate::limits::{LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX, LONG_TAGS_NODES_MAX, META_MAX, REASON_MAX};
+use crate::membership::{Member, State};
 use crate::safety::outside;
-use crate::tags::{Entry, Name, encode, from_text, node_in_maint};
+use crate::tags::{Announcement, Entry, Name, encode, from_text, node_in_maint, size, sorted};
 use crate::text::{printable, shortened};
 use crate::view;
 
 /// The most bytes that the encoding adds for one more tag.
 const TAG_OVERHEAD: usize = 8;
 
-/// The encoded tags, and the names of those that did not fit.
-pub struct OwnMeta {
-    pub bytes: Vec<u8>,
-    pub left_out: Vec<String>,
+/// All that this node has to announce, in the order in which it gets room.
+pub struct OwnTags {
+    /// The operator's tags come last, and the maintenance of other nodes before them.
+    needed: Vec<Entry>,
+    hints: Vec<Entry>,
+    /// They share the room that is left.
+    causes: Vec<Entry>,
+    fingerprint: String,
 }
 
-/// Encodes this node's tags. If `withdrawn` is set, all its apps appear in maintenance. So do the `retired` members.
-///
-/// Tags beyond [`META_MAX`] bytes are dropped: first the operator's, then the maintenance of other nodes, newest first.
-/// The configuration check ensures that the rest fits, but it cannot know the restored overrides. Dropping all tags
-/// instead would make this node appear to have no apps.
-pub fn own_meta(
+/// The tags as they go over the wire.
+pub struct Encoded {
+    pub meta: Vec<u8>,
+    /// The long tags, in case `meta` announces them.
+    pub long: Vec<u8>,
+    /// Who does not get the needed tags, for the operator.
+    pub problem: Option<String>,
+}
+
+/// Collects this node's tags. If `withdrawn` is set, all its apps appear in maintenance. So do the `retired` members.
+pub fn own(
     identity: &Identity,
     apps: &[OwnApp],
     delivery: &Delivery,
     overrides: &Overrides,
     retired: &[&str],
     withdrawn: bool,
-) -> OwnMeta {
+) -> OwnTags {
     let node = identity.in_tags();
     let mut tags = node.own();
     for own in apps.iter().filter(|own| own.app.has_instance()) {
@@ -62,60 +73,131 @@ pub fn own_meta(
             .any(|address| !view::is_private(address.addr))
     };
     let gossip = identity.advertise.ip();
-    let mut left_out = Vec::new();
-    while encode(&tags).is_none() {
-        left_out.extend(tags.pop().map(|(name, _)| name));
-    }
+    let mut hints = Vec::new();
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {
-        push_if_fits(&mut tags, Name::Publish.with(view::UNSET));
+        hints.push(Name::Publish.with(view::UNSET));
     }
     for own in apps.iter().filter(|own| own.policy.backup.is_some() && own.app.has_instance()) {
         let number = own.last_failure.number().to_string();
-        push_if_fits(&mut tags, Name::LastFailure(&own.app.config().name).with(&number));
+        hints.push(Name::LastFailure(&own.app.config().name).with(&number));
     }
     // A failure is announced even if its words find no room.
     let retests = || delivery.failed_retests().map(|(name, words)| (Name::Retest(name).to_string(), words));
-    retests().for_each(|(name, _)| push_if_fits(&mut tags, (name, "?".into())));
+    retests().for_each(|(name, _)| hints.push((name, "?".into())));
     for own in apps {
         if let Some(expiry) = own.app.certificate().filter(|expiry| expiry.is_near) {
-            push_if_fits(&mut tags, Name::Certificate(&own.app.config().name).with(&expiry.at.to_string()));
+            hints.push(Name::Certificate(&own.app.config().name).with(&expiry.at.to_string()));
         }
     }
     if let Some(handler) = delivery.closed_door() {
-        push_if_fits(&mut tags, Name::Door.with(handler));
+        hints.push(Name::Door.with(handler));
     }
     if let Some(hash) = retests().map(|(_, words)| gist(words)).reduce(u32::wrapping_add) {
-        push_if_fits(&mut tags, Name::RetestHash.with(&format!("{hash:x}")));
+        hints.push(Name::RetestHash.with(&format!("{hash:x}")));
     }
     if apps.iter().any(|own| own.app.has_instance()) {
-        push_if_fits(&mut tags, Name::Start.with(&format!("{:x}", identity.start)));
+        hints.push(Name::Start.with(&format!("{:x}", identity.start)));
     }
     let ends = apps.iter().filter_map(|own| overrides.of_own(&own.app.config().name));
     if let Some(end) = ends.filter(|entry| entry.state == AppState::Maint).filter_map(Override::end).min() {
-        push_if_fits(&mut tags, Name::MaintEnd.with(&end.to_string()));
+        hints.push(Name::MaintEnd.with(&end.to_string()));
     }
-    // The causes share the remaining room.
     let causes = apps.iter().filter(|own| own.app.has_instance() && !withdrawn);
     let causes: Vec<_> = causes
         .filter_map(|own| Some((Name::Why(&own.app.config().name).to_string(), own.cause(overrides)?)))
         .chain(overrides.list().filter_map(reason))
         .chain(retired.iter().map(|node| (Name::MaintWhy(node).to_string(), "retired; run scripts/deploy")))
         .chain(retests())
+        .map(|(name, cause)| (name, from_text(cause)))
         .collect();
-    let room = (META_MAX - encode(&tags).unwrap_or_default().len()) / causes.len().max(1);
-    for (key, cause) in causes {
-        let cause = from_text(cause);
-        let cause = shortened(&cause, room.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
-        if !cause.is_empty() {
-            tags.retain(|(name, _)| *name != key);
-            push_if_fits(&mut tags, (key, cause.into()));
+    OwnTags { needed: tags, hints, causes, fingerprint: fingerprint::tag(apps, delivery) }
+}
+
+impl OwnTags {
+    /// `peers` are the other members. In a large cluster, explanations are not worth long tags, and are cut instead.
+    pub fn encode(&self, peers: &[&Member]) -> Encoded {
+        let long = self.fit(self.needed.clone(), LONG_TAGS_MAX);
+        let alone = |meta| Encoded { meta, long: Vec::new(), problem: None };
+        if long.len() <= META_MAX {
+            return alone(long);
         }
+        if size(&self.needed) <= META_MAX {
+            let mut needed = self.needed.clone();
+            if peers.len() < LONG_TAGS_NODES_MAX {
+                push_if_fits(&mut needed, Announcement::entry(&long, false), META_MAX);
+            }
+            return Encoded { long, ..alone(self.fit(needed, META_MAX)) };
+        }
+        let is_old = |member: &&Member| member.state != State::Left && member.tags().predate_long_tags();
+        let old: Vec<&Member> = peers.iter().copied().filter(is_old).collect();
+        let problem = match old.first() {
+            _ if size(&self.needed) > LONG_TAGS_MAX => Some(format!(
+                "this node's tags exceed {LONG_TAGS_MAX} bytes, so the maintenance that was set here last has no \
+                 effect; end it, and set it on another node"
+            )),
+            Some(member) => Some(format!(
+                "this node's apps, handlers and tags need more than {META_MAX} bytes of gossip metadata, and {} runs \
+                 an old version that sees only a part of them; upgrade picored there",
+                printable(&member.name)
+            )),
+            None => None,
+        };
+        Encoded { meta: self.excerpt(&long, &old), long, problem }
     }
-    let fingerprint = fingerprint::tag(apps, delivery);
-    if !fingerprint.is_empty() {
-        push_if_fits(&mut tags, Name::Fingerprint.with(&fingerprint));
+
+    /// The metadata beside long tags that are needed. It says nothing about apps, so that it does not grow with them,
+    /// unless there are `old` members. They would remove this node from any app that they miss here.
+    fn excerpt(&self, long: &[u8], old: &[&Member]) -> Vec<u8> {
+        let knows_app = |app: &str| {
+            old.iter().any(|it| it.tags().has(Name::App(app)) || jobs_of(it).any(|(_, its)| its == app))
+        };
+        let rank = |name: &str| match Name::parse(name) {
+            Some(Name::Cluster | Name::Version | Name::Publish) => Some(0),
+            Some(Name::App(app) | Name::PublishApp(app)) if knows_app(app) => Some(1),
+            Some(name @ (Name::Handler(_) | Name::Observer(_))) => {
+                old.iter().any(|it| it.tags().has(name)).then_some(2)
+            }
+            Some(Name::Maint(_) | Name::Claim | Name::Until) => Some(3),
+            None => Some(4),
+            Some(Name::Start | Name::MaintEnd) => Some(5),
+            Some(Name::App(_) | Name::PublishApp(_)) if !old.is_empty() => Some(6),
+            Some(_) => None,
+        };
+        let mut ranks: [Vec<Entry>; 7] = Default::default();
+        for entry in self.needed.iter().chain(&self.hints) {
+            rank(&entry.0).into_iter().for_each(|rank: usize| ranks[rank].push(entry.clone()));
+        }
+        let mut tags = vec![Announcement::entry(long, true)];
+        ranks.into_iter().flatten().for_each(|entry| push_if_fits(&mut tags, entry, META_MAX));
+        // Without its addresses, an app would be published at the node's.
+        let kept = tags.clone();
+        for (name, _) in self.needed.iter().filter(|entry| !kept.contains(entry)) {
+            if let Some(app) = name.strip_prefix("p.") {
+                tags.retain(|(name, _)| Name::parse(name) != Some(Name::App(app)));
+            }
+        }
+        encode(&sorted(tags))
     }
-    OwnMeta { bytes: encode(&tags).unwrap_or_default(), left_out }
+
+    /// Encodes `tags`, and as much of the rest as fits into `max` bytes.
+    fn fit(&self, mut tags: Vec<Entry>, max: usize) -> Vec<u8> {
+        while size(&tags) > max || tags.len() > LONG_TAGS_COUNT_MAX {
+            tags.pop();
+        }
+        self.hints.iter().for_each(|hint| push_if_fits(&mut tags, hint.clone(), max));
+        let room = (max - size(&tags)) / self.causes.len().max(1);
+        for (key, cause) in &self.causes {
+            let cause = shortened(cause, room.saturating_sub(key.len() + TAG_OVERHEAD).min(REASON_MAX));
+            if !cause.is_empty() {
+                tags.retain(|(name, _)| name != key);
+                push_if_fits(&mut tags, (key.clone(), cause.into()), max);
+            }
+        }
+        if !self.fingerprint.is_empty() {
+            push_if_fits(&mut tags, Name::Fingerprint.with(&self.fingerprint), max);
+        }
+        encode(&sorted(tags))
+    }
 }
 
 /// The tag's name and the reason, if `entry` is the maintenance of another node.
@@ -123,43 +205,15 @@ fn reason(entry: &Override) -> Option<(String, &str)> {
     Some((Name::MaintWhy(entry.node.as_ref()?).to_string(), &*entry.reason)).filter(|(_, it)| !it.is_empty())
 }
 
-fn push_if_fits(tags: &mut Vec<Entry>, tag: Entry) {
+fn push_if_fits(tags: &mut Vec<Entry>, tag: Entry, max: usize) {
     tags.push(tag);
-    if encode(tags).is_none() {
+    if size(tags) > max || tags.len() > LONG_TAGS_COUNT_MAX {
         tags.pop();
     }
 }
 
-/// Explains to the operator which tags were left out, if any.
-pub fn tags_problem(left_out: &[String]) -> Option<String> {
-    if left_out.is_empty() {
-        return None;
-    }
-    let listed = |names: &[&str]| printable(&names.join(", ")).into_owned();
-    let names: Vec<&str> = left_out.iter().map(|name| &**name).collect();
-    let nodes: Vec<&str> = names.iter().filter_map(|name| node_in_maint(name)).collect();
-    let advice = match nodes.is_empty() {
-        true => String::new(),
-        false => format!(
-            "the maintenance of {} set here has no effect: set it on another node and end it here \
-             (`picored maint off --node`), or ",
-            listed(&nodes)
-        ),
-    };
-    Some(format!(
-        "this node's gossip metadata exceeds {META_MAX} bytes, so the other nodes do not see its tags {}: \
-         {advice}use shorter or fewer tags, apps or handlers",
-        listed(&names)
-    ))
-}
-
 /// Returns the tags that must always fit, with the longest values that apps and handlers can produce.
-pub fn longest(
-    node: &Node<'_>,
-    apps: &[AppConfig],
-    handlers: &[delivery::Config],
-    overrides: &[Entry],
-) -> Vec<Entry> {
+pub fn longest(node: &Node<'_>, apps: &[AppConfig], handlers: &[delivery::Config]) -> Vec<Entry> {
     let mut tags = node.own();
     for app in apps.iter().filter(|app| app.check.is_served()) {
         node.add_app(&mut tags, &app.check.name, "unknown!", &app.publish);
@@ -168,7 +222,6 @@ pub fn longest(
     tags.extend(observed.map(|app| Name::Observer(&app.check.name).with(&outside::longest_tag())));
     tags.extend(Delivery::tags_max(handlers));
     tags.extend(node.of_operator());
-    tags.extend_from_slice(overrides);
     tags
 }
 

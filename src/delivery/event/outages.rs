@@ -11,7 +11,7 @@ use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
 use crate::delivery::inputs::world::{ONLY_PICORED_FAILED, World, why_failed};
 use crate::delivery::runs::context::Turn;
 use crate::limits::OUTAGES_MAX;
-use crate::membership::{Member, State};
+use crate::membership::{Knowledge, Member, State};
 use crate::safety::Reason;
 use crate::tags::{Name, to_text};
 use crate::view;
@@ -99,6 +99,7 @@ impl Outages {
             State::Dead => (topic == EventKind::NodeFailed).then_some(topic),
             _ if !member.heard => None,
             _ if topic == EventKind::NodeFailed => Some(EventKind::NodeJoined),
+            _ if member.knowledge() != Knowledge::Current => None,
             _ if topic == EventKind::RetestFailing => {
                 Some(member.tags().each(Name::Retest).next().map_or(EventKind::RetestRecovered, |_| topic))
             }

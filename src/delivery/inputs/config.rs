@@ -25,6 +25,8 @@ pub struct Config {
     /// Replaces `debounce` when a run removes an instance that is known to be broken.
     pub removal_debounce: Duration,
     pub min_interval: Duration,
+    /// The average time between the cluster's runs of this program.
+    pub spacing: Duration,
     pub resync: Duration,
     /// Replaces `resync` for the later half of a split cluster. Each run of one half undoes the other's, and two halves
     /// with the default `resync` would exceed deSEC's 300 writes a day.

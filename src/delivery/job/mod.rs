@@ -20,6 +20,7 @@ use super::records::record::{Change, Record, Said, hash};
 use super::records::replica::Replica;
 use super::runs::context::{HandlerContext, Outbox, Turn};
 use super::runs::output::{HandlerStatus, LastRun, ReportKind};
+use super::runs::pace::Purpose;
 use super::runs::retry::{FAILURES_MAX, RunResult};
 use super::runs::run::{Run, RunInput};
 use super::runs::run_state::RunState;
@@ -55,6 +56,8 @@ pub struct Job {
     verify: Verify,
     mismatch: ConfigMismatch,
     said: Option<Said>,
+    /// This node was the runner in the last pass.
+    is_runner: bool,
 }
 
 /// What the next run would do.
@@ -101,6 +104,7 @@ impl Job {
             verify: Verify::default(),
             mismatch: ConfigMismatch::default(),
             said: None,
+            is_runner: false,
         }
     }
 
@@ -170,6 +174,7 @@ impl Job {
         let overdue = self.overdue.take();
         let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
         let runner = self.state.runner_without(config, turn.world, self.tag(), is_silent);
+        self.is_runner = runner == Some(turn.world.node);
         let plan = self.plan(turn.world, config, app, runner);
         let differs = plan.as_ref().is_some_and(|plan| self.record().last_published_other(&plan.desired));
         self.mismatch.update(turn, config, &self.app, if differs { runner } else { None });
@@ -199,6 +204,14 @@ impl Job {
         }
         if let Some(waiting) = self.delay(turn, handler, app, &plan) {
             self.state.wait(turn, config, Some(waiting));
+            return None;
+        }
+        let is_routine = plan.change.is_empty() && self.record().certain && !self.is_sync_pending();
+        let purpose = if is_routine { Purpose::Resync } else { Purpose::Change };
+        if let Err(until) = turn.out.pace.admit(turn.now, config, purpose) {
+            turn.wake_at(until);
+            // Nobody waits for a run that changes nothing.
+            self.state.wait(turn, config, (!is_routine).then_some(Waiting::Pace));
             return None;
         }
         Some(self.start(turn, config, app, plan, reason))
@@ -471,6 +484,11 @@ impl Job {
     /// Whether a `picored sync` has not started its run yet.
     fn is_sync_pending(&self) -> bool {
         self.manual.as_ref().is_some_and(|manual| !manual.started)
+    }
+
+    /// Whether its next run would be on this node.
+    pub(super) fn runs_here(&self) -> bool {
+        self.is_runner || self.is_sync_pending()
     }
 
     /// Whether a `picored sync` is in effect.

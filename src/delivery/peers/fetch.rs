@@ -15,7 +15,7 @@ use crate::delivery::runs::context::Turn;
 use crate::delivery::runs::output::Action;
 use crate::encoding::json::objects;
 use crate::limits::FETCH_PEERS_MAX;
-use crate::membership::Member;
+use crate::membership::{Knowledge, Member};
 use crate::tags::Name;
 use crate::time::Instant;
 
@@ -63,7 +63,10 @@ impl Fetcher {
         keys: &[&str],
         missing: impl Iterator<Item = (&'a Rc<str>, &'a mut MissingRun)>,
     ) {
-        let shares_a_job = |member: &Member| keys.iter().any(|key| member.tags().has(Name::Handler(key)));
+        let shares_a_job = |member: &Member| {
+            keys.iter()
+                .any(|key| member.knowledge() == Knowledge::Partial || member.tags().has(Name::Handler(key)))
+        };
         let can_answer =
             |m: &&Member| m.state.is_running() && m.heard && shares_a_job(m) && serves_records(m);
         let peers: Vec<&Rc<str>> =

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::output::{Action, Report, ReportKind, RunId};
+use super::pace::Pace;
 use super::waiting::Waiting;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::world::World;
@@ -24,6 +25,7 @@ pub struct Outbox {
     pub deadline: Option<Instant>,
     pub rng: Rng,
     pub next_id: RunId,
+    pub pace: Pace,
 }
 
 /// What a job or a queue needs to know about its handler.

@@ -3,6 +3,7 @@
 pub(super) mod child;
 pub(super) mod context;
 pub(super) mod output;
+pub(super) mod pace;
 pub(super) mod retest;
 pub(super) mod retry;
 pub mod run;

@@ -29,6 +29,8 @@ pub enum Waiting {
     },
     /// The handler is running for another app, or is stuck.
     OwnRun,
+    /// The Pace rule.
+    Pace,
     Debounce {
         until: Instant,
     },
@@ -115,6 +117,7 @@ impl fmt::Display for Waiting {
             Self::PeerRun { node, .. } => write!(f, "waiting for the run on {node}"),
             Self::Orphan { .. } => write!(f, "waiting for a run that began before the restart"),
             Self::OwnRun => write!(f, "waiting for another run of this handler"),
+            Self::Pace => write!(f, "waiting for its turn among the handlers"),
             Self::Debounce { .. } => write!(f, "debounce"),
             Self::MinInterval { .. } => write!(f, "min_interval"),
             Self::Group { .. } => write!(f, "collecting events for one message"),

@@ -68,9 +68,8 @@ impl Driver {
     fn answer_read(&mut self, now: Instant, request: ReadRequest, disk: Result<Disk, String>) {
         match request {
             ReadRequest::Reload(client) => {
-                let words = self.agent.maintenance_tags();
                 let follows = |why| format!("{why}; nothing was changed");
-                let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)(disk, &words));
+                let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)(disk));
                 self.agent.handle_reload(now, client, result);
                 self.notify.ready(&self.ready_text());
             }

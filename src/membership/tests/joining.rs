@@ -287,7 +287,7 @@ fn a_failed_operator_join_is_reported_only_to_the_operator() {
     let mut net = Net::new(&["a"]);
     net.add(Config { cluster: "other".into(), ..config("x", addr(2)) });
     let meta = encode_tags([("cluster", "other")].into_iter());
-    net.nodes[1].set_meta(net.now, &meta);
+    net.nodes[1].set_meta(net.now, &meta, &[]);
     net.aliases.push((addr(99), addr(1)));
     net.run(5 * SECOND);
     net.log.clear();
@@ -310,7 +310,7 @@ fn a_target_whose_members_are_of_another_cluster_is_not_reached() {
     let mut net = Net::new(&["a"]);
     net.add(Config { cluster: "other".into(), join: vec![Target::Addr(addr(1))], ..config("x", addr(2)) });
     for (i, cluster) in ["default", "other"].into_iter().enumerate() {
-        net.nodes[i].set_meta(net.now, &encode_tags([("cluster", cluster)].into_iter()));
+        net.nodes[i].set_meta(net.now, &encode_tags([("cluster", cluster)].into_iter()), &[]);
     }
     net.run(60 * SECOND);
     assert!(!net.nodes[1].is_joined() && net.nodes[1].join_entries().count() == 1);

@@ -433,7 +433,7 @@ fn a_pause_counts_once_for_several_inputs() {
     assert_eq!(net.nodes[0].health_score(), 0);
     let now = net.now + 60 * SECOND;
     for n in 1..=3u8 {
-        net.nodes[0].set_meta(now, &[b'x', n]);
+        net.nodes[0].set_meta(now, &[b'x', n], &[]);
     }
     assert_eq!(net.nodes[0].health_score(), 1);
 }

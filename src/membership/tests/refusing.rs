@@ -23,7 +23,16 @@ fn hears(net: &mut Net, message: &Message<'_>) {
 }
 
 fn node<'a>(name: &'a str, incarnation: u32, state: WireState) -> NodeState<'a> {
-    NodeState { name, addr: &[127, 0, 0, 2], port: 7946, incarnation, meta: b"\xFF\x80", state, vsn: &VSN }
+    NodeState {
+        name,
+        addr: &[127, 0, 0, 2],
+        port: 7946,
+        incarnation,
+        meta: b"\xFF\x80",
+        state,
+        long_tags: None,
+        vsn: &VSN,
+    }
 }
 
 /// Node 0 is sent this table.

@@ -161,7 +161,7 @@ fn the_last_tags_of_a_failed_member_reach_nodes_that_missed_them() {
     net.no_streams.extend(cut);
     net.run(60 * SECOND);
     let (now, last) = (net.now, meta("last"));
-    net.nodes[2].set_meta(now, &last);
+    net.nodes[2].set_meta(now, &last, &[]);
     net.run(10 * SECOND);
     net.stopped[2] = true;
     net.run(60 * SECOND);

@@ -53,6 +53,7 @@ fn merge(m: &mut Membership, now: Instant, input: &Value) {
         incarnation: number(&n["Incarnation"]) as u32,
         meta,
         state: states[number(&n["State"]) as usize],
+        long_tags: None,
         vsn,
     });
     let table = PushPull { join: false, nodes: nodes.collect(), user_state: &[] };

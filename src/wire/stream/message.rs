@@ -26,6 +26,8 @@ go_struct! {
         pub name as "Name": &'a str,
         pub port as "Port": u16,
         pub state as "State": WireState,
+        /// Only picored knows this field. It is empty if the sender lacks the long tags that `meta` announces.
+        pub long_tags as "Tags": Option<&'a [u8]>,
         /// Six bytes, or empty.
         pub vsn as "Vsn": &'a [u8] where checked_vsn,
     }

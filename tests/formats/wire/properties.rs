@@ -94,6 +94,7 @@ impl Parts {
             incarnation: self.number,
             meta: &self.meta,
             state: [Alive, Suspect, Dead, Left, Unknown][self.port as usize % 5],
+            long_tags: None,
             vsn: &self.vsn,
         }
     }

@@ -220,6 +220,7 @@ pub fn node_state(fields: &Value) -> NodeState<'static> {
         incarnation: field_u32(&fields["Incarnation"]),
         meta: field_bytes(&fields["Meta"]),
         state: states[field_u32(&fields["State"]) as usize],
+        long_tags: None,
         vsn: field_bytes(&fields["Vsn"]),
     }
 }

@@ -1,0 +1,95 @@
+//! The Pace rule: many handlers share one machine's memory, and those with the same program share a provider.
+
+use core::time::Duration;
+
+use crate::delivery::inputs::config::{Config, Mode};
+use crate::limits::{RUNS_MAX, RUNS_PER_PROGRAM_MAX};
+use crate::time::Instant;
+
+/// Runs that change nothing keep this many times `spacing` apart.
+const ROUTINE_FACTOR: u32 = 25;
+/// So many of them may start together. A file with no more jobs is never slowed down.
+const ROUTINE_BURST: u32 = 8;
+
+/// Why a handler runs. Each kind has its own allowance, so that none uses up another's.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    Change,
+    Resync,
+    Retest,
+}
+
+#[derive(Default)]
+pub struct Pace(Vec<Program>);
+
+#[derive(Default)]
+struct Program {
+    path: Box<str>,
+    /// For each purpose: when the runs so far would have started at the steady rate (the TAT of GCRA, ITU-T I.371).
+    spent_until: [Option<Instant>; 3],
+    load: Load,
+}
+
+/// What a program's handlers do in this pass.
+#[derive(Clone, Copy, Default)]
+pub struct Load {
+    pub running: usize,
+    pub jobs: usize,
+    /// The jobs that this node would run now.
+    pub own_jobs: usize,
+}
+
+impl Pace {
+    /// Begins a pass.
+    pub fn count<'a>(&mut self, handlers: impl Iterator<Item = (&'a Config, Load)>) {
+        self.0.iter_mut().for_each(|program| program.load = Load::default());
+        for (config, load) in handlers.filter(|(config, _)| config.mode.publishes()) {
+            let sum = &mut self.program(config).load;
+            sum.running += load.running;
+            sum.jobs += load.jobs;
+            sum.own_jobs += load.own_jobs;
+        }
+        self.0.retain(|program| program.load.jobs + program.load.running > 0);
+    }
+
+    /// Counts a run that may start now. The error says until when it must wait; `None` means until another has ended.
+    pub fn admit(&mut self, now: Instant, config: &Config, purpose: Purpose) -> Result<(), Option<Instant>> {
+        if !config.mode.publishes() {
+            return Ok(());
+        }
+        let running: usize = self.0.iter().map(|program| program.load.running).sum();
+        let Program { spent_until, load, .. } = self.program(config);
+        // Half of the places stay free for changes.
+        let weight = if purpose == Purpose::Change { 1 } else { 2 };
+        if running * weight >= RUNS_MAX || load.running * weight >= RUNS_PER_PROGRAM_MAX {
+            return Err(None);
+        }
+        // A node that runs a third of the jobs gets a third of the rate.
+        let spacing = config.spacing * load.jobs as u32 / load.own_jobs.max(1) as u32;
+        let routine =
+            |spacing: Duration, every: Duration| (spacing * ROUTINE_FACTOR).min(every / ROUTINE_BURST);
+        let (cost, burst) = match purpose {
+            _ if config.mode != Mode::Sync || !config.place.is_one() => (Duration::ZERO, 1),
+            Purpose::Change => (spacing, RUNS_PER_PROGRAM_MAX as u32),
+            Purpose::Resync => (routine(spacing, config.resync), ROUTINE_BURST),
+            Purpose::Retest => (routine(config.spacing, config.retest.unwrap_or_default()), ROUTINE_BURST),
+        };
+        let spent = spent_until[purpose as usize].unwrap_or(now).max(now);
+        let allowed_at = spent - cost * (burst - 1);
+        if now < allowed_at && !cost.is_zero() {
+            return Err(Some(allowed_at));
+        }
+        spent_until[purpose as usize] = Some(spent + cost);
+        load.running += 1;
+        Ok(())
+    }
+
+    fn program(&mut self, config: &Config) -> &mut Program {
+        let path = config.run.first().map_or("", |path| path);
+        let at = self.0.iter().position(|program| *program.path == *path).unwrap_or(self.0.len());
+        if at == self.0.len() {
+            self.0.push(Program { path: path.into(), ..Program::default() });
+        }
+        &mut self.0[at]
+    }
+}

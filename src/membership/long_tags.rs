@@ -1,0 +1,134 @@
+//! Long tags: all tags of a member, when they exceed memberlist's 512 bytes of metadata.
+//!
+//! The metadata then has their hash in `t.long`. This file keeps one member's copy, and `sync.rs` exchanges them. Until
+//! new long tags arrive, the old ones count, as if the gossip were late. If they stay away, the member's apps are unknown.
+
+use core::time::Duration;
+
+use crate::limits::{LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX};
+use crate::tags::{self, Announcement, Entry, Name, Tags};
+use crate::time::Instant;
+
+/// How long the old tags count. It allows for a lost SYN, or for asking a second member.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// The pause between requests grows by this with each of them.
+const PAUSE: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Debug)]
+pub(super) struct LongTags {
+    /// The tags that count now, sorted.
+    pub entries: Vec<Entry>,
+    announced: Announcement,
+    arrival: Arrival,
+    /// When to ask for them next, unless they have arrived.
+    ask_at: Instant,
+    requests: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Arrival {
+    Arrived,
+    Awaited { until: Instant },
+    Missing,
+}
+
+/// How well this node knows a member's tags.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Knowledge {
+    /// All that decide what is published. Explanations may be cut.
+    Current,
+    /// They are those from before the member's last change.
+    Behind,
+    /// A tag that is absent here may still exist.
+    Partial,
+}
+
+impl LongTags {
+    /// Returns `None` if `meta` announces no long tags. `old` are the tags so far, and `before` their state.
+    /// `goes_on` is false if the member is new or was away, so that `old` says nothing about the present.
+    pub fn announced(
+        now: Instant,
+        meta: &[u8],
+        old: Tags<'_>,
+        before: Option<&Self>,
+        goes_on: bool,
+    ) -> Option<Self> {
+        let announced = Announcement::of(meta)?;
+        let arrival = Arrival::Awaited { until: now + PATIENCE };
+        let mut long = Self { entries: old.entries(), announced, arrival, ask_at: now, requests: 0 };
+        if let Some(before) = before.filter(|before| !before.has_arrived()) {
+            long.arrival = before.arrival;
+        }
+        let is_known = long.accept(&tags::encode(&long.entries));
+        if !is_known && (!goes_on || long.arrival == Arrival::Missing) {
+            long.fall_back(meta);
+        }
+        Some(long)
+    }
+
+    /// Takes `bytes` if they are the announced tags, and returns whether they were news.
+    pub fn accept(&mut self, bytes: &[u8]) -> bool {
+        let is_news = !self.has_arrived() && bytes.len() <= LONG_TAGS_MAX && self.announced.is_of(bytes);
+        if is_news {
+            self.entries = Tags::of(bytes).entries();
+            self.arrival = Arrival::Arrived;
+        }
+        is_news
+    }
+
+    /// Returns true if the tags have changed, because the old ones no longer count.
+    pub fn handle_timeout(&mut self, now: Instant, meta: &[u8]) -> bool {
+        let is_late = matches!(self.arrival, Arrival::Awaited { until } if until <= now);
+        if is_late {
+            self.fall_back(meta);
+        }
+        is_late
+    }
+
+    /// The metadata counts. For what it leaves out, the addresses and runs stay as they were, and the states are unknown.
+    fn fall_back(&mut self, meta: &[u8]) {
+        let mut entries = Tags::of(meta).entries();
+        for (name, value) in core::mem::take(&mut self.entries) {
+            match Name::parse(&name) {
+                _ if !self.announced.is_needed || entries.len() >= LONG_TAGS_COUNT_MAX => break,
+                Some(Name::App(_)) => entries.push((name, "unknown".into())),
+                Some(Name::PublishApp(_) | Name::Handler(_)) => entries.push((name, value)),
+                _ => {}
+            }
+        }
+        self.entries = tags::sorted(entries);
+        self.arrival = Arrival::Missing;
+    }
+
+    /// If a request is due: how many were made before it.
+    pub fn poll_request(&mut self, now: Instant) -> Option<u32> {
+        if self.has_arrived() || now < self.ask_at {
+            return None;
+        }
+        self.requests = self.requests.saturating_add(1);
+        self.ask_at = now + (PAUSE * self.requests).min(PAUSE_MAX);
+        Some(self.requests - 1)
+    }
+
+    /// The tags of a member that is gone come with the periodic push/pulls, if anybody has them.
+    pub fn deadline(&self, is_running: bool) -> Option<Instant> {
+        match self.arrival {
+            Arrival::Arrived => None,
+            Arrival::Awaited { until } => Some(until.min(self.ask_at)),
+            Arrival::Missing => is_running.then_some(self.ask_at),
+        }
+    }
+
+    pub fn has_arrived(&self) -> bool {
+        self.arrival == Arrival::Arrived
+    }
+
+    pub fn knowledge(&self) -> Knowledge {
+        match self.arrival {
+            Arrival::Awaited { .. } => Knowledge::Behind,
+            Arrival::Missing if self.announced.is_needed => Knowledge::Partial,
+            Arrival::Missing | Arrival::Arrived => Knowledge::Current,
+        }
+    }
+}
