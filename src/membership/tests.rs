@@ -38,6 +38,7 @@ mod forgetting;
 mod input;
 mod joining;
 mod leaving;
+mod long_tags;
 mod pinging;
 mod probing;
 mod queries;

@@ -71,7 +71,7 @@ impl World {
         };
         let Some(running) = running else { return };
         let exit = self.do_its_work(index, &running, exit);
-        if running.told.handler == "dns" {
+        if running.told.handler.starts_with("dns") {
             let count = self.nodes[index].failed_runs.map_or(1, |(count, _)| count + 1);
             self.nodes[index].failed_runs = (exit != Exit::Code(0)).then_some((count, self.now));
         }

@@ -75,7 +75,10 @@ impl Disk {
     pub fn knows_write(&self, app: &str, lc: u32) -> bool {
         let saved = self.text().and_then(|text| serde_json::from_str::<serde_json::Value>(text).ok());
         let handlers = saved.as_ref().and_then(|saved| saved["delivery"]["handlers"].as_array());
-        let common = handlers.into_iter().flatten().filter(|handler| handler["name"] == "dns");
+        let common = handlers
+            .into_iter()
+            .flatten()
+            .filter(|handler| handler["name"].as_str().is_some_and(|name| name.starts_with("dns")));
         let jobs = common.filter_map(|handler| handler["jobs"].as_array()).flatten();
         let is_it = |job: &&serde_json::Value| {
             let record = &job["record"];

@@ -90,6 +90,8 @@ pub struct Net {
     pub firewalls: BTreeSet<(usize, usize)>,
     /// All UDP is lost, but TCP works.
     pub drops_datagrams: bool,
+    /// This node's gossip gets through only by UDP.
+    pub without_streams: Option<usize>,
     pub streams: BTreeMap<u64, Stream>,
     streams_made: u64,
     rng: Rng,
@@ -107,6 +109,7 @@ impl Net {
             blocked: BTreeSet::new(),
             firewalls: BTreeSet::new(),
             drops_datagrams: false,
+            without_streams: None,
             streams: BTreeMap::new(),
             streams_made: 0,
             rng: Rng::new(seed),
@@ -209,7 +212,7 @@ impl Net {
     ) -> Option<Instant> {
         let cut = self.is_shut(from, to) || self.is_shut(to, from);
         let stream = self.streams.get_mut(&number)?;
-        stream.broken |= cut;
+        stream.broken |= cut || [Some(from), Some(to)].contains(&self.without_streams);
         if stream.broken {
             return None;
         }

@@ -13,7 +13,7 @@ use crate::engine::TRY_TIMEOUT;
 use crate::node::{Node, Tried};
 use crate::observe::{Seen, names_of};
 use crate::outside::Start;
-use crate::settings::{Settings, app_port, witness_address};
+use crate::settings::{Settings, witness_address};
 use crate::told::{Shown, Told};
 use crate::world::World;
 use crate::{invariants, secs};
@@ -152,7 +152,8 @@ impl Case<'_> {
         let witnesses = (0..self.settings.witnesses).map(witness_address);
         let apps =
             (0..self.settings.apps.len()).filter(|&app| !world.was_withdrawn(name, &self.settings.apps[app]));
-        let mut endpoints = apps.map(|app| SocketAddr::new(world.node(name).addr.ip(), app_port(app)));
+        let mut endpoints =
+            apps.map(|app| SocketAddr::new(world.node(name).addr.ip(), self.settings.public_port(app)));
         !self.settings.patient
             && self.settings.verify
             && world.view(self.index).iter().any(|seen| seen.name == name && seen.is(&["suspect", "failed"]))
@@ -172,7 +173,7 @@ impl Case<'_> {
             // An app that an operator has put into maintenance may answer.
             let apps = (0..self.settings.apps.len())
                 .filter(|&app| !world.is_withdrawn(name, &self.settings.apps[app]));
-            let mut tries = apps.map(|app| SocketAddr::new(other.addr.ip(), app_port(app)));
+            let mut tries = apps.map(|app| SocketAddr::new(other.addr.ip(), self.settings.public_port(app)));
             let answers = |tried: &Tried| tried.answered && world.now.since(tried.ended) < TRIED_AGAIN;
             self.settings.verify && tries.any(|addr| node.tried.get(&addr).is_some_and(answers))
         };
@@ -181,7 +182,7 @@ impl Case<'_> {
 
     fn tried(&self, world: &World, addr: IpAddr) -> Option<Tried> {
         let app = world.settings.apps.iter().position(|app| *app == self.told.app)?;
-        world.nodes[self.index].tried.get(&SocketAddr::new(addr, app_port(app))).copied()
+        world.nodes[self.index].tried.get(&SocketAddr::new(addr, self.settings.public_port(app))).copied()
     }
 
     /// Up and alive, or failed but seen serving.
@@ -302,8 +303,9 @@ impl Case<'_> {
             Some(prefer.iter().position(|name| **name == *owner.name).unwrap_or(usize::MAX))
         };
         // A `where: all` handler follows the shared one.
-        let shared =
-            world.nodes[self.index].record("dns", &self.told.app).filter(|_| self.place() != Place::One);
+        let shared = world.nodes[self.index]
+            .record(&self.settings.handler_of(&self.told.app), &self.told.app)
+            .filter(|_| self.place() != Place::One);
         let shared = shared.map(|record| record.possibly_published().unwrap_or_default());
         let is_incumbent = |other| match &shared {
             Some(set) => set.iter().any(|it| it.addr == other) || !set.iter().any(|it| it.addr == addr),
@@ -383,7 +385,7 @@ impl Case<'_> {
     /// The outside rule: two nodes have failed to reach the address three times in a row.
     fn is_unreachable(&self, world: &World, addr: IpAddr) -> bool {
         let app = world.settings.apps.iter().position(|app| *app == self.told.app).expect("the app is known");
-        let endpoint = SocketAddr::new(addr, app_port(app));
+        let endpoint = SocketAddr::new(addr, self.settings.public_port(app));
         self.settings.outside.is_some_and(|outside| outside.removes)
             && world.failed_thrice.iter().filter(|(failed, _)| *failed == endpoint).count() >= 2
     }

@@ -60,6 +60,15 @@ pub struct Settings {
     pub ipv6_only: Option<usize>,
     /// One `sync` handler named `dns` for all apps.
     pub handler: bool,
+    /// Each further app has its own handler instead. See [`Settings::set_sites`].
+    pub has_handler_for_each: bool,
+    /// All apps have the first one's public port, and its answers there.
+    pub has_one_port: bool,
+    pub spacing: Duration,
+    /// The first nodes play version 0.3 (`versions.rs`).
+    pub old_nodes: usize,
+    /// The others have further apps, which need long tags. Those are always up, and no handler publishes them.
+    pub new_nodes_have_more: bool,
     /// Other handlers, besides `dns`.
     pub handlers: Vec<delivery::Config>,
     /// Apps are checked by a program instead of a request.
@@ -110,6 +119,11 @@ impl Default for Settings {
             dual_stack: false,
             ipv6_only: None,
             handler: true,
+            has_handler_for_each: false,
+            has_one_port: false,
+            spacing: Duration::from_millis(200),
+            old_nodes: 0,
+            new_nodes_have_more: false,
             handlers: Vec::new(),
             exec: false,
             resync: mins(10),
@@ -134,8 +148,8 @@ pub fn app_target(index: usize) -> SocketAddr {
     SocketAddr::new(Ipv4Addr::LOCALHOST.into(), app_port(index))
 }
 
-/// The public port of the app with this index.
-pub fn app_port(index: usize) -> u16 {
+/// The port of the app with this index.
+fn app_port(index: usize) -> u16 {
     APP_PORT + index as u16
 }
 
@@ -167,6 +181,33 @@ pub fn witness_at(addr: SocketAddr) -> Option<usize> {
 }
 
 impl Settings {
+    /// Sets `web` and further apps. Their names are so long that six need long tags.
+    pub fn set_sites(&mut self, count: usize) {
+        let further = (1..count).map(|number| format!("www-site-{number:02}-of-a-customer"));
+        self.apps = std::iter::once("web".into()).chain(further).collect();
+        self.has_handler_for_each = true;
+    }
+
+    /// The name of the handler that publishes `app`.
+    pub fn handler_of(&self, app: &str) -> String {
+        if self.has_handler_for_each && app != "web" { format!("dns-{app}") } else { "dns".into() }
+    }
+
+    pub fn public_port(&self, app: usize) -> u16 {
+        app_port(if self.has_one_port { 0 } else { app })
+    }
+
+    fn further_apps(&self, node: usize) -> impl Iterator<Item = AppConfig> {
+        let count = if self.new_nodes_have_more && node >= self.old_nodes { 13 } else { 0 };
+        (0..count).map(|number| {
+            let mut app = self.app(0);
+            let name = format!("an-app-of-the-new-nodes-only-{number:03}").into();
+            app.check = check::Config { name, checks: Vec::new(), always_up: true, ..app.check };
+            app.policy = AppPolicy { verify: None, outside: None, backup: None, ..app.policy };
+            app
+        })
+    }
+
     /// The addresses in the `join` of the node with this index.
     pub fn join_of(&self, index: usize, advertise: SocketAddr, nodes: usize) -> Vec<SocketAddr> {
         let named: Vec<usize> = match self.joins {
@@ -210,7 +251,7 @@ impl Settings {
                 allow: Vec::new(),
                 forget_after: hours(72),
             },
-            apps: (0..self.apps.len()).map(|index| self.app(index)).collect(),
+            apps: (0..self.apps.len()).map(|index| self.app(index)).chain(self.further_apps(index)).collect(),
             handlers: self.all_handlers(),
             safety: self.safety(),
             publish: match self.dual_stack {
@@ -240,6 +281,18 @@ impl Settings {
 
     pub fn all_handlers(&self) -> Vec<delivery::Config> {
         let dns = (self.handler && !self.apps.is_empty()).then(|| self.handler());
+        let dns = match dns {
+            Some(mut dns) if self.has_handler_for_each => {
+                let apps = std::mem::take(&mut dns.apps).into_iter();
+                apps.map(|app| delivery::Config {
+                    name: self.handler_of(&app).into(),
+                    apps: vec![app],
+                    ..dns.clone()
+                })
+                .collect()
+            }
+            dns => Vec::from_iter(dns),
+        };
         dns.into_iter().chain(self.handlers.iter().cloned()).collect()
     }
 
@@ -257,9 +310,9 @@ impl Settings {
             ..HttpTarget::new(app_target(index), SITE, "/")
         };
         let verify = match self.protocol {
-            Protocol::Tcp => Verify::Tcp { port: app_port(index) },
+            Protocol::Tcp => Verify::Tcp { port: self.public_port(index) },
             Protocol::Http | Protocol::Https => Verify::Http {
-                port: app_port(index),
+                port: self.public_port(index),
                 host: Some(SITE.into()),
                 path: "/".into(),
                 status: Vec::new(),
@@ -320,7 +373,7 @@ impl Settings {
             after: Duration::ZERO,
             removal_debounce: secs(if self.patient { 3 } else { 0 }),
             min_interval: secs(5),
-            spacing: Duration::from_millis(200),
+            spacing: self.spacing,
             resync: self.resync,
             later_half_resync: self.resync * 3 / 2,
             env: Vec::new(),

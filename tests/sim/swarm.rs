@@ -32,6 +32,8 @@ pub struct Recipe {
     pub has_wrong_answers: bool,
     backup: Option<Backup>,
     has_doors: bool,
+    has_many_sites: bool,
+    has_old_nodes: bool,
 }
 
 impl Recipe {
@@ -57,6 +59,10 @@ fn cluster(seed: u64, recipe: &Recipe) -> World {
         world = with_random_settings(world, recipe);
     }
     world.settings.backup.clone_from(&recipe.backup);
+    if recipe.has_old_nodes {
+        world.settings.old_nodes = 1 + world.rng.below(nodes - 1);
+        world.settings.new_nodes_have_more = true;
+    }
     // For half of the seeds, the faults begin while the cluster is still forming.
     if world.rng.chance(0.5) { world.settled() } else { world.started() }
 }
@@ -93,6 +99,9 @@ fn with_random_settings(mut world: World, recipe: &Recipe) -> World {
     for app in ["web", "mail"].into_iter().take(apps) {
         world = world.app(app);
     }
+    if recipe.has_many_sites {
+        world.settings.set_sites(6 + world.rng.below(4));
+    }
     if hosts {
         let base = world.settings.handler();
         world.settings.handlers.push(Config { name: "hosts".into(), place: Place::All, ..base });
@@ -110,7 +119,8 @@ pub fn is_right(world: &World) -> bool {
 /// run that could establish this.
 pub fn all_hold_the_true_record(world: &World) -> bool {
     world.settings.apps.iter().all(|app| {
-        let mut records = world.nodes.iter().filter_map(|node| node.record("dns", app));
+        let mut records =
+            world.nodes.iter().filter_map(|node| node.record(&world.settings.handler_of(app), app));
         records.all(|record| {
             let addrs = record.addresses().iter().map(|address| &address.addr);
             record.published.is_none() || (record.certain && addrs.eq(world.outside.records(app)))
@@ -217,6 +227,17 @@ fn story(seed: u64, recipe: Recipe) {
 #[test]
 fn swarm() {
     for_seeds(100, |seed| story(seed, Recipe::draw(seed)));
+}
+
+#[test]
+fn swarm_with_many_sites() {
+    for_seeds(8, |seed| story(seed, Recipe { has_many_sites: true, is_readme: false, ..Recipe::draw(seed) }));
+}
+
+/// The new nodes need long tags, which the old ones cannot read.
+#[test]
+fn swarm_with_old_nodes() {
+    for_seeds(12, |seed| story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) }));
 }
 
 /// An old record brought back an alarm that `node-left` had closed. A planned alarm was lost after a failed run.

@@ -269,7 +269,9 @@ impl Case<'_> {
                 && self.side().any(|node| node.disk.failed && now.since(node.started) < patience)
         };
         self.world.nodes.iter().any(|node| {
-            node.runs.values().any(|run| run.told.handler == "dns" && now.since(run.began) > secs(15))
+            node.runs
+                .values()
+                .any(|run| run.told.handler.starts_with("dns") && now.since(run.began) > secs(15))
                 || node.run_interrupted_at.is_some_and(|at| now.since(at) < patience || waits_anew(at))
         })
     }

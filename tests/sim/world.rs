@@ -215,7 +215,7 @@ impl World {
 
     fn interrupt(&mut self, index: usize) {
         self.disturb();
-        if self.nodes[index].runs.values().any(|run| run.told.handler == "dns") {
+        if self.nodes[index].runs.values().any(|run| run.told.handler.starts_with("dns")) {
             self.nodes[index].run_interrupted_at = Some(self.now);
         }
     }

@@ -389,3 +389,40 @@ fn https_removes_a_broken_server_or_a_stranger_but_nobody_for_the_probers_own_tr
         assert_eq!(probe_https(&sites), expected, "{sites:?}");
     }
 }
+
+/// Twenty sites on one port of the node `b`, and the probes that have started.
+fn twenty_sites() -> (EndpointProbes, Vec<Key>, Vec<ProbeId>) {
+    let purpose = crate::safety::verify::Purpose::Failed;
+    let keys: Vec<Key> =
+        (0..20).map(|site| Key::node(&format!("s{site:02}"), &"b".into(), purpose)).collect();
+    let mut probes = EndpointProbes::default();
+    probes.want(at(0), keys.iter().map(|key| Wanted { key: key.clone(), ..wanted("b", 0, 1) }).collect());
+    let (started, _) = steps(&mut probes);
+    (probes, keys, started)
+}
+
+#[test]
+fn four_timeouts_on_a_port_speak_for_all_its_sites() {
+    let (mut probes, keys, started) = twenty_sites();
+    assert_eq!(started.len(), 4);
+    probes.handle_timeout(at(5));
+    let failed = Some(LastProbe { began: at(0), ended: at(5), answered: false });
+    assert!(keys.iter().all(|key| probes.last(key) == failed));
+    // Other sites are asked next time, in case only those four hang.
+    probes.handle_timeout(at(30));
+    let next = steps(&mut probes).0[0];
+    probes.handle_result(at(30), next, &answer());
+    assert_eq!(probes.answered_at(&keys[4]), Some(at(30)));
+}
+
+#[test]
+fn a_site_that_answers_or_fails_at_once_speaks_only_for_itself() {
+    let (mut probes, keys, started) = twenty_sites();
+    probes.handle_result(at(0), started[0], &answer());
+    probes.handle_timeout(at(5));
+    assert_eq!(keys.iter().filter_map(|key| probes.last(key)).count(), 5);
+
+    let (mut probes, keys, started) = twenty_sites();
+    started.iter().for_each(|&id| _ = probes.handle_result(at(0), id, &silence()));
+    assert_eq!(keys.iter().filter_map(|key| probes.last(key)).count(), 4);
+}
