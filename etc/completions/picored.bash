@@ -59,7 +59,7 @@ _picored() {
     if [[ -z $option && $cur == -* ]]; then
         case ${words[0]-} in
         run) all="--cron $global" ;;
-        init) all="--dns --dns-server --zone --mail --refuse --nodes -o --output --join --node $global" ;;
+        init) all="--dns --dns-server --zone --mail --refuse --each --nodes -o --output --join --node $global" ;;
         doctor) all="--user --json --staged --listen $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --json --prometheus $global" ;;

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::plan;
 use crate::check::attempt::Target;
 use crate::check::attempt::host_of;
-use crate::config::{Config, Problem, units};
+use crate::config::{Config, Problem, fold, units};
 use crate::delivery;
 use crate::driver::disk::files;
 use crate::driver::net::advertise;
@@ -41,6 +41,7 @@ pub fn notes(config: &Config) -> Vec<Problem> {
     if let Some(why) = config.log.file.as_deref().and_then(|file| no_log(Path::new(file))) {
         note("log.file".into(), why);
     }
+    fold(&mut notes);
     notes
 }
 

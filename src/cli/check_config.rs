@@ -24,6 +24,9 @@ use crate::safety::backup::Backup;
 use crate::text::passwords;
 use crate::text::typed;
 
+/// The summary lists this many apps, and as many handlers.
+const LISTED_MAX: usize = 12;
+
 /// Validates the file, its permissions and its programs. Returns the output and the exit code.
 ///
 /// With `show`, the output is the effective configuration as JSON, without secrets.
@@ -40,11 +43,11 @@ pub fn check_config(path: &Path, show: bool) -> (String, u8) {
         Err(error) if path != Path::new(super::CONFIG_DEFAULT) => Err(error),
         _ => files::load_parts(path),
     };
-    let (mut config, programs) = match loaded {
+    let (mut config, [mut problems, unusable]) = match loaded {
         Ok(loaded) => loaded,
         Err(error) => return (error_text(error), CONFIGURATION),
     };
-    let mut problems: Vec<Problem> = programs.into_iter().map(|(problem, _)| problem).collect();
+    problems.extend(unusable);
     if let Some(unlisted) = config.unlisted.take() {
         problems = Vec::new();
         if is_server(&config) { &mut problems } else { &mut config.notes }.push(unlisted);
@@ -160,7 +163,7 @@ fn summary(path: &Path, config: &Config) -> String {
     if !member.members.is_empty() {
         out += &format!("  members   {}\n", member.members.join(", "));
     }
-    for app in &config.agent.apps {
+    for app in config.agent.apps.iter().take(LISTED_MAX) {
         let (name, checks) = (&app.check.name, app.check.checks.len());
         let checks = match checks {
             0 if app.check.always_up => "always up".into(),
@@ -176,12 +179,14 @@ fn summary(path: &Path, config: &Config) -> String {
             out += &format!("            {hint}\n");
         }
     }
-    for handler in &config.agent.handlers {
+    for handler in config.agent.handlers.iter().take(LISTED_MAX) {
         let (mode, place) = (handler.mode, handler.place.configured());
         let program = handler.run.first().map_or("", AsRef::as_ref);
         out += &format!("  handler   {}: {mode}, where {place}, {program}\n", handler.name);
     }
-    out + &warnings(&config.notes)
+    let (apps, handlers) = (config.agent.apps.len(), config.agent.handlers.len());
+    let more = format!("  in all    apps: {apps}, handlers: {handlers}; --show lists them\n");
+    out + if apps.max(handlers) > LISTED_MAX { &more } else { "" } + &warnings(&config.notes)
 }
 
 /// Says what the default `fastinter` would bring to a check that has none.
@@ -194,13 +199,15 @@ fn fastinter_hint(check: &CheckConfig) -> Option<String> {
     })
 }
 
-/// Reads the file again, this time collecting the effective values.
 fn effective(path: &Path, node: &str) -> Option<String> {
+    serde_json::to_string_pretty(&without_passwords(values(path, node)?)).ok()
+}
+
+/// Reads the file again, this time collecting the effective values.
+pub fn values(path: &Path, node: &str) -> Option<serde_json::Value> {
     let (text, _) = files::read_bounded(path, CONFIG_FILE_MAX).ok()?;
-    let values = config::effective_values(&text, node, &mut |secret| {
-        files::read_secret(secret).or_else(|_| stand_in(path, secret))
-    })?;
-    serde_json::to_string_pretty(&without_passwords(values)).ok()
+    let mut read = |secret: &str| files::read_secret(secret).or_else(|_| stand_in(path, secret));
+    config::effective_values(&text, node, &mut read)
 }
 
 fn without_passwords(value: serde_json::Value) -> serde_json::Value {
@@ -319,7 +326,7 @@ mod tests {
         let all = |key: &str| root[key].as_object().into_iter().flat_map(Map::values).collect::<Vec<_>>();
         let checks = all("apps").into_iter().filter_map(|app| app["checks"].as_array()).flatten().collect();
         [
-            (FILE, &["keys", "keys_file", "nodes", "$schema"], vec![root]), // `nodes` shows in other keys
+            (FILE, &["keys", "keys_file", "nodes", "sites", "$schema"], vec![root]), // two show in other keys
             (APP, &["interval", "fastinter", "timeout", "rise", "fall"], all("apps")), // shown with each check
             (CHECK, &["headers"], checks),
             (HANDLER, &["env", "env_file"], all("handlers")),

@@ -411,7 +411,7 @@ fn wrong_words(name: &str, first: &str) -> String {
 
 fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, String> {
     let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
-    let needs_site = !words.is_empty() || has_any(&["dns", "dns-server", "zone", "mail", "refuse"]);
+    let needs_site = !words.is_empty() || has_any(&["dns", "dns-server", "zone", "mail", "refuse", "each"]);
     if needs_site && (words.is_empty() || has_any(&["node", "join"])) {
         return Err(wrong_words("init", ""));
     }
@@ -434,6 +434,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
         dns_server: args.value("dns-server"),
         zone: args.value("zone"),
         mail: args.list("mail"),
+        each: args.has("each"),
         refuse: args.has("refuse"),
         nodes: init::nodes::parse(&args.list("nodes"))?,
         node: args.value("node"),

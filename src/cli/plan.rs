@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::cli::client::{Failure, head_of, reply_to};
-use crate::cli::{has_colour, print, render};
+use crate::cli::{check_config::values, has_colour, print, render};
 use crate::control::{Request, SyncJob, Synced, TestResult};
 use crate::delivery;
 use crate::driver::disk::files::read_bounded;
@@ -77,7 +77,11 @@ fn program_of(config: &Path, handler: &str) -> Result<PathBuf, String> {
     let found = text.and_then(|(text, _)| json::read::<Value>(&text).map_err(|error| error.to_string()));
     let found = found.map_err(|why| format!("{} cannot be read: {why}", config.display()))?;
     let program = found["handlers"][handler]["run"][0].as_str().map(PathBuf::from);
-    program.ok_or_else(|| format!("{} has no such handler", config.display()))
+    // The handler of one of `sites` is not in the text.
+    let of_site = || Some(values(config, "host")?["handlers"][handler]["run"][0].as_str()?.into());
+    program
+        .or_else(of_site)
+        .ok_or_else(|| format!("{} has no such handler, or is not valid", config.display()))
 }
 
 /// Whether the program mentions the variable, or is a script that names a neighbouring `.sh` file that does.

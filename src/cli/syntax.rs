@@ -46,6 +46,7 @@ Add its other names, such as the bare domain.
   --mail ADDRESS,...     who gets the alerts
   --refuse               a server that answers with errors closes the site's
                          port, for all its sites; needs nftables
+  --each                 the names are separate sites, each with its own check
   --nodes NAME=ADDR,...  a name and the public address of each server; write
                          ADDR+ADDR for two, and USER@ADDR to deploy with sudo
   --output FILE          write FILE; if it exists, keep its gossip key
@@ -311,13 +312,14 @@ Exit codes: 0 printed, 1 no random bytes or not a key, 64 usage.",
     },
 ];
 
-pub const OPTIONS: [CommandOption; 33] = [
+pub const OPTIONS: [CommandOption; 34] = [
     CommandOption { command: "run", long: "cron", short: None, has_value: false },
     CommandOption { command: "init", long: "dns", short: None, has_value: true },
     CommandOption { command: "init", long: "dns-server", short: None, has_value: true },
     CommandOption { command: "init", long: "zone", short: None, has_value: true },
     CommandOption { command: "init", long: "mail", short: None, has_value: true },
     CommandOption { command: "init", long: "refuse", short: None, has_value: false },
+    CommandOption { command: "init", long: "each", short: None, has_value: false },
     CommandOption { command: "init", long: "nodes", short: None, has_value: true },
     CommandOption { command: "init", long: "output", short: Some('o'), has_value: true },
     CommandOption { command: "init", long: "join", short: None, has_value: true },

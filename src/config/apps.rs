@@ -29,12 +29,11 @@ pub fn read(
     gossip: Option<IpAddr>,
 ) -> Vec<AppConfig> {
     let addr = publish(&mut Report::default(), root).first().copied().or(gossip);
-    // A node may name an app that is beyond the limit.
-    let all = root.spot("apps").and_then(|apps| apps.members(&mut Report::default()));
-    let names: Vec<&str> = all.iter().flatten().map(|(name, ..)| *name).collect();
+    let all = root.map(report, "apps");
+    let names: Vec<&str> = all.iter().map(|(name, ..)| *name).collect();
     let served = reader.entry.and_then(|entry| entry.apps(report, &names));
     let mut read = Vec::new();
-    for (name, at, spot) in &root.map(report, "apps") {
+    for (name, at, spot) in &all {
         if let Err(why) = address::plain_name(name) {
             report.problem(*at, &spot.path, why);
         }
@@ -64,7 +63,9 @@ fn app(
     addr: Option<IpAddr>,
 ) -> AppConfig {
     let section = Section::open(report, spot, APP);
-    reader.nodes.check_names(report, &section, "prefer");
+    if reader.is_first {
+        reader.nodes.check_names(report, &section, "prefer");
+    }
     reader.nodes.note_common(report, &section, "publish");
     // These values are shown with each check, not with the app.
     let ((interval, timeout), _) = report.capture(|report| defaults(report, &section));
@@ -97,7 +98,7 @@ fn app(
             min_up: min_up(report, &section),
             all_down: all_down(report, &section),
             outside: safety::outside(report, &section, verify.is_some()),
-            backup: safety::backup(report, &section),
+            backup: if reader.is_first { safety::backup(report, &section) } else { None },
             verify,
             hold_up,
         },
@@ -243,7 +244,10 @@ pub fn argv(report: &mut Report, section: &Section<'_>, key: &str) -> Option<Vec
 /// A list of addresses to publish.
 pub fn publish(report: &mut Report, section: &Section<'_>) -> Vec<IpAddr> {
     let addresses = addresses(report, section, "publish");
-    note_others(report, section, &addresses);
+    let ipv4 = addresses.iter().filter(|ip| ip.is_ipv4()).count();
+    if ipv4.max(addresses.len() - ipv4) > 1 {
+        note_others(report, section, &addresses);
+    }
     addresses
 }
 

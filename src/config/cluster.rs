@@ -10,7 +10,10 @@ use super::{ReadSecret, Reader, address, keys, profile};
 use crate::collections::sorted_map::SortedMap;
 use crate::membership::{Cidr, Config, Target};
 
-pub fn addresses(report: &mut Report, root: &Section<'_>) -> (Vec<SocketAddr>, Option<SocketAddr>) {
+/// `bind` and `advertise`.
+type Addresses = (Vec<SocketAddr>, Option<SocketAddr>);
+
+pub fn addresses(report: &mut Report, root: &Section<'_>) -> Addresses {
     let any = |ip: IpAddr| SocketAddr::new(ip, address::GOSSIP_PORT);
     let dual_stack = vec![any(Ipv6Addr::UNSPECIFIED.into()), any(Ipv4Addr::UNSPECIFIED.into())];
     let bind = socket(report, root, "bind", address::GOSSIP_PORT).map_or(dual_stack, |addr| vec![addr]);
@@ -41,51 +44,29 @@ fn note_unclear(report: &mut Report, spot: &Spot<'_>, text: &str) {
     }
 }
 
-/// Reads the settings of the membership layer. `nodes` may supply a default for `advertise`.
+/// Reads the settings of the membership layer. [`own`] adds the address.
 pub fn read(
     report: &mut Report,
     root: &Section<'_>,
     reader: &Reader<'_>,
-    bind: &[SocketAddr],
-    advertise: &mut Option<SocketAddr>,
     read_secret: ReadSecret<'_>,
 ) -> Config {
     let (keys, keys_given) = keys::read(report, root, reader.secrets_allowed, read_secret);
-    let insecure = root.flag(report, "insecure");
+    root.flag(report, "insecure");
     match keys_given {
         true => report.hide("insecure"),
         false => report.show("insecure", true),
     }
-    // Avoid a follow-up error if `bind` or `insecure` is itself invalid.
-    let readable = (!root.is_set("bind") || bind.len() == 1)
-        && root.spot("insecure").is_none_or(|spot| matches!(spot.value.kind, Kind::Bool(_)));
-    if readable && !keys_given && !insecure && bind.iter().any(|addr| !addr.ip().is_loopback()) {
-        match root.spot("bind") {
-            Some(spot) => report.at(&spot, NO_KEYS),
-            None => report.problem(root.at, "keys_file", NO_KEYS),
-        }
-    }
-    let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
-    let unspecified: IpAddr = match bind {
-        [one] if one.is_ipv4() => Ipv4Addr::UNSPECIFIED.into(),
-        _ => Ipv6Addr::UNSPECIFIED.into(),
-    };
     let allow = allow(report, root);
     let join = if root.is_set("join") { join(report, root, &allow) } else { reader.nodes.join() };
     if let Some(spot) = root.spot("allow").filter(|_| !root.is_set("join")) {
         join.iter().for_each(|target| check_allowed(report, &spot, target, &allow));
     }
     report.show_list("join", join.iter().map(address::show_target));
-    if advertise.is_none() {
-        let is_heard = |addr: &SocketAddr| addr.is_ipv4() || unspecified.is_ipv6();
-        *advertise = reader.entry.and_then(|entry| entry.joined_at(&join, port)).filter(is_heard);
-    }
-    advertise.iter().for_each(|addr| report.show("advertise", address::show_addr(addr)));
-    note_joins_only_itself(report, root, &join, reader.name, *advertise);
     report.show("node", reader.name);
     Config {
         cluster: name(report, root, "cluster"),
-        advertise: advertise.unwrap_or(SocketAddr::new(unspecified, port)),
+        advertise: (Ipv6Addr::UNSPECIFIED, 0).into(),
         label: label(report, root),
         keys,
         delegate_versions: if root.word(report, "peers") == "memberlist" { [0, 0, 0] } else { [2, 5, 5] },
@@ -96,6 +77,35 @@ pub fn read(
         allow,
         forget_after: root.duration(report, "forget_after"),
     }
+}
+
+/// Reads one node's `bind` and `advertise`, for which `nodes` may supply a default.
+pub fn own(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>, config: &mut Config) -> Addresses {
+    let (bind, mut advertise) = addresses(report, root);
+    let keys_given = root.is_set("keys") || root.is_set("keys_file");
+    let insecure = root.flag(&mut Report::default(), "insecure");
+    // Avoid a follow-up error if `bind` or `insecure` is itself invalid.
+    let readable = (!root.is_set("bind") || bind.len() == 1)
+        && root.spot("insecure").is_none_or(|spot| matches!(spot.value.kind, Kind::Bool(_)));
+    if readable && !keys_given && !insecure && bind.iter().any(|addr| !addr.ip().is_loopback()) {
+        match root.spot("bind") {
+            Some(spot) => report.at(&spot, NO_KEYS),
+            None => report.problem(root.at, "keys_file", NO_KEYS),
+        }
+    }
+    let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
+    let unspecified: IpAddr = match bind[..] {
+        [one] if one.is_ipv4() => Ipv4Addr::UNSPECIFIED.into(),
+        _ => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    if advertise.is_none() {
+        let is_heard = |addr: &SocketAddr| addr.is_ipv4() || unspecified.is_ipv6();
+        advertise = reader.entry.and_then(|entry| entry.joined_at(&config.join, port)).filter(is_heard);
+    }
+    advertise.iter().for_each(|addr| report.show("advertise", address::show_addr(addr)));
+    note_joins_only_itself(report, root, &config.join, reader.name, advertise);
+    config.advertise = advertise.unwrap_or(SocketAddr::new(unspecified, port));
+    (bind, advertise)
 }
 
 const NO_KEYS: &str = "the address is not loopback and there are no keys, so anybody could join; set \"keys_file\" or \

@@ -16,14 +16,14 @@ use crate::text::cut;
 const DEPTH_MAX: usize = 10;
 
 /// A value and the offset of its first byte.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Value<'a> {
     pub at: usize,
     pub kind: Kind<'a>,
 }
 
 /// The JSON types. Numbers keep their original text.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Kind<'a> {
     Null,
     Bool(bool),
@@ -34,7 +34,7 @@ pub enum Kind<'a> {
 }
 
 /// A member of an object; `at` is the place of its key.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Entry<'a> {
     pub at: usize,
     pub key: Cow<'a, str>,

@@ -13,8 +13,8 @@ const PARTS_MAX: usize = 40;
 /// The error message shortens tag names to this length.
 const PART_NAME_MAX: usize = 128;
 
-/// Returns an error if the tags, including the operator's, could exceed the limit.
-pub fn problem(config: &agent::Config) -> Option<String> {
+/// Returns an error if the tags could exceed a limit. `true` blames the node's own tags, `false` apps and handlers.
+pub fn problem(config: &agent::Config) -> Option<(String, bool)> {
     let cluster = &config.membership;
     let node = Node { cluster: &cluster.cluster, gossip: None, publish: &config.publish, tags: &config.tags };
     let all = longest(&node, &config.apps, &config.handlers);
@@ -26,21 +26,22 @@ pub fn problem(config: &agent::Config) -> Option<String> {
     let mut in_meta = longest(&node, &[], &[]);
     in_meta.push(Announcement::entry(&[], true));
     if let Some(problem) = too_long(&in_meta) {
-        return Some(problem);
+        return Some((problem, true));
     }
     let (servers, apps) = (cluster.members.len().max(cluster.join.len()), config.apps.len());
     if servers > LONG_TAGS_NODES_MAX || servers * apps > INSTANCES_MAX {
-        return Some(format!(
+        let text = format!(
             "{servers} servers with {apps} apps are too many: these apps and handlers exceed {META_MAX} bytes of \
              gossip metadata, which works for up to {LONG_TAGS_NODES_MAX} servers, and up to {INSTANCES_MAX} servers \
              times apps; split the cluster, or give one app several DNS names"
-        ));
+        );
+        return Some((text, false));
     }
     let (bytes_max, count_max) = (LONG_TAGS_MAX / 2, LONG_TAGS_COUNT_MAX / 2);
-    (total > bytes_max || all.len() > count_max).then(|| format!(
+    (total > bytes_max || all.len() > count_max).then(|| (format!(
         "these apps and handlers need more than {count_max} tags or {bytes_max} bytes of them; a handler takes one \
          for each of its \"apps\", which are all by default, so list only those that it is for"
-    ))
+    ), false))
 }
 
 /// Returns an error with the size of each tag if they do not fit.

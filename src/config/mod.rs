@@ -22,6 +22,7 @@ mod report;
 mod safety;
 pub mod schema;
 mod section;
+mod sites;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -37,6 +38,7 @@ use crate::agent;
 use file::Spot;
 use nodes::{Node, Nodes};
 use report::Report;
+pub use report::fold;
 use schema::{FILE, LOG};
 use section::Section;
 
@@ -158,10 +160,11 @@ impl Config {
         secrets_allowed: Result<(), String>,
         read_secret: ReadSecret<'_>,
     ) -> Result<Self, Vec<Problem>> {
-        let value = file::parse(text).map_err(|problem| vec![problem])?;
+        let mut value = file::parse(text).map_err(|problem| vec![problem])?;
         let mut report = Report::default();
-        let config = read(&mut report, &value, default_node, &secrets_allowed, read_secret);
         examples::note(&mut report, &value);
+        sites::expand(&mut report, &mut value);
+        let config = read(&mut report, &value, default_node, &secrets_allowed, read_secret);
         report.finish(text, config)
     }
 }
@@ -172,8 +175,9 @@ pub fn effective_values(
     default_node: &str,
     read_secret: ReadSecret<'_>,
 ) -> Option<serde_json::Value> {
-    let value = file::parse(text).ok()?;
+    let mut value = file::parse(text).ok()?;
     let mut report = Report::default();
+    sites::expand(&mut report, &mut value);
     report.shown = Some(serde_json::Map::new());
     read(&mut report, &value, default_node, &Ok(()), read_secret);
     report.is_good().then(|| report.shown.into())
@@ -200,19 +204,23 @@ fn read(
         secrets.push((path.into(), text.clone()));
         text
     };
-    let mut read_for = |report: &mut Report, entry: Option<&Node<'_>>| {
-        let name = entry.map_or(name, |entry| entry.name);
-        read_node(report, &root, &Reader { name, entry, nodes: &nodes, secrets_allowed }, &mut read_once)
-    };
     // A machine that is not listed shows the first entry's settings.
-    let mut config = read_for(report, nodes.find(name).or(nodes.iter().next()));
+    let entry = nodes.find(name).or(nodes.iter().next());
+    let own = entry.map_or(name, |entry| entry.name);
+    let reader = Reader { name: own, entry, nodes: &nodes, secrets_allowed, is_first: true };
+    let mut config = read_node(report, &root, &reader, &mut read_once);
+    // Only what an entry can change is read again, or the lists of servers would be read once for each server.
+    let mut agent = config.agent.clone();
     for entry in nodes.iter() {
         if report.is_full() {
             break;
         }
-        let mut other = Report::default();
-        let its = read_for(&mut other, Some(entry));
-        config.servers.push(Server::new(entry, &its.agent));
+        let (mut other, root) = (Report::default(), &root.overlaid(&entry.section));
+        let reader = &Reader { name: entry.name, entry: Some(entry), is_first: false, ..reader };
+        let (_, advertise) = cluster::own(&mut other, root, reader, &mut agent.membership);
+        agent.apps = apps::read(&mut other, root, reader, advertise.map(|addr| addr.ip()));
+        read_tags(&mut other, root, reader.entry, &mut agent);
+        config.servers.push(Server::new(entry, &agent));
         report.merge(other);
     }
     config.unlisted = nodes.unlisted(name).map(|text| Problem::unplaced("nodes", text));
@@ -226,6 +234,8 @@ struct Reader<'a> {
     nodes: &'a Nodes<'a>,
     /// See [`Config::parse`].
     secrets_allowed: &'a Result<(), String>,
+    /// False while the entries are checked. What they have in common has been read by then.
+    is_first: bool,
 }
 
 fn read_node(
@@ -234,32 +244,19 @@ fn read_node(
     reader: &Reader<'_>,
     read_secret: ReadSecret<'_>,
 ) -> Config {
-    let overlaid = reader.entry.map(|entry| common.overlaid(&entry.section));
-    let root = overlaid.as_ref().unwrap_or(common);
-    let (bind, mut advertise) = cluster::addresses(report, root);
-    let membership = cluster::read(report, root, reader, &bind, &mut advertise, read_secret);
+    let root = &common.overlaid(reader.entry.map_or(common, |entry| &entry.section));
+    let mut membership = cluster::read(report, root, reader, read_secret);
+    let (bind, advertise) = cluster::own(report, root, reader, &mut membership);
     let apps =
         report.nested("apps", |report| apps::read(report, root, reader, advertise.map(|addr| addr.ip())));
     let handlers = report.nested("handlers", |report| handlers::read(report, root, &apps, read_secret));
     let safety = report.nested("safety", |report| safety::read(report, root));
-    let publish = apps::publish(report, root);
-    let tags = report.nested("tags", |report| tags::read(report, root, reader.entry, &apps));
-    let agent = agent::Config {
-        membership,
-        apps,
-        handlers,
-        safety,
-        publish,
-        tags,
-        // Any error is already reported.
-        keys_file: root.text(&mut Report::default(), "keys_file").map(Into::into),
-    };
+    let keys_file = root.text(&mut Report::default(), "keys_file").map(Into::into); // any error is already reported
+    let (publish, tags) = Default::default();
+    let mut agent = agent::Config { membership, apps, handlers, safety, publish, tags, keys_file };
     let peers = agent.membership.members.iter().filter(|name| ***name != *agent.membership.node).count();
     safety::note_no_witness(report, root, &agent.safety, peers.max(agent.membership.join.len()));
-    if let Some(text) = advertise.and_then(|addr| private_default(&agent, addr.ip())) {
-        report.note(root.at, "publish", text);
-    }
-    check_metadata(report, root, reader.entry, &agent);
+    read_tags(report, root, reader.entry, &mut agent);
     root.text(report, "$schema"); // only editors use it
     report.hide("$schema");
     Config {
@@ -291,9 +288,17 @@ pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<Strin
     })
 }
 
-fn check_metadata(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>, agent: &agent::Config) {
-    let Some(text) = metadata::problem(agent) else { return };
-    match (entry, ["apps", "handlers", "tags"].into_iter().find_map(|name| root.spot(name))) {
+/// Reads `publish` and `tags`, and checks that all of the node's tags fit.
+fn read_tags(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>, agent: &mut agent::Config) {
+    agent.publish = apps::publish(report, root);
+    agent.tags = report.nested("tags", |report| tags::read(report, root, entry, &agent.apps));
+    if let Some(text) = private_default(agent, agent.membership.advertise.ip()) {
+        report.note(root.at, "publish", text);
+    }
+    let Some((text, is_own)) = metadata::problem(agent) else { return };
+    let keys = if is_own { ["tags", "publish", "cluster"] } else { ["sites", "apps", "handlers"] };
+    match (entry, keys.into_iter().find_map(|name| root.spot(name))) {
+        (_, Some(spot)) if !is_own => report.refuse(spot.value.at, &spot.path, text),
         (Some(entry), _) => report.problem(entry.section.at, &entry.section.path, text),
         (None, Some(spot)) => report.at(&spot, text),
         (None, None) => report.problem(root.at, "", text),

@@ -202,17 +202,16 @@ mod tests {
 
     #[test]
     fn tags_that_only_fit_with_the_new_cluster_name_wait_for_a_restart() {
-        let app =
-            |n| format!("\"{}{n}\": {{ \"checks\": [{{ \"tcp\": \"127.0.0.1:80\" }}] }}", "x".repeat(60));
-        let config = |cluster: usize, apps: usize| {
-            let apps: Vec<String> = (0..apps).map(app).collect();
-            let (cluster, apps) = ("c".repeat(cluster), apps.join(","));
-            parse(&format!(r#"{{ "bind": "127.0.0.1", "cluster": "{cluster}", "apps": {{ {apps} }} }}"#))
+        let config = |cluster: usize, tag: usize| {
+            let (cluster, tag) = ("c".repeat(cluster), "x".repeat(tag));
+            parse(&format!(
+                r#"{{ "bind": "127.0.0.1", "cluster": "{cluster}", "tags": {{ "x": "{tag}" }} }}"#
+            ))
         };
         let mut running = config(64, 1);
-        let reload = running.reload(config(1, 6));
-        assert!(reload.at_restart.contains(&format!("apps.{}5", "x".repeat(60))), "{reload:?}");
-        assert_eq!((reload.changed, reload.apps.len()), (vec![], 1));
-        assert_eq!(running.reload(config(64, 2)).apps.len(), 2);
+        let reload = running.reload(config(1, 450));
+        assert_eq!(reload.at_restart, ["cluster", "tags"]);
+        assert_eq!((reload.changed, &*reload.tags[0].1), (vec![], "x"));
+        assert_eq!(&*running.reload(config(64, 2)).tags[0].1, "xx");
     }
 }

@@ -10,7 +10,7 @@ use crate::text::passwords;
 
 /// Further problems are only counted, to keep the output readable.
 const PROBLEMS_MAX: usize = 100;
-/// A mistake that more entries of `nodes` share is said once.
+/// A mistake that more entries share is said once.
 const ALIKE_MAX: usize = 2;
 /// Messages shorten quoted strings to this length.
 const QUOTED_MAX: usize = 60;
@@ -19,6 +19,7 @@ const QUOTED_MAX: usize = 60;
 #[derive(Default)]
 pub struct Report {
     problems: Vec<Found>,
+    refusal: Option<Found>,
     notes: Vec<Found>,
     /// The programs that the file names. Each `text` is a program's path.
     pub programs: Vec<Found>,
@@ -36,6 +37,11 @@ pub struct Found {
 impl Report {
     pub fn problem(&mut self, at: usize, path: &str, text: impl Into<String>) {
         self.problems.push(Found { at, path: path.into(), text: text.into() });
+    }
+
+    /// The file is too large. Only the first such problem is told, because the others may follow from it.
+    pub fn refuse(&mut self, at: usize, path: &str, text: String) {
+        self.refusal.get_or_insert(Found { at, path: path.into(), text });
     }
 
     /// A problem with this value.
@@ -145,6 +151,7 @@ impl Report {
 
     /// Adds the problems and notes of `other` that are new.
     pub fn merge(&mut self, other: Self) {
+        self.refusal = self.refusal.take().or(other.refusal);
         for (ours, mut theirs) in [(&mut self.problems, other.problems), (&mut self.notes, other.notes)] {
             theirs.retain(|found| !ours.contains(found));
             ours.append(&mut theirs);
@@ -153,17 +160,17 @@ impl Report {
 
     /// Whether further problems would not be listed.
     pub fn is_full(&self) -> bool {
-        self.problems.len() >= PROBLEMS_MAX
+        self.refusal.is_some() || self.problems.len() >= PROBLEMS_MAX
     }
 
     pub fn is_good(&self) -> bool {
-        self.problems.is_empty()
+        self.problems.is_empty() && self.refusal.is_none()
     }
 
     /// Returns the problems in the order of their places, or else `config` with its notes and programs.
     pub fn finish(self, text: &str, config: Config) -> Result<Config, Vec<Problem>> {
         if !self.is_good() {
-            return Err(placed(self.problems, text));
+            return Err(placed(self.refusal.map_or(self.problems, |only| vec![only]), text));
         }
         let mut places = file::Places::new(text);
         let place = |found: Found| Problem::placed(places.of(found.at), &found.path, found.text);
@@ -174,32 +181,41 @@ impl Report {
 
 fn placed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
     found.sort_by_key(|found| found.at);
-    fold_nodes(&mut found);
-    let more = found.len().saturating_sub(PROBLEMS_MAX);
-    found.truncate(PROBLEMS_MAX);
     let mut places = file::Places::new(text);
-    let problem =
-        |found: Found| Problem::placed(places.of(found.at), &found.path, passwords::hidden(&found.text));
+    let problem = |found: Found| Problem::placed(places.of(found.at), &found.path, found.text);
     let mut problems: Vec<Problem> = found.into_iter().map(problem).collect();
+    fold(&mut problems);
+    let more = problems.len().saturating_sub(PROBLEMS_MAX);
+    problems.truncate(PROBLEMS_MAX);
+    problems.iter_mut().for_each(|problem| problem.text = passwords::hidden(&problem.text));
     if more > 0 {
         problems.push(Problem { count: more, ..Problem::unplaced("", format!("and {more} more")) });
     }
     problems
 }
 
-fn fold_nodes(found: &mut Vec<Found>) {
-    // The same words about the same key.
-    let kind = |it: &Found| {
-        let key = it.path.strip_prefix("nodes.")?.rsplit_once('.').map_or("", |(_, key)| key);
-        Some((gist(&it.text), gist(key)))
+/// Says a mistake once if many nodes or sites share it.
+pub fn fold(found: &mut Vec<Problem>) {
+    // The same words about the same key, or the same place, which only the copies for `sites` share.
+    let kind = |it: &Problem| {
+        let (part, rest) = it.path.split_once('.')?;
+        let words = [gist(part), gist(&it.text), gist(rest.rsplit_once('.').map_or("", |(_, key)| key))];
+        match part {
+            "apps" | "handlers" if it.line > 0 => Some([0, it.line as u32, it.column as u32]),
+            _ => ["nodes", "apps", "handlers"].contains(&part).then_some(words),
+        }
     };
     for index in 0..PROBLEMS_MAX {
         let Some(first) = found.get(index).and_then(kind) else { continue };
+        let path = found[index].path.clone();
+        let part = path.split('.').next().unwrap_or_default();
+        let is_other = |it: &Problem| !it.path.split('.').take(2).eq(path.split('.').take(2));
+        let is_alike = |it: &Problem| kind(it) == Some(first) && (part == "nodes" || is_other(it));
         let mut rest = found.split_off(index + 1);
-        let others = rest.iter().filter(|other| kind(other) == Some(first)).count();
+        let others = rest.iter().filter(|other| is_alike(other)).count();
         if others >= ALIKE_MAX {
-            rest.retain(|other| kind(other) != Some(first));
-            found[index].text += &format!(" (and likewise in {others} more places in \"nodes\")");
+            rest.retain(|other| !is_alike(other));
+            found[index].text += &format!(" (and likewise in {others} more places in \"{part}\")");
         }
         found.append(&mut rest);
     }

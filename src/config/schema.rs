@@ -34,6 +34,7 @@ pub const FILE: &[Key] = &[
     key("insecure", Flag, "false"),
     key("allow", List(1000, &Text(64)), ""),
     key("tags", Map(usize::MAX), ""),
+    key("sites", Map(64), ""),
     key("apps", Map(64), ""),
     key("handlers", Map(80), ""),
     key("safety", Other, ""),

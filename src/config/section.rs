@@ -291,8 +291,8 @@ impl<'v> Section<'v> {
     pub fn map(&self, report: &mut Report, name: &str) -> Vec<(&'v str, usize, Spot<'v>)> {
         let mut members = self.spot(name).and_then(|spot| spot.members(report)).unwrap_or_default();
         let max = self.key(name).of.length_max();
-        if members.len() > max {
-            self.reject(report, name, &too_many(members.len(), name, max));
+        if let Some(spot) = self.spot(name).filter(|_| members.len() > max) {
+            report.refuse(spot.value.at, &spot.path, too_many(members.len(), name, max));
         }
         members.truncate(max);
         members

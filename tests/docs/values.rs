@@ -180,6 +180,12 @@ fn shipped_and_printed_configurations_fit_the_schema() {
         shown,
         format!("{{\n{}", example.replace("\\-", "-")),
         init,
+        print(&["init", "a.test", "b.test", "--each", "--dns", "desec", "--nodes", "n1=192.0.2.1"]),
+        read("etc/docs/sites.md")
+            .split("```")
+            .find_map(|it| it.strip_prefix("json"))
+            .expect("an example")
+            .into(),
         print(&["-c", &path, "check-config", "--show"])
             .replace("\"// keys\"", "\"insecure\": true, \"// keys\""),
         print(&["-c", &small, "check-config", "--show"]),

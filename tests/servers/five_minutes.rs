@@ -189,10 +189,11 @@ fn later_changes(net: &Net) {
     assert!(said.matches("now in effect: handlers.mail").count() == 3 && pids() == before, "{said}");
     assert_eq!(has("12h"), [true; 3]);
 
-    // The maintenance of other nodes takes room in par1's tags, which only its running daemon knows.
-    net.at("par1")
-        .run("for node in fra1 nyc1; do picored maint on --node $node --app $(printf %060d 0); done");
-    desk.run("sed -i \"s/\\\"keys\\\"/\\\"tags\\\": { \\\"rack\\\": \\\"$(printf %0330d 0)\\\" }, &/\" ~/picored.json");
+    // On par1, a folder is in the way of a new file of secrets. The tests pass, because they read the staged copy.
+    desk.run(
+        r#"echo A=1 >~/rack.env; sed -i 's|"remind"|"env_file": "/etc/picored/rack.env", &|' ~/picored.json"#,
+    );
+    net.at("par1").run("mkdir /etc/picored/rack.env");
     let (code, said) = desk.code(&format!("{DEPLOY} 2>&1"));
     assert!(code == 1 && said.contains("par1 keeps its old file"), "{said}");
     assert_eq!((has("rack"), pids()), ([true, false, false], before));

@@ -132,7 +132,7 @@ http { access_log off; ssl_certificate site.pem; ssl_certificate_key site.key;
 const CERTIFICATE: &str = "cd; new='openssl req -x509 -newkey rsa:2048 -nodes -days 90'
     $new -keyout ca.key -out ca.pem -subj /CN=authority &&
     $new -keyout site.key -out site.pem -subj /CN=www.example.com -CA ca.pem -CAkey ca.key \
-        -addext subjectAltName=DNS:www.example.com -addext basicConstraints=CA:FALSE";
+        -addext subjectAltName=DNS:www.example.com,'DNS:*.example.com' -addext basicConstraints=CA:FALSE";
 
 /// A sendmail that writes to a file.
 const SENDMAIL: &str = "#!/bin/sh

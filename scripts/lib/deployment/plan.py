@@ -139,7 +139,17 @@ def programs(files: Files) -> dict[str, list[str]]:
     """Each handler's program, without its folder, and its arguments."""
     handlers = settings(files).get("handlers", {})
     runs = {name: handler["run"] for name, handler in handlers.items() if not name.startswith("//")}
+    sites = {site: names for site, names in settings(files).get("sites", {}).items() if not site.startswith("//")}
+    for template in [name for name in runs if "{site}" in name]:
+        run = runs.pop(template)
+        for site, names in sites.items():
+            runs[for_site(template, site, names)] = [for_site(word, site, names) for word in run]
     return {name: [run[0].rpartition("/")[2], *run[1:]] for name, run in runs.items()}
+
+
+def for_site(text: str, site: str, names: str) -> str:
+    """As in src/config/sites.rs."""
+    return text.replace("{site}", site).replace("{host}", names.split()[0].rstrip(".")).replace("{names}", names)
 
 
 def mailers(files: Files) -> dict[str, list[str]]:

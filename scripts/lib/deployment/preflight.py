@@ -14,6 +14,7 @@ from .wanted import CONFIG, Files, parsed
 INSTALLED = "/etc/picored/"
 # As in deploy-here.
 UNPACKED = "/etc/picored/.deploy/release/"
+LISTED_MAX = 8
 
 
 @dataclass
@@ -69,11 +70,17 @@ def show(reports: dict[str, list[Line]]) -> None:
         say(f"\n{name}:")
         # With many servers, these lines would hide the others.
         routine = [line for line in lines if line.verdict == "ok" and line.test in ("port", "verify")]
+        # So would these with many sites. The plan shows what each handler has said.
+        passed = [line for line in lines if line.verdict == "ok" and (line.test == "check" or line.app)]
+        counted = passed if len(passed) > LISTED_MAX else []
         for line in lines:
-            if line not in routine:
+            if line not in counted and line not in routine:
                 row(line.verdict.replace("fail", "FAIL"), f"{line.test} {line.name}", line.text)
             if line.advice:
                 row("", "", line.advice)
+        for test in "check", "handler":
+            if count := sum(line.test == test for line in counted):
+                row("ok", test, f"{count} passed")
         for test in "port", "verify":
             if names := [line.name for line in routine if line.test == test]:
                 row("ok", test, f"reaches {', '.join(dict.fromkeys(names))}")

@@ -205,9 +205,12 @@ class Deployment:
             self.send_mail(server)
         say("\n" + first.attempt("ask", "status")[1].decode(errors="replace"))
         records = self.records()
+        names: dict[str, list[str]] = {}
         for record in records:
             if record["managed"] and record["answer"]:
-                say(f"DNS answers {verdict.listed(set(record['answer']['addresses']))} for {record['name']}.")
+                names.setdefault(verdict.listed(set(record["answer"]["addresses"])), []).append(record["name"])
+        for addresses, alike in names.items():
+            say(f"DNS answers {addresses} for {', '.join(alike)}.")
         for text in [it for it in verdict.advice(records, self.addresses) if it not in given] + self.omissions():
             say(f"Note: {text}")
 
@@ -246,7 +249,7 @@ class Deployment:
     def wait(self, otherwise: str, find: Callable[[Server], list[str]]) -> None:
         def of_all() -> list[str]:
             found = at_once(lambda server: [f"\n  {server.name}: {fault}" for fault in find(server)], self.servers)
-            return [fault for faults in found for fault in faults]
+            return plan.unique([fault for faults in found for fault in faults])
 
         if faults := wait_for_none(PATIENCE_SECS, of_all):
             raise Failure(f"{otherwise}:{''.join(faults)}")

@@ -1,5 +1,6 @@
 """Judges the JSON of `picored status`, `picored why` and `picored __records`. Each function returns sentences."""
 
+from collections.abc import Iterator
 from typing import Any
 
 # The default of the DNS handlers. Many providers allow no less.
@@ -64,26 +65,36 @@ def of_dns(records: list[Any], status: Any, retired: set[str], proxies: set[str]
 
 def advice(records: list[Any], ours: set[str]) -> list[str]:
     """What will spoil a failover although picored works. `ours` has the servers' addresses."""
-    lines = []
+    alike: dict[str, list[Any]] = {}
     for record in records:
-        name, answer, handler = record["name"], record["answer"], record["handler"]
-        if not record["managed"]:
-            if answer and ours & set(answer["addresses"]):
-                lines.append(
-                    f"{name} points to these servers too, but has no failover. Add it to DNS_NAME in the handler "
-                    f"{handler}, after a space, or give it to picored init as a further name."
-                )
-            continue
-        if not answer:
-            lines.append(f"No name server answers for {name}, so only the handler {handler} can confirm its records.")
-        elif answer["ttl"] > TTL_GOOD:
-            lines.append(
-                f"{name} has a TTL of {answer['ttl']} s, so visitors can keep a dead address for that long. Unless "
-                f"the handler changes it, lower it to {TTL_GOOD} s at your DNS provider."
-            )
-        if record["new_ttl"].isdecimal() and int(record["new_ttl"]) > TTL_GOOD:
-            lines.append(f"DNS_TTL gives {name} a TTL of {record['new_ttl']} s, which slows a failover by that much.")
+        for text in warnings(record, ours):
+            alike.setdefault(text, []).append(record)
+    lines = []
+    for text, (first, *others) in alike.items():
+        more = f" The same goes for {', '.join(other['name'] for other in others)}." if others else ""
+        lines.append(text.format(**first) + more)
     return lines
+
+
+def warnings(record: Any, ours: set[str]) -> Iterator[str]:
+    """The record's fields are left to fill in, so that many names can share one warning."""
+    answer = record["answer"]
+    if not record["managed"]:
+        if answer and ours & set(answer["addresses"]):
+            yield (
+                "{name} points to these servers too, but has no failover. Add it to DNS_NAME in the handler "
+                '{handler} or to its line in "sites", after a space, or give it to picored init as a further name.'
+            )
+        return
+    if not answer:
+        yield "No name server answers for {name}, so only the handler {handler} can confirm its records."
+    elif answer["ttl"] > TTL_GOOD:
+        yield (
+            f"{{name}} has a TTL of {answer['ttl']} s, so visitors can keep a dead address for that long. Unless "
+            f"the handler changes it, lower it to {TTL_GOOD} s at your DNS provider."
+        )
+    if record["new_ttl"].isdecimal() and int(record["new_ttl"]) > TTL_GOOD:
+        yield f"DNS_TTL gives {{name}} a TTL of {record['new_ttl']} s, which slows a failover by that much."
 
 
 def of_types(record: Any, addresses: set[str]) -> set[str]:

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::path::Path;
 
-use super::report::{Report, Test};
+use super::report::{FAILURES_MAX, Report, Test};
 use crate::check::attempt::Exit;
 use crate::cli::{client, plan};
 use crate::config::Config;
@@ -39,6 +39,7 @@ pub fn dry_runs(report: &mut Report, config: &Config) {
                         "not tried for {app}, because no address is known; list the servers in \"nodes\""
                     ));
                 }
+                _ if report.failures >= FAILURES_MAX => return,
                 set => dry_run(report, config, handler, app, &set),
             }
         }

@@ -13,7 +13,7 @@ use super::check_config;
 use crate::config::Config;
 use crate::driver::blocking;
 use crate::driver::disk::files::{self, LoadErrorKind};
-use report::{Report, Test};
+use report::{FAILURES_MAX, Report, Test};
 
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -68,7 +68,7 @@ fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option
         return None;
     }
     report.ok(&format!("{}, for the node {}", path.display(), config.agent.membership.node));
-    programs.iter().for_each(|(problem, _)| report.fail(problem.to_string().trim(), ""));
+    programs.iter().flatten().for_each(|problem| report.fail(problem.to_string().trim(), ""));
     check_config::add_notes(&mut config);
     config.notes.iter().for_each(|note| report.note(note.to_string().trim()));
     Some(config)
@@ -77,7 +77,7 @@ fn file(report: &mut Report, path: &Path, is_staged: bool, user: &str) -> Option
 fn checks(report: &mut Report, config: &Config) {
     for app in &config.agent.apps {
         report.begin(Test::Check, &app.check.name);
-        for check in &app.check.checks {
+        for check in if report.failures < FAILURES_MAX { &app.check.checks[..] } else { &[] } {
             let outcome = blocking::attempt(&check.target, check.timeout);
             let text = format!("{}: {}", check.target, outcome.text());
             match outcome.passed() {

@@ -9,6 +9,9 @@ use crate::encoding::names::names;
 use crate::text::passwords;
 use crate::text::visible;
 
+/// Checks and dry runs end after this many failures, because each of many sites could cost a timeout.
+pub const FAILURES_MAX: usize = 8;
+
 pub struct Report {
     pub json: bool,
     pub failures: usize,
@@ -82,6 +85,7 @@ impl Report {
         let text = match failed {
             0 => "no test failed".into(),
             1 => "1 test failed".into(),
+            FAILURES_MAX.. => format!("{failed} tests failed; any further checks and handlers were left out"),
             _ => format!("{failed} tests failed"),
         };
         print(&(if self.json { format!(r#"{{"failed":{failed},"text":"{text}"}}"#) } else { text } + "\n"));

@@ -1,5 +1,6 @@
 //! Tries each app's `verify` at the other servers.
 
+use core::net::SocketAddr;
 use std::io::{self, ErrorKind};
 
 use mio::net::TcpStream;
@@ -17,14 +18,15 @@ struct Probe<'a> {
     stream: io::Result<TcpStream>,
 }
 
-/// A failure is only a note, because a firewall that admits only a CDN is a choice.
+/// A failure is only a note, because a firewall that admits only a CDN is a choice. A server's port gets one note.
 pub fn others(report: &mut Report, config: &Config) {
+    let mut failed = Vec::new();
     for app in &config.agent.apps {
         let (name, Some(verify)) = (&app.check.name, &app.policy.verify) else { continue };
         let mut probes = Vec::new();
         for server in config.servers.iter().filter(|it| *it.name != *config.agent.membership.node) {
             for target in server.addresses(name).iter().map(|&addr| verify.target(addr)) {
-                let Some(addr) = target.addr() else { continue };
+                let Some(addr) = target.addr().filter(|addr| !failed.contains(addr)) else { continue };
                 probes.push(Probe { server: &server.name, target, stream: TcpStream::connect(addr) });
             }
         }
@@ -32,13 +34,13 @@ pub fn others(report: &mut Report, config: &Config) {
         wait_until(PROBE_TIMEOUT, &mut || probes.iter_mut().filter_map(Probe::pending).count() == 0);
         for of_server in probes.chunk_by_mut(|a, b| a.server == b.server) {
             report.begin(Test::Verify, of_server[0].server);
-            tell(report, name, of_server);
+            tell(report, name, of_server, &mut failed);
         }
     }
 }
 
 /// One address that answers is enough, as for the daemon.
-fn tell(report: &Report, app: &str, probes: &mut [Probe<'_>]) {
+fn tell(report: &Report, app: &str, probes: &mut [Probe<'_>], failed: &mut Vec<SocketAddr>) {
     let mut failure = None;
     for probe in &mut *probes {
         let outcome = probe.outcome();
@@ -51,6 +53,7 @@ fn tell(report: &Report, app: &str, probes: &mut [Probe<'_>]) {
             _ => _ = failure.get_or_insert(text),
         }
     }
+    failed.extend(probes.iter().filter_map(|probe| probe.target.addr()));
     report.note(&format!(
         "{}. If picored crashes on {}, that server is removed although {app} is healthy. Let the servers reach \
          each other's port in the firewall, or correct \"verify\"",

@@ -16,7 +16,7 @@ use super::{exit, fail, print};
 use crate::config::Config;
 use crate::driver::disk::files::{self, INSTALL_HANDLERS};
 use crate::encoding::json;
-use crate::text::typed;
+use crate::text::{cut, typed};
 use crate::wire::base64;
 use nodes::Node;
 use site::Site;
@@ -57,6 +57,7 @@ pub struct Options {
     pub zone: Option<String>,
     pub mail: Vec<String>,
     pub refuse: bool,
+    pub each: bool,
     /// The servers, with their addresses.
     pub nodes: Vec<Node>,
     /// Only without a site, like `join`. The default is the host name.
@@ -196,10 +197,14 @@ fn finished(options: &Options) -> Result<(String, String), String> {
         return Err("--nodes must list the servers, as in --nodes fra1=203.0.113.10,par1=198.51.100.7".into());
     }
     let sites = options.names.iter().map(|name| Site::parse(name)).collect::<Result<Vec<_>, _>>()?;
-    let checked = checked(&sites)?;
+    let ((list, checked), web, dns) = match (options.each, options.refuse) {
+        (true, true) => return Err("with --each, --refuse would close the port for all sites".into()),
+        (true, false) => (each(&sites)?, "{site}", "dns-{site}"),
+        (false, _) => ((String::new(), checked(&sites)?.clone()), "web", "dns"),
+    };
     let mut handlers = vec![format!(
-        r#""dns": {{
-      "run": ["/etc/picored/handlers/{handler}"], "apps": ["web"], "retest": "1d", "env_file": "/etc/picored/dns.env",
+        r#""{dns}": {{
+      "run": ["/etc/picored/handlers/{handler}"], "apps": ["{web}"], "retest": "1d", "env_file": "/etc/picored/dns.env",
       "env": {{ {} }}
     }}"#,
         env(options, &provider, &sites)?
@@ -229,9 +234,9 @@ fn finished(options: &Options) -> Result<(String, String), String> {
   "nodes": {{
     {}
   }},
-  "keys": {},
+  "keys": {},{list}
   "apps": {{
-    "web": {{ {} }}
+    "{web}": {{ {} }}
   }},
   "handlers": {{
     {}
@@ -242,19 +247,43 @@ fn finished(options: &Options) -> Result<(String, String), String> {
 "#,
         entries(&options.nodes),
         keys(options)?,
-        app(checked),
+        app(&checked),
         handlers.join(",\n    "),
         own_witness(options, handler).map(|addr| format!("\"tcp://{addr}\", ")).unwrap_or_default(),
     );
-    let (servers, name) = (options.nodes.len(), &checked.name);
+    let (servers, name) = (options.nodes.len(), if options.each { "each site" } else { &checked.name });
     let servers = if servers == 1 { "only one server".into() } else { format!("{servers} servers") };
     let save = if options.output.is_none() { " Save it as picored.json." } else { "" };
+    let is_mixed = !options.each && sites.iter().any(|site| site.bare != checked.bare);
+    let hint = if is_mixed { " If the other names are separate sites, add --each." } else { "" };
     let next = format!(
-        "The file has {servers}, and checks {name}.{save}\nBeside it, write the file dns.env with {source}:\n  \
+        "The file has {servers}, and checks {name}.{hint}{save}\nBeside it, write the file dns.env with {source}:\n  \
          {secrets}\nThen run: scripts/deploy {}\nIt copies dns.env to /etc/picored/dns.env on each server.\n",
         options.output.as_deref().unwrap_or("picored.json")
     );
     Ok((text, next))
+}
+
+/// Returns the key `sites`, and the page to check at each `{host}`.
+fn each(all: &[Site]) -> Result<(String, Site), String> {
+    let (mut rest, mut lines, mut common) = (all.to_vec(), String::new(), None);
+    while let Some(Site { bare, .. }) = rest.first().cloned() {
+        let group: Vec<Site> = rest.iter().filter(|site| site.bare == bare).cloned().collect();
+        rest.retain(|site| site.bare != bare);
+        let mut page = checked(&group)?.clone();
+        let mut names = core::mem::replace(&mut page.name, "{host}".into());
+        if app(&page) != app(common.get_or_insert(page)) {
+            return Err(format!("{names}: with --each, give all sites the same scheme, port and path"));
+        }
+        for Site { name, .. } in &group {
+            names.extend(names.split(' ').all(|known| known != name).then(|| format!(" {name}")));
+        }
+        let key = cut(&bare, 56).replace('.', "-"); // leaves room for `dns-` and a number
+        let number = if lines.contains(&quote(&key)) { format!("_{}", rest.len()) } else { String::new() };
+        lines += &format!(",\n    \"{key}{number}\": \"{names}\"");
+    }
+    let page = common.ok_or("--each needs the names of the sites")?;
+    Ok((format!("\n  \"sites\": {{{}\n  }},", &lines[1..]), page))
 }
 
 /// One name is checked, because the others usually redirect to it: the one with a path, or else the first.
@@ -319,7 +348,8 @@ fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<Str
         (true, false) => "A",
         (false, _) => "AAAA",
     };
-    Ok(format!(r#"{server}{zone}"DNS_NAME": "{}", "DNS_TYPES": "{types}""#, names.join(" ")))
+    let names = if options.each { "{names}".into() } else { names.join(" ") };
+    Ok(format!(r#"{server}{zone}"DNS_NAME": "{names}", "DNS_TYPES": "{types}""#))
 }
 
 /// The name server makes a good witness, unless it is one of the servers.

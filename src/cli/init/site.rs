@@ -4,9 +4,12 @@ use core::net::IpAddr;
 
 use crate::text::{passwords, typed};
 
+#[derive(Clone)]
 pub struct Site {
     /// In lower case, without a final dot.
     pub name: String,
+    /// The name without `www.` or `*.`.
+    pub bare: String,
     pub is_https: bool,
     pub port: u16,
     /// With the query. It begins with `/`.
@@ -42,7 +45,8 @@ impl Site {
         let is_name =
             labels.contains('.') && labels.split('.').all(is_label) && name.parse::<IpAddr>().is_err();
         let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
-        is_name.then_some(Self { name, is_https, port: port.unwrap_or(usual_port(is_https)), path })
+        let bare = name.strip_prefix("www.").unwrap_or(labels).into();
+        is_name.then_some(Self { name, bare, is_https, port: port.unwrap_or(usual_port(is_https)), path })
     }
 
     /// `:8443`, or nothing for the scheme's usual port.

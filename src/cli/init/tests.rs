@@ -197,3 +197,48 @@ fn a_file_that_is_written_again_keeps_its_key_and_a_broken_one_stays() {
     assert_eq!((write("c.test"), &*fs::read_to_string(&path).unwrap()), (exit::USAGE, "{ broken"));
     [&format!("{path}.old"), &path].into_iter().for_each(|path| fs::remove_file(path).unwrap());
 }
+
+fn many(sites: usize, servers: usize) -> Options {
+    let name = |n| format!("www.{n}{0}.test {n}{0}.test", "a".repeat(if sites > 1 { 60 } else { 5 }));
+    let nodes: Vec<_> = (0..servers).map(|n| format!("n{n}=198.18.{}.{}", n / 200, n % 200 + 1)).collect();
+    Options { each: true, ..site(&(0..sites).map(name).collect::<Vec<_>>().join(" "), &nodes.join(",")) }
+}
+
+#[test]
+fn each_site_takes_one_line() {
+    let plain = |names| site(names, "fra1=203.0.113.10");
+    let each = |names| file(&Options { each: true, ..plain(names) });
+    let (text, next) = each("*.a.test b-c.test www.a.test a.test A.test b.c.test").unwrap();
+    for line in [
+        r#""a-test": "www.a.test *.a.test a.test","#,
+        r#""b-c-test": "b-c.test","#,
+        r#""b-c-test_0": "b.c.test""#,
+    ] {
+        assert!(text.lines().any(|it| it.trim() == line) && !next.contains("--each"), "{text}");
+    }
+    assert!(each("a.test/up www.a.test b.test/up").unwrap().0.contains("https://{host}/up"));
+    assert!(each("a.test/up b.test").unwrap_err().starts_with("b.test: with --each"));
+    assert!(file(&Options { refuse: true, ..many(2, 2) }).unwrap_err().contains("--refuse"));
+    assert!(file(&plain("a.test b.test")).unwrap().1.contains("--each"));
+    assert!(!file(&plain("a.test www.a.test")).unwrap().1.contains("--each"));
+}
+
+#[test]
+fn the_largest_files_are_accepted_and_one_more_gets_one_refusal() {
+    for (sites, servers) in [(64, 16), (1, 512)] {
+        let text = file(&many(sites, servers)).unwrap().0;
+        let text = text.replace(r#""checks""#, r#""outside": "60s", "min_up": "100%", "checks""#);
+        let config = Config::parse(&text, "n1", Ok(()), &mut |_| Ok(String::new())).unwrap();
+        assert_eq!((config.agent.apps.len(), config.servers.len()), (sites, servers));
+        assert_eq!(super::super::advice::notes(&config).len(), 1, "one warning about min_up");
+    }
+    for (sites, servers, said) in [
+        (65, 3, "65 sites"),
+        (1, 513, "513 nodes"),
+        (64, 17, "17 servers with 64 apps"),
+        (64, 512, "512 servers"),
+    ] {
+        let error = file(&many(sites, servers)).unwrap_err();
+        assert!(error.lines().count() == 2 && error.contains(said), "{error}");
+    }
+}

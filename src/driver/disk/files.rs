@@ -12,7 +12,7 @@ use rustix::fs::Access;
 use super::Disk;
 use crate::agent::state::Saved;
 use crate::check::https;
-use crate::config::{Config, Problem, Server};
+use crate::config::{Config, Problem, Server, fold};
 use crate::driver::net::advertise;
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 use crate::membership::Target;
@@ -76,29 +76,29 @@ pub fn load(path: &Path) -> Result<Config, LoadError> {
 
 /// Like [`load`], but reads through `disk`.
 pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
-    let (mut config, programs) = load_parts_from(path, disk, &read_secret)?;
+    let (mut config, [unsafe_ones, missing]) = load_parts_from(path, disk, &read_secret)?;
     if let Some(problem) = config.unlisted {
         return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(vec![problem]) });
     }
-    let (unsafe_ones, missing): (Vec<_>, Vec<_>) = programs.into_iter().partition(|found| found.1);
     if !unsafe_ones.is_empty() {
-        let problems = unsafe_ones.into_iter().map(|(problem, _)| problem).collect();
-        return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) });
+        return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(unsafe_ones) });
     }
-    config.notes.extend(missing.into_iter().map(|(problem, _)| problem));
+    config.notes.extend(missing);
     config.notes.sort_unstable_by(|a, b| (a.line, a.column, &a.path).cmp(&(b.line, b.column, &b.path)));
     config.programs = Vec::new();
     config.servers = Vec::new();
     Ok(config)
 }
 
-/// Returns the configuration and the problems with its programs. `true` marks an unsafe program.
-pub(crate) fn load_parts(path: &Path) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
+/// The configuration and the problems with its programs: the unsafe ones, and the unusable ones.
+type Parts = (Config, [Vec<Problem>; 2]);
+
+pub(crate) fn load_parts(path: &Path) -> Result<Parts, LoadError> {
     load_parts_from(path, &mut Disk::Direct, &read_secret)
 }
 
 /// Like [`load_parts`], but `FILE.new` stands in for a file of secrets where it exists.
-pub(crate) fn load_staged(path: &Path) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
+pub(crate) fn load_staged(path: &Path) -> Result<Parts, LoadError> {
     load_parts_from(path, &mut Disk::Direct, &|path| {
         let staged = format!("{path}.new");
         read_secret(if Path::new(&staged).exists() { &staged } else { path })
@@ -109,7 +109,7 @@ pub(crate) fn load_parts_from(
     path: &Path,
     disk: &mut Disk,
     read_secret: &dyn Fn(&str) -> Result<String, String>,
-) -> Result<(Config, Vec<(Problem, bool)>), LoadError> {
+) -> Result<Parts, LoadError> {
     let failed = |kind| LoadError { path: path.into(), kind };
     let mut secrets = Ok(());
     let text = disk.ask(|| {
@@ -136,7 +136,8 @@ pub(crate) fn load_parts_from(
     if root && let Ok(text) = writable {
         config.notes.push(Problem::unplaced("", text));
     }
-    let wrong = |problem: &Problem| {
+    let mut programs = [Vec::new(), Vec::new()];
+    for problem in &config.programs {
         // An empty text means that the program is fine.
         let inspect = || inspect_program(&locate(Path::new(&problem.text))?, root);
         let found = disk.ask(|| match inspect() {
@@ -144,12 +145,15 @@ pub(crate) fn load_parts_from(
             Err(Flaw::Unusable(why)) => Ok(why),
             Err(Flaw::Unsafe(why)) => Err(why),
         });
-        let (why, is_unsafe) = found.map_or_else(|why| (why, true), |why| (why, false));
-        (!why.is_empty()).then(|| (Problem { text: why, ..problem.clone() }, is_unsafe))
-    };
-    let mut programs: Vec<_> = config.programs.iter().filter_map(wrong).collect();
+        match found {
+            Ok(text) if text.is_empty() => {}
+            Ok(text) => programs[1].push(Problem { text, ..problem.clone() }),
+            Err(text) => programs[0].push(Problem { text, ..problem.clone() }),
+        }
+    }
     let passwd = disk.ask(|| Ok(fs::read_to_string("/etc/passwd").unwrap_or_default())).unwrap_or_default();
-    programs.extend(unknown_users(&config, &passwd).map(|problem| (problem, false)));
+    programs[1].extend(unknown_users(&config, &passwd));
+    programs.iter_mut().for_each(fold);
     Ok((config, programs))
 }
 

@@ -106,6 +106,18 @@ class Verdicts(unittest.TestCase):
         self.assertTrue(self.faults(["9"]) and self.faults(["1"], retired=["1"]))
 
 
+class Sites(unittest.TestCase):
+    def test_each_site_has_its_handler(self):
+        handlers = {"to-{site}": {"run": ["/mail", "root@{host}"]}, "all": {"run": ["/x", "{host}"]}}
+        found = plan.programs(files("a", sites={"b": "b.test. www.b.test", "// c": 1}, handlers=handlers))
+        self.assertEqual(found, {"to-b": ["mail", "root@b.test"], "all": ["x", "{host}"]})
+
+    def test_many_names_share_one_warning(self):
+        common = {"managed": True, "new_ttl": "", "answer": {"ttl": 300}}
+        (line,) = verdict.advice([{"name": it, "handler": it, **common} for it in "abc"], set())
+        self.assertRegex(line, r"^a has a TTL of 300 s.* The same goes for b, c\.$")
+
+
 class Shells(unittest.TestCase):
     def test_data_arrives_whole_and_is_never_executed(self):
         shell = Shell(["sh"])

@@ -3,6 +3,7 @@
 mod life;
 mod logins;
 mod rolling;
+mod sites;
 mod times;
 
 use std::process::Command;

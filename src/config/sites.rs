@@ -1,0 +1,126 @@
+//! The `sites` object: repeats each app and handler that has `{site}` in its name. The copies keep their positions.
+
+use std::{borrow::Cow, collections::BTreeSet};
+
+use super::file::{Entry, Kind, Spot, Value};
+use super::report::{Report, quoted};
+use super::{address, schema::FILE, section::Section};
+
+/// The longest list of names, as in `settings.md`.
+const NAMES_MAX: usize = 1024;
+
+pub fn expand(report: &mut Report, file: &mut Value<'_>) {
+    let (Some(sites), Kind::Object(parts)) = (read(report, file), &mut file.kind) else { return };
+    let mut room = crate::limits::CONFIG_FILE_MAX;
+    for part in parts.iter_mut().filter(|part| part.key == "apps" || part.key == "handlers") {
+        let Kind::Object(entries) = &mut part.value.kind else { continue };
+        for entry in core::mem::take(entries) {
+            let is_template = entry.key.contains("{site}");
+            for (site, names) in if is_template { &sites[..] } else { &[] } {
+                let Entry { at, mut key, mut value } = entry.clone();
+                let host = names.split(' ').next().unwrap_or_default().trim_end_matches('.');
+                let mut fill = |text: &mut Cow<'_, str>| {
+                    let growth = (text.split('{').count() - 1) * (site.len() + names.len());
+                    room = room.checked_sub(16 + text.len() + growth)?;
+                    *text =
+                        text.replace("{site}", site).replace("{host}", host).replace("{names}", names).into();
+                    Some(())
+                };
+                if fill(&mut key).and(visit(&mut value, &mut fill)).is_none() {
+                    return report.refuse(at, &part.key, "are too long to repeat for each site".into());
+                }
+                entries.push(Entry { at, key, value });
+            }
+            entries.extend((!is_template).then_some(entry));
+        }
+    }
+}
+
+/// Calls `fill` for each key and value until it fails. A value that is no string counts as an empty one.
+fn visit(value: &mut Value<'_>, fill: &mut dyn FnMut(&mut Cow<'_, str>) -> Option<()>) -> Option<()> {
+    match &mut value.kind {
+        Kind::Text(text) => return fill(text),
+        Kind::List(all) => all.iter_mut().try_for_each(|item| visit(item, fill))?,
+        Kind::Object(all) => {
+            all.iter_mut().try_for_each(|it| fill(&mut it.key).and(visit(&mut it.value, fill)))?
+        }
+        _ => {}
+    }
+    fill(&mut "".into())
+}
+
+/// The valid sites with their DNS names, if the file has the key.
+fn read(report: &mut Report, file: &Value<'_>) -> Option<Vec<(String, String)>> {
+    let root = Section::open(&mut Report::default(), &Spot { path: String::new(), value: file }, FILE);
+    let (mut sites, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut is_known = |host: &&str| !seen.insert(host.trim_end_matches('.').to_ascii_lowercase());
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" .-_*".contains(&byte);
+    for (name, at, spot) in root.map(report, "sites") {
+        let Some(names) = spot.text(report, NAMES_MAX) else { continue };
+        if let Err(why) = address::plain_name(name) {
+            report.problem(at, &spot.path, why.replace("apps and handlers", "sites"));
+        } else if names.starts_with(' ') || !names.bytes().all(is_allowed) {
+            report.wrong_type(&spot, "DNS names in ASCII with spaces between them");
+        } else if let Some(host) = names.split_ascii_whitespace().find(&mut is_known) {
+            report.at(&spot, format!("{} appears twice in \"sites\"; remove one", quoted(host)));
+        } else {
+            sites.push((name.into(), names.into()));
+        }
+    }
+    root.is_set("sites").then_some(sites)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Config;
+
+    const FILE: &str = r#"{ "insecure": true, "sites": { SITES },
+        "apps": { "{site}": { "checks": [{ "https": "https://{host}/" }], "rise": 1 } },
+        "handlers": { "dns-{site}": { "run": ["/dns", "{names}"], "apps": ["{site}"] },
+            "mail": { "run": ["/mail", "{host}"], "mode": "event" } } }"#;
+
+    fn file(count: usize) -> String {
+        let name =
+            |n: usize| format!("{}{}", char::from(b'a' + (n / 26) as u8), char::from(b'a' + (n % 26) as u8));
+        let sites = (0..count).map(name).map(|it| format!(r#""{it}": "{it}.test www.{it}.test""#));
+        FILE.replace("SITES", &sites.collect::<Vec<_>>().join(", "))
+    }
+
+    fn parse(text: &str) -> Result<Config, Vec<String>> {
+        let parsed = Config::parse(text, "fra1", Ok(()), &mut |_| Err("no file".into()));
+        parsed.map_err(|all| all.iter().map(|it| format!("{} {}: {}", it.line, it.path, it.text)).collect())
+    }
+
+    #[test]
+    fn only_what_has_the_site_in_its_name_is_repeated() {
+        let agent = parse(&file(2)).unwrap().agent;
+        let runs = agent.handlers.iter().map(|it| format!("{} {:?} {}", it.name, it.apps, it.run[1]));
+        assert_eq!(
+            runs.collect::<Vec<_>>(),
+            [
+                r#"dns-aa ["aa"] aa.test www.aa.test"#,
+                r#"dns-ab ["ab"] ab.test www.ab.test"#,
+                r#"mail ["aa", "ab"] {host}"#
+            ]
+        );
+        assert!(agent.apps[1].check.checks[0].target.to_string().contains("//ab.test"));
+        assert!(parse(&file(0)).unwrap().agent.apps.is_empty());
+    }
+
+    #[test]
+    fn one_mistake_is_one_problem_at_its_line() {
+        for (right, wrong, said) in [
+            ("rise", "rize", r#"2 apps.aa.rize: unknown key; did you mean "rise"? (and likewise in 63 more"#),
+            (r#"["{site}"]"#, r#"["web-{site}"]"#, "3 handlers.dns-aa.apps[0]: there is no app"),
+            ("www.ab.test", "AA.test.", r#"1 sites.ab: "AA.test." appears twice"#),
+            ("ab.test ", "ab.test, ", "1 sites.ab: must be DNS names"),
+            (r#""ab""#, r#""a.b""#, "1 sites.a.b: names of sites are"),
+            (r#""ab""#, r#""z": "z.test", "ab""#, "1 sites: there are 65 sites; at most 64"),
+            (r#""{site}":"#, r#""db": { "checks": [] }, "{site}":"#, "2 apps: there are 65 apps; at most 64"),
+            ("{names}", &"{names}".repeat(9_999), "3 handlers: are too long"),
+        ] {
+            let problems = parse(&file(64).replace(right, wrong)).err().expect(said);
+            assert!(problems.len() == 1 && problems[0].starts_with(said), "{problems:?}");
+        }
+    }
+}
