@@ -199,15 +199,12 @@ fn fastinter_hint(check: &CheckConfig) -> Option<String> {
     })
 }
 
-fn effective(path: &Path, node: &str) -> Option<String> {
-    serde_json::to_string_pretty(&without_passwords(values(path, node)?)).ok()
-}
-
 /// Reads the file again, this time collecting the effective values.
-pub fn values(path: &Path, node: &str) -> Option<serde_json::Value> {
+fn effective(path: &Path, node: &str) -> Option<String> {
     let (text, _) = files::read_bounded(path, CONFIG_FILE_MAX).ok()?;
     let mut read = |secret: &str| files::read_secret(secret).or_else(|_| stand_in(path, secret));
-    config::effective_values(&text, node, &mut read)
+    let values = config::effective_values(&text, node, &mut read)?;
+    serde_json::to_string_pretty(&without_passwords(values)).ok()
 }
 
 fn without_passwords(value: serde_json::Value) -> serde_json::Value {

@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::cli::client::{Failure, head_of, reply_to};
-use crate::cli::{check_config::values, has_colour, print, render};
+use crate::cli::{has_colour, print, render};
+use crate::config::effective_values;
 use crate::control::{Request, SyncJob, Synced, TestResult};
 use crate::delivery;
-use crate::driver::disk::files::read_bounded;
+use crate::driver::disk::files::{read_bounded, read_secret};
 use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::text::escape_controls;
@@ -73,15 +74,13 @@ fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String
 
 /// Reads the handler's program from the file. The daemon refuses the test if it has loaded a different one.
 fn program_of(config: &Path, handler: &str) -> Result<PathBuf, String> {
-    let text = read_bounded(config, CONFIG_FILE_MAX).map_err(|error| error.to_string());
-    let found = text.and_then(|(text, _)| json::read::<Value>(&text).map_err(|error| error.to_string()));
-    let found = found.map_err(|why| format!("{} cannot be read: {why}", config.display()))?;
-    let program = found["handlers"][handler]["run"][0].as_str().map(PathBuf::from);
+    let unreadable = |why: String| format!("{} cannot be read: {why}", config.display());
+    let (text, _) = read_bounded(config, CONFIG_FILE_MAX).map_err(|error| unreadable(error.to_string()))?;
+    let written = json::read::<Value>(&text).map_err(|error| unreadable(error.to_string()))?;
+    let find = |file: Value| file["handlers"][handler]["run"][0].as_str().map(PathBuf::from);
     // The handler of one of `sites` is not in the text.
-    let of_site = || Some(values(config, "host")?["handlers"][handler]["run"][0].as_str()?.into());
-    program
-        .or_else(of_site)
-        .ok_or_else(|| format!("{} has no such handler, or is not valid", config.display()))
+    let program = find(written).or_else(|| find(effective_values(&text, "host", &mut read_secret)?));
+    program.ok_or_else(|| format!("{} has no such handler, or is not valid", config.display()))
 }
 
 /// Whether the program mentions the variable, or is a script that names a neighbouring `.sh` file that does.

@@ -57,8 +57,8 @@ fn read(report: &mut Report, file: &Value<'_>) -> Option<Vec<(String, String)>> 
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" .-_*".contains(&byte);
     for (name, at, spot) in root.map(report, "sites") {
         let Some(names) = spot.text(report, NAMES_MAX) else { continue };
-        if let Err(why) = address::plain_name(name) {
-            report.problem(at, &spot.path, why.replace("apps and handlers", "sites"));
+        if address::plain_name(name).is_err() {
+            report.problem(at, &spot.path, "names of sites are letters, digits, - and _ only, at most 64");
         } else if names.starts_with(' ') || !names.bytes().all(is_allowed) {
             report.wrong_type(&spot, "DNS names in ASCII with spaces between them");
         } else if let Some(host) = names.split_ascii_whitespace().find(&mut is_known) {
