@@ -8,6 +8,7 @@ mod support;
 mod bare;
 mod deploy;
 mod five_minutes;
+mod follow;
 mod install;
 mod machines;
 mod package;

@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use crate::bare;
 use crate::machines::{Machine, Net, wait_for};
 
-const FRA1: &str = "203.0.113.10";
-const PAR1: &str = "198.51.100.7";
+pub const FRA1: &str = "203.0.113.10";
+pub const PAR1: &str = "198.51.100.7";
 const NYC1: &str = "192.0.2.5";
-const SERVERS: [(&str, &str); 3] = [("fra1", FRA1), ("par1", PAR1), ("nyc1", NYC1)];
+pub const SERVERS: [(&str, &str); 3] = [("fra1", FRA1), ("par1", PAR1), ("nyc1", NYC1)];
 
 #[test]
 fn the_backup_replaces_the_primary_until_it_is_back() {
@@ -296,7 +296,7 @@ fn dns_01_gets_a_certificate_where_http_01_fails() {
 }
 
 /// The code blocks under a heading of the page. The caller must take all of them.
-fn recipe<const N: usize>(heading: &str) -> [&'static str; N] {
+pub fn recipe<const N: usize>(heading: &str) -> [&'static str; N] {
     let mut sections = include_str!("../../etc/docs/recipes.md").split("\n## ");
     let section = sections.find(|section| section.starts_with(heading)).expect("the page has this heading");
     code_blocks(section).collect::<Vec<_>>().try_into().expect("the test uses every block")
@@ -307,7 +307,7 @@ fn code_blocks(markdown: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The README's configuration for BIND, with shorter waits and only the witness that the test has.
-fn readme_config(server: &Machine) -> Value {
+pub fn readme_config(server: &Machine) -> Value {
     let init = include_str!("../../README.md").split("picored-x86_64 ").nth(1).expect("the README has it");
     let init = init.split(" -o ").next().unwrap_or_default();
     let init = init.replace("--dns cloudflare", "--dns nsupdate --dns-server 192.0.2.53");
