@@ -64,6 +64,8 @@ pub const KEYS_MAX: usize = 16;
 pub const RELAYS_MAX: usize = 32;
 /// Small replies (acks, nacks, pings) waiting to be written. A watch asks half of the members at once.
 pub const REPLIES_MAX: usize = 256 + WATCHES_MAX * NODES_MAX / 2;
+/// Entries of `join` being contacted at once. One answer lists all the others.
+pub const JOINS_MAX: usize = STREAMS_MAX / 2;
 /// Host names of `join` being looked up at once.
 pub const RESOLVES_MAX: usize = 4;
 

@@ -61,10 +61,19 @@ impl Membership {
         if self.leaving.is_some() {
             return;
         }
-        for i in 0..self.joins.targets.len() {
-            if self.joins.targets[i].next_try().is_some_and(|at| at <= now) {
-                self.try_join(now, i);
+        let count = self.joins.targets.len();
+        let mut open = self.joins.targets.iter().filter(|join| join.phase == Phase::Exchanging).count();
+        // Otherwise all nodes would ask the same servers, and dead ones would keep the rest of the list waiting.
+        let first = if count > limits::JOINS_MAX { self.rng.below(count) } else { 0 };
+        for i in (first..count).chain(0..first) {
+            if self.joins.targets[i].next_try().is_none_or(|at| at > now) {
+                continue;
             }
+            match open < limits::JOINS_MAX {
+                true => self.try_join(now, i),
+                false => self.joins.targets[i].phase = Phase::Waiting { until: now + RETRY_MIN },
+            }
+            open += usize::from(self.joins.targets[i].phase == Phase::Exchanging);
         }
     }
 

@@ -67,7 +67,7 @@ struct Stream {
     purpose: Purpose,
     deadline: Instant,
     reader: Reader,
-    /// The bytes to send once connected; empty afterwards.
+    /// The message to send once connected; empty afterwards.
     request: Vec<u8>,
     /// The old and new keys, if they changed after the stream was opened.
     envelope: Option<Rc<Envelope>>,
@@ -239,7 +239,6 @@ impl Membership {
     }
 
     fn open_stream(&mut self, to: SocketAddr, purpose: Purpose, request: Vec<u8>, deadline: Instant) -> bool {
-        let request = stream::seal(&self.envelope, true, self.outbox.nonces.next(), &request);
         let Some(id) = self.add_stream(to, purpose, request, deadline) else { return false };
         self.counters.streams_out += 1;
         self.actions.push_back(Action::StreamOpen { id, to });
@@ -265,7 +264,9 @@ impl Membership {
 
     fn stream_connected(&mut self, at: usize) {
         let stream = &mut self.streams.open[at];
-        let (id, bytes) = (stream.id, core::mem::take(&mut stream.request));
+        let (id, request) = (stream.id, core::mem::take(&mut stream.request));
+        // Only now, because compressing a large table for each dead server would be most of a node's work.
+        let bytes = stream::seal(&self.envelope, true, self.outbox.nonces.next(), &request);
         self.counters.bytes_out += bytes.len() as u64;
         self.actions.push_back(Action::StreamSend { id, bytes });
         if matches!(stream.purpose, Purpose::User) {

@@ -401,7 +401,8 @@ pub fn limits() -> Vec<(&'static str, u64, &'static str)> {
 }
 
 /// Internal limits, which the manual need not list.
-const INSIDE: [&str; 39] = [
+const INSIDE: [&str; 40] = [
+    "JOINS_MAX",
     "WORDS_MAX",
     "WORDS_CLOSED_MAX",
     "INCARNATION_MAX",

@@ -49,13 +49,25 @@ fn the_cluster_keeps_the_spacing_and_resyncs_delay_no_change() {
     world.expect_within(secs(20), "a run has started", |world| {
         world.nodes.iter().any(|it| !it.runs.is_empty())
     });
-    assert!((8..=10 + 2 * RUNS_PER_PROGRAM_MAX).contains(&runs_in(&mut world, secs(20))));
+    let runs = runs_in(&mut world, secs(20));
+    assert!((8..=10 + 2 * RUNS_PER_PROGRAM_MAX).contains(&runs), "{runs} runs");
     // While a server is missing, every site asks for a resync each minute.
     world.run_for(mins(2));
-    assert!((1..=4).contains(&runs_in(&mut world, mins(2))));
+    let runs = runs_in(&mut world, mins(2));
+    assert!((1..=4).contains(&runs), "{runs} resyncs");
     let last = world.settings.apps[29].clone();
     world.set_health("n3", &last, Health::Down);
     world.expect_within(secs(12), "the change goes first", |world| world.records_are_right());
+}
+
+#[test]
+fn the_runner_of_all_sites_is_replaced_as_quickly_as_any_server() {
+    let mut world = cluster(1, 3, 20).settled();
+    world.sync("n2");
+    world.run_for(mins(1));
+    assert!(world.settings.apps.iter().all(|app| world.outside.last_writer(app) == Some("n2")));
+    world.crash("n2", Down::Machine);
+    world.expect_within(secs(20), "n2 is out", |world| world.records_are_right());
 }
 
 #[test]

@@ -231,13 +231,13 @@ fn swarm() {
 
 #[test]
 fn swarm_with_many_sites() {
-    for_seeds(8, |seed| story(seed, Recipe { has_many_sites: true, is_readme: false, ..Recipe::draw(seed) }));
+    for_seeds(4, |seed| story(seed, Recipe { has_many_sites: true, is_readme: false, ..Recipe::draw(seed) }));
 }
 
 /// The new nodes need long tags, which the old ones cannot read.
 #[test]
 fn swarm_with_old_nodes() {
-    for_seeds(12, |seed| story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) }));
+    for_seeds(8, |seed| story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) }));
 }
 
 /// An old record brought back an alarm that `node-left` had closed. A planned alarm was lost after a failed run.

@@ -79,8 +79,13 @@ impl Agent {
             )
         };
         let changed = self.delivery.jobs().filter(|(config, job)| job.has_new_settings(config));
-        reloaded.notes.extend(changed.map(|(config, _)| waits(config)));
-        reloaded.notes.dedup();
+        let mut notes: Vec<String> = changed.map(|(config, _)| waits(config)).collect();
+        notes.dedup();
+        if let more @ 3.. = notes.len().saturating_sub(1) {
+            notes.truncate(1);
+            notes.push(format!("the same holds for {more} more handlers; `picored sync` runs all"));
+        }
+        reloaded.notes.append(&mut notes);
         self.drop_orphaned_overrides(now);
         self.apply_overrides(now);
         if core::mem::take(&mut self.operator.level_changed) {

@@ -33,7 +33,7 @@ pub struct OwnTags {
 /// The tags as they go over the wire.
 pub struct Encoded {
     pub meta: Vec<u8>,
-    /// The long tags, in case `meta` announces them.
+    /// Empty if `meta` announces no long tags.
     pub long: Vec<u8>,
     /// Who does not get the needed tags, for the operator.
     pub problem: Option<String>,
@@ -121,15 +121,16 @@ impl OwnTags {
         if long.len() <= META_MAX {
             return alone(long);
         }
-        if size(&self.needed) <= META_MAX {
-            let mut needed = self.needed.clone();
-            if peers.len() < LONG_TAGS_NODES_MAX {
-                push_if_fits(&mut needed, Announcement::entry(&long, false), META_MAX);
-            }
-            return Encoded { long, ..alone(self.fit(needed, META_MAX)) };
+        let is_large = peers.len() >= LONG_TAGS_NODES_MAX;
+        let announcing = [&self.needed[..], &[Announcement::entry(&long, false)]].concat();
+        if size(&announcing) <= META_MAX && !is_large {
+            return Encoded { long, ..alone(self.fit(announcing, META_MAX)) };
         }
         let is_old = |member: &&Member| member.state != State::Left && member.tags().predate_long_tags();
         let old: Vec<&Member> = peers.iter().copied().filter(is_old).collect();
+        if size(&self.needed) <= META_MAX && (is_large || !old.is_empty()) {
+            return alone(self.fit(self.needed.clone(), META_MAX));
+        }
         let problem = match old.first() {
             _ if size(&self.needed) > LONG_TAGS_MAX => Some(format!(
                 "this node's tags exceed {LONG_TAGS_MAX} bytes, so the maintenance that was set here last has no \

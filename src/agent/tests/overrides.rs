@@ -198,13 +198,15 @@ fn maintenance_withdraws_at_once_expires_and_names_the_operator() {
 }
 
 #[test]
-fn a_cause_gets_only_the_room_that_the_other_tags_leave() {
-    for (used, announced) in [(10, Some(200)), (400, Some(33)), (460, None)] {
+fn a_cause_is_whole_in_the_long_tags_and_cut_to_the_room_in_the_metadata() {
+    for (used, announced) in [(10, Some(200)), (400, Some(17)), (460, None)] {
         let config = Config { tags: vec![("dc".into(), "x".repeat(used).into())], ..config(Vec::new()) };
         let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
         world.ok(&format!(r#"{{"cmd":"maint","to":"on","reason":"{}"}}"#, "é".repeat(100)));
-        assert_eq!(tag(&mut world, "w.web").map(|cause| cause.len()), announced);
-        assert_eq!(tag(&mut world, "w.web").is_some_and(|cause| cause.ends_with("é…")), used == 400);
+        assert_eq!(tag(&mut world, "w.web"), Some("é".repeat(100)));
+        let in_meta = crate::wire::serf::tag(&world.agent.meta, "w.web");
+        assert_eq!(in_meta.map(str::len), announced);
+        assert_eq!(in_meta.is_some_and(|cause| cause.ends_with("é…")), used == 400);
         assert_eq!(tag(&mut world, "dc").map(|value| value.len()), Some(used));
         world.ok(r#"{"cmd":"maint","to":"off"}"#);
         assert_eq!(tag(&mut world, "w.web"), None);
@@ -238,7 +240,7 @@ fn a_part_of_a_node_s_maintenance_is_not_ended() {
 }
 
 #[test]
-fn remote_maintenance_requires_a_member_and_room_in_the_tags() {
+fn remote_maintenance_requires_a_member_and_may_exceed_the_metadata() {
     let mut world = World::new(Vec::new());
     world.run_for(secs(30));
     let on = |app: &str| format!(r#"{{"cmd":"maint","to":"on","node":"par1","app":"{app}"}}"#);
@@ -251,9 +253,8 @@ fn remote_maintenance_requires_a_member_and_room_in_the_tags() {
     world.ok(&long);
     world.ok(&on(&"x".repeat(127)));
     world.ok(&on(&"y".repeat(100)));
-    let refused = world.refused(&on(&"z".repeat(128)));
-    assert!(refused.contains("and the limit is 512 (maintenance takes: m.par1 "), "{refused}");
-    assert_eq!(world.status().overrides.len(), 4, "a refused override is not kept");
+    world.ok(&on(&"z".repeat(128)));
+    assert_eq!(tag(&mut world, "m.par1").unwrap().split(',').count(), 5);
     world.ok(r#"{"cmd":"maint","to":"off","node":"par1"}"#);
     assert_eq!(tag(&mut world, "m.par1"), None);
 }
@@ -354,7 +355,7 @@ fn an_override_records_the_uid_and_the_claimed_name() {
 }
 
 #[test]
-fn overrides_that_no_longer_fit_never_displace_app_tags() {
+fn restored_overrides_beyond_the_metadata_displace_no_tag() {
     let node = |n: usize| format!("{n}{}", "x".repeat(60));
     let entries: Vec<Override> =
         (0..9).map(|n| entry(Some(&node(n)), None, AppState::Maint, Some(3_600))).collect();
@@ -369,10 +370,6 @@ fn overrides_that_no_longer_fit_never_displace_app_tags() {
     assert!(tag(&mut world, "a.web").is_some() && tag(&mut world, "cluster").as_deref() == Some("tny"));
     world.run_for(secs(30));
     assert_eq!(tag(&mut world, "a.web").as_deref(), Some("up"));
-    assert_eq!(tag(&mut world, "dc"), None, "the operator's go first");
-    let shown = |world: &mut World, n| tag(world, &format!("m.{}", node(n))).is_some();
-    assert!(shown(&mut world, 0) && !shown(&mut world, 8), "the latest goes first");
-    let problems = world.status().problems;
-    let reported = problems.iter().find(|text| text.contains("maintenance of")).expect("a problem");
-    assert!(reported.contains(&node(8)) && !reported.contains(&node(0)), "{reported}");
+    assert_eq!(tag(&mut world, "dc").as_deref(), Some("fra"));
+    assert!((0..9).all(|n| tag(&mut world, &format!("m.{}", node(n))).is_some()));
 }

@@ -25,9 +25,30 @@ pub struct Pace(Vec<Program>);
 #[derive(Default)]
 struct Program {
     path: Box<str>,
-    /// For each purpose: when the runs so far would have started at the steady rate (the TAT of GCRA, ITU-T I.371).
-    spent_until: [Option<Instant>; 3],
+    /// One for each purpose.
+    buckets: [Bucket; 3],
     load: Load,
+}
+
+/// A leaky bucket. It counts runs and not time, because this node's rate changes when it takes jobs over.
+#[derive(Default)]
+struct Bucket {
+    /// In thousandths of a run.
+    level: u32,
+    at: Instant,
+}
+
+impl Bucket {
+    /// One run leaks out in each `cost`. The error says when there is room.
+    fn take(&mut self, now: Instant, cost: Duration, burst: u32) -> Result<(), Instant> {
+        let free_at = self.at + cost * self.level.saturating_sub(1_000 * (burst - 1)) / 1_000;
+        if now < free_at {
+            return Err(free_at);
+        }
+        let leaked = 1_000.0 * now.since(self.at).div_duration_f64(cost);
+        *self = Self { level: self.level.saturating_sub(leaked as u32) + 1_000, at: now };
+        Ok(())
+    }
 }
 
 /// What a program's handlers do in this pass.
@@ -58,7 +79,7 @@ impl Pace {
             return Ok(());
         }
         let running: usize = self.0.iter().map(|program| program.load.running).sum();
-        let Program { spent_until, load, .. } = self.program(config);
+        let Program { buckets, load, .. } = self.program(config);
         // Half of the places stay free for changes.
         let weight = if purpose == Purpose::Change { 1 } else { 2 };
         if running * weight >= RUNS_MAX || load.running * weight >= RUNS_PER_PROGRAM_MAX {
@@ -74,12 +95,9 @@ impl Pace {
             Purpose::Resync => (routine(spacing, config.resync), ROUTINE_BURST),
             Purpose::Retest => (routine(config.spacing, config.retest.unwrap_or_default()), ROUTINE_BURST),
         };
-        let spent = spent_until[purpose as usize].unwrap_or(now).max(now);
-        let allowed_at = spent - cost * (burst - 1);
-        if now < allowed_at && !cost.is_zero() {
-            return Err(Some(allowed_at));
+        if !cost.is_zero() {
+            buckets[purpose as usize].take(now, cost, burst).map_err(Some)?;
         }
-        spent_until[purpose as usize] = Some(spent + cost);
         load.running += 1;
         Ok(())
     }
