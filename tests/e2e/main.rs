@@ -17,6 +17,7 @@ mod host;
 mod keys;
 mod leaks;
 mod logs;
+mod long_tags;
 mod operator_commands;
 mod peers;
 mod reporting;
