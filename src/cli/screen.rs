@@ -6,7 +6,10 @@ use crate::cli::table::{Table, Tone, WIDTH, wrap};
 use crate::control::{Counters, EventLine, Handler, Joined, Members, NOT_SERVED, Pinged, Status, Word, by};
 use crate::delivery::{Phase, Where};
 use crate::membership::State;
-use crate::text::{columns, duration, visible};
+use crate::text::{alike, columns, duration, shortened, visible};
+
+/// With more servers, apps and handlers than this together, plain `status` counts them.
+const ROWS_MAX: usize = 16;
 
 /// Lists the members. A star marks this node.
 pub fn members(members: &Members, colour: bool) -> String {
@@ -17,6 +20,9 @@ pub fn members(members: &Members, colour: bool) -> String {
         let mut runs: Vec<String> = Vec::new();
         for app in &member.apps {
             runs.push([&app.name, "=", &state_text(&app.state, app.forced)].concat());
+        }
+        if runs.len() > alike::LISTED_MAX {
+            runs = vec![counted(&runs)];
         }
         for maint in &member.maint {
             runs.push([&maint.apps, "=maint by ", &maint.held_by].concat());
@@ -125,6 +131,9 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
         _ => Tone::Bad,
     };
     push_line(&mut out, &tone.paint(&first_line(&status.summary), colour));
+    if !verbose && status.servers.len() + status.apps.len() + status.handlers.len() > ROWS_MAX {
+        return overview(out, status);
+    }
     let problems = &status.problems;
     if problems.len() > 1 {
         problems.iter().for_each(|problem| labelled(&mut out, "  !", problem));
@@ -139,6 +148,60 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     }
     process(&mut out, status, verbose);
     out
+}
+
+/// Lists what is wrong in a large cluster, and counts the rest. Overrides and safety rules are among the problems.
+fn overview(mut out: String, status: &Status) -> String {
+    let (mut nodes, mut names, mut problems, mut servers) = (vec![], vec![], vec![], vec![]);
+    let mut phases = Vec::new();
+    status.apps.iter().for_each(|app| names.push(&*app.name));
+    for handler in &status.handlers {
+        names.push(&handler.name);
+        phases.push([&handler.name, " ", phase_text(&handler.phase)].concat());
+    }
+    for it in &status.servers {
+        let (lead, why) = it.obstacle.as_deref().map_or(("", ""), |why| ("; cannot take over: ", why));
+        let text = format!("{}; {}; {} published{lead}", &*it.state, counted(&it.apps), it.published.len());
+        alike::add(&mut servers, &text, &it.node, &[&it.node, ": ", &text, why].concat());
+        nodes.push(&*it.node);
+    }
+    // A line speaks of many apps on one server, or of many servers with one app.
+    let (many, apart) = if status.apps.len() > alike::LISTED_MAX { (names, nodes) } else { (nodes, names) };
+    for problem in status.problems.iter().filter(|_| status.problems.len() > 1) {
+        let first = |names: &[&str]| alike::words(problem).into_iter().find(|word| names.contains(word));
+        let key = alike::pattern(problem, &many) + first(&apart).unwrap_or_default();
+        let (key, name) = first(&many).map_or((problem, "-"), |name| (&key, name));
+        alike::add(&mut problems, key, name, problem);
+    }
+    list(&mut out, "  !", &problems, 9);
+    cluster(&mut out, status);
+    list(&mut out, "server", &servers, 19);
+    labelled(&mut out, "handlers", &counted(&phases));
+    labelled(&mut out, "picored", &[&status.version, "; `picored status -v` lists everything"].concat());
+    out
+}
+
+/// Appends groups until `out` has so many `lines`.
+fn list(out: &mut String, label: &str, groups: &[alike::Group], lines: usize) {
+    for group in groups {
+        if out.lines().count() >= lines {
+            return labelled(out, label, "and more");
+        }
+        labelled(out, label, &alike::line(group));
+    }
+}
+
+/// Counts entries of a name and a state, such as `63 up, shop down`.
+fn counted(entries: &[String]) -> String {
+    let (mut states, mut parts) = (Vec::new(), Vec::new());
+    for entry in entries {
+        let (name, state) = entry.split_once([' ', '=']).unwrap_or_default();
+        alike::add(&mut states, &alike::pattern(state, &[name]), name, state);
+    }
+    for alike::Group { names, text, .. } in states {
+        parts.push(if names.len() == 1 { names.concat() } else { names.len().to_string() } + " " + &text);
+    }
+    shortened(or_dash(&parts.join(", ")), 2 * WIDTH).into()
 }
 
 /// Replaces `|`, which Nagios would read as the start of performance data.

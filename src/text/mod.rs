@@ -1,5 +1,6 @@
 //! Escapes, measures and formats text for terminals and logs.
 
+pub mod alike;
 pub mod passwords;
 
 use core::time::Duration;

@@ -211,3 +211,97 @@ fn in_a_pipe_an_event_is_one_line_whatever_it_says() {
     let text = event(&line, false, false);
     assert_eq!(text, "2026-11-23T00:50:00.042Z warn  node-failed      x\\ny failed\n");
 }
+
+/// The last server says `state` of its first `sick` sites.
+fn large(servers: usize, sites: usize, sick: usize, state: &str) -> Status {
+    let sites: Vec<String> = (0..sites).map(site).collect();
+    let server = |n: usize| {
+        let sick = if n == servers { sick } else { 0 };
+        let app = |(at, site)| format!("{site} {}", if at < sick { state } else { "up" });
+        crate::control::Server {
+            node: format!("n{n}"),
+            state: Word::other("alive"),
+            apps: sites.iter().enumerate().map(app).collect(),
+            published: sites[sick..].to_vec(),
+            ..Default::default()
+        }
+    };
+    let handler =
+        |site| Handler { name: format!("dns-{site}"), phase: Word::other("idle"), ..Handler::default() };
+    Status {
+        servers: (1..=servers).map(server).collect(),
+        apps: sites.iter().map(|site| App { name: site.clone(), ..App::default() }).collect(),
+        handlers: sites.iter().map(handler).collect(),
+        problems: sites[..sick].iter().map(|site| format!("{site} is down at n{servers}")).collect(),
+        witness: Some("2 of 2".into()),
+        ..Status::default()
+    }
+}
+
+/// It has no digits, which would make it alike by themselves.
+fn site(n: usize) -> String {
+    format!("shop-{}{}", &"abcdefgh"[n / 8..][..1], &"abcdefgh"[n % 8..][..1])
+}
+
+#[track_caller]
+fn one_screen(reply: &Status, parts: &[&str]) {
+    let text = status(reply, false, false);
+    fits(&text);
+    let flat = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.lines().count() <= 24 && parts.iter().all(|part| flat.contains(part)), "{text}");
+}
+
+#[test]
+fn many_sites_are_counted_and_what_is_wrong_is_named() {
+    one_screen(
+        &large(3, 20, 0, ""),
+        &["n1: alive; 20 up; 20 published (likewise n2, n3)", "handlers 20 idle"],
+    );
+    one_screen(
+        &large(3, 64, 1, "down: HTTP 502"),
+        &["n3: alive; shop-aa down: HTTP 502, 63 up; 63 published"],
+    );
+    one_screen(&large(16, 64, 64, "in maintenance"), &["n16: alive; 64 in maintenance; 0 published"]);
+    let mut reply = large(3, 64, 64, "down: refused");
+    for (n, site) in (0..64).map(site).enumerate() {
+        reply.problems.push(format!(
+            "handler dns-{site} for {site} failed {n} times in a row: {site}.example: refused"
+        ));
+    }
+    reply.problems.push("shop-bb is down at n2".into());
+    let down = "! shop-aa is down at n3 (likewise shop-ab, shop-ac and 61 more)";
+    one_screen(
+        &reply,
+        &[down, "refused (likewise dns-shop-ab, dns-shop-ac and 61 more)", "! shop-bb is down at n2"],
+    );
+    let all = status(&reply, true, false);
+    assert_eq!(all.matches("\n  !").count(), reply.problems.len());
+}
+
+#[test]
+fn many_servers_are_counted_and_what_is_wrong_is_named() {
+    let mut reply = large(512, 1, 1, "down");
+    reply.problems.extend((1..=40).map(|n| format!("n{n} failed {n}s ago")));
+    one_screen(
+        &reply,
+        &["n1 failed 1s ago (likewise n2, n3 and 37 more)", "508 more", "n512: alive; shop-aa down"],
+    );
+}
+
+#[test]
+fn faults_that_all_differ_still_fit_one_screen() {
+    let mut reply = large(64, 1, 0, "");
+    for (n, server) in reply.servers.iter_mut().enumerate() {
+        server.apps = vec![format!("web down: {}", site(n))];
+        reply.problems.push(format!("{} lacks {}", server.node, site(n)));
+    }
+    one_screen(&reply, &["! and more", "server and more"]);
+}
+
+#[test]
+fn members_count_many_apps() {
+    let app = |n| MemberApp { name: site(n), state: Word::other("up"), forced: n == 9 };
+    let text =
+        members(&Members { members: vec![Member { apps: (0..64).map(app).collect(), ..Member::default() }] });
+    assert!(text.lines().count() == 2 && text.contains("63 up, shop-bb up!"), "{text}");
+}

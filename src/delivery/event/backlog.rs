@@ -23,7 +23,7 @@ const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
 pub struct Backlog {
-    events: Vec<Queued>,
+    pub events: Vec<Queued>,
     /// Events lost since the last report.
     dropped: usize,
 }
@@ -185,7 +185,7 @@ impl Backlog {
     }
 
     /// The events at `positions`, as a run would tell them.
-    pub fn items(&self, config: &Config, told: &Told, positions: &[usize]) -> Vec<Item> {
+    pub fn items(&self, config: &Config, told: &Told, outages: &Outages, positions: &[usize]) -> Vec<Item> {
         let item = |&at: &usize| {
             let Queued { event, is_forced, .. } = &self.events[at];
             let queued = self.events[..at].iter().rfind(|it| event.replaces(&it.event)).map(|it| &it.event);
@@ -201,7 +201,10 @@ impl Backlog {
                 later.kind != event.kind && !(later.kind == EventKind::AppMaint && event.is_alarm())
             };
             let next = self.events[at + 1..].iter().find(|it| it.event.replaces(event) && ends(&it.event));
-            let mut event = event.clone();
+            // More handlers may have failed while it waited.
+            let is_same = |it: &&Occurrence| it.has_subject_of(event) && it.key() == event.key();
+            let may_grow = !is_forced && next.is_none() && event.is_alarm() && !event.key().is_empty();
+            let mut event = outages.iter().find(|it| may_grow && is_same(it)).unwrap_or(event).clone();
             let began_before = |alarm: &Occurrence, at| alarm.outage.as_ref().is_some_and(|it| it.since < at);
             // The node that told the alarm may have seen more of the outage.
             if let Some(alarm) =

@@ -6,7 +6,7 @@ use crate::delivery::inputs::world::World;
 use crate::limits::REASON_MAX;
 use crate::membership::Member;
 use crate::tags::{Name, to_text};
-use crate::text::{rfc3339, shortened};
+use crate::text::{alike, rfc3339, shortened};
 
 /// The causes of one alarm.
 #[derive(Default)]
@@ -17,12 +17,16 @@ pub struct Causes {
 }
 
 impl Causes {
-    pub fn of_dry_runs(member: &Member) -> Self {
-        let mut causes = Self::default();
+    pub fn of_dry_runs(world: &World<'_>, member: &Member) -> Self {
+        let (mut causes, mut groups) = (Self::default(), Vec::new());
         for (handler, words) in member.tags().each(Name::Retest) {
-            causes.add(handler, format!("its dry run of {handler} fails: {}", to_text(words)));
+            let key = if has_many_apps(world) { &alike::pattern(&to_text(words), &[]) } else { handler };
+            alike::add(&mut groups, key, handler, &to_text(words));
         }
-        causes.key += member.tags().get(Name::RetestHash).unwrap_or_default();
+        for alike::Group { key, names, text } in groups {
+            causes.add(&key, format!("its dry run of {} fails: {text}", alike::few(&names)));
+        }
+        causes.key += member.tags().get(Name::RetestHash).filter(|_| !has_many_apps(world)).unwrap_or("");
         causes
     }
 
@@ -39,6 +43,9 @@ impl Causes {
 
     /// The causes share the room, so that a long one hides no other.
     pub fn text(&self) -> String {
+        if let [_, _, _, .., last] = &self.texts[..] {
+            return format!("{} faults, such as: {last}", self.texts.len());
+        }
         let mut all = String::new();
         for (index, text) in self.texts.iter().enumerate() {
             all += if index > 0 { "; " } else { "" };
@@ -47,6 +54,18 @@ impl Causes {
         }
         all
     }
+}
+
+/// The handlers of many apps fail and recover one by one, for minutes. One more of them is then no news.
+pub fn has_many_apps(world: &World<'_>) -> bool {
+    world.apps.len() > alike::LISTED_MAX
+}
+
+/// The key of an alarm about the handlers `names`. With many apps, `*` stands for any that publish addresses.
+pub fn key_of_handlers(world: &World<'_>, names: &str) -> String {
+    let publishes = |name: &str| world.apps.iter().any(|app| app.by_handler.iter().any(|it| *it.0 == *name));
+    let others = names.split(' ').filter(|name| !publishes(name)).collect::<Vec<_>>().join(" ");
+    if has_many_apps(world) && others != names { others + "*" } else { names.into() }
 }
 
 /// The running servers whose certificate for `app` ends at `until`.

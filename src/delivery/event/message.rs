@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::backlog::Item;
-use super::causes::with_certificate;
+use super::causes::{has_many_apps, with_certificate};
 use super::outages::Outages;
 use super::publication::{Publication, Server};
 use crate::check::cause::Cause;
@@ -13,7 +13,7 @@ use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::records::told::Told;
 use crate::membership::State;
-use crate::text::{rfc3339, shortened, visible};
+use crate::text::{alike, rfc3339, shortened, visible};
 use crate::view::Instance;
 
 /// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them whole.
@@ -29,24 +29,6 @@ pub enum Detail {
     All,
     Cause,
     Fact,
-}
-
-/// A statement about some apps, or about none.
-struct Sentence {
-    apps: Vec<String>,
-    text: String,
-}
-
-impl Sentence {
-    fn new(app: Option<&str>, text: String) -> Self {
-        Self { apps: app.into_iter().map(Into::into).collect(), text }
-    }
-
-    /// Such as `api, web: par1 is down`.
-    fn line(&self) -> String {
-        let colon = if self.apps.is_empty() { "" } else { ": " };
-        visible(&[&self.apps.join(", "), colon, &self.text].concat()).into()
-    }
 }
 
 /// What one run tells.
@@ -91,7 +73,7 @@ impl<'a> Message<'a> {
             ("PICORED_REMINDER", flag(event.is_reminder())),
             ("PICORED_PLANNED", flag(event.is_planned())),
             ("PICORED_OVER", flag(*is_over)),
-            ("PICORED_PUBLISHED", self.publication.describe(self.config)),
+            ("PICORED_PUBLISHED", self.publication.describe(self.config, false)),
             ("PICORED_SUBJECTS", self.subjects()),
             ("PICORED_SUMMARY", summary),
             ("PICORED_TEXT", text),
@@ -137,8 +119,7 @@ impl<'a> Message<'a> {
                     .any(|it| it.has_subject_of(alarm));
                 closed.extend((!has_line).then_some(alarm));
             }
-            let sentences = if self.config.group.is_some() { self.sentences(item) } else { Vec::new() };
-            let sentence = sentences.iter().map(Sentence::line).collect::<Vec<_>>().join("; ");
+            let sentence = self.config.group.map(|_| self.lines(&[item]).join("; ")).unwrap_or_default();
             for (index, subject) in closed.iter().enumerate() {
                 let app = visible(subject.app.as_deref().unwrap_or_default());
                 let node = visible(&subject.node);
@@ -175,8 +156,33 @@ impl<'a> Message<'a> {
         (summary, lines.join("\n"))
     }
 
+    /// Makes one line of the sentences that differ only in the app, such as `api, web: par1 is down`.
     fn lines(&self, shown: &[&Item]) -> Vec<String> {
-        join_apps(shown.iter().flat_map(|item| self.sentences(item)).collect(), self.detail)
+        let (mut groups, mut lines) = (Vec::new(), Vec::new());
+        shown.iter().for_each(|item| self.add_sentences(item, &mut groups));
+        for alike::Group { names, text, .. } in groups {
+            let mut apps: Vec<String> = Vec::new();
+            for name in names {
+                if !name.is_empty() && !apps.contains(&name) {
+                    apps.insert(apps.partition_point(|it| *it < name), name);
+                }
+            }
+            let mut names = alike::few(&apps);
+            if self.detail != Detail::All && apps.len() > 1 && names.len() > APPS_WIDTH_MAX {
+                names = format!("{} apps", apps.len());
+            }
+            lines.push(
+                visible(&[names.as_str(), if apps.is_empty() { "" } else { ": " }, &text].concat()).into(),
+            );
+        }
+        lines
+    }
+
+    /// What `text` says apart from `app` and its handlers.
+    fn pattern(&self, app: &str, text: &str) -> String {
+        let mut names = vec![app];
+        self.publication.jobs_of(app).for_each(|(config, _)| names.push(&config.name));
+        alike::pattern(text, &names)
     }
 
     /// The first sentence, as long as a subject may be.
@@ -198,6 +204,10 @@ impl<'a> Message<'a> {
 
     /// The causes and times, the handlers' own words, and what is published.
     fn add_details(&self, shown: &[&Item], lines: &mut Vec<String>) {
+        let (is_short, mut groups) = (has_many_apps(self.publication.world), Vec::new());
+        let mut add = |key: String, app: &str, line: String| {
+            alike::add(&mut groups, if is_short { &key } else { &line }, &visible(app), &line);
+        };
         for Item { event, .. } in shown {
             let Some(outage) = event.outage.as_ref().filter(|it| it.since > 0) else { continue };
             let of_app = event.app.as_ref().map(|app| format!("{} on ", visible(app))).unwrap_or_default();
@@ -205,7 +215,9 @@ impl<'a> Message<'a> {
             let from = if until.is_empty() { "since" } else { "from" };
             let node = visible(&event.node);
             let since = date(outage.since);
-            lines.push(format!("{of_app}{node}, {from} {since}{until} UTC: {}", outage.why));
+            let app = event.app.as_deref().unwrap_or_default();
+            let key = [&*node, from, event.kind.as_str()].concat() + &self.pattern(app, &outage.why);
+            add(key, app, format!("{of_app}{node}, {from} {since}{until} UTC: {}", outage.why));
         }
         for app in self.publication.apps(self.config) {
             let concerns = |it: &&Item| it.event.app.as_ref().is_none_or(|name| *name == app.name);
@@ -215,27 +227,29 @@ impl<'a> Message<'a> {
             for (config, job) in self.publication.jobs_of(&app.name) {
                 if let Some(said) = job.said().filter(|said| !said.words().is_empty()) {
                     let how = if said.ok { "said".into() } else { format!("failed on {}", said.node) };
-                    lines.push(format!("{} for {} {how}: {}", config.name, app.name, said.words()));
+                    let key = self.pattern(&app.name, &said.words()) + if said.ok { "" } else { "!" };
+                    add(key, &app.name, format!("{} for {} {how}: {}", config.name, app.name, said.words()));
                 }
             }
         }
-        let published = self.publication.describe(self.config);
+        groups.iter().for_each(|group| lines.push(alike::line(group)));
+        let published = self.publication.describe(self.config, is_short);
         lines.extend((!published.is_empty()).then(|| format!("published: {}", visible(&published))));
     }
 
     /// One sentence for each published app that the event concerns, or else a single one.
-    fn sentences(&self, item: &Item) -> Vec<Sentence> {
+    fn add_sentences(&self, item: &Item, groups: &mut Vec<alike::Group>) {
         let event = &item.event;
         let is_past = item.is_over && event.is_alarm();
         let servers = if item.is_over { Vec::new() } else { self.publication.servers(self.config, event) };
         if event.outage.as_ref().is_some_and(|outage| outage.was_cut) {
             let after = self.length(event).map(|secs| format!(" after {}", spoken(secs))).unwrap_or_default();
             let text = format!("{} reaches {} again{after}", self.publication.world.node, event.node);
-            return vec![Sentence::new(None, text)];
+            return alike::add(groups, &text, "", &text);
         }
         if servers.is_empty() {
             let state = if is_past { self.past(event) } else { self.state(item) };
-            return vec![Sentence::new(event.app.as_deref(), state)];
+            alike::add(groups, &state, event.app.as_deref().unwrap_or_default(), &state);
         }
         let text = |server: &Server<'_>| match server.site_answers() {
             Some(true) if !event.is_planned() => {
@@ -248,7 +262,20 @@ impl<'a> Message<'a> {
             }
             _ => self.state(item) + &self.outcome(event, server),
         };
-        servers.iter().map(|server| Sentence::new(Some(&server.app.name), text(server))).collect()
+        for server in &servers {
+            let (app, text) = (&server.app.name, text(server));
+            let mut key = text.clone();
+            // Causes and obstacles may name the site or its handler.
+            if has_many_apps(self.publication.world) && server.site_answers() != Some(true) {
+                let fact = Self { detail: Detail::Fact, ..*self };
+                key = fact.state(item) + &self.pattern(app, event.why());
+                key += &match server.lags() {
+                    true => fact.outcome(event, server) + &self.pattern(app, &server.obstacle()),
+                    false => self.outcome(event, server),
+                };
+            }
+            alike::add(groups, &key, app, &text);
+        }
     }
 
     /// Such as `par1 is down (HTTP 502)`.
@@ -374,29 +401,10 @@ impl<'a> Message<'a> {
 fn urgency(item: &Item) -> (bool, bool, bool) {
     let event = &item.event;
     let is_open = event.is_alarm() && !item.is_over;
+    let is_warning = matches!(event.kind.topic(), EventKind::CertificateExpiring | EventKind::RetestFailing);
     // A node without a quorum may be wrong about the others.
-    let is_outage = !event.kind.is_local() && event.kind.topic() != EventKind::CertificateExpiring;
+    let is_outage = !event.kind.is_local() && !is_warning;
     (is_open && !event.is_planned(), is_open && event.kind == EventKind::NoQuorum, is_outage)
-}
-
-/// Makes one line of the sentences that differ only in the app.
-fn join_apps(sentences: Vec<Sentence>, detail: Detail) -> Vec<String> {
-    let mut joined: Vec<Sentence> = Vec::new();
-    for sentence in sentences {
-        match (joined.iter_mut().find(|known| known.text == sentence.text), &sentence.apps[..]) {
-            (Some(Sentence { apps, .. }), [app]) if apps.contains(app) => {}
-            (Some(Sentence { apps, .. }), [app]) => {
-                apps.insert(apps.partition_point(|it| it < app), app.clone())
-            }
-            _ => joined.push(sentence),
-        }
-    }
-    for Sentence { apps, .. } in &mut joined {
-        if detail != Detail::All && apps.len() > 1 && apps.join(", ").len() > APPS_WIDTH_MAX {
-            *apps = vec![format!("{} apps", apps.len())];
-        }
-    }
-    joined.iter().map(Sentence::line).collect()
 }
 
 /// The cause, without the count of a check's failures.

@@ -46,6 +46,8 @@ pub use publication::Publication;
 const ALARM_WAIT_MAX: Duration = Duration::from_secs(90);
 /// The same for other messages. A server that returns has to pass its checks and `hold_up`.
 const RECOVERY_WAIT_MAX: Duration = Duration::from_secs(180);
+/// The same for news about the handlers of many apps. It covers their longest backoff, and a round of dry runs.
+const HANDLERS_WAIT: Duration = Duration::from_secs(360);
 /// A standby keeps an outage that is over for this long, because the runner may have died unnoticed.
 const STANDBY_KEEPS: Duration = Duration::from_secs(60);
 /// A runner that has been idle for this long is not between two attempts, nor waiting for a record.
@@ -369,7 +371,7 @@ impl EventQueue {
             turn.world.allows(config.place).map_err(|reason| Waiting::Safety(reason.clone()))?;
             return Err(Some(self.state.left_to(turn.now, runner)));
         }
-        let items = self.backlog.items(config, &self.told, &positions);
+        let items = self.backlog.items(config, &self.told, findings.outages, &positions);
         let is_local = items.iter().all(|item| item.event.kind.is_local());
         let other_run = match is_local {
             true => self.state.orphan_until.map(|until| Waiting::Orphan { until }),
@@ -379,7 +381,7 @@ impl EventQueue {
         let of_run = [
             self.state.backoff(),
             self.state.min_interval(config),
-            group(config, findings, &items, ready_since),
+            self.group(config, findings.publication, &items, ready_since),
         ];
         let timers = is_run.then_some(of_run).into_iter().flatten().chain([other_run]);
         let missing = self.replica.missing.iter().find(|(_, missing)| !turn.has_reached(missing.lost_at));
@@ -389,6 +391,25 @@ impl EventQueue {
             None => Ok(items),
             waiting => Err(waiting),
         }
+    }
+
+    /// The wait of the setting `group`, which is longer while the published set is about to follow.
+    fn group(&self, config: &Config, dns: Publication<'_>, items: &[Item], from: Instant) -> Option<Waiting> {
+        let (group, told) = (config.group?, &self.told);
+        let current = || items.iter().filter(|item| item.is_wanted && !item.is_over);
+        // Many handlers fail, and catch up again, one by one. Other news ends that wait, and gets its own.
+        let slow = [EventKind::HandlerFailing, EventKind::RetestFailing];
+        let lags = || told.iter().any(|word| word.awaits_set && dns.lags(config, &word.event));
+        let is_slow = |it: &Item| slow.contains(&it.event.kind.topic()) || (told.has(&it.event) && lags());
+        let is_news = |it: &&Item| it.is_wanted && !is_slow(it);
+        let until = match causes::has_many_apps(dns.world).then(|| items.iter().find(is_news)) {
+            Some(None) => return Some(Waiting::Group { until: from + group + HANDLERS_WAIT }),
+            Some(Some(news)) => from.max(self.backlog.events[news.position].seen) + group,
+            None => from + group,
+        };
+        let is_pending = |it: &Item| dns.servers(config, &it.event).iter().any(|it| it.is_pending());
+        let longer = if current().any(|it| it.event.is_alarm()) { ALARM_WAIT_MAX } else { RECOVERY_WAIT_MAX };
+        Some(Waiting::Group { until: if current().any(is_pending) { until + longer } else { until } })
     }
 
     fn wait(&mut self, turn: &mut Turn<'_>, config: &Config, waiting: Option<Waiting>) -> Option<Run> {
@@ -566,15 +587,6 @@ pub fn test_variables(config: &Config, findings: Findings<'_>, event: Occurrence
     let items = [Item { position: 0, event, is_over: false, is_wanted: true }];
     Message { config, publication, outages, told: &Told::default(), items: &items, detail: Detail::All }
         .variables()
-}
-
-/// The wait of the setting `group`, which is longer while the published set is about to follow.
-fn group(config: &Config, findings: Findings<'_>, items: &[Item], since: Instant) -> Option<Waiting> {
-    let current = || items.iter().filter(|item| item.is_wanted && !item.is_over).map(|item| &item.event);
-    let is_pending = |event| findings.publication.servers(config, event).iter().any(|it| it.is_pending());
-    let until = since + config.group?;
-    let longer = if current().any(Occurrence::is_alarm) { ALARM_WAIT_MAX } else { RECOVERY_WAIT_MAX };
-    Some(Waiting::Group { until: if current().any(is_pending) { until + longer } else { until } })
 }
 
 /// The addresses that come with an event of `app`, and the value of `PICORED_GUARD`. If the app has exactly one shared

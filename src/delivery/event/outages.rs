@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use super::causes::{Causes, with_certificate};
+use super::causes::{Causes, key_of_handlers, with_certificate};
 use crate::check::AppState;
 use crate::check::cause::Cause;
 use crate::delivery::inputs::event_kind::{EventKind, Role};
@@ -218,7 +218,7 @@ impl Outages {
                 (plan_of_node(turn, withdrawals, member), why_failed(world.apps, &member.name).into())
             }
             (EventKind::RetestFailing, _) => {
-                causes = Causes::of_dry_runs(member);
+                causes = Causes::of_dry_runs(world, member);
                 (None, causes.text())
             }
             (EventKind::CertificateExpiring, Some(app)) => {
@@ -236,7 +236,7 @@ impl Outages {
                 (withdrawn(withdrawals, member, app), why.unwrap_or("its checks fail".into()))
             }
             _ => {
-                causes.key += self.own(kind, app).map_or("", |own| &own.key);
+                causes.key = key_of_handlers(world, self.own(kind, app).map_or("", |own| &own.key));
                 let plan = (kind == EventKind::NoQuorum).then(|| self.plan_of_quorum()).flatten();
                 (plan, self.own(kind, app).map(|own| own.why.to_string()).unwrap_or_default())
             }

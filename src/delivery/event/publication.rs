@@ -9,6 +9,7 @@ use crate::delivery::job::Job;
 use crate::delivery::records::record::Said;
 use crate::safety::Reason;
 use crate::safety::addresses::Address;
+use crate::text::alike;
 use crate::view::Instance;
 
 /// All jobs of this node.
@@ -61,9 +62,10 @@ impl<'a> Publication<'a> {
         self.servers(config, event).iter().any(Server::lags)
     }
 
-    /// Such as `mail: fra1; web: fra1 par1 (down, to be removed), not yet nyc1`.
-    pub fn describe(self, config: &'a Config) -> String {
-        let of_app = |app: &'a AppDecision| {
+    /// Such as `mail: fra1; web: fra1 par1 (down, to be removed), not yet nyc1`. `is_short` joins the apps that agree.
+    pub fn describe(self, config: &'a Config, is_short: bool) -> String {
+        let mut groups = Vec::new();
+        for app in self.apps(config) {
             let sets = || self.jobs_of(&app.name).filter_map(|(_, job)| job.record().published.as_deref());
             let mut nodes: Vec<&str> = sets().flatten().map(|address| &*address.node).collect();
             nodes.sort_unstable();
@@ -82,9 +84,11 @@ impl<'a> Publication<'a> {
                 |it: &&Instance| it.is_good() && !nodes.contains(&&*it.node) && is_desired(app, it);
             let coming: Vec<&str> = app.instances.iter().filter(is_coming).map(|it| &*it.node).collect();
             let not_yet = if coming.is_empty() { "" } else { ", not yet " };
-            format!("{}: {servers}{not_yet}{}", app.name, coming.join(" "))
-        };
-        self.apps(config).map(of_app).collect::<Vec<_>>().join("; ")
+            let text = [&servers, not_yet, &coming.join(" ")].concat();
+            alike::add(&mut groups, if is_short { &text } else { &app.name }, &app.name, &text);
+        }
+        let parts = groups.iter().map(|it| [&alike::few(&it.names), ": ", &it.text].concat());
+        parts.collect::<Vec<_>>().join("; ")
     }
 }
 

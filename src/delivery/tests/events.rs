@@ -397,3 +397,118 @@ fn local_events_are_delivered_after_a_minute_despite_a_failed_self_check() {
         assert_eq!(told(&mut scene, 0).len(), runs, "{other}");
     }
 }
+
+/// Sites with a DNS handler each, and the handler `mail` as `init` writes it.
+fn many_sites(count: u8) -> Scene {
+    let site = |n: u8| format!("shop-{}{}", char::from(b'a' + n / 8), char::from(b'a' + n % 8)).into();
+    let apps: Vec<Box<str>> = (0..count).map(site).collect();
+    let dns = |app: &str| Config { name: format!("dns-{app}").into(), apps: vec![app.into()], ..sync_one() };
+    let mut configs: Vec<Config> = apps.iter().map(|app| dns(app)).collect();
+    let mail = Config { name: "mail".into(), apps, group: Some(secs(20)), ..event(Place::OnePerSide) };
+    configs.push(mail.clone());
+    let mut scene = Scene::new(mail).other("n3", &[]);
+    scene.delivery = Delivery::new(OWN.into(), &configs, 1, Instant::ZERO);
+    scene.goal = Some(vec![1, 2, 3]);
+    assert_eq!(mails(&mut scene, 60, 0), [""; 0]);
+    scene
+}
+
+/// Gives n3 a tag for each of the first `count` sites. `@` stands for the site.
+fn tag_sites(scene: &mut Scene, count: u8, name: &str, value: &str) {
+    let mut bytes = vec![0xff, 0xde, 0, count];
+    for app in &scene.apps[..count.into()] {
+        bytes.extend(&meta(&[(name.replace('@', app), value.replace('@', app))])[2..]);
+    }
+    scene.member("n3").meta = bytes.into();
+    scene.member("n3").incarnation += 1;
+}
+
+/// The summary and text of each mail in this time. A DNS run takes two seconds, and ends with `code`.
+fn mails(scene: &mut Scene, seconds: u64, code: i32) -> Vec<String> {
+    let mut mails = Vec::new();
+    for _ in 0..seconds / 2 {
+        scene.now += secs(2);
+        for (id, run) in scene.runs() {
+            let is_mail = &*run.handler == "mail";
+            mails.extend(
+                is_mail.then(|| [env(&run, "PICORED_SUMMARY"), env(&run, "PICORED_TEXT")].join("\n")),
+            );
+            let said = format!("{}.example: code {code}", env(&run, "PICORED_APP"));
+            scene.delivery.handle_exit(
+                scene.now,
+                id,
+                Exit::Code(if is_mail { 0 } else { code }),
+                said.as_bytes(),
+            );
+        }
+        scene.look();
+    }
+    mails
+}
+
+#[track_caller]
+fn one_short_mail(mails: &[String], subject: &str, part: &str) {
+    let is_right = |mail: &str| mail.starts_with(subject) && mail.contains(part) && mail.len() < 700;
+    assert!(matches!(mails, [mail] if is_right(mail)), "{mails:#?}");
+}
+
+#[test]
+fn many_sites_that_go_and_return_together_make_one_short_mail_each_time() {
+    let mut scene = many_sites(64);
+    tag_sites(&mut scene, 64, "a.@", "down");
+    scene.goal = Some(vec![1, 2]);
+    one_short_mail(
+        &mails(&mut scene, 80, 0),
+        "64 apps: n3 is down (its checks fail) and was removed",
+        "and 62 more: n1 n2",
+    );
+    tag_sites(&mut scene, 64, "a.@", "up");
+    scene.goal = Some(vec![1, 2, 3]);
+    one_short_mail(&mails(&mut scene, 80, 0), "64 apps: n3 is back", "all is well");
+    (scene.member("n3").state, scene.failed) = (MemberState::Dead, vec![3]);
+    scene.goal = Some(vec![1, 2]);
+    one_short_mail(&mails(&mut scene, 80, 0), "64 apps: n3 is down", "was removed; 2 of 3 servers serve");
+}
+
+#[test]
+fn many_sites_that_dns_follows_late_make_one_more_mail() {
+    let mut scene = many_sites(12);
+    tag_sites(&mut scene, 12, "a.@", "down");
+    scene.goal = Some(vec![1, 2]);
+    one_short_mail(&mails(&mut scene, 200, 1), "12 apps: n3 is down", "STILL PUBLISHED: dns-shop-aa fails");
+    one_short_mail(&mails(&mut scene, 900, 0), "12 apps: n3 is down", "was removed");
+}
+
+#[test]
+fn dry_runs_of_many_sites_that_fail_one_by_one_make_one_mail() {
+    let mut scene = many_sites(12);
+    let mut change = |counts: &[u8], words| {
+        let mut all = Vec::new();
+        for &count in counts {
+            tag_sites(&mut scene, count, "w.h.dns-@", words);
+            all.extend(mails(&mut scene, 60, 0));
+        }
+        [all, mails(&mut scene, 400, 0)].concat()
+    };
+    one_short_mail(
+        &change(&[1, 2, 7, 12], "@.example: bad key"),
+        "n3 is unable to take over",
+        "and 10 more fails",
+    );
+    one_short_mail(&change(&[12], "@.example: no zone"), "n3 is unable to take over", "no zone");
+    one_short_mail(
+        &change(&[7, 2, 1, 0], "@.example: no zone"),
+        "n3 passes its dry runs again",
+        "all is well",
+    );
+}
+
+#[test]
+fn a_server_that_dies_while_news_of_dry_runs_waits_is_told_once_dns_has_followed() {
+    let mut scene = many_sites(12);
+    tag_sites(&mut scene, 12, "w.h.dns-@", "bad key");
+    assert_eq!(mails(&mut scene, 200, 0), [""; 0]);
+    (scene.member("n3").state, scene.failed) = (MemberState::Dead, vec![3]);
+    scene.goal = Some(vec![1, 2]);
+    one_short_mail(&mails(&mut scene, 30, 0), "12 apps: n3 is down", "was removed");
+}

@@ -79,7 +79,7 @@ pub enum Problem<'a> {
         handler: &'a str,
     },
     Certificate {
-        app: &'a str,
+        app: String,
         nodes: Vec<String>,
         left: Duration,
     },

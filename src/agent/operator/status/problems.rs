@@ -18,6 +18,7 @@ use crate::safety::Reason;
 use crate::safety::addresses::has_instance;
 use crate::safety::outside::Reports;
 use crate::tags::Name;
+use crate::text::alike;
 use crate::view::Instance;
 
 impl<'a> View<'a> {
@@ -95,6 +96,7 @@ impl<'a> View<'a> {
 
     /// The servers that share a certificate are one problem.
     fn doors_and_certificates(&'a self, problems: &mut Vec<Problem<'a>>) {
+        let mut certificates = Vec::new();
         for member in self.membership.members().filter(|member| member.state.is_running()) {
             if let Some(handler) = member.tags().get(Name::Door)
                 && member.name != self.identity.node
@@ -102,26 +104,13 @@ impl<'a> View<'a> {
                 problems.push(Problem::DoorClosed { node: Some(&member.name), handler });
             }
             for (app, until) in member.tags().each(Name::Certificate) {
-                let secs =
-                    until.parse::<u64>().unwrap_or_default().saturating_sub(self.wall.unix_secs(self.now));
-                let left = Duration::from_secs(secs);
-                let same = problems.iter_mut().find_map(|problem| match problem {
-                    Problem::Certificate { app: its, nodes, left: its_left }
-                        if (*its, *its_left) == (app, left) =>
-                    {
-                        Some(nodes)
-                    }
-                    _ => None,
-                });
-                match same {
-                    Some(nodes) => nodes.push(member.name.to_string()),
-                    None => problems.push(Problem::Certificate {
-                        app,
-                        nodes: vec![member.name.to_string()],
-                        left,
-                    }),
-                }
+                alike::add(&mut certificates, &[app, " ", until].concat(), &member.name, app);
             }
+        }
+        for alike::Group { key, text: app, names: nodes } in certificates {
+            let until: u64 = key[app.len() + 1..].parse().unwrap_or_default();
+            let left = Duration::from_secs(until.saturating_sub(self.wall.unix_secs(self.now)));
+            problems.push(Problem::Certificate { app, nodes, left });
         }
     }
 
