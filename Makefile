@@ -99,6 +99,11 @@ visitors: ## measure which requests of real clients fail (QUICK=1: short; PARTS=
 	@$(if $(PICORED),,scripts/dev/static)
 	@scripts/dev/visitors $(PARTS)
 
+many: ## measure up to 64 sites on three servers, and up to 256 servers (PARTS=sites or servers)
+	@scripts/dev/setup failover
+	@$(if $(PICORED),,scripts/dev/static)
+	@scripts/dev/many $(PARTS)
+
 install: ## install on this machine (DESTDIR=, PREFIX=/usr/local); scripts/install HOST... uses ssh
 	@scripts/install-local "$(DESTDIR)" "$(PREFIX)"
 
@@ -106,4 +111,4 @@ help: ## print this list
 	@sed -n 's/^\([a-z]*\): ## \(.*\)/  make \1\t\2/p' Makefile | expand -t 20
 	@printf '\nAdd FIGURES=tests/FIGURES.md to a target that measures, and it records its results there.\n'
 
-.PHONY: all demo test quick handlers interop acceptance soak supervision check sim fuzz static dist rss hot scale bench failover visitors install help
+.PHONY: all demo test quick handlers interop acceptance soak supervision check sim fuzz static dist rss hot scale bench failover visitors many install help

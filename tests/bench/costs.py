@@ -67,6 +67,17 @@ def own_cpu_ms(pid: int) -> float:
     return int(pathlib.Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1e6
 
 
+def children_cpu_ms(pid: int) -> float:
+    """The CPU time of the children that have ended, in steps of 10 ms."""
+    return sum(map(int, stat(pid)[13:15])) * 1000 / TICKS
+
+
+def own_memory(pid: int) -> dict[str, int]:
+    """The kinds of memory of one process in KiB, such as Rss and Anonymous."""
+    lines = pathlib.Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()[1:]
+    return {line.split(":")[0]: int(line.split()[1]) for line in lines}
+
+
 def peak_kib(pid: int) -> int:
     """The most resident memory that one process has had."""
     return int(pathlib.Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0])
@@ -99,8 +110,7 @@ def memory(pid: int) -> tuple[int, int, int]:
     sums: collections.Counter[str] = collections.Counter()
     for one in family(pid):
         with skip_if_ended(one, pid):
-            for line in pathlib.Path(f"/proc/{one}/smaps_rollup").read_text().splitlines()[1:]:
-                sums[line.split(":")[0]] += int(line.split()[1])
+            sums.update(own_memory(one))
     return sums["Rss"], sums["Pss"], sums["Anonymous"]
 
 

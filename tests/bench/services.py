@@ -17,7 +17,9 @@ def find(program: str) -> str:
 
 def nginx(program: str, folder: pathlib.Path, listen: str, more: str = "") -> list[str]:
     """Returns the command for a single nginx process that serves `folder`. `more` goes into its server block."""
-    return nginx_with(program, folder, f"server {{ listen {listen}; default_type text/plain; root {folder}; {more} }}")
+    server = f"server {{ listen {listen}; default_type text/plain; root {folder}; {more} }}"
+    # Three servers may each check 64 sites at once.
+    return nginx_with(program, folder, server, connections=256)
 
 
 def nginx_with(program: str, folder: pathlib.Path, http: str, connections: int = 64) -> list[str]:

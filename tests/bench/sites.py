@@ -29,6 +29,7 @@ BALANCER = 4
 DNS = "10.77.0.53"
 # RFC 6891: a record that allows an answer of 1,232 bytes, enough for 64 addresses.
 EDNS = b"\0\0\x29\x04\xd0\0\0\0\0\0\0"
+TYPE_A, TYPE_SOA = 1, 6
 POLL = 0.1
 # picored ignores failed checks for 30 s after its start.
 GRACE = 32
@@ -47,16 +48,21 @@ class Picored(peers.Picored):
     def __init__(self, program: str, handler: Mapping[str, object], app: Mapping[str, object]) -> None:
         self.program, self.handler, self.app = program, handler, app
 
-    def argv(self, node: peers.Node, join: list[str], drill: bool) -> list[str]:
+    def shared(self, join: list[str]) -> dict[str, object]:
+        """The settings that all servers have in common."""
         web: dict[str, object] = {"checks": [{"http": "http://127.0.0.1:80/"}]}
-        config = {
-            "node": node.name,
-            "bind": f"{node.address}:{peers.PORT}",
+        return {
             "join": join[:3],
-            "keys": [peers.KEY],
             "apps": {"web": {**web, **self.app}},
             "handlers": {"dns": self.handler},
             "safety": {"witness": [f"tcp://{DNS}:53"] if len(join) == 2 else []},
+        }
+
+    def argv(self, node: peers.Node, join: list[str], drill: bool) -> list[str]:
+        config = self.shared(join) | {
+            "node": node.name,
+            "bind": f"{node.address}:{peers.PORT}",
+            "keys": [peers.KEY],
             "state": f"{node.folder}/state.json",
             "control": f"{node.folder}/picored.sock",
         }
@@ -166,11 +172,14 @@ class World:
         argv, self.env = services.named(shutil.which("named") or "named", folder / "dns", DNS, 53, "zonesub")
         subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
+    def handler_for(self, name: str) -> dict[str, object]:
+        return {"mode": "sync", "run": [self.handler], "env": dict(self.env, DNS_NAME=name)}
 
-def resolve(name: str) -> set[str] | None:
-    """Returns the name's IPv4 addresses, or None if BIND does not answer. dig is too slow to poll with."""
+
+def look_up(name: str, kind: int) -> tuple[int, bytes] | None:
+    """Returns the number of answers and their bytes, or None if BIND does not answer. dig is too slow to poll with."""
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
-    query = b"\0\0\0\0\0\1\0\0\0\0\0\1" + labels + b"\0\0\1\0\1"
+    query = b"\0\0\0\0\0\1\0\0\0\0\0\1" + labels + bytes([0, 0, kind, 0, 1])
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
         udp.settimeout(1)
         try:
@@ -178,9 +187,17 @@ def resolve(name: str) -> set[str] | None:
             reply = udp.recv(1232)
         except OSError:
             return None
-    # RFC 1035, 4.1: the answers follow the question. With a compressed name each has 16 bytes, the address last.
-    ends = (len(query) + 16 * i for i in range(1, 1 + int.from_bytes(reply[6:8])))
-    return {socket.inet_ntoa(reply[end - 4 : end]) for end in ends}
+    # RFC 1035, 4.1: the answers follow the question.
+    return int.from_bytes(reply[6:8]), reply[len(query) :]
+
+
+def resolve(name: str) -> set[str] | None:
+    """Returns the name's IPv4 addresses, or None if BIND does not answer."""
+    if not (found := look_up(name, TYPE_A)):
+        return None
+    count, answers = found
+    # With a compressed name each answer has 16 bytes, the address last.
+    return {socket.inet_ntoa(answers[16 * i + 12 : 16 * i + 16]) for i in range(count)}
 
 
 class Process(peers.Node):
@@ -204,22 +221,23 @@ class Process(peers.Node):
 class Cluster:
     """`verdicts` has what each program said about the servers. For picored, those are the changes in DNS."""
 
+    network = wire.Wire
+
     def __init__(
         self, world: World, name: str, size: int, app: Mapping[str, object], compared: bool, log: pathlib.Path
     ) -> None:
         self.world, self.folder, self.name = world, world.folder / name, f"{name}.{services.ZONE}"
         self.log_file, self.began, self.closed = log, time.monotonic(), False
         self.servers = range(1, size + 1)
-        handler = {"mode": "sync", "run": [world.handler], "env": dict(world.env, DNS_NAME=self.name)}
         # One cluster at a time, so that the starts do not delay the clusters that are being measured.
         with world.starting:
-            self.wire = wire.Wire(world.free.pop(0), BALANCER if compared else size)
+            self.wire = self.network(world.free.pop(0), BALANCER if compared else size)
             if size > BALANCER:
                 self.wire.fix_neighbours()
             self._route_to_dns()
             self.addresses = [self.wire.address(i) for i in self.servers]
             self.web = {i: Process(self, Nginx(ROOT), i) for i in self.servers}
-            self.picored = {i: Process(self, Picored(world.program, handler, app), i) for i in self.servers}
+            self.picored = {i: Process(self, self._kind(app), i) for i in self.servers}
             self.others = [Process(self, kind(ROOT), BALANCER) for kind in OTHERS if compared]
             self.processes = [*self.web.values(), *self.picored.values(), *self.others]
             for process in self.processes:
@@ -229,9 +247,12 @@ class Cluster:
         self.watcher = threading.Thread(target=self._watch_dns, daemon=True)
         self.watcher.start()
 
+    def _kind(self, app: Mapping[str, object]) -> Picored:
+        return Picored(self.world.program, self.world.handler_for(self.name), app)
+
     def _route_to_dns(self) -> None:
-        gateway = self.wire.address(254)
-        wire.ip(f"addr add {gateway}/24 dev b{self.wire.number}\n")
+        gateway = self.wire.address(self.wire.router)
+        wire.ip(f"addr add {gateway}/{self.wire.prefix} dev b{self.wire.number}\n")
         for i in self.servers:
             with self.wire.within(i):
                 wire.ip(f"route add {DNS} via {gateway}\n")

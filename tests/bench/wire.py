@@ -1,4 +1,4 @@
-"""The networks of scripts/dev/bench and scripts/dev/failover: one network namespace per node, joined by a bridge.
+"""The networks of the benchmarks: one network namespace per node, joined by a bridge.
 
 The benchmark runs in its own network, mount and process namespaces (see `alone`). The kernel therefore removes all
 of its networks and processes when it ends.
@@ -71,6 +71,8 @@ class Wire:
     """Nodes 1 to `count` at 10.77.NUMBER.I on one bridge."""
 
     home = 0  # descriptor of the original network namespace, once it is open
+    prefix = 24
+    router = 254  # the place that is kept for the bridge
 
     def __init__(self, number: int, count: int) -> None:
         self.number, self.count = number, count
@@ -92,7 +94,7 @@ class Wire:
         for i in nodes:
             with self.within(i):
                 pathlib.Path("/proc/sys/net/ipv6/conf/all/disable_ipv6").write_text("1")
-                ip(f"link set lo up\nlink set eth0 up\naddr add {self.address(i)}/24 dev eth0\n")
+                ip(f"link set lo up\nlink set eth0 up\naddr add {self.address(i)}/{self.prefix} dev eth0\n")
 
     def address(self, i: int) -> str:
         return f"10.77.{self.number}.{i}"
@@ -173,7 +175,7 @@ class Wire:
 
     def fix_neighbours(self) -> None:
         """Replaces ARP. All namespaces share a limit of 1,024 learned entries, and 64 nodes need four times as many."""
-        macs = {i: f"02:00:00:00:{self.number:02x}:{i:02x}" for i in self.spaces}
+        macs = {i: f"02:00:00:{self.number:02x}:{i // 256:02x}:{i % 256:02x}" for i in self.spaces}
         for i in self.spaces:
             entries = (f"neigh add {self.address(j)} lladdr {macs[j]} dev eth0 nud permanent\n" for j in macs if j != i)
             with self.within(i):
@@ -194,6 +196,15 @@ class Wire:
             "".join(f"link del v{self.number}-{i}\nnetns del {self.number}-{i}\n" for i in self.spaces)
             + f"link del b{self.number}\n"
         )
+
+
+class WideWire(Wire):
+    """Has room for the 1,023 ports of a bridge, in 10.NUMBER.0.0/16. NUMBER must not be 77."""
+
+    prefix, router = 16, 1024
+
+    def address(self, i: int) -> str:
+        return f"10.{self.number}.{i // 50}.{100 + i % 50}"
 
 
 class Web:
