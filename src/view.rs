@@ -95,7 +95,7 @@ impl Instance {
 
 /// The instances of `app` among `members`, sorted by node. Members without an `a.APP` tag have none.
 pub fn instances<'a>(app: &str, members: impl Iterator<Item = &'a Member>) -> Vec<Instance> {
-    let (mut found, mut withdrawn) = (Vec::new(), Vec::new());
+    let (mut found, mut withdrawn) = (Vec::with_capacity(members.size_hint().0), Vec::new());
     for member in members {
         found.extend(instance(app, member));
         if member.state.is_running() {

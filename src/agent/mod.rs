@@ -163,6 +163,8 @@ pub struct Agent {
     rules: NodeRules,
     /// Something changed that apps or handlers may depend on.
     dirty: bool,
+    /// Frequent inputs cause no pass before this.
+    rests_until: Instant,
     /// The metadata that this node last announced.
     meta: Vec<u8>,
     transitions: Transitions,
@@ -258,6 +260,7 @@ impl Agent {
             decisions: Vec::new(),
             rules,
             dirty: true,
+            rests_until: now,
             meta,
             transitions: Transitions::default(),
             shutdown: Shutdown::Not,
@@ -293,7 +296,7 @@ impl Agent {
     pub fn handle_persisted(&mut self, now: Instant, result: Result<(), String>) {
         self.begin(now);
         self.persisted(now, result);
-        self.finish(now);
+        self.finish_frequent(now);
     }
     /// Takes the Unix time at `now`. The driver reports it at the start and periodically.
     pub fn handle_wall_clock(&mut self, now: Instant, unix: Duration) {
@@ -307,7 +310,7 @@ impl Agent {
         self.begin(now);
         self.membership.handle_packet(now, from, packet);
         self.log_bad_input(now, from);
-        self.finish(now);
+        self.finish_frequent(now);
     }
     pub fn handle_send_error(&mut self, now: Instant, to: SocketAddr, error: SendError) {
         self.begin(now);
@@ -320,7 +323,7 @@ impl Agent {
         self.begin(now);
         let id = self.membership.accept_stream(now, from);
         self.log_bad_input(now, from);
-        self.finish(now);
+        self.finish_frequent(now);
         id
     }
     /// A connection came in for which the driver has no room.
@@ -335,7 +338,7 @@ impl Agent {
         let from = self.membership.stream_peer(id).unwrap_or(UNKNOWN_SOURCE); // before it is closed
         self.membership.handle_stream(now, id, event);
         self.log_bad_input(now, from);
-        self.finish(now);
+        self.finish_frequent(now);
     }
     pub fn handle_resolved(&mut self, now: Instant, id: ResolveId, addresses: &[IpAddr], error: &str) {
         self.begin(now);
@@ -348,7 +351,7 @@ impl Agent {
         if let Some(owner) = self.attempts.end(id) {
             self.attempt_ended(now, owner, outcome);
         }
-        self.finish(now);
+        self.finish_frequent(now);
     }
     /// Takes the answer to [`Agent::poll_listener`]: whether a socket on this machine listens at `addr`.
     pub fn handle_listener(&mut self, now: Instant, addr: SocketAddr, exists: bool) {
@@ -356,7 +359,7 @@ impl Agent {
         for (place, own) in (0..).zip(&mut self.apps) {
             own.app.handle_listener(now, addr, exists, EARLY_CHECKS_APART * place);
         }
-        self.finish(now);
+        self.finish_frequent(now);
     }
     /// A handler's run ended; `output` is the end of what it printed.
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: Exit, output: &[u8]) {
@@ -366,7 +369,7 @@ impl Agent {
             None => self.delivery.handle_exit(now, id, exit, output),
         }
         self.dirty = true;
-        self.finish(now);
+        self.finish_frequent(now);
     }
     /// A line from a client of the control socket, without its newline.
     pub fn handle_request(&mut self, now: Instant, client: ClientId, line: &[u8]) {
@@ -405,7 +408,7 @@ impl Agent {
         while let Some(event) = self.log_throttle.poll(now) {
             self.log(&event);
         }
-        self.finish(now);
+        self.finish_frequent(now);
     }
 
     // Commands.
@@ -481,11 +484,11 @@ impl Agent {
     pub fn next_deadline(&self) -> Option<Instant> {
         let apps = self.apps.iter().chain(&self.removed_apps);
         let checks = earliest(apps.map(|own| own.app.next_deadline()));
+        let pass = earliest([self.dirty.then(|| self.lateness.last_input()), self.next_pass()]);
         let deadline = earliest([
             self.membership.next_deadline(),
             checks,
-            self.dirty.then(|| self.lateness.last_input()),
-            self.next_pass(),
+            pass.map(|at| at.max(self.rests_until)),
             self.shutdown.deadline(),
             self.log_throttle.next_deadline(),
             self.operator.pings.deadline(),

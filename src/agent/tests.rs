@@ -56,7 +56,7 @@ fn mail() -> delivery::Config {
         after: Duration::ZERO,
         removal_debounce: Duration::ZERO,
         min_interval: Duration::ZERO,
-        spacing: Duration::from_millis(200),
+        spacing: Duration::from_millis(100),
         resync: secs(600),
         later_half_resync: secs(600),
         env: Vec::new(),

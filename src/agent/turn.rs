@@ -1,13 +1,20 @@
 //! The work around every input, and the pass that decides the sets and starts handlers.
 
+use core::time::Duration;
+
 use crate::agent::logging::run_text;
 use crate::agent::logging::throttle::Kind;
+use crate::agent::operator::shutdown::Shutdown;
 use crate::agent::outputs::tags;
 use crate::agent::{Action, Agent};
 use crate::delivery::{self, MemberEvent, ReportKind};
 use crate::membership::{Member, SILENCE_LONG};
 use crate::text;
 use crate::time::Instant;
+
+/// Up to this size, a pass follows every change at once.
+const SMALL_MAX: usize = 64;
+const REST_MAX: Duration = Duration::from_millis(200);
 
 impl Agent {
     /// Runs before each input, and detects a stalled event loop.
@@ -31,15 +38,30 @@ impl Agent {
 
     /// Runs after each input.
     pub(super) fn finish(&mut self, now: Instant) {
+        self.rests_until = now;
+        self.finish_frequent(now);
+    }
+
+    /// The same for inputs that can come by the hundred. In a large setup, one pass serves all of a moment.
+    pub(super) fn finish_frequent(&mut self, now: Instant) {
         self.drain_membership(now);
         self.advance_pings(now);
-        if self.dirty {
+        if self.dirty && now >= self.rests_until {
             self.run_pass(now);
+            self.rests_until = now + self.rest();
             self.store.note_change();
         }
         self.drain_probes();
         self.persist_when_due(now);
         self.advance_shutdown(now);
+    }
+
+    /// The pause after a pass, which is several times as long as the pass itself.
+    fn rest(&self) -> Duration {
+        // An app costs about as much as eight members of it.
+        let size = self.apps.len() * (self.membership.members().len() + 8);
+        let size = if matches!(self.shutdown, Shutdown::Not) { size.saturating_sub(SMALL_MAX) } else { 0 };
+        Duration::from_micros(150 * size as u64).min(REST_MAX)
     }
 
     /// One pass from the members' tags to the handlers' runs. If it causes an event itself, the next pass is due at once.

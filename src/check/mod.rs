@@ -139,7 +139,7 @@ impl App {
             forced: None,
             state: AppState::Unknown,
             since: now,
-            actions: VecDeque::new(),
+            actions: VecDeque::with_capacity(1),
         };
         app.reconfigure(config, rng, now);
         app
@@ -150,7 +150,7 @@ impl App {
     /// A check with an unchanged target keeps its counters and its current run. Removed checks are aborted.
     /// The state stays until the new checks have results, or becomes unknown if all checks were replaced.
     pub fn reconfigure(&mut self, config: Config, rng: &mut Rng, now: Instant) {
-        let mut old = core::mem::take(&mut self.checks);
+        let mut old = core::mem::replace(&mut self.checks, Vec::with_capacity(config.checks.len()));
         let mut kept = false;
         for check in &config.checks {
             let same = |known: &Check| known.schedule.config().target == check.target;

@@ -210,16 +210,21 @@ fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
     Ok(Agent::with_state(config.agent.clone(), seed, clock::now(), clock::unix_now(), saved))
 }
 
-/// Returns the function that compares a reloaded file with the running configuration.
+/// Returns the function that compares a reloaded file with the running configuration. Only the agent keeps the apps
+/// and handlers between two reloads, to save their memory.
 fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
-    Box::new(move |mut disk| {
+    (running.agent.apps, running.agent.handlers) = Default::default();
+    Box::new(move |mut disk, agent| {
         let new = files::load_from(&config_path, &mut disk)
             .map_err(|failure| failure.text(", nothing was changed"))?;
         // Check everything first, so that a failed reload changes nothing.
         log::try_file(new.log.file.as_deref(), "", &mut disk)
             .map_err(|why| format!("{}: log.file: {why}; nothing was changed", config_path.display()))?;
         let log = (new.log != running.log).then(|| new.log.clone());
+        running.agent.apps = agent.app_configs();
+        running.agent.handlers = agent.delivery().configs().cloned().collect();
         let reload = running.reload(new);
+        (running.agent.apps, running.agent.handlers) = Default::default();
         if let Some(log) = log {
             log::switch_to(&log);
         }

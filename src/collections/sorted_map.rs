@@ -38,6 +38,7 @@ impl<K: Ord, V> SortedMap<K, V> {
 
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &V) -> bool) {
         self.0.retain(|(key, value)| keep(key, value));
+        self.0.shrink_to_fit();
     }
 
     pub fn len(&self) -> usize {

@@ -104,7 +104,7 @@ pub const HANDLER: &[Key] = &[
     key("timeout", Duration(100, 86400000), "30s;fence=5s"),
     key("debounce", Duration(0, 3600000), "3s").only(&["sync", "picored1"]),
     key("min_interval", Duration(0, 86400000), "5s;event=0s").only(&["sync", "event", "picored1"]),
-    key("spacing", Duration(0, 60000), "200ms").only(&["sync"]),
+    key("spacing", Duration(0, 60000), "100ms").only(&["sync"]),
     key("resync", Duration(1000, 2592000000), "10m").only(&["sync"]),
     key("remind", Duration(1000, 2592000000), "").only(&["event"]),
     key("group", Duration(1000, 3600000), "").only(&["event"]),

@@ -242,7 +242,7 @@ impl Handler {
     pub fn reconfigure(&mut self, me: &Rc<str>, config: &Config, now: Instant) {
         match &mut self.work {
             Work::Jobs(jobs) => {
-                let mut old = core::mem::take(jobs);
+                let mut old = core::mem::replace(jobs, Vec::with_capacity(config.apps.len()));
                 for app in &config.apps {
                     let kept = old.iter().position(|job| job.app == *app).map(|index| old.remove(index));
                     jobs.push(kept.unwrap_or_else(|| Job::new(me, config, app, now)));

@@ -216,7 +216,7 @@ impl Delivery {
 
     /// Applies a reloaded configuration. Handlers keep their records and queues, and current runs go on.
     pub fn reconfigure(&mut self, configs: &[Config], now: Instant) {
-        let mut old = core::mem::take(&mut self.handlers);
+        let mut old = core::mem::replace(&mut self.handlers, Vec::with_capacity(configs.len()));
         let mut adds_a_queue = false;
         for config in configs {
             let is_same = |it: &Handler| it.config.name == config.name && it.config.kind() == config.kind();

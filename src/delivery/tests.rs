@@ -46,7 +46,7 @@ fn config(mode: Mode, place: Place) -> Config {
         after: Duration::ZERO,
         removal_debounce: secs(3),
         min_interval: secs(5),
-        spacing: Duration::from_millis(200),
+        spacing: Duration::from_millis(100),
         resync: secs(600),
         later_half_resync: secs(600),
         env: vec![("ZONE".into(), "example.com".into()), ("PICORED_SELF".into(), "x".into())],

@@ -62,7 +62,7 @@ const READ_SIZE: usize = 8 * 1024;
 const EVENTS_PER_TURN: usize = 64;
 
 /// See [`Reader::reload`].
-pub type Reloader = Box<dyn FnMut(Disk) -> Result<Box<Reload>, String>>;
+pub type Reloader = Box<dyn FnMut(Disk, &Agent) -> Result<Box<Reload>, String>>;
 
 /// What the driver needs to reload the configuration.
 pub struct Reader {

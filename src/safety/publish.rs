@@ -63,7 +63,7 @@ pub type Histories = Vec<(Box<str>, History)>;
 impl App<'_> {
     /// Returns each job's decision with the name of its handler.
     pub fn decide_jobs(&self, jobs: &[Job<'_>], histories: &mut Histories) -> Vec<(Box<str>, Decision)> {
-        let (mut before, mut decisions) = (core::mem::take(histories), Vec::new());
+        let (mut before, mut decisions) = (core::mem::take(histories), Vec::with_capacity(jobs.len()));
         for job in jobs {
             let mut decision = self.decide(Some(job));
             if job.scope == Scope::Shared

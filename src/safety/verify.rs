@@ -245,7 +245,8 @@ impl EndpointProbes {
     pub fn want(&mut self, now: Instant, mut wanted: Vec<Wanted>) {
         wanted.sort_by(|a, b| a.key.cmp(&b.key));
         wanted.dedup_by(|a, b| a.key == b.key);
-        let mut before = VecDeque::from(core::mem::take(&mut self.entries));
+        let mut before =
+            VecDeque::from(core::mem::replace(&mut self.entries, Vec::with_capacity(wanted.len())));
         for mut new in wanted {
             // A name in `join` may stand for a whole cluster.
             new.targets.truncate(VERIFY_TRIES_MAX);

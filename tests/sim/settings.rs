@@ -121,7 +121,7 @@ impl Default for Settings {
             handler: true,
             has_handler_for_each: false,
             has_one_port: false,
-            spacing: Duration::from_millis(200),
+            spacing: Duration::from_millis(100),
             old_nodes: 0,
             new_nodes_have_more: false,
             handlers: Vec::new(),

@@ -14,6 +14,7 @@ use crate::view::{self, Instance};
 impl Agent {
     pub(crate) fn decide_sets(&mut self, now: Instant) {
         self.decisions.clear();
+        self.decisions.reserve_exact(self.apps.len());
         for index in 0..self.apps.len() {
             let mut histories = core::mem::take(&mut self.apps[index].removals);
             let app = self.decide_app(now, &self.apps[index], &mut histories);

@@ -63,6 +63,8 @@ impl Agent {
                 self.delivery.handle_own_tags(now, self.wall.unix_secs(now), &meta);
                 self.dirty = true;
             }
+            // The deadtime rule counts the failed probe only if its watch begins now.
+            Gossip::Suspected { .. } => self.rests_until = now,
             Gossip::Left { node } => self.node_news(EventKind::NodeLeft, &node),
             Gossip::Moved { node, to, .. } => {
                 self.log_throttle.resolve(Kind::Conflict, &event_text::conflict(&node, to));

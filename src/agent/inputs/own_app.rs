@@ -110,6 +110,15 @@ impl Announced {
 }
 
 impl Agent {
+    pub fn app_configs(&self) -> Vec<AppConfig> {
+        let config = |own: &OwnApp| AppConfig {
+            check: own.app.config().clone(),
+            policy: own.policy.clone(),
+            publish: own.publish.clone(),
+        };
+        self.apps.iter().map(config).collect()
+    }
+
     /// Forwards the checks' actions to the driver, and sets `dirty` if an app changed.
     pub(crate) fn drain_checks(&mut self) {
         for own in self.apps.iter_mut().chain(&mut self.removed_apps) {

@@ -81,11 +81,38 @@ impl Event {
 
     /// The JSON line of the control socket ([`crate::control::EventLine`]).
     pub fn json_line(&self, wall: WallClock) -> String {
+        self.packed().json_line(wall)
+    }
+
+    fn packed(&self) -> Packed {
+        let mut texts: Vec<&[u8]> = Vec::new();
+        self.fields.iter().for_each(|(key, value)| texts.extend([key.as_bytes(), value.as_bytes()]));
+        texts.extend([b"message", self.text.as_bytes()]);
+        Packed { at: self.at, level: self.level, kind: self.kind, texts: texts.join(&SEPARATOR).into() }
+    }
+}
+
+/// An event in a third of the memory.
+pub struct Packed {
+    at: Instant,
+    level: Level,
+    kind: EventName,
+    /// Keys and values in turn.
+    texts: Box<[u8]>,
+}
+
+/// UTF-8 never has this byte.
+const SEPARATOR: u8 = 0xFF;
+
+impl Packed {
+    pub fn json_line(&self, wall: WallClock) -> String {
         let time = wall.unix(self.at).map(rfc3339).unwrap_or_default();
         let mut fields =
             vec![("time", &*time), ("level", self.level.as_str()), ("event", self.kind.as_str())];
-        fields.extend(self.fields.iter().map(|(key, value)| (*key, &**value)));
-        fields.push(("message", &self.text));
+        let mut texts = self.texts.split(|&byte| byte == SEPARATOR).flat_map(core::str::from_utf8);
+        while let Some(field) = texts.next().zip(texts.next()) {
+            fields.push(field);
+        }
         let mut line = Vec::new();
         let _ = serde_json::Serializer::new(&mut line).collect_map(fields);
         String::from_utf8(line).unwrap_or_default()
@@ -102,7 +129,7 @@ pub fn log_head(name: EventName, fields: &mut dyn Iterator<Item = (&str, &str)>)
 
 /// The last [`EVENTS_MAX`] events.
 #[derive(Default)]
-pub struct RecentEvents(VecDeque<Event>);
+pub struct RecentEvents(VecDeque<Packed>);
 
 impl RecentEvents {
     /// Drops the oldest event if the list is full.
@@ -110,10 +137,10 @@ impl RecentEvents {
         while self.0.len() >= EVENTS_MAX {
             self.0.pop_front();
         }
-        self.0.push_back(event);
+        self.0.push_back(event.packed());
     }
     /// The newest `n`, oldest first.
-    pub fn newest(&self, n: usize) -> impl ExactSizeIterator<Item = &Event> {
+    pub fn newest(&self, n: usize) -> impl ExactSizeIterator<Item = &Packed> {
         self.0.iter().skip(self.0.len().saturating_sub(n))
     }
 }
@@ -166,8 +193,11 @@ mod tests {
             ring.push(event(&n.to_string()));
         }
         assert_eq!(ring.newest(usize::MAX).len(), EVENTS_MAX);
-        assert_eq!(&*ring.newest(usize::MAX).next().unwrap().text, "5");
-        let newest: Vec<&str> = ring.newest(2).map(|event| &*event.text).collect();
+        let text = |event: &Packed| {
+            serde_json::from_str::<serde_json::Value>(&event.json_line(WallClock::default())).unwrap()["message"].take()
+        };
+        assert_eq!(text(ring.newest(usize::MAX).next().unwrap()), "5");
+        let newest: Vec<_> = ring.newest(2).map(text).collect();
         assert_eq!(newest, [(EVENTS_MAX + 3).to_string(), (EVENTS_MAX + 4).to_string()]);
     }
 }

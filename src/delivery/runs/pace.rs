@@ -7,7 +7,7 @@ use crate::limits::{RUNS_MAX, RUNS_PER_PROGRAM_MAX};
 use crate::time::Instant;
 
 /// Runs that change nothing keep this many times `spacing` apart.
-const ROUTINE_FACTOR: u32 = 25;
+const ROUTINE_FACTOR: u32 = 50;
 /// So many of them may start together. A file with no more jobs is never slowed down.
 const ROUTINE_BURST: u32 = 8;
 

@@ -69,7 +69,7 @@ impl Driver {
         match request {
             ReadRequest::Reload(client) => {
                 let follows = |why| format!("{why}; nothing was changed");
-                let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)(disk));
+                let result = disk.map_err(follows).and_then(|disk| (self.reader.reload)(disk, &self.agent));
                 self.agent.handle_reload(now, client, result);
                 self.notify.ready(&self.ready_text());
             }
