@@ -123,14 +123,15 @@ pub const HANDLER_QUEUE_MAX: usize = 256;
 pub const HANDLER_QUEUE_AGE_MAX: Duration = Duration::from_secs(3_600);
 /// The same for an alert. This outlasts a mail server's bad night.
 pub const ALERT_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
-/// Events in one run of a handler with `group`. Their text stays below Linux's limit of 128 KiB for a variable.
-pub const GROUP_MAX: usize = 128;
+/// Events in one run of a handler with `group`: enough for a reboot with all apps.
+/// Their text stays below Linux's limit of 128 KiB for a variable.
+pub const GROUP_MAX: usize = 2 * APPS_MAX + 8;
 /// Outages that a node follows at once. Further ones are told when others end.
 pub const OUTAGES_MAX: usize = 256;
 /// Words in the record of an `event` handler. After a partition, an outage may have one from each side.
 pub const WORDS_MAX: usize = 2 * OUTAGES_MAX;
 /// Recoveries among them. They keep an old copy of the record from opening their alarms again.
-pub const WORDS_CLOSED_MAX: usize = 64;
+pub const WORDS_CLOSED_MAX: usize = GROUP_MAX;
 /// Other nodes' runs that one handler waits for. Only a broken peer causes more.
 pub const PEER_RUNS_MAX: usize = MEMBERS_MAX;
 /// Nodes whose last run a record lists. Older runs count as known.

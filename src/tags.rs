@@ -134,22 +134,50 @@ impl fmt::Display for Name<'_> {
 #[derive(Clone, Copy)]
 pub struct Tags<'a> {
     meta: &'a [u8],
-    long: &'a [Entry],
+    /// See [`Packed`].
+    text: &'a str,
+    long: &'a [Bounds],
+}
+
+/// Sorted tags in two allocations. A string for each would take three times the memory.
+#[derive(Clone, Debug)]
+pub struct Packed {
+    text: Box<str>,
+    bounds: Box<[Bounds]>,
+}
+
+/// Where a name begins in the text, where its value begins, and where that ends.
+type Bounds = [u32; 3];
+
+impl Packed {
+    /// The first tag of a name wins.
+    pub fn new<'a>(tags: &mut dyn Iterator<Item = (&'a str, &'a str)>) -> Self {
+        let (mut text, mut bounds) = (String::new(), Vec::new());
+        for (name, value) in sorted(&mut tags.take(LONG_TAGS_COUNT_MAX)) {
+            let (start, middle) = (text.len(), text.len() + name.len());
+            text.extend([name, value]);
+            bounds.push([start, middle, text.len()].map(|at| at as u32));
+        }
+        Self { text: text.into(), bounds: bounds.into() }
+    }
+
+    pub fn tags(&self) -> Tags<'_> {
+        Tags { meta: serf::NO_TAGS, text: &self.text, long: &self.bounds }
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        serf::encode_tags(sorted(&mut self.tags().all()).into_iter())
+    }
 }
 
 impl<'a> Tags<'a> {
     pub fn of(meta: &'a [u8]) -> Self {
-        Self { meta, long: &[] }
-    }
-
-    /// The entries must be [`sorted`].
-    pub fn long(long: &'a [Entry]) -> Self {
-        Self { meta: serf::NO_TAGS, long }
+        Self { meta, text: "", long: &[] }
     }
 
     /// The last duplicate wins, as in Go's map.
     pub fn get(self, name: Name<'_>) -> Option<&'a str> {
-        if let Some((key, value)) = self.long_from(name).first() {
+        if let Some((key, value)) = self.long_from(name).first().map(|bounds| self.at(bounds)) {
             return name.is(key.as_bytes()).then_some(value);
         }
         let named = serf::raw_tags(self.meta).filter(|(key, _)| name.is(key));
@@ -171,20 +199,13 @@ impl<'a> Tags<'a> {
         let subject =
             move |name: &'a str| name.strip_prefix(start).filter(|subject| subject.starts_with(rest));
         let long = self.long_from(first);
-        let long = &long[..long.iter().take_while(|&(name, _)| subject(name).is_some()).count()];
+        let long = &long[..long.iter().take_while(|bounds| subject(self.at(bounds).0).is_some()).count()];
         Self { long, ..self }.all().filter_map(move |(name, value)| Some((subject(name)?, value)))
     }
 
     /// All names and values, including the operator's.
     pub fn all(self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        serf::tags(self.meta).chain(self.long.iter().map(|(name, value)| (&**name, &**value)))
-    }
-
-    /// A [`sorted`] copy.
-    pub fn entries(self) -> Vec<Entry> {
-        sorted(
-            self.all().take(LONG_TAGS_COUNT_MAX).map(|(name, value)| (name.into(), value.into())).collect(),
-        )
+        serf::tags(self.meta).chain(self.long.iter().map(move |bounds| self.at(bounds)))
     }
 
     /// Whether they are those of a picored that reads no long tags.
@@ -194,11 +215,14 @@ impl<'a> Tags<'a> {
     }
 
     /// The long tags that do not sort before `name`.
-    fn long_from(self, name: Name<'_>) -> &'a [Entry] {
+    fn long_from(self, name: Name<'_>) -> &'a [Bounds] {
         let (start, rest) = name.parts();
-        let is_before =
-            |(key, _): &Entry| key.strip_prefix(start).map_or_else(|| **key < *start, |key| key < rest);
-        &self.long[self.long.partition_point(is_before)..]
+        let is_before = |key: &str| key.strip_prefix(start).map_or_else(|| key < start, |key| key < rest);
+        &self.long[self.long.partition_point(|bounds| is_before(self.at(bounds).0))..]
+    }
+
+    fn at(self, &[start, middle, end]: &Bounds) -> (&'a str, &'a str) {
+        (&self.text[start as usize..middle as usize], &self.text[middle as usize..end as usize])
     }
 }
 
@@ -242,16 +266,16 @@ pub fn to_text(value: &str) -> String {
     value.replace(COMMA, ",")
 }
 
-/// Sorts by name. The first entry of a name wins.
-pub fn sorted(mut entries: Vec<Entry>) -> Vec<Entry> {
-    entries.sort_by(|a, b| a.0.cmp(&b.0));
-    entries.dedup_by(|a, b| a.0 == b.0);
-    entries.shrink_to_fit();
-    entries
+fn sorted<'a>(tags: &mut dyn Iterator<Item = (&'a str, &'a str)>) -> Vec<(&'a str, &'a str)> {
+    let mut sorted: Vec<(&str, &str)> = tags.collect();
+    sorted.sort_by_key(|&(name, _)| name);
+    sorted.dedup_by_key(|&mut (name, _)| name);
+    sorted
 }
 
+/// Sorts them by name. The first entry of a name wins.
 pub fn encode(entries: &[Entry]) -> Vec<u8> {
-    serf::encode_tags(entries.iter().map(|(name, value)| (&**name, &**value)))
+    serf::encode_tags(sorted(&mut entries.iter().map(|(name, value)| (&**name, &**value))).into_iter())
 }
 
 /// The bytes that the entries take as metadata.
@@ -308,8 +332,8 @@ mod tests {
     #[test]
     fn tags_are_found_by_their_whole_name() {
         let meta = serf::encode_tags([("a.web", "up"), ("a.web2", "down"), ("p.web", "x")].into_iter());
-        let entries = Tags::of(&meta).entries();
-        for tags in [Tags::of(&meta), Tags::long(&entries)] {
+        let packed = Packed::new(&mut Tags::of(&meta).all());
+        for tags in [Tags::of(&meta), packed.tags()] {
             let names = [Name::App("web"), Name::App("we"), Name::Publish, Name::Version];
             assert_eq!(names.map(|it| tags.get(it)), [Some("up"), None, None, None]);
             assert!(tags.each(Name::App).eq([("web", "up"), ("web2", "down")]));

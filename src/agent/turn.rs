@@ -80,7 +80,8 @@ impl Agent {
         self.note_servers_out(now);
         self.number_failures();
         self.report_reachability(now);
-        let wanted = [self.watch_suspects(now), self.observe(now)].concat();
+        let mut wanted = self.watch_suspects(now);
+        wanted.append(&mut self.observe(now));
         self.update_probes(now, wanted);
         self.shorten_needless_holds(now);
         self.with_world(now, |delivery, world| delivery.update(now, world));

@@ -93,6 +93,7 @@ Exit codes: 0 no problem, 78 problems.",
         summary: "show the state of this node, its apps and its handlers",
         text: "Works as a Nagios plugin: the first line is the summary. A state marked with !
 was forced by `picored app`. RUNNER is the node that currently runs a handler.
+In a large setup it lists what is wrong, and counts the rest; -v lists all.
 
   -v            also show each server and check, counters, failed runs' output
   --json        print one line of JSON

@@ -36,7 +36,7 @@ const ALERT_DELAY_MAX: Duration = Duration::from_secs(60);
 pub struct Handler {
     pub config: Config,
     pub work: Work,
-    pub child: Option<Child>,
+    pub child: Option<Box<Child>>,
     pub retest: Retest,
     peer_runs: PeerRuns,
     /// Set while the safety rules keep this node from running the handler.
@@ -165,7 +165,7 @@ impl Handler {
         findings: Option<Findings<'_>>,
     ) {
         let blocked = self.update_blocked(turn);
-        let child = self.child.as_ref().or(replaced);
+        let child = self.child.as_deref().or(replaced);
         let stuck = child.is_some_and(Child::is_stuck);
         let ends = !self.starts_runs(lifecycle);
         // A node that only stops will be back soon, so it stays the runner.
@@ -197,7 +197,7 @@ impl Handler {
         if let Some((app, run)) = started {
             self.retest.give_way(turn.out);
             self.last_start = Some(turn.now);
-            self.child = Some(Child::start(turn.now, turn.out, &self.config, app, run));
+            self.child = Some(Box::new(Child::start(turn.now, turn.out, &self.config, app, run)));
         }
     }
 

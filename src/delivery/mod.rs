@@ -128,7 +128,7 @@ impl Delivery {
         }
         let update = |handler: &mut Handler, turn: &mut Turn<'_>, findings: Option<Findings<'_>>| {
             let replaced = self.retired.iter().find(|old| old.config.name == handler.config.name);
-            let replaced = replaced.and_then(|old| old.child.as_ref());
+            let replaced = replaced.and_then(|old| old.child.as_deref());
             handler.update(turn, self.lifecycle, replaced, self.fetcher.unasked_peer(), &members, findings);
         };
         // The `event` handlers come last, because they report on the others.
@@ -279,7 +279,7 @@ impl Delivery {
     /// The answer to a peer's request for records.
     pub fn shared_records(&self) -> Vec<u8> {
         let records = self.handlers.iter().filter(|it| it.config.place.is_one()).flat_map(Handler::records);
-        serde_json::to_vec(&records.collect::<Vec<_>>()).unwrap_or_default()
+        json::write_long(&records.collect::<Vec<_>>())
     }
 
     /// Whether the cluster is still before its first run. Until then no expected server loses its vote.

@@ -59,7 +59,7 @@ impl Delivery {
             return None;
         }
         handler.retest.give_way(&mut self.out);
-        Some(handler.child.insert(Child::start(now, &mut self.out, &handler.config, None, run)).id)
+        Some(handler.child.insert(Box::new(Child::start(now, &mut self.out, &handler.config, None, run))).id)
     }
 
     /// Starts the dry runs of `retest` that are due. They wait for a handler that is idle, and for addresses to publish.

@@ -12,6 +12,14 @@ pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> se
     serde_json::from_slice(text.as_ref())
 }
 
+/// Writes JSON that may be long and is soon dropped. musl returns a buffer of this size to the system, and only its used
+/// pages are resident. One that grows would leave used pages behind at each of its sizes.
+pub fn write_long(value: &impl serde::Serialize) -> Vec<u8> {
+    let mut text = Vec::with_capacity(128 * 1024);
+    let _ = serde_json::to_writer(&mut text, value);
+    text
+}
+
 /// Declares structs with `Default` and `Deserialize`.
 ///
 /// Unknown keys are ignored. A field that is missing or `null` keeps its default, unless `requires` lists it.

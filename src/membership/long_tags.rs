@@ -5,8 +5,8 @@
 
 use core::time::Duration;
 
-use crate::limits::{LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX};
-use crate::tags::{self, Announcement, Entry, Name, Tags};
+use crate::limits::LONG_TAGS_MAX;
+use crate::tags::{Announcement, Name, Packed, Tags};
 use crate::time::Instant;
 
 /// How long the old tags count. It allows for a lost SYN, or for asking a second member.
@@ -17,8 +17,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
 pub(super) struct LongTags {
-    /// The tags that count now, sorted.
-    pub entries: Vec<Entry>,
+    /// The tags that count now.
+    pub packed: Packed,
     announced: Announcement,
     arrival: Arrival,
     /// When to ask for them next, unless they have arrived.
@@ -56,11 +56,12 @@ impl LongTags {
     ) -> Option<Self> {
         let announced = Announcement::of(meta)?;
         let arrival = Arrival::Awaited { until: now + PATIENCE };
-        let mut long = Self { entries: old.entries(), announced, arrival, ask_at: now, requests: 0 };
+        let mut long =
+            Self { packed: Packed::new(&mut old.all()), announced, arrival, ask_at: now, requests: 0 };
         if let Some(before) = before.filter(|before| !before.has_arrived()) {
             long.arrival = before.arrival;
         }
-        let is_known = long.accept(&tags::encode(&long.entries));
+        let is_known = long.accept(&long.packed.encode());
         if !is_known && (!goes_on || long.arrival == Arrival::Missing) {
             long.fall_back(meta);
         }
@@ -71,7 +72,7 @@ impl LongTags {
     pub fn accept(&mut self, bytes: &[u8]) -> bool {
         let is_news = !self.has_arrived() && bytes.len() <= LONG_TAGS_MAX && self.announced.is_of(bytes);
         if is_news {
-            self.entries = Tags::of(bytes).entries();
+            self.packed = Packed::new(&mut Tags::of(bytes).all());
             self.arrival = Arrival::Arrived;
         }
         is_news
@@ -88,16 +89,14 @@ impl LongTags {
 
     /// The metadata counts. For what it leaves out, the addresses and runs stay as they were, and the states are unknown.
     fn fall_back(&mut self, meta: &[u8]) {
-        let mut entries = Tags::of(meta).entries();
-        for (name, value) in core::mem::take(&mut self.entries) {
-            match Name::parse(&name) {
-                _ if !self.announced.is_needed || entries.len() >= LONG_TAGS_COUNT_MAX => break,
-                Some(Name::App(_)) => entries.push((name, "unknown".into())),
-                Some(Name::PublishApp(_) | Name::Handler(_)) => entries.push((name, value)),
-                _ => {}
-            }
-        }
-        self.entries = tags::sorted(entries);
+        let kept = self.packed.tags().all().filter_map(|(name, value)| match Name::parse(name)? {
+            _ if !self.announced.is_needed => None,
+            Name::App(_) => Some((name, "unknown")),
+            Name::PublishApp(_) | Name::Handler(_) => Some((name, value)),
+            _ => None,
+        });
+        let packed = Packed::new(&mut Tags::of(meta).all().chain(kept));
+        self.packed = packed;
         self.arrival = Arrival::Missing;
     }
 

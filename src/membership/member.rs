@@ -132,7 +132,7 @@ impl Member {
     }
 
     pub fn tags(&self) -> Tags<'_> {
-        self.long_tags.as_ref().map_or(Tags::of(&self.meta), |long| Tags::long(&long.entries))
+        self.long_tags.as_ref().map_or(Tags::of(&self.meta), |long| long.packed.tags())
     }
 
     pub fn knowledge(&self) -> Knowledge {

@@ -12,7 +12,6 @@ use super::{Absences, Event, Member, Membership, State};
 use crate::encoding::json::objects;
 use crate::encoding::names::names;
 use crate::limits;
-use crate::tags;
 use crate::time::{Date, Instant};
 use crate::wire::stream::NodeState;
 use crate::wire::{Alive, base64};
@@ -350,7 +349,7 @@ impl SavedMember {
             returned,
             absences: paused.or(recovered).map(|_| (paused, recovered, flaps)),
             tags: base64::encode(&member.meta),
-            long_tags: member.long_tags.as_ref().map(|long| base64::encode(&tags::encode(&long.entries))),
+            long_tags: member.long_tags.as_ref().map(|long| base64::encode(&long.packed.encode())),
             vsn: member.vsn,
         }
     }

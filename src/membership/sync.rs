@@ -11,7 +11,6 @@ use super::versions::{Versions, speaks, verify_protocol};
 use super::{Event, Member, Membership};
 use crate::limits::{LONG_TAGS_NODES_MAX, STREAM_MAX};
 use crate::rng::Rng;
-use crate::tags;
 use crate::time::Instant;
 use crate::wire::stream::{self, NodeState, PushPull, WireState};
 use crate::wire::{Claim, Ping};
@@ -110,7 +109,7 @@ impl Membership {
                 table.nodes.iter().find(|node| *node.name == *member.name).is_none_or(lacks)
             }
         };
-        let bytes = (is_wanted && (is_own || *room > 0)).then(|| tags::encode(&long.entries))?;
+        let bytes = (is_wanted && (is_own || *room > 0)).then(|| long.packed.encode())?;
         *room = room.saturating_sub(bytes.len());
         Some(bytes)
     }

@@ -75,9 +75,9 @@ pub struct Wanted {
     /// When the need arose. A different value discards earlier results.
     pub since: Instant,
     /// One answering target is enough. Without targets the probe has no result.
-    pub targets: Vec<Target>,
+    pub targets: Rc<[Target]>,
     /// The same endpoint on up to [`HEALTHY_PEERS_MAX`] healthy servers; see `Comparison`.
-    pub healthy_peers: Vec<Target>,
+    pub healthy_peers: Rc<[Target]>,
     pub every: Duration,
 }
 
@@ -249,7 +249,9 @@ impl EndpointProbes {
             VecDeque::from(core::mem::replace(&mut self.entries, Vec::with_capacity(wanted.len())));
         for mut new in wanted {
             // A name in `join` may stand for a whole cluster.
-            new.targets.truncate(VERIFY_TRIES_MAX);
+            if new.targets.len() > VERIFY_TRIES_MAX {
+                new.targets = new.targets[..VERIFY_TRIES_MAX].to_vec().into();
+            }
             let same = |entry: &Entry| {
                 let old = &entry.wanted;
                 (&old.key, old.since) == (&new.key, new.since) && old.targets == new.targets

@@ -184,9 +184,10 @@ fn probes(
             others.filter(|it| reports.verdict(&it.node) == Verdict::Reachable).flat_map(|it| &it.addrs);
         // An answer over IPv4 says nothing about this node's IPv6.
         let addrs = addrs.filter(|addr| instance.addrs.iter().any(|it| it.is_ipv4() == addr.is_ipv4()));
-        let targets = addrs.take(OTHER_ADDRESSES_MAX).map(|addr| verify.target(*addr)).collect();
+        let targets =
+            addrs.take(OTHER_ADDRESSES_MAX).map(|addr| verify.target(*addr)).collect::<Vec<_>>().into();
         let key = Key::node(&app.name, &instance.node, Purpose::OtherServers);
-        Wanted { key, since, targets, healthy_peers: Vec::new(), every }
+        Wanted { key, since, targets, healthy_peers: Vec::new().into(), every }
     });
     let first = probe.map(|probe| Wanted { since: observation.since, every, ..probe });
     [first, second.filter(|it| !it.targets.is_empty())]

@@ -117,8 +117,8 @@ impl Agent {
         let wanted = |(index, target): (usize, &crate::check::attempt::Target)| Wanted {
             key: key(index),
             since,
-            targets: vec![target.clone()],
-            healthy_peers: Vec::new(),
+            targets: vec![target.clone()].into(),
+            healthy_peers: Vec::new().into(),
             every,
         };
         self.rules.config.witness.iter().enumerate().map(wanted).collect()
@@ -151,8 +151,8 @@ impl Prober<'_> {
         // A suspected or observed server counts as good, but must not be compared with itself.
         let peers =
             healthy_addrs(app, me).map(|addr| verify.target(addr)).filter(|peer| !targets.contains(peer));
-        let healthy_peers = peers.take(HEALTHY_PEERS_MAX).collect();
-        Some(Wanted { key, since, targets, healthy_peers, every: VERIFY_EVERY })
+        let healthy_peers = Vec::from_iter(peers.take(HEALTHY_PEERS_MAX)).into();
+        Some(Wanted { key, since, targets: targets.into(), healthy_peers, every: VERIFY_EVERY })
     }
 }
 

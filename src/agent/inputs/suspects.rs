@@ -48,9 +48,10 @@ impl Agent {
                 let pause = if serves { self.apps.len().div_ceil(PROBES_PER_SECOND) as u32 } else { 1 };
                 let every = Duration::from_secs(PROBES.into()) * pause;
                 let begun = (0..PROBES).filter(|&nth| now.since(watch.since).as_secs() >= nth.into());
-                wanted.extend(begun.filter_map(|nth| {
-                    let probe = prober.endpoint(instance, Purpose::Suspect(nth))?;
-                    Some(Wanted { since: watch.since, every, ..probe })
+                let Some(probe) = prober.endpoint(instance, Purpose::Suspect(0)) else { continue };
+                wanted.extend(begun.map(|nth| {
+                    let key = Key::node(&app.name, &instance.node, Purpose::Suspect(nth));
+                    Wanted { key, since: watch.since, every, ..probe.clone() }
                 }));
             }
         }

@@ -81,35 +81,39 @@ impl Event {
 
     /// The JSON line of the control socket ([`crate::control::EventLine`]).
     pub fn json_line(&self, wall: WallClock) -> String {
-        self.packed().json_line(wall)
+        let mut texts = Vec::new();
+        self.pack(&mut texts).json_line(&texts, wall)
     }
 
-    fn packed(&self) -> Packed {
-        let mut texts: Vec<&[u8]> = Vec::new();
-        self.fields.iter().for_each(|(key, value)| texts.extend([key.as_bytes(), value.as_bytes()]));
-        texts.extend([b"message", self.text.as_bytes()]);
-        Packed { at: self.at, level: self.level, kind: self.kind, texts: texts.join(&SEPARATOR).into() }
+    /// Appends the keys and values in turn.
+    fn pack(&self, texts: &mut Vec<u8>) -> Head {
+        let start = texts.len();
+        for (key, value) in
+            self.fields.iter().map(|(key, value)| (*key, value)).chain([("message", &self.text)])
+        {
+            texts.extend([key.as_bytes(), value.as_bytes(), &[]].join(&SEPARATOR));
+        }
+        Head { at: self.at, level: self.level, kind: self.kind, len: (texts.len() - start) as u32 }
     }
 }
 
-/// An event in a third of the memory.
-pub struct Packed {
+/// An event without its texts, which take `len` bytes.
+struct Head {
     at: Instant,
     level: Level,
     kind: EventName,
-    /// Keys and values in turn.
-    texts: Box<[u8]>,
+    len: u32,
 }
 
 /// UTF-8 never has this byte.
 const SEPARATOR: u8 = 0xFF;
 
-impl Packed {
-    pub fn json_line(&self, wall: WallClock) -> String {
+impl Head {
+    fn json_line(&self, texts: &[u8], wall: WallClock) -> String {
         let time = wall.unix(self.at).map(rfc3339).unwrap_or_default();
         let mut fields =
             vec![("time", &*time), ("level", self.level.as_str()), ("event", self.kind.as_str())];
-        let mut texts = self.texts.split(|&byte| byte == SEPARATOR).flat_map(core::str::from_utf8);
+        let mut texts = texts.split(|&byte| byte == SEPARATOR).flat_map(core::str::from_utf8);
         while let Some(field) = texts.next().zip(texts.next()) {
             fields.push(field);
         }
@@ -127,21 +131,35 @@ pub fn log_head(name: EventName, fields: &mut dyn Iterator<Item = (&str, &str)>)
     head
 }
 
-/// The last [`EVENTS_MAX`] events.
+/// The last [`EVENTS_MAX`] events. Their texts share one buffer: small allocations that outlive a failover would keep all
+/// its pages resident.
 #[derive(Default)]
-pub struct RecentEvents(VecDeque<Packed>);
+pub struct RecentEvents {
+    heads: VecDeque<Head>,
+    texts: Vec<u8>,
+}
 
 impl RecentEvents {
     /// Drops the oldest event if the list is full.
     pub fn push(&mut self, event: Event) {
-        while self.0.len() >= EVENTS_MAX {
-            self.0.pop_front();
+        if self.heads.len() >= EVENTS_MAX
+            && let Some(oldest) = self.heads.pop_front()
+        {
+            self.texts.drain(..oldest.len as usize);
         }
-        self.0.push_back(event.packed());
+        self.heads.push_back(event.pack(&mut self.texts));
     }
-    /// The newest `n`, oldest first.
-    pub fn newest(&self, n: usize) -> impl ExactSizeIterator<Item = &Packed> {
-        self.0.iter().skip(self.0.len().saturating_sub(n))
+
+    /// The JSON lines of the newest `n`, oldest first.
+    pub fn newest(&self, n: usize, wall: WallClock) -> Vec<String> {
+        let (mut lines, mut rest) = (Vec::new(), &self.texts[..]);
+        for (index, head) in self.heads.iter().enumerate() {
+            let texts = rest.split_off(..head.len as usize).unwrap_or_default();
+            if self.heads.len() - index <= n {
+                lines.push(head.json_line(texts, wall));
+            }
+        }
+        lines
     }
 }
 
@@ -192,12 +210,11 @@ mod tests {
         for n in 0..EVENTS_MAX + 5 {
             ring.push(event(&n.to_string()));
         }
-        assert_eq!(ring.newest(usize::MAX).len(), EVENTS_MAX);
-        let text = |event: &Packed| {
-            serde_json::from_str::<serde_json::Value>(&event.json_line(WallClock::default())).unwrap()["message"].take()
-        };
-        assert_eq!(text(ring.newest(usize::MAX).next().unwrap()), "5");
-        let newest: Vec<_> = ring.newest(2).map(text).collect();
+        let text = |line: String| serde_json::from_str::<serde_json::Value>(&line).unwrap()["message"].take();
+        let texts = |n| Vec::from_iter(ring.newest(n, WallClock::default()).into_iter().map(text));
+        assert_eq!(texts(usize::MAX).len(), EVENTS_MAX);
+        assert_eq!(texts(usize::MAX)[0], "5");
+        let newest = texts(2);
         assert_eq!(newest, [(EVENTS_MAX + 3).to_string(), (EVENTS_MAX + 4).to_string()]);
     }
 }

@@ -145,7 +145,7 @@ impl Agent {
             return self.reply(client, error_line(&error));
         }
         let wall = self.wall;
-        let lines: Vec<String> = self.events.newest(n).map(|event| event.json_line(wall)).collect();
+        let lines = self.events.newest(n, wall);
         let count = lines.len();
         let head = reply_line(&Events { events: count });
         self.actions.push_back(Action::Reply { client, line: head, last: !follow && count == 0 });

@@ -257,7 +257,7 @@ impl Agent {
             started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };
-        serde_json::to_string(&saving).unwrap_or_default()
+        String::from_utf8(json::write_long(&saving)).unwrap_or_default()
     }
 
     /// Runs after every input.

@@ -13,7 +13,7 @@ use crate::encoding::hash::gist;
 use crate::limits::{LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX, LONG_TAGS_NODES_MAX, META_MAX, REASON_MAX};
 use crate::membership::{Member, State};
 use crate::safety::outside;
-use crate::tags::{Announcement, Entry, Name, encode, from_text, node_in_maint, size, sorted};
+use crate::tags::{Announcement, Entry, Name, encode, from_text, node_in_maint, size};
 use crate::text::{printable, shortened};
 use crate::view;
 
@@ -50,6 +50,7 @@ pub fn own(
 ) -> OwnTags {
     let node = identity.in_tags();
     let mut tags = node.own();
+    tags.reserve_exact(2 * apps.len() + 4);
     for own in apps.iter().filter(|own| own.app.has_instance()) {
         let state = if withdrawn { AppState::Maint } else { own.app.state() };
         let mark = if own.app.is_forced() && !withdrawn { "!" } else { "" };
@@ -122,13 +123,14 @@ impl OwnTags {
             return alone(long);
         }
         let is_large = peers.len() >= LONG_TAGS_NODES_MAX;
-        let announcing = [&self.needed[..], &[Announcement::entry(&long, false)]].concat();
-        if size(&announcing) <= META_MAX && !is_large {
-            return Encoded { long, ..alone(self.fit(announcing, META_MAX)) };
+        let announcing = || [&self.needed[..], &[Announcement::entry(&long, false)]].concat();
+        let fits = size(&self.needed) <= META_MAX;
+        if fits && !is_large && size(&announcing()) <= META_MAX {
+            return Encoded { meta: self.fit(announcing(), META_MAX), long, problem: None };
         }
         let is_old = |member: &&Member| member.state != State::Left && member.tags().predate_long_tags();
         let old: Vec<&Member> = peers.iter().copied().filter(is_old).collect();
-        if size(&self.needed) <= META_MAX && (is_large || !old.is_empty()) {
+        if fits && (is_large || !old.is_empty()) {
             return alone(self.fit(self.needed.clone(), META_MAX));
         }
         let problem = match old.first() {
@@ -177,7 +179,7 @@ impl OwnTags {
                 tags.retain(|(name, _)| Name::parse(name) != Some(Name::App(app)));
             }
         }
-        encode(&sorted(tags))
+        encode(&tags)
     }
 
     /// Encodes `tags`, and as much of the rest as fits into `max` bytes.
@@ -185,6 +187,7 @@ impl OwnTags {
         while size(&tags) > max || tags.len() > LONG_TAGS_COUNT_MAX {
             tags.pop();
         }
+        tags.reserve_exact(self.hints.len() + self.causes.len() + 1);
         self.hints.iter().for_each(|hint| push_if_fits(&mut tags, hint.clone(), max));
         let room = (max - size(&tags)) / self.causes.len().max(1);
         for (key, cause) in &self.causes {
@@ -197,7 +200,7 @@ impl OwnTags {
         if !self.fingerprint.is_empty() {
             push_if_fits(&mut tags, Name::Fingerprint.with(&self.fingerprint), max);
         }
-        encode(&sorted(tags))
+        encode(&tags)
     }
 }
 

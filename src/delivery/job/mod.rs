@@ -49,7 +49,7 @@ pub struct Job {
     /// The debounce counts from here.
     due_since: Option<Instant>,
     overdue: Option<Overdue>,
-    current: Option<Current>,
+    current: Option<Box<Current>>,
     manual: Option<Manual>,
     calls: Calls,
     resync: Resync,
@@ -412,8 +412,12 @@ impl Job {
         let number = record.begin(me, &change);
         let mut on_success = record.clone();
         on_success.succeed(me, &change, set);
-        self.current =
-            Some(Current { desired: plan.desired.clone(), call, has_change: !change.is_empty(), on_success });
+        self.current = Some(Box::new(Current {
+            desired: plan.desired.clone(),
+            call,
+            has_change: !change.is_empty(),
+            on_success,
+        }));
         self.state.availability = Availability::Running;
         self.due_since = None;
         self.verify.reset();

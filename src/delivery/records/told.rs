@@ -127,8 +127,9 @@ impl Told {
     /// the first of the servers that share a certificate.
     pub fn is_told_for_all(&self, world: &World<'_>, config: &Config, event: &Occurrence) -> bool {
         let is_alike = |other: &Occurrence| {
-            (other.kind, &other.app, other.key(), other.why())
-                == (event.kind, &event.app, event.key(), event.why())
+            (other.kind, &other.app, other.key()) == (event.kind, &event.app, event.key())
+                // With many apps, each node has other handlers that fail.
+                && (other.why() == event.why() || event.key() == "*")
                 && other.node != event.node
                 && world.member(&other.node).is_some_and(|member| member.state.is_running())
         };

@@ -27,7 +27,7 @@ const WHILE_FAILING: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
 pub struct Retest {
-    pub child: Option<Child>,
+    pub child: Option<Box<Child>>,
     /// `None`: not planned yet.
     due: Option<Instant>,
     /// The handler's apps are tested in turn.
@@ -78,13 +78,13 @@ impl Retest {
     }
 
     pub fn start(&mut self, turn: &mut Turn<'_>, config: &Config, run: Run) {
-        self.child = Some(Child::start(turn.now, turn.out, config, None, run));
+        self.child = Some(Box::new(Child::start(turn.now, turn.out, config, None, run)));
         self.started_unix = turn.world.unix_now;
     }
 
     /// Ends a dry run at once, because a real run is starting. It is repeated later.
     pub fn give_way(&mut self, out: &mut Outbox) {
-        if let Some(Child { id, .. }) = self.child.take() {
+        if let Some(id) = self.child.take().map(|child| child.id) {
             out.actions.push_back(Action::Signal { id, signal: Signal::Kill });
         }
     }

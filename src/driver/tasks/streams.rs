@@ -318,7 +318,7 @@ pub mod tests {
             agent,
             PathBuf::new(),
             StateFile::new(PathBuf::new()),
-            Reader { reload: Box::new(|_| Err("no file".into())), path: PathBuf::new() },
+            Reader { reload: Box::new(|_, _| Err("no file".into())), path: PathBuf::new() },
         )
     }
 

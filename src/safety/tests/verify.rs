@@ -13,7 +13,7 @@ fn key(node: &str) -> Key {
 
 fn wanted(node: &str, since: u64, addrs: u8) -> Wanted {
     let targets = (1..=addrs).map(|n| Verify::Tcp { port: 443 }.target(ip(n))).collect();
-    Wanted { key: key(node), since: at(since), targets, healthy_peers: vec![], every: VERIFY_EVERY }
+    Wanted { key: key(node), since: at(since), targets, healthy_peers: vec![].into(), every: VERIFY_EVERY }
 }
 
 fn answer() -> Outcome {
@@ -178,12 +178,12 @@ fn a_probe_without_room_sets_no_deadline() {
 fn a_witness_answer_ages_and_a_shorter_interval_counts_from_the_last_probe() {
     let mut probes = EndpointProbes::default();
     let witness = |every| {
-        let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))];
+        let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))].into();
         Wanted {
             key: Key::Witness(0),
             since: at(0),
             targets,
-            healthy_peers: vec![],
+            healthy_peers: vec![].into(),
             every: Duration::from_secs(every),
         }
     };
@@ -231,11 +231,11 @@ fn a_probe_that_cannot_start_has_no_result_and_is_retried_soon() {
 #[test]
 fn a_witness_that_could_not_be_asked_is_not_silent() {
     let mut probes = EndpointProbes::default();
-    let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))];
+    let targets = vec![Target::Tcp("192.0.2.250:53".parse().expect("an address"))].into();
     let every = Duration::from_secs(10);
     probes.want(
         at(0),
-        vec![Wanted { key: Key::Witness(0), since: at(0), targets, healthy_peers: vec![], every }],
+        vec![Wanted { key: Key::Witness(0), since: at(0), targets, healthy_peers: vec![].into(), every }],
     );
     assert_eq!(probes.witnesses_untried(), 1, "not yet");
     for (now, outcome, count) in [(0, untried(), 1), (2, silence(), 0), (12, untried(), 1), (14, answer(), 0)]
@@ -346,7 +346,10 @@ fn probe_https(sites: &[Site]) -> (bool, usize) {
     let mut targets: Vec<_> = (0..sites.len() as u8).map(|n| verify.target(ip(n))).collect();
     let healthy_peers = targets.split_off(1);
     let (mut probes, mut now, mut processes) = (EndpointProbes::default(), at(0), 0);
-    probes.want(now, vec![Wanted { targets, healthy_peers, ..wanted("b", 0, 1) }]);
+    probes.want(
+        now,
+        vec![Wanted { targets: targets.into(), healthy_peers: healthy_peers.into(), ..wanted("b", 0, 1) }],
+    );
     while probes.last(&key("b")).is_none() {
         let Step::Start { id, target } = probes.poll_step().expect("the probe goes on") else { continue };
         let site = (0..sites.len()).find(|&n| target.addr().is_some_and(|addr| addr.ip() == ip(n as u8)));
