@@ -240,6 +240,12 @@ fn swarm_with_old_nodes() {
     for_seeds(8, |seed| story(seed, Recipe { has_old_nodes: true, ..Recipe::draw(seed) }));
 }
 
+/// A standby had dropped a recovery because its server died, and kept the alarm until it took over much later.
+#[test]
+fn a_standby_keeps_no_alarm_that_is_long_over() {
+    story(26, Recipe { has_old_nodes: true, ..Recipe::draw(26) });
+}
+
 /// An old record brought back an alarm that `node-left` had closed. A planned alarm was lost after a failed run.
 /// An outage was told as over because a maintenance had begun. A suspended run sent its mail after a later one.
 #[test]

@@ -111,6 +111,7 @@ impl Agent {
         self.apps[index]
             .logged_faults
             .retain(|node| has_fault(node) || self.membership.watch_of(node).is_some());
+        self.apps[index].logged_faults.shrink_to_fit();
         for instance in app.instances.iter().filter(|instance| instance.fault.is_some()) {
             if instance.node != self.identity.node && !self.apps[index].logged_faults.contains(&instance.node)
             {

@@ -10,6 +10,7 @@ use super::outages::Outages;
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, SavedEvent};
+use crate::delivery::inputs::world::World;
 use crate::delivery::records::told::Told;
 use crate::delivery::runs::context::Turn;
 use crate::limits::{ALERT_AGE_MAX, HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
@@ -132,6 +133,17 @@ impl Backlog {
             self.events.remove(index);
         }
         core::mem::take(&mut self.dropped)
+    }
+
+    /// The recoveries that `prune` has dropped while their server was dead, although their alarm is still waiting.
+    pub fn lost_recoveries(&self, world: &World<'_>, outages: &Outages) -> Vec<Occurrence> {
+        let mut found = Vec::new();
+        for (at, alarm) in self.events().enumerate().filter(|(_, event)| event.is_alarm()) {
+            if !self.events().skip(at + 1).any(|later| later.replaces(alarm)) {
+                found.extend(outages.current(world, alarm).filter(|event| event.kind == EventKind::AppUp));
+            }
+        }
+        found
     }
 
     /// Drops what has been over for more than `time`, except local events. The runner has told it, or never saw it.

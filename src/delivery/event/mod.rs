@@ -208,6 +208,9 @@ impl EventQueue {
             world.others().filter(|it| !keeps_a_record(it)).for_each(|old| self.note_delivery(world, old));
         }
         if !self.delivers_all(config) {
+            for recovery in self.backlog.lost_recoveries(world, findings.outages) {
+                self.push(turn, config, recovery, false);
+            }
             self.stand_by(turn, handler, runner);
         }
         // Events that the handler does not want go into the record without a run.
