@@ -13,6 +13,7 @@ mod word;
 use serde::Serialize;
 
 use crate::check::AppState;
+use crate::collections::long_buffer;
 use crate::collections::sorted_map::SortedMap;
 use crate::delivery::{Door, Mode, Phase, Where};
 use crate::encoding::json::objects;
@@ -26,10 +27,11 @@ pub use word::Word;
 /// Serialises the struct `body` with `"ok":true` before its fields.
 pub fn reply_line(body: &impl Serialize) -> String {
     // Serialising cannot fail, because all map keys are strings.
-    let json = serde_json::to_string(body).unwrap_or_default();
-    match json.strip_prefix('{') {
+    let mut json = long_buffer();
+    let _ = serde_json::to_writer(&mut json, body);
+    match core::str::from_utf8(&json).unwrap_or_default().strip_prefix('{') {
         Some("}") | None => "{\"ok\":true}".into(),
-        Some(fields) => format!("{{\"ok\":true,{fields}"),
+        Some(fields) => ["{\"ok\":true,", fields].concat(),
     }
 }
 

@@ -21,8 +21,11 @@ use core::net::SocketAddr;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use serde::ser::{Serialize, SerializeStruct, Serializer};
+use serde_json::value::RawValue;
+
 use crate::check::attempt::Exit;
-use crate::collections::queue;
+use crate::collections::{long_buffer, queue};
 use crate::encoding::json;
 use crate::membership::Member;
 use crate::rng::Rng;
@@ -164,10 +167,12 @@ impl Delivery {
 
     /// The result of [`Action::FetchRecords`]; `None` if the request failed.
     pub fn handle_records(&mut self, now: Instant, node: &str, answer: Option<&[u8]>) {
-        let records = answer.and_then(|text| json::read::<Vec<SharedRecord>>(text).ok());
+        let records = answer.and_then(|text| json::read::<Vec<&RawValue>>(text).ok());
         self.fetcher.handle_answer(now, node, records.is_some());
-        for handler in shared(&mut self.handlers) {
-            records.iter().flatten().for_each(|record| handler.handle_record(now, record, &mut self.out));
+        // One at a time, to keep the memory small.
+        for text in records.unwrap_or_default() {
+            let Ok(record) = json::read::<SharedRecord>(text.get()) else { continue };
+            shared(&mut self.handlers).for_each(|handler| handler.handle_record(now, &record, &mut self.out));
         }
     }
 
@@ -278,8 +283,11 @@ impl Delivery {
 
     /// The answer to a peer's request for records.
     pub fn shared_records(&self) -> Vec<u8> {
-        let records = self.handlers.iter().filter(|it| it.config.place.is_one()).flat_map(Handler::records);
-        json::write_long(&records.collect::<Vec<_>>())
+        let records =
+            || self.handlers.iter().filter(|it| it.config.place.is_one()).flat_map(Handler::records);
+        let mut text = long_buffer();
+        let _ = serde_json::to_writer(&mut text, &json::Each(records));
+        text
     }
 
     /// Whether the cluster is still before its first run. Until then no expected server loses its vote.
@@ -362,11 +370,18 @@ impl Delivery {
     pub fn status(&self, world: &World<'_>) -> Vec<HandlerStatus<'_>> {
         self.handlers.iter().flat_map(|handler| handler.status(world)).collect()
     }
+}
 
-    /// The part of the state file. It does not change with time alone.
-    pub fn saved(&self) -> Saved {
-        let outages = self.outages.iter().map(|alarm| SavedEvent::new(alarm, 0, 0)).collect();
-        Saved { handlers: self.handlers.iter().map(Handler::saved).collect(), outages }
+/// The part of the state file, which reads back as [`Saved`]. It does not change with time alone.
+impl Serialize for Delivery {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let outages: Vec<_> = self.outages.iter().map(|alarm| SavedEvent::new(alarm, 0, 0)).collect();
+        let mut saved = serializer.serialize_struct("Saved", 2)?;
+        saved.serialize_field("handlers", &json::Each(|| self.handlers.iter().map(Handler::saved)))?;
+        if !outages.is_empty() {
+            saved.serialize_field("outages", &outages)?;
+        }
+        saved.end()
     }
 }
 

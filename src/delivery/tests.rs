@@ -321,3 +321,9 @@ fn with_runner(first: &str, mut config: Config) -> Config {
 fn job_key(config: &Config) -> String {
     format!("h.{}.web", config.name)
 }
+
+impl Delivery {
+    fn saved(&self) -> Saved {
+        serde_json::from_str(&serde_json::to_string(self).unwrap()).unwrap()
+    }
+}

@@ -6,18 +6,20 @@
 use core::fmt;
 
 use serde::de::{Deserialize, Error, IgnoredAny, MapAccess, Visitor};
+use serde::{Serialize, Serializer};
 
 /// Use this for all JSON. Each other entry point of serde_json links a second copy of its parser.
 pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> serde_json::Result<T> {
     serde_json::from_slice(text.as_ref())
 }
 
-/// Writes JSON that may be long and is soon dropped. musl returns a buffer of this size to the system, and only its used
-/// pages are resident. One that grows would leave used pages behind at each of its sizes.
-pub fn write_long(value: &impl serde::Serialize) -> Vec<u8> {
-    let mut text = Vec::with_capacity(128 * 1024);
-    let _ = serde_json::to_writer(&mut text, value);
-    text
+/// Serializes an iterator as a list, without holding all its items at once.
+pub struct Each<F>(pub F);
+
+impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for Each<F> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq((self.0)())
+    }
 }
 
 /// Declares structs with `Default` and `Deserialize`.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::member::{Source, WireAddr};
 use super::retention::{TOMBSTONE_TIME, Tombstone};
 use super::{Absences, Event, Member, Membership, State};
-use crate::encoding::json::objects;
+use crate::encoding::json::{Each, objects};
 use crate::encoding::names::names;
 use crate::limits;
 use crate::time::{Date, Instant};
@@ -111,15 +111,6 @@ impl Serialize for Saving<'_> {
         saved.serialize_field("members", &Each(|| others().map(member)))?;
         saved.serialize_field("forgotten", &Each(|| tombstones.iter().filter_map(forgotten)))?;
         saved.end()
-    }
-}
-
-/// Serializes an iterator as a list.
-struct Each<F>(F);
-
-impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for Each<F> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq((self.0)())
     }
 }
 

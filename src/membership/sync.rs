@@ -9,6 +9,7 @@ use super::streams::{Cause, Exchange};
 use super::target::JoinError;
 use super::versions::{Versions, speaks, verify_protocol};
 use super::{Event, Member, Membership};
+use crate::collections::long_buffer;
 use crate::limits::{LONG_TAGS_NODES_MAX, STREAM_MAX};
 use crate::rng::Rng;
 use crate::time::Instant;
@@ -86,7 +87,7 @@ impl Membership {
             Exchange::Reply(table) => table.join,
         };
         let user_state = self.serf.encode_user_state(self.table.members(), &self.queries);
-        let mut out = Vec::new();
+        let mut out = if room < STREAM_MAX / 4 { long_buffer() } else { Vec::new() };
         stream::encode_push_pull(join, nodes, &user_state, &mut out);
         out
     }

@@ -27,7 +27,7 @@ impl Backup {
     ) {
         let Some(desired) = &decision.desired else { return };
         let last_failure = steadiness::order(instances);
-        let rank = |it: &&Address| {
+        let rank = |it: &Address| {
             let place = self.prefer.iter().position(|name| **name == *it.node).unwrap_or(usize::MAX);
             let is_incumbent = incumbents.iter().any(|old| old.node == it.node || old.addr == it.addr);
             let is_usable = contains(usable, it.addr);
@@ -42,12 +42,12 @@ impl Backup {
             )
         };
         // Fallback addresses belong to no server.
-        let mut ranked: Vec<&Address> = desired.iter().filter(|it| !it.node.is_empty()).collect();
-        ranked.sort_unstable_by_key(rank);
+        let mut ranked: Vec<_> = desired.iter().filter(|it| !it.node.is_empty()).map(rank).collect();
+        ranked.sort_unstable();
         let mut first: Vec<Rc<str>> = Vec::new();
-        for address in ranked {
-            if first.len() < self.publish_max && !first.contains(&address.node) {
-                first.push(address.node.clone());
+        for (.., node) in ranked {
+            if first.len() < self.publish_max && !first.contains(&node) {
+                first.push(node);
             }
         }
         let stays = |it: &Address| it.node.is_empty() || first.contains(&it.node);

@@ -21,7 +21,7 @@ fn pool(nodes: usize, joins: Joins, old_nodes: usize) -> World {
         (settings.joins, settings.members, settings.old_nodes) = (joins, true, old_nodes);
     });
     world.inspect_every = hours(1);
-    world.start_all_within(millis(100) * nodes as u32);
+    world.start_all_within(millis(20) * nodes as u32);
     world.expect_within(mins(20), "three are published", |world| world.records("web").len() == 3);
     world.run_for(mins(2));
     world

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use serde::Serializer;
 
 use crate::agent::logging::names::EventName;
+use crate::collections::long_buffer;
 use crate::control::Level;
 use crate::limits::{EVENTS_MAX, REASON_MAX};
 use crate::text::{cut, printable, push_field, rfc3339};
@@ -133,10 +134,15 @@ pub fn log_head(name: EventName, fields: &mut dyn Iterator<Item = (&str, &str)>)
 
 /// The last [`EVENTS_MAX`] events. Their texts share one buffer: small allocations that outlive a failover would keep all
 /// its pages resident.
-#[derive(Default)]
 pub struct RecentEvents {
     heads: VecDeque<Head>,
     texts: Vec<u8>,
+}
+
+impl Default for RecentEvents {
+    fn default() -> Self {
+        Self { heads: VecDeque::new(), texts: long_buffer() }
+    }
 }
 
 impl RecentEvents {

@@ -13,6 +13,7 @@ use crate::agent::logging::event_text;
 use crate::agent::operator::overrides;
 use crate::agent::{Action, Agent, ClientId};
 use crate::check::AppState;
+use crate::collections::long_buffer;
 use crate::control::{Done, reply_line};
 use crate::encoding::json::{self, objects};
 use crate::limits::APPS_MAX;
@@ -64,7 +65,7 @@ struct Saving<'a> {
     v: u32,
     node: &'a str,
     membership: membership::Saving<'a>,
-    delivery: delivery::Saved,
+    delivery: &'a delivery::Delivery,
     safety: safety::Saved,
     overrides: overrides::Saved,
     #[serde(rename = "verdicts")]
@@ -243,7 +244,7 @@ impl Agent {
             v: FORMAT,
             node: &self.identity.node,
             membership: self.membership.saved(now, date),
-            delivery: self.delivery.saved(),
+            delivery: &self.delivery,
             safety: self.rules.saved(),
             overrides: self.operator.overrides.saved(date),
             check_results: self.transitions.check_results(&self.identity.node).collect(),
@@ -257,7 +258,9 @@ impl Agent {
             started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };
-        String::from_utf8(json::write_long(&saving)).unwrap_or_default()
+        let mut text = long_buffer();
+        let _ = serde_json::to_writer(&mut text, &saving);
+        String::from_utf8(text).unwrap_or_default()
     }
 
     /// Runs after every input.

@@ -391,7 +391,6 @@ fn a_reload_applies_publish_and_resets_the_log_level() {
 fn a_handler_that_gave_up_tries_again_with_new_secrets_and_with_nothing_else() {
     let handler = delivery::Config {
         env: vec![("ZONE".into(), "example.com".into()), ("TOKEN".into(), "revoked".into())],
-        own_env: vec![("ZONE".into(), "example.com".into())],
         secrets: vec!["TOKEN".into()],
         env_file: Some("/dns.env".into()),
         mode: Mode::Sync,

@@ -41,7 +41,7 @@ pub struct Config {
     pub retest: Option<Duration>,
     /// The variables of a run: `env`, and then the content of `env_file`, which takes precedence.
     pub env: Variables,
-    /// `env` as it is written. A value that the file overrides applies again when the file drops it.
+    /// The values of `env` that the file overrides. They apply again when the file drops them.
     pub own_env: Variables,
     /// Names of the variables whose values are from `env_file`: never shown.
     pub secrets: Vec<Box<str>>,
@@ -79,7 +79,11 @@ impl Config {
     /// Replaces the variables from `env_file`.
     pub fn set_secrets(&mut self, variables: &Variables) {
         let names = env_file::set(&mut variables.iter().map(|(name, _)| &**name));
-        self.env = self.own_env.iter().filter(|(name, _)| !names.contains(&**name)).cloned().collect();
+        let before = env_file::set(&mut self.secrets.iter().map(|name| &**name));
+        self.env.retain(|(name, _)| !before.contains(&**name));
+        self.env.append(&mut self.own_env);
+        self.own_env = self.env.iter().filter(|(name, _)| names.contains(&**name)).cloned().collect();
+        self.env.retain(|(name, _)| !names.contains(&**name));
         self.env.extend_from_slice(variables);
         self.secrets = names.iter().copied().map(Into::into).collect();
     }
