@@ -3,8 +3,8 @@
 pub mod queue;
 pub mod sorted_map;
 
-/// An empty buffer for much text. musl maps one of this size on its own, so only its used pages are resident, and none
+/// An empty buffer for much data. musl maps one of this size on its own, so only its used pages are resident, and none
 /// once it is dropped. A buffer that grows would leave used pages behind at each of its sizes.
-pub fn long_buffer() -> Vec<u8> {
-    Vec::with_capacity(128 * 1024)
+pub fn long_buffer<T>() -> Vec<T> {
+    Vec::with_capacity(128 * 1024 / size_of::<T>() + 1)
 }

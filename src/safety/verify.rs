@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::check::attempt::{Outcome, Target};
+use crate::collections::long_buffer;
 use crate::limits::VERIFY_TRIES_MAX;
 use crate::time::Instant;
 
@@ -245,8 +246,8 @@ impl EndpointProbes {
     pub fn want(&mut self, now: Instant, mut wanted: Vec<Wanted>) {
         wanted.sort_by(|a, b| a.key.cmp(&b.key));
         wanted.dedup_by(|a, b| a.key == b.key);
-        let mut before =
-            VecDeque::from(core::mem::replace(&mut self.entries, Vec::with_capacity(wanted.len())));
+        let entries = if wanted.len() > VERIFY_TRIES_MAX { long_buffer() } else { Vec::new() };
+        let mut before = VecDeque::from(core::mem::replace(&mut self.entries, entries));
         for mut new in wanted {
             // A name in `join` may stand for a whole cluster.
             if new.targets.len() > VERIFY_TRIES_MAX {

@@ -90,7 +90,7 @@ pub fn write(body: &[u8], out: &mut Vec<u8>) {
     Compressed { algo: ALGO_LZW, buf: &deflate(body) }.write_as(COMPRESSED, out);
 }
 
-fn deflate(body: &[u8]) -> Vec<u8> {
+pub fn deflate(body: &[u8]) -> Vec<u8> {
     encode::Encoder::new(BitOrder::Lsb, 8).encode(body).expect("every byte is a symbol of 8 bits")
 }
 

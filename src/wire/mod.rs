@@ -3,7 +3,7 @@
 pub mod base64;
 mod crc;
 pub mod crypt;
-mod lzw;
+pub(crate) mod lzw;
 pub mod msgpack;
 pub mod packet;
 pub mod serf;

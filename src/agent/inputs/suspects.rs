@@ -6,6 +6,7 @@ use std::rc::Rc;
 use crate::agent::Agent;
 use crate::agent::decisions::rule_state::WITNESS_EVERY;
 use crate::agent::inputs::probes::Prober;
+use crate::collections::long_buffer;
 use crate::delivery::{AppDecision, Config, Job};
 use crate::limits::WATCHES_MAX;
 use crate::membership::Member;
@@ -32,10 +33,10 @@ impl Agent {
         self.membership.watch(now, &nodes);
 
         let evidence = self.evidence(now);
-        let mut wanted = match evidence.partner_watch() {
-            Some(watch) => self.witness_probes(Key::PairWitness, watch.since, WITNESS_EVERY),
-            None => Vec::new(),
-        };
+        let mut wanted = if nodes.len() * self.apps.len() > WATCHES_MAX { long_buffer() } else { Vec::new() };
+        if let Some(watch) = evidence.partner_watch() {
+            wanted.append(&mut self.witness_probes(Key::PairWitness, watch.since, WITNESS_EVERY));
+        }
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             let prober = Prober { own, app, me: &self.identity.node };
             for instance in nodes.iter().filter_map(|node| app.instance(node)) {

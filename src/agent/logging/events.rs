@@ -1,7 +1,6 @@
 //! Events, their formats for the log and the control socket, and the list of recent events.
 
 use core::time::Duration;
-use std::collections::VecDeque;
 
 use serde::Serializer;
 
@@ -11,6 +10,7 @@ use crate::control::Level;
 use crate::limits::{EVENTS_MAX, REASON_MAX};
 use crate::text::{cut, printable, push_field, rfc3339};
 use crate::time::{Date, Instant};
+use crate::wire::lzw;
 
 /// The longest message of an event, in bytes.
 pub const TEXT_MAX: usize = 2 * REASON_MAX;
@@ -132,36 +132,42 @@ pub fn log_head(name: EventName, fields: &mut dyn Iterator<Item = (&str, &str)>)
     head
 }
 
-/// The last [`EVENTS_MAX`] events. Their texts share one buffer: small allocations that outlive a failover would keep all
-/// its pages resident.
+/// The last [`EVENTS_MAX`] events. One failover of many sites fills the list, so their texts are compressed.
+#[derive(Default)]
 pub struct RecentEvents {
-    heads: VecDeque<Head>,
+    heads: Vec<Head>,
+    /// The texts of [`BLOCK`] events each.
+    blocks: Vec<Box<[u8]>>,
+    /// Those of the events after them.
     texts: Vec<u8>,
 }
 
-impl Default for RecentEvents {
-    fn default() -> Self {
-        Self { heads: VecDeque::new(), texts: long_buffer() }
-    }
-}
+const BLOCK: usize = 32;
 
 impl RecentEvents {
-    /// Drops the oldest event if the list is full.
     pub fn push(&mut self, event: Event) {
-        if self.heads.len() >= EVENTS_MAX
-            && let Some(oldest) = self.heads.pop_front()
-        {
-            self.texts.drain(..oldest.len as usize);
+        self.heads.push(event.pack(&mut self.texts));
+        if self.heads.len().is_multiple_of(BLOCK) {
+            self.blocks.push(lzw::deflate(&self.texts)[..].into());
+            self.texts.clear();
         }
-        self.heads.push_back(event.pack(&mut self.texts));
+        if self.heads.len() == EVENTS_MAX + BLOCK {
+            self.heads.drain(..BLOCK);
+            self.blocks.remove(0);
+        }
     }
 
     /// The JSON lines of the newest `n`, oldest first.
     pub fn newest(&self, n: usize, wall: WallClock) -> Vec<String> {
-        let (mut lines, mut rest) = (Vec::new(), &self.texts[..]);
+        let mut all = long_buffer();
+        for block in &self.blocks {
+            lzw::inflate(lzw::Input::Apart(block), &mut all, usize::MAX).expect("`push` has compressed it");
+        }
+        all.extend_from_slice(&self.texts);
+        let (mut lines, mut rest) = (Vec::new(), &all[..]);
         for (index, head) in self.heads.iter().enumerate() {
             let texts = rest.split_off(..head.len as usize).unwrap_or_default();
-            if self.heads.len() - index <= n {
+            if self.heads.len() - index <= n.min(EVENTS_MAX) {
                 lines.push(head.json_line(texts, wall));
             }
         }
@@ -213,14 +219,14 @@ mod tests {
     #[test]
     fn the_ring_forgets_the_oldest() {
         let mut ring = RecentEvents::default();
-        for n in 0..EVENTS_MAX + 5 {
+        for n in 0..EVENTS_MAX + 45 {
             ring.push(event(&n.to_string()));
         }
         let text = |line: String| serde_json::from_str::<serde_json::Value>(&line).unwrap()["message"].take();
         let texts = |n| Vec::from_iter(ring.newest(n, WallClock::default()).into_iter().map(text));
         assert_eq!(texts(usize::MAX).len(), EVENTS_MAX);
-        assert_eq!(texts(usize::MAX)[0], "5");
+        assert_eq!(texts(usize::MAX)[0], "45");
         let newest = texts(2);
-        assert_eq!(newest, [(EVENTS_MAX + 3).to_string(), (EVENTS_MAX + 4).to_string()]);
+        assert_eq!(newest, [(EVENTS_MAX + 43).to_string(), (EVENTS_MAX + 44).to_string()]);
     }
 }

@@ -227,7 +227,7 @@ impl<'a> Message<'a> {
             for (config, job) in self.publication.jobs_of(&app.name) {
                 if let Some(said) = job.said().filter(|said| !said.words().is_empty()) {
                     let how = if said.ok { "said".into() } else { format!("failed on {}", said.node) };
-                    let key = self.pattern(&app.name, &said.words()) + if said.ok { "" } else { "!" };
+                    let key = self.pattern(&app.name, said.words()) + if said.ok { "" } else { "!" };
                     add(key, &app.name, format!("{} for {} {how}: {}", config.name, app.name, said.words()));
                 }
             }

@@ -154,6 +154,7 @@ impl Crowd {
         let mut out = Vec::new();
         let players = self.players.lock().expect("no panic");
         let nodes = players.iter().map(|player| NodeState {
+            long_tags: None,
             name: &player.name,
             addr: &player.addr,
             port: self.port,
