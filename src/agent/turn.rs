@@ -15,6 +15,8 @@ use crate::time::Instant;
 /// Up to this size, a pass follows every change at once.
 const SMALL_MAX: usize = 64;
 const REST_MAX: Duration = Duration::from_millis(200);
+/// Nobody waits for most nodes of a large cluster.
+const STANDBY_REST_MAX: Duration = Duration::from_secs(2);
 
 impl Agent {
     /// Runs before each input, and detects a stalled event loop.
@@ -58,10 +60,17 @@ impl Agent {
 
     /// The pause after a pass, which is several times as long as the pass itself.
     fn rest(&self) -> Duration {
+        let members = self.membership.members().len();
         // An app costs about as much as eight members of it.
-        let size = self.apps.len() * (self.membership.members().len() + 8);
-        let size = if matches!(self.shutdown, Shutdown::Not) { size.saturating_sub(SMALL_MAX) } else { 0 };
-        Duration::from_micros(150 * size as u64).min(REST_MAX)
+        let size = (self.apps.len() * (members + 8)).saturating_sub(SMALL_MAX);
+        let is_runner = || self.delivery.jobs().any(|(_, job)| job.runs_here());
+        match members.saturating_sub(SMALL_MAX) {
+            _ if !matches!(self.shutdown, Shutdown::Not) => Duration::ZERO,
+            more @ 1.. if self.membership.watches().next().is_none() && !is_runner() => {
+                Duration::from_millis(10 * more as u64).min(STANDBY_REST_MAX)
+            }
+            _ => Duration::from_micros(150 * size as u64).min(REST_MAX),
+        }
     }
 
     /// One pass from the members' tags to the handlers' runs. If it causes an event itself, the next pass is due at once.

@@ -2,6 +2,7 @@
 
 use core::fmt;
 use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::rc::Rc;
 
 use crate::limits::REASON_MAX;
 use crate::text::passwords;
@@ -16,7 +17,7 @@ pub enum Target {
     Localhost(u16),
     /// Passes if the connection is accepted.
     Unix(Box<str>),
-    Http(Box<HttpTarget>),
+    Http(Rc<HttpTarget>),
     Exec(Box<ExecTarget>),
 }
 
@@ -364,7 +365,7 @@ mod tests {
         let addr: SocketAddr = ([127, 0, 0, 1], 80).into();
         let http = HttpTarget::new(addr, "localhost", "/health");
         assert_eq!(Target::Tcp(addr).to_string(), "tcp 127.0.0.1:80");
-        assert_eq!(Target::Http(Box::new(http)).to_string(), "http://127.0.0.1:80/health");
+        assert_eq!(Target::Http(http.into()).to_string(), "http://127.0.0.1:80/health");
         assert_eq!(Target::Unix("/run/app.sock".into()).to_string(), "unix /run/app.sock");
         let exec = Target::Exec(Box::new(exec(false)));
         assert_eq!(exec.to_string(), "exec /usr/lib/nagios/plugins/check_disk -w");

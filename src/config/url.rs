@@ -97,7 +97,7 @@ pub fn witness(text: &str) -> Result<Target, String> {
     if !text.starts_with("http") || has_scheme(text, "https") {
         return Err(format!("{} is not like \"tcp://192.0.2.1:443\" or \"http://192.0.2.1/\"", quoted(text)));
     }
-    Ok(Target::Http(Box::new(HttpTarget { status: (100..=599).collect(), ..http(text)? })))
+    Ok(Target::Http(HttpTarget { status: (100..=599).collect(), ..http(text)? }.into()))
 }
 
 /// Parses `verify`, which has `{addr}` as its address.
@@ -111,10 +111,10 @@ pub fn verify(text: &str) -> Result<Verify, String> {
         ));
     }
     let url = text.replacen("{addr}", "192.0.2.1", 1);
-    let target =
-        if has_scheme(text, "https") { Target::Http(Box::new(https(&url)?)) } else { witness(&url)? };
+    let target = if has_scheme(text, "https") { Target::Http(https(&url)?.into()) } else { witness(&url)? };
     let port = target.addr().map_or(0, |addr| addr.port());
     let Target::Http(http) = target else { return Ok(Verify::Tcp { port }) };
+    let http = std::rc::Rc::unwrap_or_clone(http);
     Ok(Verify::Http {
         port,
         host: None,

@@ -46,7 +46,7 @@ pub fn http(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> O
     target.host = host.map_or(target.host, Into::into);
     report.show("http", format!("http://{}{}", place(&target), target.path));
     report.show("host", &*target.host);
-    Some(Target::Http(Box::new(target)))
+    Some(Target::Http(target.into()))
 }
 
 pub fn https(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> Option<Target> {
@@ -72,7 +72,7 @@ pub fn https(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> 
     report.show("address", place(&target));
     let tls = target.tls.as_mut()?;
     (tls.ca_file, tls.client_cert, tls.any_certificate) = (ca_file, client_cert, any_certificate);
-    Some(Target::Http(Box::new(target)))
+    Some(Target::Http(target.into()))
 }
 
 /// Reads the URL at `key`, and the expected answer.

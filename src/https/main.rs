@@ -108,7 +108,7 @@ fn request(
 ) -> Result<Outcome, Outcome> {
     let within = duration::exact(timeout);
     let connection =
-        Connection::open(&Target::Http(Box::new(target.clone())), timeout - MARGIN_MAX.min(timeout / 10));
+        Connection::open(&Target::Http(target.clone().into()), timeout - MARGIN_MAX.min(timeout / 10));
     let connection = connection.map_err(|error| match error.kind() {
         _ if lacks_resources(&error) => untried(error_text(&error)),
         ErrorKind::TimedOut => fail(format!("no answer from {} within {within}", target.place())),

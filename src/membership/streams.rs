@@ -67,8 +67,8 @@ struct Stream {
     purpose: Purpose,
     deadline: Instant,
     reader: Reader,
-    /// The message to send once connected; empty afterwards.
-    request: Vec<u8>,
+    /// The message to send once connected; `None` afterwards. If it is empty, the table is sent.
+    request: Option<Vec<u8>>,
     /// The old and new keys, if they changed after the stream was opened.
     envelope: Option<Rc<Envelope>>,
 }
@@ -143,7 +143,7 @@ impl Membership {
             None
         } else {
             self.counters.streams_in += 1;
-            self.add_stream(from, Purpose::Accepted, Vec::new(), now + self.config.timing.tcp_timeout)
+            self.add_stream(from, Purpose::Accepted, None, now + self.config.timing.tcp_timeout)
         };
         self.finish_input(now);
         id
@@ -165,7 +165,7 @@ impl Membership {
         self.begin_input(now);
         if let Some(at) = self.streams.position(id) {
             match event {
-                StreamEvent::Connected => self.stream_connected(at),
+                StreamEvent::Connected => self.stream_connected(now, at),
                 StreamEvent::Data(bytes) => self.stream_data(now, at, bytes),
                 StreamEvent::Closed("") => self.stream_failed(now, at, "closed without an answer"),
                 StreamEvent::Closed(reason) => self.stream_failed(now, at, reason),
@@ -224,7 +224,7 @@ impl Membership {
     /// count, because it probably began when the peer was unreachable.
     pub(super) fn sync_with(&mut self, now: Instant, to: SocketAddr) {
         let tcp_timeout = self.config.timing.tcp_timeout;
-        let hangs = |s: &Stream| !s.request.is_empty() && s.deadline + RETRY_MIN <= now + tcp_timeout;
+        let hangs = |s: &Stream| s.request.is_some() && s.deadline + RETRY_MIN <= now + tcp_timeout;
         let busy = |s: &Stream| s.peer == to && matches!(s.purpose, Purpose::PushPull { .. }) && !hangs(s);
         if !self.streams.open.iter().any(busy) {
             self.push_pull(now, to, Cause::Member);
@@ -233,13 +233,15 @@ impl Membership {
 
     /// Starts a push/pull. Returns false if no stream is free.
     pub(super) fn push_pull(&mut self, now: Instant, to: SocketAddr, cause: Cause) -> bool {
-        let request = self.encode_table(now, Exchange::Request(cause));
+        // Encoding a large table for each dead server would be most of a node's work, so that waits for the connection.
+        let is_large = self.members().len() > limits::STREAMS_MAX;
+        let request = if is_large { Vec::new() } else { self.encode_table(now, Exchange::Request(cause)) };
         let deadline = now + self.config.timing.tcp_timeout;
         self.open_stream(to, Purpose::PushPull { cause }, request, deadline)
     }
 
     fn open_stream(&mut self, to: SocketAddr, purpose: Purpose, request: Vec<u8>, deadline: Instant) -> bool {
-        let Some(id) = self.add_stream(to, purpose, request, deadline) else { return false };
+        let Some(id) = self.add_stream(to, purpose, Some(request), deadline) else { return false };
         self.counters.streams_out += 1;
         self.actions.push_back(Action::StreamOpen { id, to });
         true
@@ -249,7 +251,7 @@ impl Membership {
         &mut self,
         peer: SocketAddr,
         purpose: Purpose,
-        request: Vec<u8>,
+        request: Option<Vec<u8>>,
         deadline: Instant,
     ) -> Option<StreamId> {
         if self.streams.open.len() >= limits::STREAMS_MAX {
@@ -262,10 +264,13 @@ impl Membership {
         Some(id)
     }
 
-    fn stream_connected(&mut self, at: usize) {
-        let stream = &mut self.streams.open[at];
-        let (id, request) = (stream.id, core::mem::take(&mut stream.request));
-        // Only now, because compressing a large table for each dead server would be most of a node's work.
+    fn stream_connected(&mut self, now: Instant, at: usize) {
+        let Some(mut request) = self.streams.open[at].request.take() else { return };
+        let stream = &self.streams.open[at];
+        if let (Purpose::PushPull { cause }, []) = (&stream.purpose, &request[..]) {
+            request = self.encode_table(now, Exchange::Request(*cause));
+        }
+        let id = stream.id;
         let bytes = stream::seal(&self.envelope, true, self.outbox.nonces.next(), &request);
         self.counters.bytes_out += bytes.len() as u64;
         self.actions.push_back(Action::StreamSend { id, bytes });
@@ -380,7 +385,7 @@ impl Membership {
     }
 
     fn stream_failed(&mut self, now: Instant, at: usize, reason: &str) {
-        let was_sent = self.streams.open[at].request.is_empty();
+        let was_sent = self.streams.open[at].request.is_none();
         let error = if was_sent { JoinError::refusal(reason) } else { JoinError::new(reason) };
         self.end_stream(now, at, error, reason);
     }

@@ -127,7 +127,7 @@ impl Verify {
                 let addr = SocketAddr::new(addr, *port);
                 let plain = HttpTarget::new(addr, &host.clone().unwrap_or_else(|| host_of(addr)), path);
                 let (status, body, tls) = (status.clone(), body.clone(), tls.clone());
-                Target::Http(Box::new(HttpTarget { status, body, extras: extras.clone(), tls, ..plain }))
+                Target::Http(HttpTarget { status, body, extras: extras.clone(), tls, ..plain }.into())
             }
         }
     }

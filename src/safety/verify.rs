@@ -533,7 +533,10 @@ impl Entry {
         {
             *at = (*at).min(last.began + wanted.every);
         }
-        self.wanted = wanted;
+        // The old allocations stay if they can, so that the new ones leave no holes.
+        if self.wanted != wanted {
+            self.wanted = wanted;
+        }
         self
     }
 

@@ -92,9 +92,9 @@ class Fleet(sites.Cluster):
     def settle(self) -> None:
         time.sleep(PUSH_PULL_SECS)
         nodes = self.picored.values()
-        self._expect("all know each other", lambda: all(node.alive() == len(nodes) for node in nodes))
         self._expect("all names are complete", lambda: all(len(it) == PUBLISHED for it in self.records.values()))
         self._expect("the logs are quiet", lambda: time.monotonic() > self.logged_at + REST_SECS)
+        self._expect("all know each other", lambda: all(node.alive() == len(nodes) for node in nodes))
         self.left.clear()
 
     def idle(self) -> Figures:

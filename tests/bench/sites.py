@@ -242,6 +242,9 @@ class Cluster:
             self.processes = [*self.web.values(), *self.picored.values(), *self.others]
             for process in self.processes:
                 process.start(self.addresses)
+                if size > BALANCER and isinstance(process.kind, Picored):
+                    # Each start is news to all others, which share this machine's cores.
+                    time.sleep(0.25)
             time.sleep(0.2)
         self.verdicts: dict[str, Verdicts] = {"picored": [], **{one.kind.title: one.said for one in self.others}}
         self.watcher = threading.Thread(target=self._watch_dns, daemon=True)

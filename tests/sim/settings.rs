@@ -324,7 +324,7 @@ impl Settings {
         let check = CheckConfig {
             target: match self.exec {
                 true => Target::Exec(Box::new(program())),
-                false => Target::Http(Box::new(request)),
+                false => Target::Http(request.into()),
             },
             interval: self.check_interval,
             fastinter: if self.patient { self.check_interval } else { self.check_interval.min(secs(3)) },

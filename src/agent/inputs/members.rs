@@ -64,7 +64,11 @@ impl Agent {
                 self.dirty = true;
             }
             // The deadtime rule counts the failed probe only if its watch begins now.
-            Gossip::Suspected { .. } => self.rests_until = now,
+            Gossip::Suspected { node, .. }
+                if self.delivery.jobs().any(|(_, job)| job.record().has_address_of(&node)) =>
+            {
+                self.rests_until = now
+            }
             Gossip::Left { node } => self.node_news(EventKind::NodeLeft, &node),
             Gossip::Moved { node, to, .. } => {
                 self.log_throttle.resolve(Kind::Conflict, &event_text::conflict(&node, to));

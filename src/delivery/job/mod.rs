@@ -491,7 +491,7 @@ impl Job {
     }
 
     /// Whether its next run would be on this node.
-    pub(super) fn runs_here(&self) -> bool {
+    pub fn runs_here(&self) -> bool {
         self.is_runner || self.is_sync_pending()
     }
 

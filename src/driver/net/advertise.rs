@@ -60,6 +60,7 @@ pub fn without_nat(mut target: attempt::Target) -> attempt::Target {
         && std::net::UdpSocket::bind((http.addr.ip(), 0))
             .is_err_and(|it| it.kind() == std::io::ErrorKind::AddrNotAvailable)
     {
+        let http = std::rc::Rc::make_mut(http);
         http.addr.set_ip(Ipv4Addr::LOCALHOST.into());
         http.is_localhost = true;
     }

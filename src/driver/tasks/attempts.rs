@@ -295,7 +295,7 @@ mod tests {
     fn a_reset_counts_as_an_answer_and_silence_does_not() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let http = HttpTarget::new(listener.local_addr().unwrap(), "h", "/");
-        let target = Target::Http(Box::new(http));
+        let target = Target::Http(http.into());
         let mut poll = Poll::new().unwrap();
         let mut attempt = open(&target).unwrap();
         attempt.register(poll.registry(), Token(9)).unwrap();
