@@ -261,8 +261,8 @@ fn an_endpoint_is_the_template_at_the_address() {
             tls: None,
         };
         let Target::Http(target) = http.target(addr.parse().expect("an address")) else { panic!("not http") };
-        assert_eq!((&*target.path, &*target.status, target.body), ("/health", &[204][..], body));
-        target.host
+        assert_eq!((&*target.path, &*target.status, target.body.clone()), ("/health", &[204][..], body));
+        target.host.clone()
     };
     assert_eq!(&*host(81, "2001:db8::1"), "[2001:db8::1]:81");
     assert_eq!((&*host(80, "2001:db8::1"), &*host(80, "192.0.2.1")), ("[2001:db8::1]", "192.0.2.1"));
