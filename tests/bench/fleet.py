@@ -1,6 +1,7 @@
 """The clusters of scripts/dev/many: any number of sites on any number of servers, from one file with `nodes`."""
 
 import collections
+import contextlib
 import json
 import pathlib
 import statistics
@@ -91,10 +92,9 @@ class Fleet(sites.Cluster):
 
     def settle(self) -> None:
         time.sleep(PUSH_PULL_SECS)
-        nodes = self.picored.values()
         self._expect("all names are complete", lambda: all(len(it) == PUBLISHED for it in self.records.values()))
         self._expect("the logs are quiet", lambda: time.monotonic() > self.logged_at + REST_SECS)
-        self._expect("all know each other", lambda: all(node.alive() == len(nodes) for node in nodes))
+        self._expect("all know each other", lambda: all(map(self._sees_all, self.servers)))
         self.left.clear()
 
     def idle(self) -> Figures:
@@ -137,6 +137,12 @@ class Fleet(sites.Cluster):
         except (ValueError, LookupError) as error:
             raise Trouble(f"{self.label}: picored status names no runners: {text[:200]}") from error
         return sorted(self.published(), key=lambda i: -runs[f"n{i}"])
+
+    def _sees_all(self, i: int) -> bool:
+        """Asks the daemon, because it drops log lines when the start of hundreds of nodes delays their reader."""
+        with contextlib.suppress(ValueError, LookupError):
+            return int(json.loads(self.ask(i, "status", "--json"))["members"]["alive"]) == len(self.servers)
+        return False
 
     def _expect(self, what: str, condition: Callable[[], bool]) -> None:
         end = time.monotonic() + WAIT_SECS_MAX
