@@ -24,7 +24,7 @@ pub fn problem(config: &agent::Config) -> Option<(String, bool)> {
     }
     // Serf agents read the operator's tags, and know no long tags.
     let mut in_meta = longest(&node, &[], &[]);
-    in_meta.push(Announcement::entry(&[], true));
+    in_meta.extend((size(&in_meta) <= META_MAX).then(|| Announcement::entry(&[], true)));
     if let Some(problem) = too_long(&in_meta) {
         return Some((problem, true));
     }
