@@ -270,9 +270,9 @@ fn a_reload_adds_and_removes_apps_and_handlers() {
 
 /// A reload must not displace maintenance tags from the metadata.
 #[test]
-fn a_reload_that_leaves_no_room_for_another_nodes_maintenance_is_refused() {
+fn a_reload_that_fills_the_metadata_keeps_another_nodes_maintenance() {
     let web = Web::start();
-    let [n1, _n2] = pair(&web);
+    let [n1, n2] = pair(&web);
     let app = "x".repeat(120);
     done(&n1.run(&["maint", "on", "--node", "n2", "--app", &app]));
     let before: Value = serde_json::from_str(&n1.folder.read("picored.json")).expect("JSON");
@@ -280,17 +280,11 @@ fn a_reload_that_leaves_no_room_for_another_nodes_maintenance_is_refused() {
     more["tags"] = json!({ "dc": "t".repeat(330) });
     more["log"] = json!({ "level": "debug" });
     n1.configure(&more);
-    let refused = n1.run(&["reload"]);
-    let said = text(&refused.stderr);
-    assert_eq!(refused.status.code(), Some(1), "{said}");
-    for part in ["picored.json", "the limit is 512", "maintenance of n2", "nothing was changed"] {
-        assert!(said.contains(part), "{part}: {said}");
-    }
-    assert_eq!((n1.tag("n1", "dc"), n1.tag("n1", "m.n2")), (String::new(), app));
-    done(&n1.run(&["maint", "off", "--node", "n2"]));
     let said = done(&n1.run(&["reload"]));
     assert!(said.contains("now in effect: log, tags"), "{said}");
-    assert_eq!(n1.tag("n1", "dc"), "t".repeat(330));
+    wait_for("n2 to have both", SOON, || {
+        n2.tag("n1", "dc") == "t".repeat(330) && n2.tag("n1", "m.n2") == app
+    });
 }
 
 #[test]
