@@ -200,6 +200,17 @@ def resolve(name: str) -> set[str] | None:
     return {socket.inet_ntoa(answers[16 * i + 12 : 16 * i + 16]) for i in range(count)}
 
 
+def wait_for_free_core() -> None:
+    """Each start is news to all other nodes. On shared cores they would fall behind, suspect each other, and so get
+    still more work."""
+    free, end = 0, time.monotonic() + 10
+    while free < 3 and time.monotonic() < end:
+        time.sleep(0.05)
+        # The fourth field begins with the number of runnable tasks, including this one.
+        runnable = int(pathlib.Path("/proc/loadavg").read_text().split()[3].partition("/")[0])
+        free += runnable <= (os.cpu_count() or 1)
+
+
 class Process(peers.Node):
     """A program whose output goes to its cluster's log."""
 
@@ -243,8 +254,7 @@ class Cluster:
             for process in self.processes:
                 process.start(self.addresses)
                 if size > BALANCER and isinstance(process.kind, Picored):
-                    # Each start is news to all others, which share this machine's cores.
-                    time.sleep(0.25)
+                    wait_for_free_core()
             time.sleep(0.2)
         self.verdicts: dict[str, Verdicts] = {"picored": [], **{one.kind.title: one.said for one in self.others}}
         self.watcher = threading.Thread(target=self._watch_dns, daemon=True)
