@@ -168,7 +168,8 @@ fn apps(config: &Config, note: Note<'_>) {
         // The default `verify` copies the check, which has had its own warning.
         let asks_as_check =
             |port| app.check.checks.iter().filter_map(|it| it.target.addr()).any(|it| it.port() == port);
-        if matches!(app.policy.verify, Some(Verify::Http { port: 443, tls: None, .. })) && !asks_as_check(443)
+        if matches!(app.policy.verify.as_deref(), Some(Verify::Http { port: 443, tls: None, .. }))
+            && !asks_as_check(443)
         {
             let text = "uses port 443 without TLS, which web servers refuse; use \"tcp://{addr}:443\"";
             note(format!("apps.{name}.verify"), text.into());

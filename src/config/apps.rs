@@ -99,7 +99,7 @@ fn app(
             all_down: all_down(report, &section),
             outside: safety::outside(report, &section, verify.is_some()),
             backup: if reader.is_first { safety::backup(report, &section) } else { None },
-            verify,
+            verify: verify.map(Into::into),
             hold_up,
         },
         publish,

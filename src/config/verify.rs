@@ -138,7 +138,7 @@ mod tests {
             format!(r#"{{ "insecure": true, "apps": {{ "web": {{ "checks": [{checks}] {more} }} }} }}"#);
         let config = Config::parse(&text, "fra1", Ok(()), &mut |_| Err("no file".into()));
         let config = config.unwrap_or_else(|problems| panic!("{problems:?}"));
-        config.agent.apps[0].policy.verify.clone()
+        config.agent.apps[0].policy.verify.as_deref().cloned()
     }
 
     #[test]

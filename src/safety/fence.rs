@@ -42,7 +42,7 @@ impl App<'_> {
 pub fn ports(app: &check::Config, policy: &AppPolicy) -> Vec<u16> {
     let mut ports: Vec<u16> =
         app.checks.iter().filter_map(|check| Some(check.target.addr()?.port())).collect();
-    if let Some(Verify::Tcp { port } | Verify::Http { port, .. }) = policy.verify
+    if let Some(&Verify::Tcp { port } | &Verify::Http { port, .. }) = policy.verify.as_deref()
         && app.is_served()
         && !ports.contains(&port)
     {

@@ -27,6 +27,7 @@ pub mod voters;
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
+use std::rc::Rc;
 
 use crate::check::attempt::{Body, Extras, HttpTarget, Target, Tls, host_of};
 use crate::time::Instant;
@@ -73,7 +74,7 @@ pub struct AppPolicy {
     pub min_up: MinUp,
     pub all_down: AllDown,
     /// How to probe whether a failed node still serves the app, if that is possible.
-    pub verify: Option<Verify>,
+    pub verify: Option<Rc<Verify>>,
     /// How long a member must be back after a failure before its address is published again.
     pub hold_up: Duration,
     /// `None` turns the rule off. It needs `verify`.
@@ -119,6 +120,12 @@ pub enum AllDown {
 }
 
 impl Verify {
+    /// The endpoint's port at `addr`.
+    pub fn port_at(&self, addr: IpAddr) -> Target {
+        let (Self::Tcp { port } | Self::Http { port, .. }) = self;
+        Target::Tcp(SocketAddr::new(addr, *port))
+    }
+
     /// The endpoint at `addr`.
     pub fn target(&self, addr: IpAddr) -> Target {
         match self {

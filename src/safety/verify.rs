@@ -79,10 +79,19 @@ pub struct Wanted {
     pub targets: Rc<[Target]>,
     /// The same endpoint on up to [`HEALTHY_PEERS_MAX`] healthy servers; see `Comparison`.
     pub healthy_peers: Rc<[Target]>,
+    /// If set, the targets are only ports, and this is their request. One for each would take 2 KB for every site.
+    pub request: Option<Rc<super::Verify>>,
     pub every: Duration,
 }
 
 impl Wanted {
+    fn with_request(&self, target: &Target) -> Target {
+        match (&self.request, target.addr()) {
+            (Some(request), Some(addr)) => request.target(addr.ip()),
+            _ => target.clone(),
+        }
+    }
+
     fn has_port_of(&self, other: &Self) -> bool {
         let (Key::Node { node, purpose, .. }, Key::Node { node: its_node, purpose: its_purpose, .. }) =
             (&self.key, &other.key)
@@ -255,7 +264,8 @@ impl EndpointProbes {
             }
             let same = |entry: &Entry| {
                 let old = &entry.wanted;
-                (&old.key, old.since) == (&new.key, new.since) && old.targets == new.targets
+                (&old.key, old.since, &old.request) == (&new.key, new.since, &new.request)
+                    && old.targets == new.targets
             };
             match before.iter().position(same).and_then(|at| before.remove(at)) {
                 Some(entry) => self.entries.push(entry.renewed(new)),
@@ -382,8 +392,9 @@ impl EndpointProbes {
         let Phase::Running { until, open, comparison, .. } = &mut entry.phase else { return false };
         let is_alike =
             open.iter().any(|it| matches!(it.stage, Stage::Https)) && comparison.handle_https(None);
-        let next = entry.wanted.healthy_peers.get(comparison.asked);
-        let Some(target) = next.filter(|_| !is_alike && !comparison.wrong.is_empty()) else {
+        let next =
+            entry.wanted.healthy_peers.get(comparison.asked).map(|peer| entry.wanted.with_request(peer));
+        let Some(target) = &next.filter(|_| !is_alike && !comparison.wrong.is_empty()) else {
             let serves = is_alike || comparison.serves();
             self.steps.queue.extend(entry.end(now, serves));
             self.share_silence(now, index);
@@ -480,7 +491,8 @@ impl EndpointProbes {
             self.next_waiting().filter(|(at, index)| *at <= now && self.has_room(*index))
         {
             let Some(entry) = self.entries.get_mut(index) else { return };
-            let open = entry.wanted.targets.iter().map(|target| self.steps.connect(target)).collect();
+            let targets = entry.wanted.targets.iter().map(|target| entry.wanted.with_request(target));
+            let open = targets.map(|target| self.steps.connect(&target)).collect();
             let (made, counts) = (entry.wanted.targets.len(), entry.asked.is_some());
             let (until, comparison) = (now + PROBE_TIMEOUT, Comparison::default());
             entry.phase = Phase::Running { began: now, until, open, comparison, made, counts };

@@ -344,7 +344,7 @@ impl Settings {
             policy: AppPolicy {
                 min_up: self.min_up,
                 all_down: self.all_down.clone(),
-                verify: self.verify.then_some(verify),
+                verify: self.verify.then_some(verify.into()),
                 hold_up: secs(15),
                 outside: self.outside.filter(|_| self.verify),
                 backup: self.backup.clone(),

@@ -187,7 +187,7 @@ fn probes(
         let targets =
             addrs.take(OTHER_ADDRESSES_MAX).map(|addr| verify.target(*addr)).collect::<Vec<_>>().into();
         let key = Key::node(&app.name, &instance.node, Purpose::OtherServers);
-        Wanted { key, since, targets, healthy_peers: Vec::new().into(), every }
+        Wanted { key, since, targets, healthy_peers: Vec::new().into(), request: None, every }
     });
     let first = probe.map(|probe| Wanted { since: observation.since, every, ..probe });
     [first, second.filter(|it| !it.targets.is_empty())]

@@ -119,6 +119,7 @@ impl Agent {
             since,
             targets: vec![target.clone()].into(),
             healthy_peers: Vec::new().into(),
+            request: None,
             every,
         };
         self.rules.config.witness.iter().enumerate().map(wanted).collect()
@@ -147,12 +148,13 @@ impl Prober<'_> {
     pub fn probe(self, key: Key, since: Instant, addrs: &mut dyn Iterator<Item = IpAddr>) -> Option<Wanted> {
         let Self { own, app, me } = self;
         let verify = own.policy.verify.as_ref()?;
-        let targets: Vec<_> = addrs.map(|addr| verify.target(addr)).collect();
+        let targets: Vec<_> = addrs.map(|addr| verify.port_at(addr)).collect();
         // A suspected or observed server counts as good, but must not be compared with itself.
         let peers =
-            healthy_addrs(app, me).map(|addr| verify.target(addr)).filter(|peer| !targets.contains(peer));
+            healthy_addrs(app, me).map(|addr| verify.port_at(addr)).filter(|peer| !targets.contains(peer));
         let healthy_peers = Vec::from_iter(peers.take(HEALTHY_PEERS_MAX)).into();
-        Some(Wanted { key, since, targets: targets.into(), healthy_peers, every: VERIFY_EVERY })
+        let request = Some(verify.clone());
+        Some(Wanted { key, since, targets: targets.into(), healthy_peers, request, every: VERIFY_EVERY })
     }
 }
 

@@ -154,6 +154,7 @@ impl RecentEvents {
         if self.heads.len() == EVENTS_MAX + BLOCK {
             self.heads.drain(..BLOCK);
             self.blocks.remove(0);
+            self.heads.shrink_to(EVENTS_MAX + BLOCK);
         }
     }
 

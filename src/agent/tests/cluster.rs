@@ -84,7 +84,7 @@ pub fn config_of(node: usize, count: usize) -> Config {
     config.membership.advertise = addr(node);
     let others = (1..=count).filter(|&other| other != node);
     config.membership.join = others.map(|other| membership::Target::Addr(addr(other))).collect();
-    config.apps[0].policy.verify = Some(Verify::Tcp { port: 443 });
+    config.apps[0].policy.verify = Some(Verify::Tcp { port: 443 }.into());
     config.safety.witness = vec![Target::Tcp(WITNESS.parse().unwrap())];
     config
 }

@@ -11,7 +11,7 @@ use crate::wire::{Claim, Message};
 /// `fra1` with a witness, and `par1.example.net` in `join`.
 fn with_name() -> World {
     let mut config = config(vec![dns()]);
-    config.apps[0].policy.verify = Some(Verify::Tcp { port: 443 });
+    config.apps[0].policy.verify = Some(Verify::Tcp { port: 443 }.into());
     config.safety.witness = vec![Target::Tcp("198.51.100.53:53".parse().unwrap())];
     config.membership.join = vec![membership::Target::Name { host: "par1.example.net".into(), port: 7946 }];
     World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO))
@@ -113,7 +113,7 @@ fn status_warns_of_problems_before_they_matter() {
 #[test]
 fn a_renamed_handler_removes_no_serving_node() {
     let mut config = config(vec![dns()]);
-    config.apps[0].policy.verify = Some(Verify::Tcp { port: 443 });
+    config.apps[0].policy.verify = Some(Verify::Tcp { port: 443 }.into());
     config.safety.quorum = false;
     let mut world = World::of(Agent::new(config.clone(), Seed::from_u64(7), Instant::ZERO));
     with_member(&mut world, "par1", 2);

@@ -13,7 +13,14 @@ fn key(node: &str) -> Key {
 
 fn wanted(node: &str, since: u64, addrs: u8) -> Wanted {
     let targets = (1..=addrs).map(|n| Verify::Tcp { port: 443 }.target(ip(n))).collect();
-    Wanted { key: key(node), since: at(since), targets, healthy_peers: vec![].into(), every: VERIFY_EVERY }
+    Wanted {
+        key: key(node),
+        since: at(since),
+        targets,
+        healthy_peers: vec![].into(),
+        request: None,
+        every: VERIFY_EVERY,
+    }
 }
 
 fn answer() -> Outcome {
@@ -184,6 +191,7 @@ fn a_witness_answer_ages_and_a_shorter_interval_counts_from_the_last_probe() {
             since: at(0),
             targets,
             healthy_peers: vec![].into(),
+            request: None,
             every: Duration::from_secs(every),
         }
     };
@@ -235,7 +243,14 @@ fn a_witness_that_could_not_be_asked_is_not_silent() {
     let every = Duration::from_secs(10);
     probes.want(
         at(0),
-        vec![Wanted { key: Key::Witness(0), since: at(0), targets, healthy_peers: vec![].into(), every }],
+        vec![Wanted {
+            key: Key::Witness(0),
+            since: at(0),
+            targets,
+            healthy_peers: vec![].into(),
+            request: None,
+            every,
+        }],
     );
     assert_eq!(probes.witnesses_untried(), 1, "not yet");
     for (now, outcome, count) in [(0, untried(), 1), (2, silence(), 0), (12, untried(), 1), (14, answer(), 0)]
