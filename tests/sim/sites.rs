@@ -122,3 +122,17 @@ fn status_names_an_old_version_beside_long_tags() {
     let status = world.ask(1, r#"{"cmd":"status"}"#).to_string();
     assert!(status.contains("n1 runs an old version"), "{status}");
 }
+
+#[test]
+fn an_old_node_that_has_left_still_finds_its_apps_in_the_metadata() {
+    let world = World::new(1).nodes(3).app("web");
+    let mut world =
+        world.with(|settings| (settings.old_nodes, settings.new_nodes_have_more) = (1, true)).settled();
+    world.leave("n1");
+    world.run_for(mins(2));
+    let membership = world.node("n3").agent.as_ref().expect("it runs").membership();
+    let meta = &membership.member("n2").expect("it is known").meta;
+    for name in ["t.long", "a.web"] {
+        assert!(picored::wire::serf::tags(meta).any(|(its, _)| its == name), "{name}");
+    }
+}

@@ -128,12 +128,13 @@ impl OwnTags {
         if fits && !is_large && size(&announcing()) <= META_MAX {
             return Encoded { meta: self.fit(announcing(), META_MAX), long, problem: None };
         }
-        let is_old = |member: &&Member| member.state != State::Left && member.tags().predate_long_tags();
-        let old: Vec<&Member> = peers.iter().copied().filter(is_old).collect();
-        if fits && (is_large || !old.is_empty()) {
+        // One that has left may return when this node cannot be reached, so the excerpt is for it too.
+        let old: Vec<&Member> = peers.iter().copied().filter(|it| it.tags().predate_long_tags()).collect();
+        let present = old.iter().find(|member| member.state != State::Left);
+        if fits && (is_large || present.is_some()) {
             return alone(self.fit(self.needed.clone(), META_MAX));
         }
-        let problem = match old.first() {
+        let problem = match present {
             _ if size(&self.needed) > LONG_TAGS_MAX => Some(format!(
                 "this node's tags exceed {LONG_TAGS_MAX} bytes, so the maintenance that was set here last has no \
                  effect; end it, and set it on another node"
