@@ -152,8 +152,10 @@ type Bounds = [u32; 3];
 impl Packed {
     /// The first tag of a name wins.
     pub fn new<'a>(tags: &mut dyn Iterator<Item = (&'a str, &'a str)>) -> Self {
-        let (mut text, mut bounds) = (String::new(), Vec::new());
-        for (name, value) in sorted(&mut tags.take(LONG_TAGS_COUNT_MAX)) {
+        let tags = sorted(&mut tags.take(LONG_TAGS_COUNT_MAX));
+        let mut text = String::with_capacity(tags.iter().map(|(name, value)| name.len() + value.len()).sum());
+        let mut bounds = Vec::with_capacity(tags.len());
+        for (name, value) in tags {
             let (start, middle) = (text.len(), text.len() + name.len());
             text.extend([name, value]);
             bounds.push([start, middle, text.len()].map(|at| at as u32));

@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::rc::Rc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,6 +16,7 @@ use signal_hook_mio::v1_0::Signals;
 use crate::agent::Agent;
 use crate::agent::LogEvent;
 use crate::agent::state::Saved;
+use crate::check::attempt;
 use crate::cli::client::{self, DaemonPaths};
 use crate::cli::stuck_daemon::{ANSWER_MAX, PROMPT_MAX, answers, end_hanging, hanging, silent, still_holds};
 use crate::cli::{complain, exit, fail};
@@ -207,7 +209,19 @@ fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
     }
     let seed = seed()
         .map_err(|error| Failure { code: exit::SYSTEM, text: format!("no random numbers: {error}") })?;
-    Ok(Agent::with_state(config.agent.clone(), seed, clock::now(), clock::unix_now(), saved))
+    let mut copy = config.agent.clone();
+    // `make_mut` copies the shared parts too, which would otherwise keep the parser's pages resident.
+    for app in &mut copy.apps {
+        if let Some(verify) = &mut app.policy.verify {
+            Rc::make_mut(verify);
+        }
+        for check in &mut app.check.checks {
+            if let attempt::Target::Http(http) = &mut check.target {
+                Rc::make_mut(http);
+            }
+        }
+    }
+    Ok(Agent::with_state(copy, seed, clock::now(), clock::unix_now(), saved))
 }
 
 /// Returns the function that compares a reloaded file with the running configuration. Only the agent keeps the apps

@@ -142,14 +142,14 @@ pub struct RecentEvents {
     texts: Vec<u8>,
 }
 
-const BLOCK: usize = 32;
+const BLOCK: usize = 16;
 
 impl RecentEvents {
     pub fn push(&mut self, event: Event) {
         self.heads.push(event.pack(&mut self.texts));
         if self.heads.len().is_multiple_of(BLOCK) {
             self.blocks.push(lzw::deflate(&self.texts)[..].into());
-            self.texts.clear();
+            self.texts = Vec::new();
         }
         if self.heads.len() == EVENTS_MAX + BLOCK {
             self.heads.drain(..BLOCK);

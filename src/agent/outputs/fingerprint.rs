@@ -35,10 +35,10 @@ pub struct Difference<'a> {
 
 /// The value of this node's tag. It is empty if nothing is published for the cluster.
 pub fn tag(apps: &[OwnApp], delivery: &Delivery) -> String {
-    let mut words = Vec::new();
+    let mut words = String::new();
     let mut add = |part: Part, name: &str, text: String| {
         let hash = Fnv::start().write(text.as_bytes()).hash();
-        words.push(format!("{part}/{name}/{:x}", (hash ^ (hash >> 16)) & 0xffff));
+        words += &format!("{part}/{name}/{:x} ", (hash ^ (hash >> 16)) & 0xffff);
     };
     let shared = || delivery.configs().filter(|config| config.mode.publishes() && config.place.is_one());
     for config in shared() {
@@ -52,7 +52,8 @@ pub fn tag(apps: &[OwnApp], delivery: &Delivery) -> String {
             add(Part::Policy, name, policy(&own.policy));
         }
     }
-    words.join(" ")
+    words.pop();
+    words
 }
 
 /// `None` if one of the variables is in `env_file`, whose values are secrets.
