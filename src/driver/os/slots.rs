@@ -23,13 +23,9 @@ pub const SLOTS_MAX: usize = STREAMS_MAX + ATTEMPTS_MAX + CLIENTS_MAX + CHILDREN
 /// A table of at most [`SLOTS_MAX`] entries. A closed index is not reused before [`Slots::release_closed`], so that an
 /// event for the old entry cannot reach a new one.
 pub struct Slots<T> {
-    slots: Vec<Entry<T>>,
-}
-
-enum Entry<T> {
-    Free,
-    Closed,
-    Used(T),
+    slots: Vec<Option<T>>,
+    /// The indexes that were closed in this turn.
+    closed: Vec<usize>,
 }
 
 /// The token of slot `index`.
@@ -44,64 +40,40 @@ pub fn index(token: Token) -> Option<usize> {
 
 impl<T> Slots<T> {
     pub fn new() -> Self {
-        Self { slots: Vec::new() }
+        Self { slots: Vec::new(), closed: Vec::new() }
     }
 
     /// Returns a free index, or `None` if the table is full.
-    pub fn vacant(&mut self) -> Option<usize> {
-        if let Some(free) = self.slots.iter().position(|entry| matches!(entry, Entry::Free)) {
-            return Some(free);
-        }
-        if self.slots.len() >= SLOTS_MAX {
-            return None;
-        }
-        self.slots.push(Entry::Free);
-        Some(self.slots.len() - 1)
+    pub fn vacant(&self) -> Option<usize> {
+        (0..SLOTS_MAX)
+            .find(|index| self.slots.get(*index).is_none_or(Option::is_none) && !self.closed.contains(index))
     }
 
     /// Fills an index that [`Slots::vacant`] returned.
     pub fn put(&mut self, index: usize, slot: T) {
-        if let Some(entry) = self.slots.get_mut(index) {
-            *entry = Entry::Used(slot);
-        }
+        self.slots.resize_with(self.end().max(index + 1), || None);
+        self.slots[index] = Some(slot);
     }
 
     pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
-        match self.slots.get_mut(index)? {
-            Entry::Used(slot) => Some(slot),
-            _ => None,
-        }
+        self.slots.get_mut(index)?.as_mut()
     }
 
     /// Removes the entry. Its descriptor closes when the caller drops it.
     pub fn close(&mut self, index: usize) -> Option<T> {
-        let entry = self.slots.get_mut(index)?;
-        if !matches!(entry, Entry::Used(_)) {
-            return None;
-        }
-        match core::mem::replace(entry, Entry::Closed) {
-            Entry::Used(slot) => Some(slot),
-            _ => None,
-        }
+        let slot = self.slots.get_mut(index)?.take()?;
+        self.closed.push(index);
+        Some(slot)
     }
 
     /// Frees the indexes of closed entries. Call this at the end of a turn.
     pub fn release_closed(&mut self) {
-        for entry in &mut self.slots {
-            if matches!(entry, Entry::Closed) {
-                *entry = Entry::Free;
-            }
-        }
-        while matches!(self.slots.last(), Some(Entry::Free)) {
-            self.slots.pop();
-        }
+        self.closed.clear();
+        self.slots.truncate(self.slots.iter().rposition(Option::is_some).map_or(0, |last| last + 1));
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (usize, &T)> {
-        self.slots.iter().enumerate().filter_map(|(index, entry)| match entry {
-            Entry::Used(slot) => Some((index, slot)),
-            _ => None,
-        })
+        self.slots.iter().enumerate().filter_map(|(index, slot)| Some((index, slot.as_ref()?)))
     }
 
     /// Returns the index of the first matching entry.
@@ -114,10 +86,7 @@ impl<T> Slots<T> {
     }
 
     pub fn into_values(self) -> impl Iterator<Item = T> {
-        self.slots.into_iter().filter_map(|entry| match entry {
-            Entry::Used(slot) => Some(slot),
-            _ => None,
-        })
+        self.slots.into_iter().flatten()
     }
 
     /// One past the last number in use.
@@ -147,7 +116,8 @@ mod tests {
         let mut slots = Slots::<u32>::new();
         for n in 0..SLOTS_MAX {
             let index = slots.vacant().unwrap();
-            slots.slots[index] = Entry::Closed;
+            slots.put(index, 1);
+            slots.close(index);
             assert_eq!(index, n);
         }
         assert_eq!(slots.vacant(), None);
