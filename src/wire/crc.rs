@@ -1,30 +1,11 @@
 //! CRC-32/IEEE (zlib's), for the CRC header of packets.
 
-/// One entry per nibble. That takes 64 bytes instead of 1 KiB and is fast enough.
-const TABLE: [u32; 16] = table();
+const POLYNOMIAL: u32 = 0xEDB8_8320;
 
-/// The checksum of `bytes`.
+/// The checksum of `bytes`. Packets are short, so this is fast enough without a table.
 pub fn crc32(bytes: &[u8]) -> u32 {
-    !bytes.iter().fold(!0, |crc, &byte| nibble(nibble(crc ^ u32::from(byte))))
-}
-
-fn nibble(crc: u32) -> u32 {
-    (crc >> 4) ^ TABLE[(crc & 15) as usize]
-}
-
-const fn table() -> [u32; 16] {
-    let mut table = [0; 16];
-    let mut i = 0;
-    while i < 16 {
-        let (mut crc, mut bit) = (i as u32, 0);
-        while bit < 4 {
-            crc = if crc & 1 == 1 { (crc >> 1) ^ 0xEDB8_8320 } else { crc >> 1 };
-            bit += 1;
-        }
-        table[i] = crc;
-        i += 1;
-    }
-    table
+    let shift = |crc: u32, _| if crc & 1 == 1 { (crc >> 1) ^ POLYNOMIAL } else { crc >> 1 };
+    !bytes.iter().fold(!0, |crc, &byte| (0..u8::BITS).fold(crc ^ u32::from(byte), shift))
 }
 
 #[cfg(test)]
