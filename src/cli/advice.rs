@@ -4,8 +4,7 @@ use core::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use super::plan;
-use crate::check::attempt::Target;
-use crate::check::attempt::host_of;
+use crate::check::attempt::{Target, host_of};
 use crate::config::{Config, Problem, fold, units};
 use crate::delivery;
 use crate::driver::disk::files;
@@ -62,7 +61,7 @@ fn never_closes(config: &Config, fence: &delivery::Config) -> Option<&'static st
 
 fn cluster(config: &Config, note: Note<'_>) {
     let (agent, member) = (&config.agent, &config.agent.membership);
-    let own = own(config);
+    let own = own_address(config);
     let is_alone = member.join.is_empty() && member.members.iter().all(|name| **name == *member.node);
     if is_alone && agent.handlers.iter().any(|handler| handler.mode.publishes()) {
         let text = "is empty: this server assumes it is the only one, and its handlers remove all other addresses \
@@ -73,7 +72,7 @@ fn cluster(config: &Config, note: Note<'_>) {
         ip.is_loopback()
             || own.is_some_and(|own| own.ip() == ip)
             || agent.publish.contains(&ip)
-            || joins(config, ip)
+            || advertise::is_joined(&member.join, ip)
             || config.servers.iter().any(|server| server.addrs.contains(&ip))
     };
     for (index, witness) in agent.safety.witness.iter().enumerate() {
@@ -110,24 +109,18 @@ fn cluster(config: &Config, note: Note<'_>) {
 }
 
 /// Returns this server's gossip address.
-fn own(config: &Config) -> Option<SocketAddr> {
+pub fn own_address(config: &Config) -> Option<SocketAddr> {
     config
         .advertise
         .or_else(|| advertise::find_advertise(*config.bind.first()?, &config.agent.membership.join))
 }
 
-fn joins(config: &Config, ip: IpAddr) -> bool {
-    let is_it =
-        |target: &membership::Target| matches!(target, membership::Target::Addr(addr) if addr.ip() == ip);
-    config.agent.membership.join.iter().any(is_it)
-}
-
 fn apps(config: &Config, note: Note<'_>) {
-    let own = own(config);
+    let own = own_address(config);
     // Behind NAT, `join` may list this server under a different address.
-    let is_another = |addr: SocketAddr| {
-        own.is_some_and(|own| joins(config, own.ip()) && own.ip() != addr.ip()) && joins(config, addr.ip())
-    };
+    let joins = |addr: SocketAddr| advertise::is_joined(&config.agent.membership.join, addr.ip());
+    let is_another =
+        |addr: SocketAddr| own.is_some_and(|own| joins(own) && own.ip() != addr.ip()) && joins(addr);
     let handlers = &config.agent.handlers;
     for app in config.agent.apps.iter().filter(|app| !app.check.checks.is_empty()) {
         let name = &app.check.name;

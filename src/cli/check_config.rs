@@ -17,12 +17,10 @@ use crate::driver::children::trampoline;
 use crate::driver::disk::Disk;
 use crate::driver::disk::files::{self, LoadError, LoadErrorKind};
 use crate::driver::disk::statefile::StateFile;
-use crate::driver::net::advertise;
 use crate::encoding::json;
 use crate::limits::CONFIG_FILE_MAX;
 use crate::safety::backup::Backup;
-use crate::text::passwords;
-use crate::text::typed;
+use crate::text::{passwords, typed};
 
 /// The summary lists this many apps, and as many handlers.
 const LISTED_MAX: usize = 12;
@@ -134,8 +132,7 @@ fn logs_nowhere(config: &Config) -> Option<Problem> {
 
 /// Detects the gossip address as the daemon would, and warns if a private one would be published.
 fn publishes_private(config: &Config) -> Option<Problem> {
-    let local = config.bind.first().filter(|_| config.advertise.is_none())?;
-    let found = advertise::find_advertise(*local, &config.agent.membership.join)?;
+    let found = advice::own_address(config).filter(|_| config.advertise.is_none())?;
     let text = config::private_default(&config.agent, found.ip())?;
     Some(Problem::unplaced("publish", format!("{text} (found on this machine)")))
 }

@@ -181,25 +181,11 @@ pub fn cidr(text: &str) -> Result<Cidr, String> {
         IpAddr::V4(ip) if bits == 128 && prefix >= 96 => (ip.into(), prefix - 96),
         _ => (addr, prefix),
     };
-    let network = masked(addr, prefix);
+    let network = Cidr { addr, prefix }.network();
     if network != addr {
         return Err(format!("has address bits beyond its prefix; did you mean \"{network}/{prefix}\"?"));
     }
     Ok(Cidr { addr, prefix })
-}
-
-fn masked(addr: IpAddr, prefix: u8) -> IpAddr {
-    let prefix = u32::from(prefix);
-    match addr {
-        IpAddr::V4(ip) => {
-            let mask = u32::MAX.checked_shl(32u32.saturating_sub(prefix)).unwrap_or(0);
-            Ipv4Addr::from_bits(ip.to_bits() & mask).into()
-        }
-        IpAddr::V6(ip) => {
-            let mask = u128::MAX.checked_shl(128u32.saturating_sub(prefix)).unwrap_or(0);
-            Ipv6Addr::from_bits(ip.to_bits() & mask).into()
-        }
-    }
 }
 
 /// The address of a check.

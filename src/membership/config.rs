@@ -1,6 +1,6 @@
 //! The settings of membership.
 
-use core::net::{IpAddr, SocketAddr};
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use core::time::Duration;
 use std::rc::Rc;
 
@@ -74,6 +74,11 @@ pub enum Target {
 }
 
 impl Target {
+    /// Returns `None` for a host name.
+    pub fn addr(&self) -> Option<SocketAddr> {
+        if let Self::Addr(addr) = self { Some(*addr) } else { None }
+    }
+
     /// Whether two different names may mean the same server: they differ only in case, or one lacks the domain.
     pub fn are_alike(a: &str, b: &str) -> bool {
         let bare = |name: &str| name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
@@ -93,14 +98,15 @@ pub struct Cidr {
 impl Cidr {
     /// Whether `ip` is in this network.
     pub fn contains(&self, ip: IpAddr) -> bool {
-        let shared = |a: u128, b: u128, width: u32| {
-            let prefix = u32::from(self.prefix).min(width);
-            prefix == 0 || (a ^ b) >> (width - prefix) == 0
-        };
-        match (self.addr, ip) {
-            (IpAddr::V4(net), IpAddr::V4(ip)) => shared(net.to_bits().into(), ip.to_bits().into(), 32),
-            (IpAddr::V6(net), IpAddr::V6(ip)) => shared(net.to_bits(), ip.to_bits(), 128),
-            _ => false,
+        Self { addr: ip, ..*self }.network() == self.network()
+    }
+
+    /// `addr` without the bits beyond the prefix.
+    pub fn network(&self) -> IpAddr {
+        let mask = !u128::MAX.unbounded_shr(self.prefix.into());
+        match self.addr {
+            IpAddr::V4(ip) => Ipv4Addr::from_bits(ip.to_bits() & (mask >> 96) as u32).into(),
+            IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() & mask).into(),
         }
     }
 }

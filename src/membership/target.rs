@@ -99,10 +99,7 @@ impl Join {
     /// `own` is this node's advertised address. The first attempt is due at once.
     pub fn new(target: Target, own: SocketAddr, now: Instant) -> Self {
         Self {
-            addrs: match target {
-                Target::Addr(addr) => vec![addr],
-                Target::Name { .. } => Vec::new(),
-            },
+            addrs: target.addr().into_iter().collect(),
             leads_to: if target == Target::Addr(own) { LeadsTo::ThisNode } else { LeadsTo::Others },
             target,
             phase: Phase::Waiting { until: now },

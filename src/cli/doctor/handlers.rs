@@ -99,10 +99,7 @@ fn wanted(config: &Config, status: Option<&Status>, app: &str) -> Vec<Address> {
         }
     }
     if config.servers.is_empty() && shown.is_none() {
-        let joined = config.agent.membership.join.iter().filter_map(|target| match target {
-            Target::Addr(addr) => Some(addr.ip()),
-            Target::Name { .. } => None,
-        });
+        let joined = config.agent.membership.join.iter().filter_map(Target::addr).map(|addr| addr.ip());
         let addrs = joined.chain(config.agent.publish.iter().copied());
         set.extend(addrs.map(|addr| address(&addr.to_string(), addr)));
     }

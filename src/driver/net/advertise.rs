@@ -29,7 +29,7 @@ pub fn default_advertise(local: SocketAddr) -> Option<SocketAddr> {
 /// wins. A single entry does not count, because it is often a floating address.
 pub fn find_advertise(local: SocketAddr, join: &[Target]) -> Option<SocketAddr> {
     let found = default_advertise(local)?;
-    let joined: Vec<SocketAddr> = addrs(join).collect();
+    let joined: Vec<SocketAddr> = join.iter().filter_map(Target::addr).collect();
     let is_public = joined.len() > 1 && !joined.iter().any(|addr| is_private(addr.ip()));
     if !is_public || !local.ip().is_unspecified() || !is_private(found.ip()) {
         return Some(found);
@@ -39,11 +39,9 @@ pub fn find_advertise(local: SocketAddr, join: &[Target]) -> Option<SocketAddr> 
     Some(if let [only] = own[..] { only } else { found })
 }
 
-fn addrs(join: &[Target]) -> impl Iterator<Item = SocketAddr> {
-    join.iter().filter_map(|target| match target {
-        Target::Addr(addr) => Some(*addr),
-        Target::Name { .. } => None,
-    })
+/// Whether `join` lists `ip`, with any port.
+pub fn is_joined(join: &[Target], ip: IpAddr) -> bool {
+    join.iter().filter_map(Target::addr).any(|addr| addr.ip() == ip)
 }
 
 /// Returns whether this machine has the address. Binding it would prove nothing, because keepalived setups often allow
@@ -121,7 +119,7 @@ pub fn private_address_warning(found: IpAddr, local: SocketAddr, join: &[IpAddr]
 /// private and a public address from `join` has appeared.
 pub fn new_address(old: IpAddr, local: SocketAddr, join: &[Target]) -> Option<IpAddr> {
     let new = find_advertise(local, join)?.ip();
-    let is_named = || is_private(old) && !is_private(new) && addrs(join).any(|addr| addr.ip() == new);
+    let is_named = || is_private(old) && !is_private(new) && is_joined(join, new);
     (may_replace(old, new) && (is_named() || !is_own(old))).then_some(new)
 }
 
