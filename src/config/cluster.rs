@@ -103,7 +103,13 @@ pub fn own(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>, config:
         advertise = reader.entry.and_then(|entry| entry.joined_at(&config.join, port)).filter(is_heard);
     }
     advertise.iter().for_each(|addr| report.show("advertise", address::show_addr(addr)));
-    note_joins_only_itself(report, root, &config.join, reader.name, advertise);
+    let is_own = |target: &Target| match target {
+        Target::Addr(addr) => advertise == Some(*addr),
+        Target::Name { host, .. } => host.eq_ignore_ascii_case(reader.name),
+    };
+    if !config.join.is_empty() && config.join.iter().all(is_own) {
+        root.warn(report, "join", "lists only this server, so it cannot find the others; list all servers");
+    }
     config.advertise = advertise.unwrap_or(SocketAddr::new(unspecified, port));
     (bind, advertise)
 }
@@ -127,8 +133,8 @@ pub fn node<'a>(report: &mut Report, root: &Section<'a>, host_name: &'a str) -> 
 /// Reads a name that becomes a tag's value. It may contain the characters of node names and `_`.
 fn name(report: &mut Report, root: &Section<'_>, key: &str) -> Box<str> {
     let name = root.text_or_default(report, key);
-    if let (Err(_), Some(spot)) = (address::plain_name(&name.replace('.', "-")), root.spot(key)) {
-        report.at(&spot, "may contain letters, digits, -, _ and . only, at most 64");
+    if address::plain_name(&name.replace('.', "-")).is_err() {
+        root.reject(report, key, "may contain letters, digits, -, _ and . only, at most 64");
     }
     name
 }
@@ -177,22 +183,6 @@ fn check_allowed(report: &mut Report, spot: &Spot<'_>, target: &Target, allow: &
     let Target::Addr(addr) = target else { return };
     if !allow.is_empty() && !allow.iter().any(|network| network.contains(addr.ip())) {
         report.at(spot, format!("{} is not in \"allow\", so its answers would be dropped", addr.ip()));
-    }
-}
-
-fn note_joins_only_itself(
-    report: &mut Report,
-    root: &Section<'_>,
-    targets: &[Target],
-    node: &str,
-    own: Option<SocketAddr>,
-) {
-    let is_own = |target: &Target| match target {
-        Target::Addr(addr) => own == Some(*addr),
-        Target::Name { host, .. } => host.eq_ignore_ascii_case(node),
-    };
-    if !targets.is_empty() && targets.iter().all(is_own) {
-        root.warn(report, "join", "lists only this server, so it cannot find the others; list all servers");
     }
 }
 

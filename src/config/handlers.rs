@@ -2,14 +2,12 @@
 
 use core::time::Duration;
 
-use super::ReadSecret;
-use super::address;
 use super::apps::argv;
-use super::environment;
 use super::file::{Kind, Spot};
 use super::report::{Report, quoted};
 use super::schema::HANDLER;
 use super::section::{Section, word};
+use super::{ReadSecret, address, environment};
 use crate::agent::AppConfig;
 use crate::delivery::{Config, EventKind, MemberEvent, Mode, Place, Where};
 use crate::encoding::names::Named;

@@ -67,7 +67,6 @@ pub fn parse_file(text: &str) -> Result<KeyRing, String> {
 /// Messages never repeat any part of a key.
 fn decode(items: &[Spot<'_>], problem: &mut dyn FnMut(&Spot<'_>, String)) -> KeyRing {
     let mut ring = KeyRing::default();
-    let mut seen: Vec<Vec<u8>> = Vec::new();
     if let Some(spot) = items.get(KEYS_MAX) {
         problem(spot, format!("there are {} keys; at most {KEYS_MAX} are used", items.len()));
     }
@@ -76,13 +75,10 @@ fn decode(items: &[Spot<'_>], problem: &mut dyn FnMut(&Spot<'_>, String)) -> Key
             problem(spot, "is not a key: keys are base64 strings, as `picored keygen` prints them".into());
             continue;
         };
-        if !matches!(bytes.len(), 16 | 24 | 32) {
-            problem(spot, format!("is a key of {} bytes; keys have 16, 24 or 32", bytes.len()));
-        } else if seen.contains(&bytes) {
-            problem(spot, "is the same key again; remove it".into());
-        } else {
-            ring.keys.extend(Key::new(&bytes));
-            seen.push(bytes);
+        match Key::new(&bytes) {
+            None => problem(spot, format!("is a key of {} bytes; keys have 16, 24 or 32", bytes.len())),
+            Some(key) if ring.keys.contains(&key) => problem(spot, "is the same key again; remove it".into()),
+            Some(key) => ring.keys.push(key),
         }
     }
     ring

@@ -3,8 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::file::{self, Kind, Spot};
-use super::units;
-use super::{Config, Problem};
+use super::{Config, Problem, units};
 use crate::encoding::hash::gist;
 use crate::text::passwords;
 
@@ -170,20 +169,20 @@ impl Report {
     /// Returns the problems in the order of their places, or else `config` with its notes and programs.
     pub fn finish(self, text: &str, config: Config) -> Result<Config, Vec<Problem>> {
         if !self.is_good() {
-            return Err(placed(self.refusal.map_or(self.problems, |only| vec![only]), text));
+            return Err(listed(self.refusal.map_or(self.problems, |only| vec![only]), text));
         }
-        let mut places = file::Places::new(text);
-        let place = |found: Found| Problem::placed(places.of(found.at), &found.path, found.text);
-        let programs = self.programs.into_iter().map(place).collect();
-        Ok(Config { notes: placed(self.notes, text), programs, ..config })
+        Ok(Config { notes: listed(self.notes, text), programs: placed(self.programs, text), ..config })
     }
 }
 
-fn placed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
-    found.sort_by_key(|found| found.at);
+fn placed(found: Vec<Found>, text: &str) -> Vec<Problem> {
     let mut places = file::Places::new(text);
-    let problem = |found: Found| Problem::placed(places.of(found.at), &found.path, found.text);
-    let mut problems: Vec<Problem> = found.into_iter().map(problem).collect();
+    found.into_iter().map(|found| Problem::placed(places.of(found.at), &found.path, found.text)).collect()
+}
+
+fn listed(mut found: Vec<Found>, text: &str) -> Vec<Problem> {
+    found.sort_by_key(|found| found.at);
+    let mut problems = placed(found, text);
     fold(&mut problems);
     let more = problems.len().saturating_sub(PROBLEMS_MAX);
     problems.truncate(PROBLEMS_MAX);

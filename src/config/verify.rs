@@ -1,9 +1,8 @@
 //! An app's `verify` setting, and what it takes from the app's checks.
 
-use super::address;
 use super::report::Report;
 use super::section::Section;
-use super::url;
+use super::{address, url};
 use crate::check::CheckConfig;
 use crate::check::attempt::{Extras, HttpTarget, Target, Tls};
 use crate::safety::Verify;

@@ -77,11 +77,9 @@ pub fn load(path: &Path) -> Result<Config, LoadError> {
 /// Like [`load`], but reads through `disk`.
 pub fn load_from(path: &Path, disk: &mut Disk) -> Result<Config, LoadError> {
     let (mut config, [unsafe_ones, missing]) = load_parts_from(path, disk, &read_secret)?;
-    if let Some(problem) = config.unlisted {
-        return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(vec![problem]) });
-    }
-    if !unsafe_ones.is_empty() {
-        return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(unsafe_ones) });
+    let problems = config.unlisted.take().map_or(unsafe_ones, |problem| vec![problem]);
+    if !problems.is_empty() {
+        return Err(LoadError { path: path.into(), kind: LoadErrorKind::Problems(problems) });
     }
     config.notes.extend(missing);
     config.notes.sort_unstable_by(|a, b| (a.line, a.column, &a.path).cmp(&(b.line, b.column, &b.path)));
@@ -382,23 +380,17 @@ fn unusable(path: &Path, why: &str) -> Flaw {
 }
 
 fn check_owner_and_mode(path: &Path, metadata: &Metadata) -> Result<(), Flaw> {
-    let mode = metadata.mode();
-    let owner = metadata.uid();
-    let path = path.display();
+    let (mode, owner) = (metadata.mode() & 0o7777, metadata.uid());
     // Write access for the group root is fine.
     let writable = if metadata.gid() == 0 { WRITABLE & 0o002 } else { WRITABLE };
-    if mode & writable != 0 {
-        let mode = mode & 0o7777;
-        return Err(Flaw::Unsafe(format!(
-            "{path} can be written by others (mode {mode:04o}); refused for a program run as root"
-        )));
-    }
-    if owner != 0 {
-        return Err(Flaw::Unsafe(format!(
-            "{path} belongs to user {owner}, not to root; refused for a program run as root"
-        )));
-    }
-    Ok(())
+    let why = if mode & writable != 0 {
+        format!("can be written by others (mode {mode:04o})")
+    } else if owner != 0 {
+        format!("belongs to user {owner}, not to root")
+    } else {
+        return Ok(());
+    };
+    Err(Flaw::Unsafe(format!("{} {why}; refused for a program run as root", path.display())))
 }
 
 /// Returns the kernel's host name, including any domain.
