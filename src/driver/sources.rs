@@ -341,16 +341,10 @@ fn check_config(path: &Path) -> Result<(), String> {
 }
 
 fn control_failure(path: &Path, error: &io::Error) -> Failure {
-    let path = path.display();
-    match error.kind() {
-        io::ErrorKind::AddrInUse => Failure {
-            code: ALREADY_RUNNING,
-            text: format!("control socket {path}: another picored answers there"),
-        },
-        io::ErrorKind::AlreadyExists => Failure {
-            code: SYSTEM_ERROR,
-            text: format!("control socket {path}: the file exists and is not a socket"),
-        },
-        _ => Failure::system(&format!("control socket {path}"), error),
-    }
+    let (code, why) = match error.kind() {
+        io::ErrorKind::AddrInUse => (ALREADY_RUNNING, "another picored answers there".into()),
+        io::ErrorKind::AlreadyExists => (SYSTEM_ERROR, "the file exists and is not a socket".into()),
+        _ => (SYSTEM_ERROR, error.to_string()),
+    };
+    Failure { code, text: format!("control socket {}: {why}", path.display()) }
 }

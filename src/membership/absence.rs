@@ -2,8 +2,7 @@
 
 use core::time::Duration;
 
-use crate::time::Instant;
-use crate::time::flap;
+use crate::time::{Instant, flap};
 
 /// A shorter silence is no absence.
 const SILENCE_SHORT: Duration = Duration::from_secs(4);

@@ -168,13 +168,11 @@ impl Membership {
             self.challenged().or_else(|| self.successor())
         };
         self.prober.probed_out_of_turn = out_of_turn.is_some();
-        let (at, wrapped) = if out_of_turn.is_some() {
-            (out_of_turn, false)
-        } else {
-            let me = &self.config.node;
-            let wanted = |m: &Member| m.state.is_running() && m.name != *me;
-            self.table.next_to_probe(&mut self.rng, wanted)
-        };
+        if let Some(at) = out_of_turn {
+            return self.start_probe(now, at);
+        }
+        let wanted = |m: &Member| m.state.is_running() && m.name != self.config.node;
+        let (at, wrapped) = self.table.next_to_probe(&mut self.rng, wanted);
         if let Some(at) = at {
             self.start_probe(now, at);
         }

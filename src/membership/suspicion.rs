@@ -30,7 +30,7 @@ impl Suspicion {
             wanted = 0;
         }
         let max = timeout_max(mult, members, probe_interval);
-        let timeout = if wanted == 0 { min } else { max };
+        let timeout = timeout_after(0, wanted, min, max);
         Self { started: now, min, max, wanted, accusers: vec![from.into()], deadline: now + timeout }
     }
 

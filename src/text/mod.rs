@@ -129,10 +129,7 @@ pub fn escape_controls(json: &mut String) {
     for c in json.chars() {
         match is_harmless(c) {
             true => escaped.push(c),
-            false => c
-                .encode_utf16(&mut [0; 2])
-                .iter()
-                .for_each(|unit| escaped.push_str(&format!("\\u{unit:04x}"))),
+            false => escaped.extend(c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}"))),
         }
     }
     *json = escaped;

@@ -30,11 +30,6 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// Bytes of the label header.
-    fn label_head(&self) -> usize {
-        if self.label.is_empty() { 0 } else { 2 + self.label().len() }
-    }
-
     /// The label, cut to the 255 bytes that the header allows.
     pub(super) fn label(&self) -> &[u8] {
         self.label.get(..255).unwrap_or(&self.label)
@@ -239,7 +234,8 @@ impl Builder {
             return 0;
         }
         let compound = if parts == 1 { 0 } else { 2 + 2 * parts };
-        let headers = envelope.label_head() + envelope.keys.overhead() + CRC_HEAD + compound;
+        let label = if envelope.label.is_empty() { 0 } else { 2 + envelope.label().len() };
+        let headers = label + envelope.keys.overhead() + CRC_HEAD + compound;
         PACKET_OUT_MAX.saturating_sub(headers + self.bytes.len())
     }
 

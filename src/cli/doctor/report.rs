@@ -6,8 +6,7 @@ use crate::cli::screen::padded;
 use crate::cli::table::Tone;
 use crate::cli::{exit, has_colour, print};
 use crate::encoding::names::names;
-use crate::text::passwords;
-use crate::text::visible;
+use crate::text::{passwords, visible};
 
 /// Checks and dry runs end after this many failures, because each of many sites could cost a timeout.
 pub const FAILURES_MAX: usize = 8;

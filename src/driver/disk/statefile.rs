@@ -246,6 +246,7 @@ impl StateFile {
 
     /// Keeps the last file in format 1 as `NAME.format1`. An operator needs it to go back to version 0.1.
     fn keep_format1(&self, path: &Path, new_text: &str) -> io::Result<()> {
+        let is_format1 = |text: &str| Saved::format_of(text).is_ok_and(|format| format == 1);
         if (self.disk.read)(path).is_ok_and(|old| is_format1(&old)) && !is_format1(new_text) {
             self.keep(path, &beside(path, "format1"))?;
         }
@@ -280,10 +281,6 @@ fn remove_temp_files(path: &Path) {
     for suffix in ["previous", "unread", "format1"] {
         let _ = fs::remove_file(temp_path(&beside(path, suffix)));
     }
-}
-
-fn is_format1(text: &str) -> bool {
-    Saved::format_of(text).is_ok_and(|format| format == 1)
 }
 
 /// Resolves links. Unlike `canonicalize`, this also works if the target does not exist.

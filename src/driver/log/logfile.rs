@@ -33,11 +33,6 @@ impl LogFile {
         Ok(Self { path, real, file: Some(file), size, max_size, torn: false, displaced: None })
     }
 
-    /// Writes to a named pipe never block, so they need no log writer.
-    pub fn is_pipe(&self) -> bool {
-        is_pipe(&self.path)
-    }
-
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
         self.reopen_if_moved();
         let grown = self.size.saturating_add(line.len() as u64);

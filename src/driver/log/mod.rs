@@ -31,7 +31,7 @@ use super::os::clock;
 use crate::agent::{LogEvent, log_head};
 use crate::config;
 use crate::text::rfc3339;
-use logfile::{LogFile, nonblocking_options, write_all_or_fail};
+use logfile::{LogFile, is_pipe, nonblocking_options, write_all_or_fail};
 use logqueue::Queue;
 
 static LINES: Mutex<Lines> = Mutex::new(Lines::new(Output::Stderr(None)));
@@ -216,7 +216,8 @@ impl Lines {
 
     fn use_writer(&mut self) {
         let file = match &self.output {
-            Output::File(log) if !log.is_pipe() => Some((log.path.clone(), log.max_size)),
+            // Writes to a named pipe never block, so they need no log writer.
+            Output::File(log) if !is_pipe(&log.path) => Some((log.path.clone(), log.max_size)),
             Output::Stderr(_) if self.missing.is_some() => self.missing.take(),
             Output::Stderr(None) if is_file(io::stderr()) => None,
             _ => return,

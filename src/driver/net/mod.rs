@@ -13,8 +13,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use mio::net::{TcpListener, TcpStream, UdpSocket};
 use mio::{Interest, Registry, Token};
 use rustix::io::Errno;
-use rustix::net::sockopt;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, getpeername, getsockname};
+use rustix::net::{AddressFamily, SocketFlags, SocketType, getpeername, getsockname, sockopt};
 
 use crate::config::address::is_private;
 use crate::membership::{SendError, Target};

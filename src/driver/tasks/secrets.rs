@@ -4,7 +4,7 @@
 use super::disk_jobs::DiskResult;
 use crate::agent::LogEvent;
 use crate::check::attempt::Exit;
-use crate::delivery::inputs::env_file::{self, Variables};
+use crate::delivery::inputs::env_file;
 use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{Run, RunId};
 use crate::driver::Driver;
@@ -73,11 +73,7 @@ impl Driver {
             None => Ok(found.variables),
             Some(why) => Err(format!("{path}: {why}")),
         });
-        self.take_secrets(now, handler, variables);
-    }
-
-    fn take_secrets(&mut self, now: Instant, handler: &str, found: Result<Variables, String>) {
-        match found {
+        match variables {
             Ok(variables) => {
                 let before =
                     self.agent.handler(handler).map(|config| config.secrets.clone()).unwrap_or_default();

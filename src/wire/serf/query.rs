@@ -1,11 +1,10 @@
 //! Serf's user events and queries, and the responses about keys and name conflicts.
 
 use super::{Error, tags};
-use crate::wire::Vsn;
-use crate::wire::base64;
 use crate::wire::crypt::Key;
 use crate::wire::msgpack::{self, Reader};
 use crate::wire::structs::{Value, field, go_struct, read_field};
+use crate::wire::{Vsn, base64};
 
 // Serf's own type bytes.
 const QUERY_RESPONSE: u8 = 5;
