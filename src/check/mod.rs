@@ -139,7 +139,7 @@ impl App {
             forced: None,
             state: AppState::Unknown,
             since: now,
-            actions: VecDeque::with_capacity(1),
+            actions: VecDeque::new(),
         };
         app.reconfigure(config, rng, now);
         app
@@ -225,7 +225,10 @@ impl App {
     }
 
     pub fn poll_action(&mut self) -> Option<Action> {
-        self.actions.pop_front()
+        let action = self.actions.pop_front();
+        // Every app has this queue, and it is nearly always empty.
+        self.actions.shrink_to_fit();
+        action
     }
 
     /// Returns an address for which [`App::handle_listener`] is due. This has no deadline, so it causes no wake-up.

@@ -37,7 +37,8 @@ pub struct Handler {
     pub config: Config,
     pub work: Work,
     pub child: Option<Box<Child>>,
-    pub retest: Retest,
+    /// Only a handler with the setting `retest` needs one.
+    pub retest: Option<Box<Retest>>,
     peer_runs: PeerRuns,
     /// Set while the safety rules keep this node from running the handler.
     blocked: Option<Blocked>,
@@ -82,7 +83,7 @@ impl Handler {
             config: config.clone(),
             work,
             child: None,
-            retest: Retest::default(),
+            retest: None,
             peer_runs: PeerRuns::default(),
             blocked,
             next_job: 0,
@@ -195,7 +196,7 @@ impl Handler {
             }
         };
         if let Some((app, run)) = started {
-            self.retest.give_way(turn.out);
+            self.cancel_retest(turn.out);
             self.last_start = Some(turn.now);
             self.child = Some(Box::new(Child::start(turn.now, turn.out, &self.config, app, run)));
         }
@@ -209,11 +210,12 @@ impl Handler {
 
     /// Does nothing unless `id` is this handler's run or dry run.
     pub fn handle_exit(&mut self, now: Instant, id: RunId, exit: &Exit, output: &[u8], out: &mut Outbox) {
-        if self.retest.child.as_ref().is_some_and(|child| child.id == id) {
-            return self.retest.handle_exit(now, &self.config, exit, output, out);
+        if let Some(retest) = &mut self.retest {
+            retest.handle_exit(now, &self.config, id, exit, output, out);
         }
         let Some(child) = self.child.take_if(|child| child.id == id) else { return };
         let (result, last) = child.handle_exit(now, exit, output);
+        let last = Box::new(last);
         match &mut self.work {
             Work::Jobs(jobs) => {
                 // A reload may have removed the job.
@@ -236,6 +238,11 @@ impl Handler {
                 queue.handle_exit(now, &self.config, result, out);
             }
         }
+    }
+
+    /// Ends a dry run at once, because a real run is starting. It is repeated later.
+    pub fn cancel_retest(&mut self, out: &mut Outbox) {
+        self.retest.iter_mut().for_each(|retest| retest.cancel(out));
     }
 
     /// Applies a reloaded configuration of the same [`Config::kind`]. A handler that had given up may try again.
@@ -274,7 +281,7 @@ impl Handler {
     pub fn load(&self) -> Load {
         let jobs = self.work.jobs();
         Load {
-            running: usize::from(self.is_running() || self.retest.child.is_some()),
+            running: usize::from(self.is_running() || self.retest.iter().any(|it| it.child.is_some())),
             jobs: jobs.len(),
             own_jobs: jobs.iter().filter(|job| job.runs_here()).count(),
         }
@@ -311,13 +318,18 @@ impl Handler {
             name: self.config.name.clone(),
             kind: self.config.kind().into(),
             jobs: self.work.jobs().iter().map(Job::saved).collect(),
-            retest: self.config.retest.map(|_| self.retest.last.clone()),
+            retest: self
+                .config
+                .retest
+                .map(|_| self.retest.as_ref().map(|it| it.last.clone()).unwrap_or_default()),
             queue: if let Work::Events(queue) = &self.work { Some(queue.saved()) } else { None },
         }
     }
 
     pub fn restore(&mut self, now: Instant, unix_now: u64, saved: SavedHandler) {
-        self.retest.last = saved.retest.unwrap_or_default();
+        if let Some(last) = saved.retest {
+            self.retest.get_or_insert_default().last = last;
+        }
         for saved in saved.jobs.into_iter().filter(|saved| saved.record.is_valid()) {
             if let Some(job) = self.work.jobs_mut().iter_mut().find(|job| job.app == saved.app) {
                 job.restore(now, unix_now, &self.config, saved);

@@ -125,7 +125,8 @@ impl Delivery {
         let members = self.members.as_mut().map(|members| members.flush(now)).unwrap_or_default();
         let mut turn = Turn { now, world, out: &mut self.out };
         for handler in self.handlers.iter_mut().chain(&mut self.retired) {
-            for child in handler.child.iter_mut().chain(&mut handler.retest.child) {
+            let dry_run = handler.retest.as_mut().and_then(|retest| retest.child.as_mut());
+            for child in handler.child.iter_mut().chain(dry_run) {
                 child.enforce_timeout(&mut turn, &handler.config);
             }
         }
@@ -231,7 +232,7 @@ impl Delivery {
             handler.reconfigure(&self.me, config, now);
             self.handlers.push(handler);
         }
-        old.iter_mut().for_each(|handler| handler.retest.give_way(&mut self.out));
+        old.iter_mut().for_each(|handler| handler.cancel_retest(&mut self.out));
         self.retired.extend(old.into_iter().filter(|handler| handler.child.is_some()));
         if adds_a_queue || self.jobs().any(|(config, job)| config.place.is_one() && job.is_new(now)) {
             self.fetcher.forget_peers();
@@ -308,7 +309,9 @@ impl Delivery {
 
     /// The name and the words of each handler whose dry runs fail here.
     pub fn failed_retests(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.handlers.iter().filter_map(|it| Some((&*it.config.name, it.retest.last.failure.as_deref()?)))
+        self.handlers
+            .iter()
+            .filter_map(|it| Some((&*it.config.name, it.retest.as_ref()?.last.failure.as_deref()?)))
     }
 
     /// The name of the handler that keeps this server's door closed.

@@ -58,19 +58,25 @@ impl Delivery {
         if handler.child.is_some() || self.retired.iter().any(|old| old.config.name == run.handler) {
             return None;
         }
-        handler.retest.give_way(&mut self.out);
+        handler.cancel_retest(&mut self.out);
         Some(handler.child.insert(Box::new(Child::start(now, &mut self.out, &handler.config, None, run))).id)
     }
 
     /// Starts the dry runs of `retest` that are due. They wait for a handler that is idle, and for addresses to publish.
     pub(super) fn start_retests(&mut self, now: Instant, world: &World<'_>) {
         for index in 0..self.handlers.len() {
-            let Handler { retest, config, child, .. } = &mut self.handlers[index];
+            let handler = &mut self.handlers[index];
             if self.lifecycle != Lifecycle::Running {
-                retest.give_way(&mut self.out);
+                handler.cancel_retest(&mut self.out);
                 continue;
             }
-            let due = retest.poll(&mut Turn { now, world, out: &mut self.out }, config);
+            let Handler { retest, config, child, .. } = handler;
+            if config.retest.is_none() {
+                retest.take().iter_mut().for_each(|retest| retest.cancel(&mut self.out));
+                continue;
+            }
+            let due =
+                retest.get_or_insert_default().poll(&mut Turn { now, world, out: &mut self.out }, config);
             let Some(app) = due else { continue };
             if child.is_some() || !world.is_past_settle {
                 continue;
@@ -84,8 +90,9 @@ impl Delivery {
             }
             if let Err(until) = self.out.pace.admit(now, config, Purpose::Retest) {
                 Turn { now, world, out: &mut self.out }.wake_at(until);
-            } else if let Ok(run) = self.test_run(now, world, test) {
-                let Handler { retest, config, .. } = &mut self.handlers[index];
+            } else if let Ok(run) = self.test_run(now, world, test)
+                && let Handler { retest: Some(retest), config, .. } = &mut self.handlers[index]
+            {
                 retest.start(&mut Turn { now, world, out: &mut self.out }, config, run);
             }
         }

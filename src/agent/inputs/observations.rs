@@ -7,30 +7,34 @@ use crate::safety::outside::{self, Observation};
 use crate::tags::Name;
 use crate::view::{Fault, Instance};
 
+/// Empty until the rule is turned on for the app.
 #[derive(Default)]
-pub struct Observer {
+pub struct Observer(pub(super) Option<Box<Observations>>);
+
+#[derive(Default)]
+pub(super) struct Observations {
     /// `None` while this node is not an observer.
-    pub(super) observations: Option<Vec<Observation>>,
+    pub servers: Option<Vec<Observation>>,
     /// The single addresses of those servers that have several.
-    pub(super) addresses: Vec<Observation>,
+    pub addresses: Vec<Observation>,
     /// The servers that the rule has removed, and that no observer has reached since.
-    pub(super) removed: Vec<Rc<str>>,
+    pub removed: Vec<Rc<str>>,
     /// The last warning about this node's own instance.
-    pub(super) warning: Option<String>,
+    pub warning: Option<String>,
     /// `app-unreachable` was raised, and `app-reachable` not yet.
     pub is_unreachable: bool,
 }
 
 impl Observer {
     pub fn tag(&self) -> Option<String> {
-        self.observations
-            .as_deref()
-            .map(|observations| outside::tag(observations, &self.addresses, &self.removed))
+        let Observations { servers, addresses, removed, .. } = self.0.as_deref()?;
+        Some(outside::tag(servers.as_deref()?, addresses, removed))
     }
 
     /// Marks the removed instances. `picored app up` overrides the rule, and so does the lack of any observer.
     pub fn mark_unreachable(&self, membership: &Membership, me: &str, app: &str, instances: &mut [Instance]) {
-        for instance in instances.iter_mut().filter(|it| self.removed.contains(&it.node)) {
+        let Some(Observations { removed, .. }) = self.0.as_deref() else { return };
+        for instance in instances.iter_mut().filter(|it| removed.contains(&it.node)) {
             let observers = observers(membership, me, app);
             if instance.is_up() && !instance.forced && observers.iter().any(|it| **it != *instance.node) {
                 instance.fault = Some(Fault::Unreachable);

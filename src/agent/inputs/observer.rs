@@ -4,7 +4,7 @@
 use core::net::IpAddr;
 use std::rc::Rc;
 
-use crate::agent::inputs::observations::{Observer, observers};
+use crate::agent::inputs::observations::{Observations, observers};
 use crate::agent::inputs::probes::Prober;
 use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
@@ -21,8 +21,11 @@ impl Agent {
         // A failed probe proves nothing while this node's own pings get lost.
         let is_healthy = self.membership.health_score() == 0;
         for own in &mut self.apps {
-            let (app, Observer { observations, addresses, .. }) = (&own.app.config().name, &mut own.observer);
-            for observation in observations.iter_mut().flatten().chain(&mut *addresses) {
+            let Some(Observations { servers, addresses, .. }) = own.observer.0.as_deref_mut() else {
+                continue;
+            };
+            let app = &own.app.config().name;
+            for observation in servers.iter_mut().flatten().chain(&mut *addresses) {
                 let last = |purpose| self.rules.probes.last(&Key::node(app, &observation.node, purpose));
                 let other_answers = last(Purpose::OtherServers).is_some_and(|probe| probe.answered);
                 if let Some(probe) = last(Purpose::Observed) {
@@ -42,7 +45,8 @@ impl Agent {
     pub(crate) fn read_reports(&mut self) {
         let membership = &self.membership;
         for own in &mut self.apps {
-            let before = core::mem::take(&mut own.observer.removed);
+            let before =
+                own.observer.0.as_mut().map(|it| core::mem::take(&mut it.removed)).unwrap_or_default();
             if own.policy.outside.is_some_and(|outside| outside.removes) {
                 let reports = Reports::read(&own.app.config().name, membership.members());
                 let is_removed = |node: &&Rc<str>| match reports.verdict(node) {
@@ -50,7 +54,7 @@ impl Agent {
                     Verdict::Reachable => false,
                     Verdict::Undecided | Verdict::Warn => before.contains(node),
                 };
-                own.observer.removed =
+                own.observer.0.get_or_insert_default().removed =
                     membership.members().map(|it| &it.name).filter(is_removed).cloned().collect();
             }
         }
@@ -61,8 +65,11 @@ impl Agent {
         let is_connected = matches!(self.rules.may_act, Ok(()) | Err(Reason::Suspecting { .. }));
         let (me, mut wanted) = (&*self.identity.node, Vec::new());
         for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
-            let mut before = own.observer.observations.take().unwrap_or_default();
-            before.append(&mut own.observer.addresses);
+            let mut before = Vec::new();
+            if let Some(known) = &mut own.observer.0 {
+                before = known.servers.take().unwrap_or_default();
+                before.append(&mut known.addresses);
+            }
             if own.policy.outside.is_none() || !is_connected {
                 continue;
             }
@@ -84,8 +91,8 @@ impl Agent {
                     addresses.push(observation);
                 }
             }
-            own.observer.addresses = addresses;
-            own.observer.observations = Some(observations);
+            let known = own.observer.0.get_or_insert_default();
+            (known.servers, known.addresses) = (Some(observations), addresses);
         }
         wanted
     }
@@ -103,7 +110,7 @@ impl Agent {
             let (verdict, warning) =
                 (reports.verdict(&node), unreachable_text(&node, own, &reports, instance));
             let name = app.name.clone();
-            let observer = &mut self.apps[index].observer;
+            let observer = self.apps[index].observer.0.get_or_insert_default();
             let is_new = core::mem::replace(&mut observer.warning, warning.clone()) != warning;
             match (verdict, &warning) {
                 (Verdict::Reachable, _) => {

@@ -432,7 +432,7 @@ impl Job {
     pub(super) fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         let Some(current) = self.current.take() else { return };
         let succeeded = result == RunResult::Success;
-        let text = self.state.last.as_ref().map(LastRun::last_line).unwrap_or_default();
+        let text = self.state.last.as_deref().map(LastRun::last_line).unwrap_or_default();
         let changed = match succeeded && (current.has_change || self.said.is_none()) {
             true => text.as_str().into(),
             false => self.said.as_ref().map(|said| said.changed.clone()).unwrap_or_default(),

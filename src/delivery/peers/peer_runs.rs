@@ -50,6 +50,7 @@ impl PeerRuns {
                 }
             }
         }
+        self.0.shrink_to_fit();
     }
 
     pub fn waits(&self) -> impl Iterator<Item = Option<Waiting>> {

@@ -99,7 +99,7 @@ pub struct HandlerStatus<'a> {
     pub runner: Option<Box<str>>,
     pub phase: Phase,
     pub waiting: Option<&'a Waiting>,
-    pub last: Option<LastRun>,
+    pub last: Option<&'a LastRun>,
     /// The words of a job's last run, on whichever node.
     pub said: Option<&'a Said>,
     pub failures_in_a_row: u32,
@@ -171,7 +171,7 @@ impl LastRun {
 impl HandlerStatus<'_> {
     /// What the handler last said it changed, or why it fails. Its run here comes first if that has failed.
     pub fn words(&self) -> Option<String> {
-        let own = self.last.as_ref().filter(|last| last.ended.is_some());
+        let own = self.last.filter(|last| last.ended.is_some());
         match (own, self.said) {
             (Some(own), said) if said.is_none() || self.failures_in_a_row > 0 => Some(own.last_line()),
             (_, Some(said)) if !said.ok => Some(format!("failed on {}: {}", said.node, said.text)),

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::child::Child;
 use super::context::{Outbox, Turn};
-use super::output::{Action, ReportKind, Signal};
+use super::output::{Action, ReportKind, RunId, Signal};
 use super::retry::RunResult;
 use super::run::Run;
 use crate::check::attempt::Exit;
@@ -57,14 +57,10 @@ objects! {
 impl Retest {
     /// Returns the position of the app to test now, if a dry run is due.
     pub fn poll(&mut self, turn: &mut Turn<'_>, config: &Config) -> Option<usize> {
-        let Some(every) = config.retest else {
-            self.give_way(turn.out);
-            *self = Self::default();
-            return None;
-        };
+        let every = config.retest?;
         let settings = settings_hash(config);
         if settings != self.last.settings {
-            self.give_way(turn.out);
+            self.cancel(turn.out);
             let failure = self.last.failure.take();
             *self = Self { last: SavedRetest { settings, passed: None, failure }, ..Self::default() };
         }
@@ -82,22 +78,23 @@ impl Retest {
         self.started_unix = turn.world.unix_now;
     }
 
-    /// Ends a dry run at once, because a real run is starting. It is repeated later.
-    pub fn give_way(&mut self, out: &mut Outbox) {
+    pub fn cancel(&mut self, out: &mut Outbox) {
         if let Some(id) = self.child.take().map(|child| child.id) {
             out.actions.push_back(Action::Signal { id, signal: Signal::Kill });
         }
     }
 
+    /// Does nothing unless `id` is its dry run.
     pub fn handle_exit(
         &mut self,
         now: Instant,
         config: &Config,
+        id: RunId,
         exit: &Exit,
         output: &[u8],
         out: &mut Outbox,
     ) {
-        let Some(child) = self.child.take() else { return };
+        let Some(child) = self.child.take_if(|child| child.id == id) else { return };
         let every = config.retest.unwrap_or_default();
         let (result, run) = child.handle_exit(now, exit, output);
         if result == RunResult::Success {

@@ -20,7 +20,7 @@ pub struct RunState {
     pub app: Option<Box<str>>,
     pub availability: Availability,
     pub retry: RetryState,
-    pub last: Option<LastRun>,
+    pub last: Option<Box<LastRun>>,
     /// The last line of the last run that failed. It stays during the next attempt.
     pub last_failure: Box<str>,
     pub waiting: Option<Waiting>,
@@ -115,8 +115,8 @@ impl RunState {
         attempt: u32,
         publish: Vec<IpAddr>,
     ) -> ReportKind {
-        self.last =
-            Some(LastRun { started: turn.now, ended: None, exit: None, ok: false, output: Box::default() });
+        let run = LastRun { started: turn.now, ended: None, exit: None, ok: false, output: Box::default() };
+        self.last = Some(Box::new(run));
         self.waiting = None;
         self.started_unix = turn.world.unix_now;
         ReportKind::Started { reason, attempt, publish }
@@ -124,7 +124,7 @@ impl RunState {
 
     /// Counts and reports the failure of the last run.
     pub fn fail(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
-        self.last_failure = self.last.as_ref().map(LastRun::last_line).unwrap_or_default().into();
+        self.last_failure = self.last.as_deref().map(LastRun::last_line).unwrap_or_default().into();
         let was_paused = self.retry.is_paused(now);
         self.retry.failed(now, result, &mut out.rng);
         self.report_end(now, config, out);
@@ -137,9 +137,9 @@ impl RunState {
     }
 
     pub fn report_end(&self, now: Instant, config: &Config, out: &mut Outbox) {
-        let Some(last @ LastRun { started, exit: Some(exit), ok, output, .. }) = &self.last else { return };
-        let report = if *ok {
-            ReportKind::Succeeded { took: now.since(*started), last_line: last.last_line().into() }
+        let Some(last @ LastRun { exit: Some(exit), output, .. }) = self.last.as_deref() else { return };
+        let report = if last.ok {
+            ReportKind::Succeeded { took: now.since(last.started), last_line: last.last_line().into() }
         } else {
             let retry_in = self.retry.retry_at.map(|at| at.since(now));
             ReportKind::Failed { exit: exit.clone(), output: output.clone(), retry_in }
@@ -176,7 +176,7 @@ impl RunState {
                 self.waiting.as_ref().map_or(Phase::Idle, Phase::of)
             },
             waiting: self.waiting.as_ref(),
-            last: self.last.clone(),
+            last: self.last.as_deref(),
             said: None,
             failures_in_a_row: self.retry.failures,
             config_mismatch_since: None,

@@ -40,7 +40,7 @@ fn nothing_starts_after_stop_but_the_run_under_way_is_waited_for() {
 
 #[test]
 fn a_run_over_its_timeout_is_not_shown_as_ok_whatever_its_exit() {
-    let shown = |scene: &Scene| scene.status(|status| status.last.clone()).expect("a run");
+    let shown = |scene: &Scene| scene.status(|status| status.last.cloned()).expect("a run");
     let mut scene = Scene::new(sync_one());
     scene.run_for(secs(3));
     let (id, _) = scene.only_run();

@@ -144,7 +144,7 @@ impl View<'_> {
             gave_up: handler.gave_up,
             said: handler.words(),
             door: handler.door.map(Into::into),
-            last_run: handler.last.as_ref().map(|run| self.last_run(run, verbose)),
+            last_run: handler.last.map(|run| self.last_run(run, verbose)),
         }
     }
 
