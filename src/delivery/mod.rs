@@ -112,6 +112,19 @@ impl Delivery {
         let replicas: Vec<_> = shared(&mut self.handlers).flat_map(|it| it.work.replicas()).collect();
         let keys: Vec<&str> = replicas.iter().map(|(key, _)| *key).collect();
         self.fetcher.update(&mut turn, &keys, replicas.into_iter().flat_map(|(_, it)| it.missing.iter_mut()));
+        self.share_published_sets();
+    }
+
+    /// Sites on the same servers have equal published sets, so one copy serves them all. The decisions then use it too.
+    fn share_published_sets(&mut self) {
+        let mut previous = None;
+        for job in self.handlers.iter_mut().flat_map(|handler| handler.work.jobs_mut()) {
+            let published = &mut job.replica.record.published;
+            if *published == previous {
+                published.clone_from(&previous);
+            }
+            previous.clone_from(published);
+        }
     }
 
     /// Enforces timeouts and starts the runs that are due.
@@ -230,6 +243,7 @@ impl Delivery {
             adds_a_queue |= kept.is_none() && config.mode == Mode::Event;
             let mut handler = kept.unwrap_or_else(|| Handler::new(&self.me, config, now));
             handler.reconfigure(&self.me, config, now);
+            self.handlers.last().into_iter().for_each(|previous| handler.config.share_env(&previous.config));
             self.handlers.push(handler);
         }
         old.iter_mut().for_each(|handler| handler.cancel_retest(&mut self.out));

@@ -1,6 +1,7 @@
 //! A handler's settings, after `config` has checked them.
 
 use core::time::Duration;
+use std::rc::Rc;
 
 use super::env_file::{self, Variables};
 use super::event_kind::{EventKind, MemberEvent};
@@ -40,11 +41,11 @@ pub struct Config {
     /// How often every node makes a dry run.
     pub retest: Option<Duration>,
     /// The variables of a run: `env`, and then the content of `env_file`, which takes precedence.
-    pub env: Variables,
+    pub env: Vec<(Rc<str>, Rc<str>)>,
     /// The values of `env` that the file overrides. They apply again when the file drops them.
     pub own_env: Variables,
     /// Names of the variables whose values are from `env_file`: never shown.
-    pub secrets: Vec<Box<str>>,
+    pub secrets: Vec<Rc<str>>,
     pub env_file: Option<Box<str>>,
     pub user: Option<Box<str>>,
 }
@@ -80,12 +81,29 @@ impl Config {
     pub fn set_secrets(&mut self, variables: &Variables) {
         let names = env_file::set(&mut variables.iter().map(|(name, _)| &**name));
         let before = env_file::set(&mut self.secrets.iter().map(|name| &**name));
-        self.env.retain(|(name, _)| !before.contains(&**name));
-        self.env.append(&mut self.own_env);
-        self.own_env = self.env.iter().filter(|(name, _)| names.contains(&**name)).cloned().collect();
-        self.env.retain(|(name, _)| !names.contains(&**name));
-        self.env.extend_from_slice(variables);
+        let mut own = self.variables();
+        own.retain(|(name, _)| !before.contains(&**name));
+        own.append(&mut self.own_env);
+        self.own_env = own.extract_if(.., |(name, _)| names.contains(&**name)).collect();
+        self.env =
+            own.iter().chain(variables).map(|(name, value)| ((**name).into(), (**value).into())).collect();
         self.secrets = names.iter().copied().map(Into::into).collect();
+    }
+
+    /// A copy of `env` for a run.
+    pub fn variables(&self) -> Variables {
+        self.env.iter().map(|(name, value)| ((**name).into(), (**value).into())).collect()
+    }
+
+    /// Drops the copies of texts that `other` has too. The handlers of many sites often differ in only one value.
+    pub fn share_env(&mut self, other: &Self) {
+        for ((name, value), (its_name, its_value)) in self.env.iter_mut().zip(&other.env) {
+            for (text, its) in [(name, its_name), (value, its_value)] {
+                if text == its {
+                    text.clone_from(its);
+                }
+            }
+        }
     }
 
     /// How long to wait for a run that this process cannot watch: its timeout, plus the time for TERM and KILL.

@@ -137,7 +137,7 @@ fn settings_hash(config: &Config) -> u32 {
     let mut hash = Fnv::start();
     hash.write(&config.settings_hash().to_be_bytes()).field(config.mode.as_str().as_bytes());
     hash.write(&config.retest.unwrap_or_default().as_secs().to_be_bytes());
-    let values = config.env.iter().flat_map(|(name, value)| [name, value]);
-    values.chain(&config.apps).chain(&config.user).for_each(|text| _ = hash.field(text.as_bytes()));
+    config.env.iter().for_each(|(name, value)| _ = hash.field(name.as_bytes()).field(value.as_bytes()));
+    config.apps.iter().chain(&config.user).for_each(|text| _ = hash.field(text.as_bytes()));
     hash.hash()
 }

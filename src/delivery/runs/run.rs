@@ -2,6 +2,7 @@
 
 use core::net::IpAddr;
 use std::borrow::Cow;
+use std::rc::Rc;
 
 use serde::Serialize;
 
@@ -36,14 +37,14 @@ impl Run {
     }
 
     /// Takes the changes of `env_file` from `config`. `before` are the names that the file had when the run was built.
-    pub fn update_secrets(&mut self, before: &[Box<str>], config: &Config) {
+    pub fn update_secrets(&mut self, before: &[Rc<str>], config: &Config) {
         let secrets = env_file::set(&mut config.secrets.iter().map(|name| &**name));
-        let overridden =
-            config.own_env.iter().map(|(name, _)| name).filter(|name| secrets.contains(&***name));
-        let outdated = env_file::set(&mut before.iter().chain(overridden).map(|name| &**name));
+        let overridden = config.own_env.iter().map(|(name, _)| &**name).filter(|name| secrets.contains(name));
+        let outdated = env_file::set(&mut before.iter().map(|name| &**name).chain(overridden));
         self.env.retain(|(name, _)| !outdated.contains(&**name));
         let kept = env_file::set(&mut self.env.iter().map(|(name, _)| &**name));
-        let new: Vec<_> = config.env.iter().filter(|(name, _)| !kept.contains(&**name)).cloned().collect();
+        let mut new = config.variables();
+        new.retain(|(name, _)| !kept.contains(&**name));
         self.env.extend(new);
     }
 }
@@ -94,7 +95,7 @@ impl<'a> RunInput<'a> {
 
     /// Its size is bounded by the members, the addresses of an instance, and [`REASON_MAX`].
     pub fn run(&self) -> Run {
-        let mut env = self.config.env.clone();
+        let mut env = self.config.variables();
         env.retain(|(name, _)| !name.starts_with("PICORED_"));
         self.common_env(&mut env);
         if let Some(about) = self.about.as_ref() {

@@ -145,7 +145,8 @@ fn escaped(text: &[u8]) -> Vec<u8> {
 pub fn run(config: &Config, world: &World<'_>, call: &Batch, generation: u32) -> Run {
     let own = environment(config, world, call, generation);
     let is_own = |name: &str| name.starts_with("PICORED_") || own.iter().any(|(own, _)| **own == *name);
-    let mut env: Vec<_> = config.env.iter().filter(|(name, _)| !is_own(name)).cloned().collect();
+    let mut env = config.variables();
+    env.retain(|(name, _)| !is_own(name));
     env.extend(own);
     Run {
         handler: config.name.clone(),
