@@ -160,11 +160,11 @@ impl Delivery {
             return;
         }
         let jobs: Vec<_> = others.iter().flat_map(|handler| handler.jobs()).collect();
+        let publication = Publication { world, jobs: &jobs };
         if world.is_past_settle {
             review_handlers(&mut self.outages, &jobs, &of_events);
-            events.extend(self.outages.review(&mut turn));
+            events.extend(self.outages.review(&mut turn, publication));
         }
-        let publication = Publication { world, jobs: &jobs };
         let findings = Findings { outages: &self.outages, events: &events, publication };
         let findings = world.is_past_settle.then_some(findings);
         of_events.iter_mut().for_each(|handler| update(handler, &mut turn, findings));

@@ -172,7 +172,6 @@ impl Scene {
         let (publish, withdraw) = (set(&self.goal), set(&self.withdraw));
         let app = |name: &str| AppDecision {
             published: None,
-            awaits_checks: None,
             name: name.into(),
             instances: [1, 2, 3].map(instance).into(),
             overall: Decision {
@@ -182,7 +181,6 @@ impl Scene {
                 held: held.clone(),
                 ..Decision::default()
             },
-            by_handler: vec![],
             why: Some(("n3".into(), "http 502, 3/3 failed".into())),
             verified: self.verified.clone(),
             ..AppDecision::default()

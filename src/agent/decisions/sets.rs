@@ -40,8 +40,10 @@ impl Agent {
         let jobs: Vec<_> =
             self.delivery.jobs_of(name).map(|(config, job)| job_input(now, config, job)).collect();
         let app = app_input(evidence, &self.delivery, own, &instances);
-        let by_handler = app.decide_jobs(&jobs, histories);
-        let overall = app.overall(&by_handler);
+        let mut differing = app.decide_jobs(&jobs, histories);
+        let overall = app.overall(&differing);
+        differing.retain(|(_, decision)| *decision != overall);
+        differing.shrink_to_fit();
         drop(app);
         let answers_wrongly = own.app.answers_wrongly();
         let fence = fence::App {
@@ -56,12 +58,13 @@ impl Agent {
             substitutes: fence.substitutes(),
             serving_ports: if is_broken { Vec::new() } else { fence::ports(own.app.config(), &own.policy) },
             name: name.clone(),
-            awaits_checks: own.awaits_checks().then(|| Reason::NoLocalResult { app: name.clone() }),
+            awaits_checks: own.awaits_checks(),
+            has_jobs: !jobs.is_empty(),
             overall,
             published: own.published(&self.delivery),
-            by_handler,
+            differing,
             instances,
-            why: own.app.has_instance().then(|| (self.identity.node.clone(), own.app.summary(now))),
+            why: own.app.has_instance().then(|| (self.identity.node.clone(), own.app.summary(now).into())),
             verified: Vec::new(),
             cause: own.cause(&self.operator.overrides).map(Into::into),
             sites: Vec::new(),
@@ -133,7 +136,7 @@ impl Agent {
                 && logged.desired.replace(desired.clone()) != new.desired
             {
                 events.push(event_text::published(now, &app.name, desired));
-                self.dirty |= app.by_handler.is_empty(); // it now counts as published
+                self.dirty |= !app.has_jobs; // it now counts as published
             }
         }
         for held in &new.held {
@@ -151,7 +154,7 @@ impl Agent {
     /// When the first hold ends.
     pub(crate) fn hold_deadline(&self) -> Option<Instant> {
         let of_jobs =
-            self.decisions.iter().flat_map(|app| &app.by_handler).map(|(_, decision)| decision.until);
+            self.decisions.iter().flat_map(|app| &app.differing).map(|(_, decision)| decision.until);
         earliest(of_jobs.chain(self.decisions.iter().map(|app| app.overall.until)))
     }
 }

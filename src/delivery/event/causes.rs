@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use super::publication::Publication;
 use crate::delivery::inputs::world::World;
 use crate::limits::REASON_MAX;
 use crate::membership::Member;
@@ -62,8 +63,8 @@ pub fn has_many_apps(world: &World<'_>) -> bool {
 }
 
 /// The key of an alarm about the handlers `names`. With many apps, `*` stands for any that publish addresses.
-pub fn key_of_handlers(world: &World<'_>, names: &str) -> String {
-    let publishes = |name: &str| world.apps.iter().any(|app| app.by_handler.iter().any(|it| *it.0 == *name));
+pub fn key_of_handlers(Publication { world, jobs }: Publication<'_>, names: &str) -> String {
+    let publishes = |name: &str| jobs.iter().any(|(config, _)| *config.name == *name);
     let others = names.split(' ').filter(|name| !publishes(name)).collect::<Vec<_>>().join(" ");
     if has_many_apps(world) && others != names { others + "*" } else { names.into() }
 }

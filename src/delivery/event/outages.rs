@@ -4,6 +4,7 @@
 use core::time::Duration;
 
 use super::causes::{Causes, key_of_handlers, with_certificate};
+use super::publication::Publication;
 use crate::check::AppState;
 use crate::check::cause::Cause;
 use crate::delivery::inputs::event_kind::{EventKind, Role};
@@ -53,7 +54,7 @@ impl Outages {
     }
 
     /// Brings the outages up to date. Returns an event for each change.
-    pub fn review(&mut self, turn: &mut Turn<'_>) -> Vec<Occurrence> {
+    pub fn review(&mut self, turn: &mut Turn<'_>, publication: Publication<'_>) -> Vec<Occurrence> {
         let world = turn.world;
         self.own.retain(|own| own.app.as_deref().is_none_or(|app| world.app(app).is_some()));
         let mut events = self.close(world);
@@ -63,7 +64,7 @@ impl Outages {
                 && matches!(kind.role(), Role::Alarm(_))
             {
                 let withdrawals = withdrawals.get_or_insert_with(|| all_withdrawals(world));
-                let alarm = this.alarm(turn, withdrawals, member, kind, app);
+                let alarm = this.alarm(turn, publication, withdrawals, member, kind, app);
                 events.extend(this.open(world, member, alarm));
             }
         };
@@ -205,6 +206,7 @@ impl Outages {
     fn alarm(
         &self,
         turn: &mut Turn<'_>,
+        publication: Publication<'_>,
         withdrawals: &[Withdrawal<'_>],
         member: &Member,
         kind: EventKind,
@@ -236,7 +238,7 @@ impl Outages {
                 (withdrawn(withdrawals, member, app), why.unwrap_or("its checks fail".into()))
             }
             _ => {
-                causes.key = key_of_handlers(world, self.own(kind, app).map_or("", |own| &own.key));
+                causes.key = key_of_handlers(publication, self.own(kind, app).map_or("", |own| &own.key));
                 let plan = (kind == EventKind::NoQuorum).then(|| self.plan_of_quorum()).flatten();
                 (plan, self.own(kind, app).map(|own| own.why.to_string()).unwrap_or_default())
             }

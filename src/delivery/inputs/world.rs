@@ -39,15 +39,17 @@ pub struct AppDecision {
     pub name: Box<str>,
     pub instances: Vec<Instance>,
     /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
-    pub awaits_checks: Option<Reason>,
-    /// Each handler has its own record, and therefore its own decision.
-    pub by_handler: Vec<(Box<str>, Decision)>,
+    pub awaits_checks: bool,
+    /// A handler publishes it.
+    pub has_jobs: bool,
+    /// Each handler has its own record, and therefore its own decision. These are the ones that differ from `overall`.
+    pub differing: Vec<(Box<str>, Decision)>,
     /// All handlers' decisions together, for `status` and the log.
     pub overall: Decision,
     /// What its handlers may have published, if that is known.
     pub published: Option<Addresses>,
     /// The explanation of a node's check result. It is only known for this node.
-    pub why: Option<(Rc<str>, String)>,
+    pub why: Option<(Rc<str>, Box<str>)>,
     pub verified: Vec<Verified>,
     /// Why this node's instance is down or in maintenance.
     pub cause: Option<String>,
@@ -96,7 +98,7 @@ impl<'a> World<'a> {
 
 impl AppDecision {
     pub fn decision_for(&self, handler: &str) -> &Decision {
-        let found = self.by_handler.iter().find(|(name, _)| **name == *handler);
+        let found = self.differing.iter().find(|(name, _)| **name == *handler);
         found.map_or(&self.overall, |(_, decision)| decision)
     }
 

@@ -28,6 +28,7 @@ use super::runs::waiting::{FirstRunWait, Waiting};
 use super::saved::SavedJob;
 use crate::check::AppState;
 use crate::membership::Member;
+use crate::safety::Reason;
 use crate::safety::addresses::{Addresses, contains, has_instance};
 use crate::time::Instant;
 use crate::view::Instance;
@@ -51,7 +52,8 @@ pub struct Job {
     overdue: Option<Overdue>,
     current: Option<Box<Current>>,
     manual: Option<Manual>,
-    calls: Calls,
+    /// Set in mode `picored1`.
+    calls: Option<Box<Calls>>,
     resync: Resync,
     verify: Verify,
     mismatch: ConfigMismatch,
@@ -99,7 +101,7 @@ impl Job {
             overdue: None,
             current: None,
             manual: None,
-            calls: Calls::default(),
+            calls: (config.mode == Mode::Picored1).then(Box::default),
             resync: Resync::default(),
             verify: Verify::default(),
             mismatch: ConfigMismatch::default(),
@@ -168,7 +170,7 @@ impl Job {
         let config = handler.config;
         let app = turn.world.app(&self.app)?;
         if self.manual.take_if(|manual| turn.has_reached(manual.until)).is_some() {
-            self.calls.requested_by_sync.clear();
+            self.calls.iter_mut().for_each(|calls| calls.requested_by_sync.clear());
         }
         let first_run = self.update_availability(turn, handler, app);
         let overdue = self.overdue.take();
@@ -243,8 +245,7 @@ impl Job {
         // Another node may know more about the earlier runs, and so be able to decide.
         let is_undecided =
             app.decision_for(&handler.config.name).desired.is_none() && self.record().newest_run().is_some();
-        let hands_over =
-            handler.hands_over || is_undecided || first_run.is_some() || app.awaits_checks.is_some();
+        let hands_over = handler.hands_over || is_undecided || first_run.is_some() || app.awaits_checks;
         self.state.update_availability(turn, self.current.is_some() && !handler.run_is_stuck, hands_over);
         first_run
     }
@@ -266,11 +267,12 @@ impl Job {
         }
         let desired = config.own_part(world.node, decision.desired.as_ref()?);
         let mut change = self.record().change_to(&desired);
-        if config.mode == Mode::Picored1 {
-            if self.is_sync_pending() {
-                self.calls.repeat_all(world.node, config.place, app, &desired);
+        let is_sync_pending = self.is_sync_pending();
+        if let Some(calls) = &mut self.calls {
+            if is_sync_pending {
+                calls.repeat_all(world.node, config.place, app, &desired);
             }
-            self.calls.plan(&mut change, &desired, decision);
+            calls.plan(&mut change, &desired, decision);
             // min_up keeps doubtful addresses too. That is no reason to add a server that is out of service.
             let out_of_service = app.addresses(|instance| !instance.is_in_service());
             change
@@ -329,8 +331,9 @@ impl Job {
             return Some(Waiting::GaveUp);
         }
         let node_rule = if plan.withdraws { None } else { turn.world.may_act.as_ref().err() };
-        if let Some(reason) = node_rule.or(app.awaits_checks.as_ref()) {
-            return Some(Waiting::Safety(reason.clone()));
+        let no_result = || app.awaits_checks.then(|| Reason::NoLocalResult { app: app.name.clone() });
+        if let Some(reason) = node_rule.cloned().or_else(no_result) {
+            return Some(Waiting::Safety(reason));
         }
         let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_sync_pending();
         let is_elsewhere = needs_runner && runner != Some(turn.world.node);
@@ -351,15 +354,14 @@ impl Job {
         let due_since = *self.due_since.get_or_insert(turn.now);
         // A retry or the next `picored1` call continues the work of the last run.
         let continues = self.state.last.as_ref().is_some_and(|last| due_since <= last.started);
-        let is_call = config.mode == Mode::Picored1;
-        let is_untried_call = is_call && self.calls.has_untried(&plan.change);
+        let is_untried_call = self.calls.as_ref().is_some_and(|calls| calls.has_untried(&plan.change));
         let is_urgent = app.instances.iter().any(|it| is_broken(it) && has_instance(&plan.change.remove, it));
         let debounce = if is_urgent { config.removal_debounce } else { config.debounce };
         let debounce = Waiting::Debounce { until: due_since + debounce };
         let timers = [
             if continues || self.is_sync_pending() { None } else { Some(debounce) },
             if is_untried_call || self.is_sync_pending() { None } else { self.state.backoff() },
-            if is_call && continues { None } else { self.state.min_interval(config) },
+            if self.calls.is_some() && continues { None } else { self.state.min_interval(config) },
             handler.other_run.clone(),
         ];
         let peer = self.replica.missing.keys().next().or(handler.unasked_peer);
@@ -381,7 +383,7 @@ impl Job {
         plan: Plan,
         reason: &'static str,
     ) -> Run {
-        let call = (config.mode == Mode::Picored1).then(|| self.calls.next(&plan.change)).flatten();
+        let call = self.calls.as_mut().and_then(|calls| calls.next(&plan.change));
         let generation = self.begin(&plan, call.clone());
         let attempt = self.state.retry.failures.saturating_add(1);
         let addrs = match &call {
@@ -444,9 +446,9 @@ impl Job {
             self.due_since = self.state.last.as_ref().map(|last| last.started);
         }
         // All failed calls of one round share a backoff and count as one failure.
-        let is_in_backoff = self.calls.has_failed() && self.state.retry.retry_at > Some(now);
-        if let Some(call) = &current.call {
-            self.calls.handle_exit(call, succeeded);
+        let is_in_backoff = self.has_failed_calls() && self.state.retry.retry_at > Some(now);
+        if let (Some(calls), Some(call)) = (&mut self.calls, &current.call) {
+            calls.handle_exit(call, succeeded);
         }
         match result {
             RunResult::Success => self.succeed(now, config, &current, out),
@@ -460,7 +462,7 @@ impl Job {
         self.merge(now, config, &current.on_success, out);
         self.manual
             .take_if(|manual| manual.started && self.replica.record.change_to(&current.desired).is_empty());
-        if !self.calls.has_failed() {
+        if !self.has_failed_calls() {
             self.state.retry.succeeded();
         }
     }
@@ -471,6 +473,10 @@ impl Job {
         if self.state.retry.failures == FAILURES_MAX + 1 || self.state.retry.gave_up {
             out.report(config, Some(&self.app), ReportKind::Failing);
         }
+    }
+
+    fn has_failed_calls(&self) -> bool {
+        self.calls.as_ref().is_some_and(|calls| calls.has_failed())
     }
 
     // Commands and queries.
@@ -574,14 +580,16 @@ impl Job {
             record: self.record().clone(),
             running_since: self.state.running_since(),
             settings: Some(self.settings_hash),
-            repeat: self.calls.requested_by_sync.clone(),
+            repeat: self.calls.as_ref().map(|calls| calls.requested_by_sync.clone()).unwrap_or_default(),
         }
     }
 
     pub(super) fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedJob) {
         self.settings_hash = saved.settings.unwrap_or(self.settings_hash);
         self.replica.record = saved.record;
-        self.calls.requested_by_sync = saved.repeat;
+        if let Some(calls) = &mut self.calls {
+            calls.requested_by_sync = saved.repeat;
+        }
         if let Some(started) = saved.running_since {
             self.state.adopt_orphan(now, unix_now, config, started);
         }

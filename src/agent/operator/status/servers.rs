@@ -19,7 +19,7 @@ impl<'a> View<'a> {
 
     fn server(&self, member: &Member) -> control::Server {
         let is_published = |app: &&AppDecision| {
-            let sets = app.published.as_ref().filter(|_| !app.by_handler.is_empty());
+            let sets = app.published.as_ref().filter(|_| app.has_jobs);
             sets.zip(app.instance(&member.name)).is_some_and(|(set, instance)| has_instance(set, instance))
         };
         let shared = || self.delivery.jobs().filter(|(config, _)| config.place.is_one());
