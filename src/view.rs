@@ -4,6 +4,7 @@ use core::net::IpAddr;
 use std::rc::Rc;
 
 use crate::check::AppState;
+use crate::collections::sorted_set;
 use crate::limits::ADDRESSES_PER_INSTANCE_MAX;
 use crate::membership::{Absences, Knowledge, Member, Membership, State};
 use crate::tags::Name;
@@ -212,24 +213,18 @@ pub fn is_private(ip: IpAddr) -> bool {
 /// Parses comma-separated addresses and skips invalid ones.
 fn parse_addresses(value: &str) -> Vec<IpAddr> {
     let parsed = value.split(',').filter_map(|part| part.trim().parse::<IpAddr>().ok());
-    sorted(parsed.map(|addr| addr.to_canonical()).take(ADDRESSES_PER_INSTANCE_MAX).collect())
+    sorted_set(parsed.map(|addr| addr.to_canonical()).take(ADDRESSES_PER_INSTANCE_MAX).collect())
 }
 
 /// Returns the value of a `p` or `p.APP` tag, or `None` if the default makes it redundant. Private addresses
 /// are always announced, to show that they are intended (see [`unset`]).
 pub fn publish_tag(publish: &[IpAddr], default: &[IpAddr]) -> Option<String> {
-    let publish = sorted(publish.to_vec());
+    let publish = sorted_set(publish.to_vec());
     let is_explicit = publish.iter().any(|addr| is_private(*addr) && !addr.is_loopback());
-    if publish.is_empty() || (!is_explicit && publish == sorted(default.to_vec())) {
+    if publish.is_empty() || (!is_explicit && publish == sorted_set(default.to_vec())) {
         return None;
     }
     Some(publish.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(","))
-}
-
-fn sorted(mut addrs: Vec<IpAddr>) -> Vec<IpAddr> {
-    addrs.sort_unstable();
-    addrs.dedup();
-    addrs
 }
 
 #[cfg(test)]

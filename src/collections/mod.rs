@@ -3,6 +3,13 @@
 pub mod queue;
 pub mod sorted_map;
 
+/// Sorts the items, and drops those that repeat.
+pub fn sorted_set<T: Ord>(mut items: Vec<T>) -> Vec<T> {
+    items.sort_unstable();
+    items.dedup();
+    items
+}
+
 /// An empty buffer for much data. musl maps one of this size on its own, so only its used pages are resident, and none
 /// once it is dropped. A buffer that grows would leave used pages behind at each of its sizes.
 pub fn long_buffer<T>() -> Vec<T> {

@@ -38,6 +38,10 @@ pub fn has_instance(set: &[Address], instance: &Instance) -> bool {
     instance.addrs.iter().any(|&addr| contains(set, addr))
 }
 
+pub fn has_node(set: &[Address], node: &str) -> bool {
+    set.iter().any(|address| *address.node == *node)
+}
+
 pub fn union(first: &[Address], second: &[Address]) -> Vec<Address> {
     sorted([first, second].concat())
 }

@@ -158,6 +158,15 @@ pub struct Decision {
 }
 
 impl Decision {
+    /// Whether the desired set has an address of `node`.
+    pub fn desires(&self, node: &str) -> bool {
+        addresses::has_node(self.desired.as_deref().unwrap_or_default(), node)
+    }
+
+    pub fn is_backup(&self, node: &str) -> bool {
+        self.backups.iter().any(|(address, _)| *address.node == *node)
+    }
+
     /// The value of `PICORED_GUARD`.
     pub fn guard(&self) -> &'static str {
         self.guard.as_ref().map_or("", Reason::guard)

@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
+use crate::collections::sorted_set;
 use crate::encoding::json::objects;
 use crate::limits::TOMBSTONES_MAX;
 use crate::time::{Instant, earliest};
@@ -91,13 +92,6 @@ const NAMED_MAX: usize = 5;
 /// Sorted names. The lists of voting, live and seen nodes are usually equal and then share one allocation.
 type Names = Rc<Vec<Rc<str>>>;
 
-fn sorted(names: impl Iterator<Item = Rc<str>>) -> Names {
-    let mut names: Vec<Rc<str>> = names.collect();
-    names.sort_unstable();
-    names.dedup();
-    Rc::new(names)
-}
-
 fn place(names: &[Rc<str>], name: &str) -> Result<usize, usize> {
     names.binary_search_by(|other| (**other).cmp(name))
 }
@@ -158,7 +152,7 @@ pub struct Voters {
 impl Voters {
     /// Ignores an empty list of voters, which could never have a majority.
     pub fn restore(saved: Saved) -> Self {
-        let shared = |names: Names| sorted(names.iter().cloned());
+        let shared = |names: Names| Rc::new(sorted_set(names.to_vec()));
         let voters = saved.voters.filter(|names| !names.is_empty()).map(shared);
         Self { voters, seen: shared(saved.seen), ..Self::default() }
     }

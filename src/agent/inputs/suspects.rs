@@ -1,12 +1,11 @@
 //! Asks for the evidence that the deadtime rule needs: pings of suspects, and probes of their endpoints.
 
 use core::time::Duration;
-use std::rc::Rc;
 
 use crate::agent::Agent;
 use crate::agent::decisions::rule_state::WITNESS_EVERY;
 use crate::agent::inputs::probes::Prober;
-use crate::collections::long_buffer;
+use crate::collections::{long_buffer, sorted_set};
 use crate::delivery::{AppDecision, Config, Job};
 use crate::limits::WATCHES_MAX;
 use crate::membership::Member;
@@ -26,9 +25,7 @@ impl Agent {
     pub(crate) fn watch_suspects(&mut self, now: Instant) -> Vec<Wanted> {
         let apps = self.apps.iter().zip(&self.decisions).filter(|(own, _)| own.policy.verify.is_some());
         let suspects = apps.flat_map(|(_, app)| self.suspects(now, app));
-        let mut nodes: Vec<Rc<str>> = suspects.map(|instance| instance.node.clone()).collect();
-        nodes.sort();
-        nodes.dedup();
+        let mut nodes = sorted_set(suspects.map(|instance| instance.node.clone()).collect());
         nodes.truncate(WATCHES_MAX);
         self.membership.watch(now, &nodes);
 

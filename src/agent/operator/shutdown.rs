@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use crate::agent::logging::event_text;
 use crate::agent::{Action, Agent};
+use crate::collections::sorted_set;
 use crate::control::{Lifecycle, reply_line};
 use crate::delivery::{AppDecision, Mode};
 use crate::time::Instant;
@@ -225,7 +226,9 @@ impl Agent {
 
     /// Whether an own address is published but no longer desired, and a peer exists that can remove it.
     fn is_still_published(&self) -> bool {
-        let is_due = |app| !self.keeps_own(app) && !self.own_published(app, false).is_empty();
+        let me = &self.identity.node;
+        let is_due =
+            |app: &AppDecision| !app.overall.desires(me) && !self.own_published(app, false).is_empty();
         self.membership.knows_somebody() && self.decisions.iter().any(is_due)
     }
 
@@ -243,12 +246,6 @@ impl Agent {
         found
     }
 
-    /// Whether the safety rules keep an address of this node in the desired set.
-    fn keeps_own(&self, app: &AppDecision) -> bool {
-        let mut publish = app.overall.desired.iter().flat_map(|set| set.iter());
-        publish.any(|address| address.node == self.identity.node)
-    }
-
     /// Collects this node's addresses that are still published as it leaves.
     fn left_behind(&self) -> LeftBehind {
         let is_alone = !self.membership.knows_somebody();
@@ -258,7 +255,7 @@ impl Agent {
                 let by = format!("by {handler} for {}", app.name);
                 left.why = match &app.overall.guard {
                     _ if is_alone => format!("{by}, and no other node is left to run the handler"),
-                    Some(guard) if self.keeps_own(app) => format!("{by}: {guard}"),
+                    Some(guard) if app.overall.desires(&self.identity.node) => format!("{by}: {guard}"),
                     _ => format!("{by}: no other node could run the handler; see `picored status` there"),
                 };
                 left.addrs.push(addr.to_string());
@@ -269,14 +266,12 @@ impl Agent {
             let is_uncertain =
                 shared.any(|(_, job)| !job.record().certain && job.record().newest_run().is_some());
             if is_alone && left.addrs.is_empty() && is_uncertain {
-                let its = app.instances.iter().filter(|instance| instance.node == self.identity.node);
+                let its = app.instance(&self.identity.node).into_iter();
                 left.addrs.extend(its.flat_map(|instance| &instance.addrs).map(ToString::to_string));
                 left.why = format!("for {}, and no other node is left to run the handler", app.name);
             }
         }
-        left.addrs.sort_unstable();
-        left.addrs.dedup();
-        left
+        LeftBehind { addrs: sorted_set(left.addrs), ..left }
     }
 
     fn exit(&mut self, now: Instant) {

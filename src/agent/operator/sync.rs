@@ -1,6 +1,7 @@
 //! The command `sync`. It requests runs and describes what each job will do.
 
 use crate::agent::Agent;
+use crate::collections::sorted_set;
 use crate::control::{SyncJob, Synced};
 use crate::delivery::{Config, HandlerStatus, Mode, Phase, Place, Waiting, test_run};
 use crate::safety::{Address, addresses};
@@ -97,9 +98,7 @@ impl Agent {
         addrs.retain(|addr| *addr != self.identity.advertise.ip());
         addrs.extend(self.decisions.iter().flat_map(|app| &app.instances).flat_map(|it| &it.addrs));
         addrs.retain(|addr| !addresses::contains(set.unwrap_or_default(), *addr));
-        addrs.sort_unstable();
-        addrs.dedup();
-        addrs.iter().map(ToString::to_string).collect()
+        sorted_set(addrs).iter().map(ToString::to_string).collect()
     }
 
     /// Describes what the job will do. Returns `Err` if it does not run here.

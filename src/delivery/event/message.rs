@@ -7,11 +7,13 @@ use super::causes::{has_many_apps, with_certificate};
 use super::outages::Outages;
 use super::publication::{Publication, Server};
 use crate::check::cause::Cause;
+use crate::collections::sorted_set;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::env_file::Variables;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::records::told::Told;
+use crate::delivery::runs::run::join;
 use crate::membership::State;
 use crate::text::{alike, rfc3339, shortened, visible};
 use crate::view::Instance;
@@ -112,11 +114,8 @@ impl<'a> Message<'a> {
             let mut closed = vec![event];
             for alarm in self.told.open(event).map(|word| &word.event) {
                 // A server that has left may be back, with an alarm that has its own line.
-                let has_line = latest
-                    .iter()
-                    .map(|it| &it.event)
-                    .chain(closed.iter().copied())
-                    .any(|it| it.has_subject_of(alarm));
+                let mut listed = latest.iter().map(|it| &it.event).chain(closed.iter().copied());
+                let has_line = listed.any(|it| it.has_subject_of(alarm));
                 closed.extend((!has_line).then_some(alarm));
             }
             let sentence = self.config.group.map(|_| self.lines(&[item]).join("; ")).unwrap_or_default();
@@ -160,20 +159,15 @@ impl<'a> Message<'a> {
     fn lines(&self, shown: &[&Item]) -> Vec<String> {
         let (mut groups, mut lines) = (Vec::new(), Vec::new());
         shown.iter().for_each(|item| self.add_sentences(item, &mut groups));
-        for alike::Group { names, text, .. } in groups {
-            let mut apps: Vec<String> = Vec::new();
-            for name in names {
-                if !name.is_empty() && !apps.contains(&name) {
-                    apps.insert(apps.partition_point(|it| *it < name), name);
-                }
-            }
+        for alike::Group { mut names, text, .. } in groups {
+            names.retain(|name| !name.is_empty());
+            let apps = sorted_set(names);
             let mut names = alike::few(&apps);
             if self.detail != Detail::All && apps.len() > 1 && names.len() > APPS_WIDTH_MAX {
                 names = format!("{} apps", apps.len());
             }
-            lines.push(
-                visible(&[names.as_str(), if apps.is_empty() { "" } else { ": " }, &text].concat()).into(),
-            );
+            let line = if apps.is_empty() { text } else { format!("{names}: {text}") };
+            lines.push(visible(&line).into());
         }
         lines
     }
@@ -253,11 +247,8 @@ impl<'a> Message<'a> {
         }
         let text = |server: &Server<'_>| match server.site_answers() {
             Some(true) if !event.is_planned() => {
-                let stays = if server.is_removed() || self.detail != Detail::All {
-                    ""
-                } else {
-                    " and stays published"
-                };
+                let says_more = !server.is_removed() && self.detail == Detail::All;
+                let stays = if says_more { " and stays published" } else { "" };
                 format!("picored on {} does not answer, but its site still serves{stays}", event.node)
             }
             _ => self.state(item) + &self.outcome(event, server),
@@ -300,8 +291,7 @@ impl<'a> Message<'a> {
         match event.kind {
             EventKind::NodeLeft => format!("{node} has left the cluster"),
             EventKind::NodeAddress => {
-                let addrs: Vec<String> = event.addrs.iter().map(ToString::to_string).collect();
-                format!("{node} has moved to {}", addrs.join(" "))
+                format!("{node} has moved to {}", join(&event.addrs))
             }
             EventKind::CertificateExpiring => self.expiry(event),
             EventKind::CertificateRenewed => "the certificate was renewed".into(),
@@ -327,9 +317,7 @@ impl<'a> Message<'a> {
             EventKind::NodeFailed if is_cut => format!("{node} {is} unreachable from {}{so_far}", world.node),
             EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far}{because}"),
             EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
-            EventKind::NoQuorum => {
-                format!("{node} {is} unable to act{so_far}{because}")
-            }
+            EventKind::NoQuorum => format!("{node} {is} unable to act{so_far}{because}"),
             EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
         }
     }

@@ -35,7 +35,6 @@ use crate::membership::{Member, State};
 use crate::safety::addresses::Addresses;
 use crate::tags::Name;
 use crate::time::Instant;
-use crate::view::Instance;
 use backlog::{Backlog, Item};
 pub use causes::Causes;
 use message::{Detail, Message};
@@ -603,8 +602,7 @@ fn addresses(publication: Publication<'_>, app: &AppDecision) -> (Addresses, &'s
     {
         return (desired.clone(), decision.guard());
     }
-    let is_backup = |it: &Instance| app.overall.backups.iter().any(|(backup, _)| backup.node == it.node);
-    (app.addresses(|it| it.is_good() && !is_backup(it)).into(), "")
+    (app.addresses(|it| it.is_good() && !app.overall.is_backup(&it.node)).into(), "")
 }
 
 /// Versions 0.1 and 0.2 have the same tag, but no record of what they told.

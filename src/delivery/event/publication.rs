@@ -1,6 +1,7 @@
 //! What the `sync` and `picored1` handlers have confirmed, so that a message never calls a change made before it is.
 
 use crate::check::AppState;
+use crate::collections::sorted_set;
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
@@ -8,7 +9,7 @@ use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::job::Job;
 use crate::delivery::records::record::Said;
 use crate::safety::Reason;
-use crate::safety::addresses::Address;
+use crate::safety::addresses::has_node;
 use crate::text::alike;
 use crate::view::Instance;
 
@@ -67,9 +68,7 @@ impl<'a> Publication<'a> {
         let mut groups = Vec::new();
         for app in self.apps(config) {
             let sets = || self.jobs_of(&app.name).filter_map(|(_, job)| job.record().published.as_deref());
-            let mut nodes: Vec<&str> = sets().flatten().map(|address| &*address.node).collect();
-            nodes.sort_unstable();
-            nodes.dedup();
+            let nodes = sorted_set(sets().flatten().map(|address| &*address.node).collect());
             let marked = |node: &&str| match self.server(app, node).and_then(|server| server.mark()) {
                 _ if node.is_empty() => "the fallback addresses".into(),
                 Some(mark) => format!("{node} ({mark})"),
@@ -81,7 +80,7 @@ impl<'a> Publication<'a> {
                 servers => servers,
             };
             let is_coming =
-                |it: &&Instance| it.is_good() && !nodes.contains(&&*it.node) && is_desired(app, it);
+                |it: &&Instance| it.is_good() && !nodes.contains(&&*it.node) && app.overall.desires(&it.node);
             let coming: Vec<&str> = app.instances.iter().filter(is_coming).map(|it| &*it.node).collect();
             let not_yet = if coming.is_empty() { "" } else { ", not yet " };
             let text = [&servers, not_yet, &coming.join(" ")].concat();
@@ -97,13 +96,9 @@ impl<'a> Server<'a> {
         self.all.jobs_of(&self.app.name)
     }
 
-    fn is_in(&self, set: &[Address]) -> bool {
-        set.iter().any(|address| address.node == self.instance.node)
-    }
-
     /// Whether every handler has confirmed that it is published.
     pub fn is_published(&self) -> bool {
-        self.jobs().all(|(_, job)| self.is_in(job.record().addresses()))
+        self.jobs().all(|(_, job)| has_node(job.record().addresses(), &self.instance.node))
     }
 
     /// Whether every handler has confirmed that it is not published.
@@ -115,7 +110,7 @@ impl<'a> Server<'a> {
 
     /// Whether only `publish_max` keeps it out.
     pub fn is_backup(&self) -> bool {
-        self.app.overall.backups.iter().any(|(address, _)| address.node == self.instance.node)
+        self.app.overall.is_backup(&self.instance.node)
     }
 
     /// Whether its site answers although its picored has failed. `None` without a probe.
@@ -145,7 +140,7 @@ impl<'a> Server<'a> {
     pub fn obstacle(&self) -> String {
         let decision = &self.app.overall;
         let held = decision.held.iter().find(|(address, _)| address.node == self.instance.node);
-        let rule = match is_desired(self.app, self.instance) == self.is_expected() {
+        let rule = match self.app.overall.desires(&self.instance.node) == self.is_expected() {
             true => None,
             false => held.map(|(_, reason)| reason).or(decision.guard.as_ref()),
         };
@@ -170,12 +165,8 @@ impl<'a> Server<'a> {
             (_, state @ (AppState::Down | AppState::Maint)) => state.as_str(),
             _ => return None,
         };
-        let goes = self.all.world.may_act.is_ok() && !is_desired(self.app, self.instance);
+        let goes = self.all.world.may_act.is_ok() && !self.app.overall.desires(&self.instance.node);
         let silent = if self.site_answers() == Some(false) { ", site down" } else { "" };
         Some(format!("{state}{silent}{}", if goes { ", to be removed" } else { "" }))
     }
-}
-
-fn is_desired(app: &AppDecision, instance: &Instance) -> bool {
-    app.overall.desired.iter().flat_map(|set| set.iter()).any(|address| address.node == instance.node)
 }

@@ -10,7 +10,7 @@ use crate::collections::sorted_map::SortedMap;
 use crate::delivery::inputs::tag::{NUMBER_MAX, set_hash};
 use crate::encoding::json::objects;
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, MEMBERS_MAX, NAME_MAX, RECORD_RUNS_MAX};
-use crate::safety::addresses::{Address, Addresses, difference, union};
+use crate::safety::addresses::{Address, Addresses, difference, has_node, union};
 
 objects! {
     #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -148,7 +148,7 @@ impl Record {
     }
 
     pub fn has_address_of(&self, node: &str) -> bool {
-        self.addresses().iter().chain(&self.doubtful).any(|address| *address.node == *node)
+        has_node(self.addresses(), node) || has_node(&self.doubtful, node)
     }
 
     /// The number is 0 if `node` never ran.

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
+use crate::collections::sorted_set;
 use crate::delivery::inputs::config::{Config, Mode};
 use crate::delivery::inputs::env_file;
 use crate::delivery::inputs::occurrence::Occurrence;
@@ -13,6 +14,7 @@ use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::records::record::{Change, Record};
 use crate::limits::REASON_MAX;
 use crate::membership::State;
+use crate::safety::addresses::has_instance;
 use crate::safety::{Address, Reason};
 use crate::text::shortened;
 use crate::time::Instant;
@@ -129,9 +131,7 @@ impl<'a> RunInput<'a> {
         let mut put = |name: &str, value: Box<str>| env.push((name.into(), value));
         let addrs = || self.publish.iter().map(|entry| entry.addr);
         let instances = self.instances();
-        let mut known: Vec<IpAddr> = instances.iter().flat_map(|i| i.addrs.iter().copied()).collect();
-        known.sort_unstable();
-        known.dedup();
+        let known = sorted_set(instances.iter().flat_map(|i| i.addrs.iter().copied()).collect());
         put("PICORED_MODE", self.config.mode.as_str().into());
         put("PICORED_EVENT", self.about.as_ref().map_or("sync", |about| about.kind.as_str()).into());
         put("PICORED_APP", self.app().unwrap_or_default().into());
@@ -207,7 +207,7 @@ impl<'a> RunInput<'a> {
             app: instance.effective().as_str(),
             since: self.world.unix_now.saturating_sub(age),
             addrs: &instance.addrs,
-            published: instance.addrs.iter().any(|&addr| self.publish.iter().any(|e| e.addr == addr)),
+            published: has_instance(self.publish, instance),
             why: match (why, &instance.withdrawn_by) {
                 (Some((_, text)), _) => shortened(text, REASON_MAX),
                 (None, Some(by)) => format!("maintenance, said on {by}").into(),
@@ -236,10 +236,7 @@ fn event_env(about: &Occurrence, env: &mut Vec<(Box<str>, Box<str>)>) {
 
 /// The nodes of a set, sorted; fallback addresses have none.
 pub fn nodes(set: &[Address]) -> Vec<&str> {
-    let mut nodes: Vec<&str> = set.iter().map(|entry| &*entry.node).filter(|node| !node.is_empty()).collect();
-    nodes.sort_unstable();
-    nodes.dedup();
-    nodes
+    sorted_set(set.iter().map(|entry| &*entry.node).filter(|node| !node.is_empty()).collect())
 }
 
 pub fn join(items: impl IntoIterator<Item = impl core::fmt::Display>) -> Box<str> {

@@ -106,8 +106,7 @@ impl View<'_> {
             forced: instance.forced,
             withdrawn_by: instance.withdrawn_by.as_deref().map(str::to_owned),
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),
-            published: publish
-                .is_some_and(|publish| publish.iter().any(|address| address.node == instance.node)),
+            published: decision.overall.desires(&instance.node),
         });
         let checks = own.app.checks().filter(|_| verbose);
         control::App {

@@ -7,6 +7,7 @@ use core::ops::Deref;
 use super::problem::Mismatch;
 use crate::agent::Agent;
 use crate::agent::logging::throttle::{Kind, LogThrottle};
+use crate::collections::sorted_set;
 use crate::delivery::{HandlerStatus, Phase};
 use crate::membership::{JoinEntry, Membership, State};
 use crate::tags::{Name, to_text};
@@ -79,8 +80,7 @@ fn mismatch<'a>(now: Instant, membership: &'a Membership, throttle: &'a LogThrot
     let mut missing: Vec<SocketAddr> = unreached(membership).flat_map(|entry| entry.addrs).copied().collect();
     let silent = membership.members().filter(|member| matches!(member.state, State::Dead | State::Suspect));
     missing.extend(silent.map(|member| member.addr));
-    missing.sort_unstable();
-    missing.dedup();
+    let missing = sorted_set(missing);
     let came_from_missing = |error: wire::Error| {
         let source = throttle.recent_peer(now, Kind::Bad(error.kind()));
         source.is_some_and(|from| {

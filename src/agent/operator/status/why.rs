@@ -10,10 +10,10 @@ use crate::agent::operator::rolling::turn_ends;
 use crate::check::AppState;
 use crate::control::{Block, Flag, Why, WhyAddress, WhyApp, WhyJob, reply_line};
 use crate::delivery::inputs::tag;
-use crate::delivery::{AppDecision, Config, Door, HandlerStatus, Job, Place, Verified};
+use crate::delivery::{AppDecision, Config, Door, HandlerStatus, Job, Place, Record, Verified};
 use crate::limits::REPLY_MAX;
 use crate::membership::{Member, State};
-use crate::safety::addresses::{self, Address, contains, difference, union};
+use crate::safety::addresses::{self, Address, contains, difference, has_node, union};
 use crate::safety::outside::Reports;
 use crate::tags::Name;
 use crate::text::{duration, nearest, printable, visible};
@@ -60,21 +60,17 @@ impl View<'_> {
     /// `picored holds`: whether this node may act and is published for the app.
     fn holds(&self, own: &OwnApp, app: &AppDecision) -> bool {
         let me = &self.identity.node;
-        let has_me = |set: &[Address]| set.iter().any(|address| address.node == *me);
-        let is_published = match own.shared_record(&self.delivery) {
-            Some(record) => {
+        let is_published = match own.shared_record(&self.delivery).map(Record::addresses) {
+            Some(published) => {
                 // A run may have added the successor, and failed to remove this server.
                 let desired = app.overall.desired.as_deref().unwrap_or_default();
-                let is_replaced =
-                    !has_me(desired) && desired.iter().any(|it| contains(record.addresses(), it.addr));
-                has_me(record.addresses()) && !is_replaced
+                let has_successor = desired.iter().any(|it| contains(published, it.addr));
+                has_node(published, me) && (has_node(desired, me) || !has_successor)
             }
             // Other records differ between the nodes, so they do not count.
             None => {
-                let desired = app_input(self.evidence(self.now), &self.delivery, own, &app.instances)
-                    .overall(&[])
-                    .desired;
-                app.instance(me).is_some_and(Instance::is_good) && has_me(&desired.unwrap_or_default())
+                let rules = app_input(self.evidence(self.now), &self.delivery, own, &app.instances);
+                app.instance(me).is_some_and(Instance::is_good) && rules.overall(&[]).desires(me)
             }
         };
         self.rules.may_act.is_ok() && is_published
