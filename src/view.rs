@@ -130,7 +130,7 @@ pub fn lists_app(value: &str, app: &str) -> bool {
 }
 
 /// `member`'s instance of `app`, if its tags show one or have not arrived.
-fn instance(app: &str, member: &Member) -> Option<Instance> {
+pub fn instance(app: &str, member: &Member) -> Option<Instance> {
     let tags = member.tags();
     let assumed = (member.knowledge() == Knowledge::Partial).then_some(AppState::Unknown.as_str());
     let state = tags.get(Name::App(app)).or(assumed)?;

@@ -252,15 +252,8 @@ fn app_of<'a>(config: &'a Config, test: Option<&str>) -> Result<Option<&'a str>,
 fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Option<&Member>) -> Occurrence {
     let app = if kind.is_about_app() { app } else { None };
     let of_instance = app.and_then(|app| app.instance(node)).map(|instance| instance.addrs.clone());
-    Occurrence {
-        kind,
-        app: app.map(|app| app.name.clone()),
-        node: node.into(),
-        addrs: of_instance.or(member.map(view::published_by)).unwrap_or_default(),
-        state: kind.state(),
-        incarnation: member.map_or(0, |member| member.incarnation),
-        outage: None,
-    }
+    let addrs = of_instance.or(member.map(view::published_by)).unwrap_or_default();
+    Occurrence::about(kind, node.into(), app.map(|app| &*app.name), addrs)
 }
 
 fn serf_run(config: &Config, world: &World<'_>, member: Option<&Member>, event: Option<EventKind>) -> Run {

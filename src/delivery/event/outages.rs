@@ -142,9 +142,12 @@ impl Outages {
     pub fn current(&self, world: &World<'_>, about: &Occurrence) -> Option<Occurrence> {
         let Some(member) = world.member(&about.node) else {
             // This node may just not have heard of it yet. The incarnation 0 lets any word of another node go first.
-            let kind = EventKind::NodeLeft;
-            let left = Occurrence { kind, state: kind.state(), incarnation: 0, ..about.clone() };
-            return Some(Occurrence { app: None, outage: None, ..left });
+            return Some(Occurrence::about(
+                EventKind::NodeLeft,
+                about.node.clone(),
+                None,
+                about.addrs.clone(),
+            ));
         };
         let kind = self.state_of(world, member, about.kind.topic(), about.app.as_deref())?;
         match kind.role() {
@@ -244,13 +247,8 @@ impl Outages {
             }
         };
         let is_planned = plan.is_some();
-        let outage = Outage {
-            why: one_line(&plan.unwrap_or(why)),
-            key: one_line(&causes.key),
-            since,
-            is_planned,
-            ..Outage::default()
-        };
+        let (why, key) = (one_line(&plan.unwrap_or(why)), one_line(&causes.key));
+        let outage = Outage { why, key, since, is_planned, ..Outage::default() };
         Occurrence { outage: Some(outage), ..Occurrence::new(kind, member, app) }
     }
 

@@ -68,14 +68,20 @@ objects! {
 impl Occurrence {
     /// An event without its outage.
     pub fn new(kind: EventKind, member: &Member, app: Option<&str>) -> Self {
-        let instance = app.and_then(|app| view::instances(app, core::iter::once(member)).pop());
+        let instance = app.and_then(|app| view::instance(app, member));
+        let addrs = instance.map_or_else(|| view::published_by(member), |instance| instance.addrs);
+        Self { incarnation: member.incarnation, ..Self::about(kind, member.name.clone(), app, addrs) }
+    }
+
+    /// The same for a node whose incarnation is unknown.
+    pub fn about(kind: EventKind, node: Rc<str>, app: Option<&str>, addrs: Vec<IpAddr>) -> Self {
         Self {
             kind,
             app: app.map(Into::into),
-            node: member.name.clone(),
-            addrs: instance.map_or_else(|| view::published_by(member), |instance| instance.addrs),
+            node,
+            addrs,
             state: kind.state(),
-            incarnation: member.incarnation,
+            incarnation: 0,
             outage: None,
         }
     }

@@ -2,7 +2,6 @@
 
 use core::net::IpAddr;
 
-use crate::check::AppState;
 use crate::delivery::inputs::config::Place;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
@@ -84,14 +83,7 @@ impl Call {
     }
 
     pub fn event(self, app: &str) -> Occurrence {
-        Occurrence {
-            kind: if self.up { EventKind::AppUp } else { EventKind::AppDown },
-            app: Some(app.into()),
-            node: self.address.node,
-            addrs: vec![self.address.addr],
-            state: if self.up { AppState::Up } else { AppState::Down },
-            incarnation: 0,
-            outage: None,
-        }
+        let kind = if self.up { EventKind::AppUp } else { EventKind::AppDown };
+        Occurrence::about(kind, self.address.node, Some(app), vec![self.address.addr])
     }
 }
