@@ -137,6 +137,7 @@ impl Saved {
 }
 
 /// Tracks the writes of the state file and the clients that wait for them.
+#[derive(Default)]
 pub(crate) struct Store {
     /// False if the agent runs without a state file.
     exists: bool,
@@ -158,16 +159,7 @@ pub(crate) struct Store {
 
 impl Store {
     pub fn none() -> Self {
-        Self {
-            exists: false,
-            boot: Box::default(),
-            changed: false,
-            next: Instant::ZERO,
-            written: None,
-            problem: None,
-            log_problem: None,
-            waiting: VecDeque::new(),
-        }
+        Self::default()
     }
 
     /// The first write is due at once, so that a problem shows at the start.

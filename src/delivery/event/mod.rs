@@ -56,6 +56,7 @@ const OVERRULE_AFTER: Duration = Duration::from_secs(120);
 /// A run whose record was lost is looked for again after this long.
 const FETCH_AGAIN_AFTER: Duration = Duration::from_secs(60);
 
+#[derive(Default)]
 pub struct EventQueue {
     pub state: RunState,
     /// The runs of the record. Its published set is unused.
@@ -100,16 +101,7 @@ impl EventQueue {
         Self {
             state: RunState::new(config, None),
             replica: Replica::new(me.clone(), Record::default(), now),
-            told: Told::default(),
-            backlog: Backlog::default(),
-            current: None,
-            highest_run_number: 0,
-            runner_since: None,
-            idle_runner: None,
-            has_old_queue: false,
-            ready_since: None,
-            behind_since: None,
-            reminded_until: None,
+            ..Self::default()
         }
     }
 

@@ -19,11 +19,13 @@ pub struct Tag {
 
 names! {
     /// Whether a node can run the handler.
+    #[derive(Default)]
     pub enum Availability {
         Idle = "i",
         Running = "r",
         /// It failed several times in a row, so other nodes go first.
         Paused = "f",
+        #[default]
         Unable = "n",
     }
 }

@@ -39,6 +39,7 @@ use verify::Verify;
 /// `picored sync` lapses if the run cannot start within this time.
 const MANUAL_MAX: Duration = Duration::from_secs(600);
 
+#[derive(Default)]
 pub struct Job {
     pub app: Box<str>,
     pub(super) replica: Replica,
@@ -97,16 +98,8 @@ impl Job {
             state: RunState::new(config, Some(app)),
             created: now,
             settings_hash: config.settings_hash(),
-            due_since: None,
-            overdue: None,
-            current: None,
-            manual: None,
             calls: (config.mode == Mode::Picored1).then(Box::default),
-            resync: Resync::default(),
-            verify: Verify::default(),
-            mismatch: ConfigMismatch::default(),
-            said: None,
-            is_runner: false,
+            ..Self::default()
         }
     }
 

@@ -15,6 +15,7 @@ use crate::time::Instant;
 /// A run is lost if no peer supplies a record of it within this time.
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
+#[derive(Default)]
 pub struct Replica {
     pub me: Rc<str>,
     pub record: Record,
@@ -105,16 +106,10 @@ impl Replica {
         // A run cannot have known runs with the same or a greater number.
         record.runs.retain(|_, run| run.number < number);
         self.missing.iter().for_each(|(node, missing)| record.add_run(node, missing.run));
-        if recognized.is_some() {
-            return Record {
-                published: recognized,
-                generation: number,
-                doubtful: Vec::new(),
-                certain: true,
-                ..record
-            };
+        if recognized.is_none() {
+            record.doubt(known);
+            return record;
         }
-        record.doubt(known);
-        record
+        Record { published: recognized, generation: number, doubtful: Vec::new(), certain: true, ..record }
     }
 }

@@ -13,6 +13,7 @@ use crate::delivery::inputs::world::World;
 use crate::membership::{Member, State};
 use crate::time::Instant;
 
+#[derive(Default)]
 pub struct RunState {
     /// See [`tag::key`].
     pub key: Box<str>,
@@ -32,17 +33,7 @@ pub struct RunState {
 
 impl RunState {
     pub fn new(config: &Config, app: Option<&str>) -> Self {
-        Self {
-            key: tag::key(&config.name, app).into(),
-            app: app.map(Into::into),
-            availability: Availability::Unable,
-            retry: RetryState::default(),
-            last: None,
-            last_failure: "".into(),
-            waiting: None,
-            orphan_until: None,
-            started_unix: 0,
-        }
+        Self { key: tag::key(&config.name, app).into(), app: app.map(Into::into), ..Self::default() }
     }
 
     pub fn update_availability(&mut self, turn: &mut Turn<'_>, running: bool, hands_over: bool) {
@@ -162,19 +153,13 @@ impl RunState {
 
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>, own: Tag) -> HandlerStatus<'a> {
         let is_running = self.last.as_ref().is_some_and(|last| last.ended.is_none());
+        let runner = if config.place.is_one() { self.runner(config, world, own) } else { None };
+        let phase = self.waiting.as_ref().map_or(Phase::Idle, Phase::of);
         HandlerStatus {
             config,
             app: None,
-            runner: if config.place.is_one() {
-                self.runner(config, world, own).map(Into::into)
-            } else {
-                None
-            },
-            phase: if is_running {
-                Phase::Running
-            } else {
-                self.waiting.as_ref().map_or(Phase::Idle, Phase::of)
-            },
+            runner: runner.map(Into::into),
+            phase: if is_running { Phase::Running } else { phase },
             waiting: self.waiting.as_ref(),
             last: self.last.as_deref(),
             said: None,
