@@ -8,13 +8,12 @@ use serde::Serialize;
 
 use crate::collections::sorted_set;
 use crate::delivery::inputs::config::{Config, Mode};
-use crate::delivery::inputs::env_file;
+use crate::delivery::inputs::env_file::{self, Variables};
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::records::record::{Change, Record};
 use crate::limits::REASON_MAX;
 use crate::membership::State;
-use crate::safety::addresses::has_instance;
 use crate::safety::{Address, Reason};
 use crate::text::shortened;
 use crate::time::Instant;
@@ -33,6 +32,14 @@ pub struct Run {
 }
 
 impl Run {
+    /// `variables` replace those of the configuration.
+    pub fn new(config: &Config, variables: Variables, stdin: Vec<u8>) -> Self {
+        let mut env = config.variables();
+        env.retain(|(name, _)| !name.starts_with("PICORED_") && variables.iter().all(|(its, _)| its != name));
+        env.extend(variables);
+        Self { handler: config.name.clone(), argv: config.run.clone(), env, stdin, user: config.user.clone() }
+    }
+
     pub fn set(&mut self, name: &str, value: Box<str>) {
         self.env.retain(|(known, _)| **known != *name);
         self.env.push((name.into(), value));
@@ -97,37 +104,18 @@ impl<'a> RunInput<'a> {
 
     /// Its size is bounded by the members, the addresses of an instance, and [`REASON_MAX`].
     pub fn run(&self) -> Run {
-        let mut env = self.config.variables();
-        env.retain(|(name, _)| !name.starts_with("PICORED_"));
-        self.common_env(&mut env);
-        if let Some(about) = self.about.as_ref() {
-            event_env(about, &mut env);
+        let mut run = Run::new(self.config, self.variables(), self.stdin());
+        // The original PicoRed calls its handlers with APP IP up|down.
+        if let (Mode::Picored1, Some(about)) = (self.config.mode, &self.about) {
+            run.argv.push(about.app.clone().unwrap_or_default());
+            run.argv.push(join(about.addrs.iter().take(1)));
+            run.argv.push(about.state.as_str().into());
         }
-        if let Some((_, change)) = self.change {
-            env.push(("PICORED_ADD".into(), join(change.add.iter().map(|address| address.addr))));
-            env.push(("PICORED_REMOVE".into(), join(change.remove.iter().map(|address| address.addr))));
-        }
-        Run {
-            handler: self.config.name.clone(),
-            argv: self.argv(),
-            env,
-            stdin: self.stdin(),
-            user: self.config.user.clone(),
-        }
+        run
     }
 
-    /// As configured; `picored1` adds APP IP up|down, as the original PicoRed calls its handlers.
-    fn argv(&self) -> Vec<Box<str>> {
-        let mut argv = self.config.run.clone();
-        if let (Mode::Picored1, Some(about)) = (self.config.mode, self.about.as_ref()) {
-            argv.push(about.app.clone().unwrap_or_default());
-            argv.push(join(about.addrs.iter().take(1)));
-            argv.push(about.state.as_str().into());
-        }
-        argv
-    }
-
-    fn common_env(&self, env: &mut Vec<(Box<str>, Box<str>)>) {
+    fn variables(&self) -> Variables {
+        let mut env = Variables::new();
         let mut put = |name: &str, value: Box<str>| env.push((name.into(), value));
         let addrs = || self.publish.iter().map(|entry| entry.addr);
         let instances = self.instances();
@@ -148,6 +136,18 @@ impl<'a> RunInput<'a> {
         put("PICORED_SELF", self.world.node.into());
         put("PICORED_CLUSTER", self.world.cluster.into());
         put("PICORED_DRY_RUN", "0".into());
+        if let Some(about) = &self.about {
+            let first = |v4: bool| join(about.addrs.iter().filter(|addr| addr.is_ipv4() == v4).take(1));
+            put("PICORED_NODE", (*about.node).into());
+            put("PICORED_ADDR", first(true));
+            put("PICORED_ADDR6", first(false));
+            put("PICORED_STATE", about.state.as_str().into());
+        }
+        if let Some((_, change)) = self.change {
+            put("PICORED_ADD", join(change.add.iter().map(|address| address.addr)));
+            put("PICORED_REMOVE", join(change.remove.iter().map(|address| address.addr)));
+        }
+        env
     }
 
     fn stdin(&self) -> Vec<u8> {
@@ -207,7 +207,7 @@ impl<'a> RunInput<'a> {
             app: instance.effective().as_str(),
             since: self.world.unix_now.saturating_sub(age),
             addrs: &instance.addrs,
-            published: has_instance(self.publish, instance),
+            published: instance.addrs.iter().any(|&addr| self.publish.iter().any(|e| e.addr == addr)),
             why: match (why, &instance.withdrawn_by) {
                 (Some((_, text)), _) => shortened(text, REASON_MAX),
                 (None, Some(by)) => format!("maintenance, said on {by}").into(),
@@ -223,15 +223,6 @@ impl<'a> RunInput<'a> {
     fn instances(&self) -> &[Instance] {
         self.app.map_or(&[], |app| &app.instances)
     }
-}
-
-/// The variables about the node concerned.
-fn event_env(about: &Occurrence, env: &mut Vec<(Box<str>, Box<str>)>) {
-    let first = |v4: bool| join(about.addrs.iter().filter(|addr| addr.is_ipv4() == v4).take(1));
-    env.push(("PICORED_NODE".into(), (*about.node).into()));
-    env.push(("PICORED_ADDR".into(), first(true)));
-    env.push(("PICORED_ADDR6".into(), first(false)));
-    env.push(("PICORED_STATE".into(), about.state.as_str().into()));
 }
 
 /// The nodes of a set, sorted; fallback addresses have none.

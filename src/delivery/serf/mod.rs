@@ -143,18 +143,8 @@ fn escaped(text: &[u8]) -> Vec<u8> {
 }
 
 pub fn run(config: &Config, world: &World<'_>, call: &Batch, generation: u32) -> Run {
-    let own = environment(config, world, call, generation);
-    let is_own = |name: &str| name.starts_with("PICORED_") || own.iter().any(|(own, _)| **own == *name);
-    let mut env = config.variables();
-    env.retain(|(name, _)| !is_own(name));
-    env.extend(own);
-    Run {
-        handler: config.name.clone(),
-        argv: config.run.clone(),
-        env,
-        stdin: call.members.iter().flat_map(|line| line.text.iter().copied()).collect(),
-        user: config.user.clone(),
-    }
+    let stdin = call.members.iter().flat_map(|line| line.text.iter().copied()).collect();
+    Run::new(config, environment(config, world, call, generation), stdin)
 }
 
 /// Serf's variables and picored's. As in Serf, they show this node's current tags.
