@@ -243,11 +243,8 @@ impl Announcement {
     }
 
     pub fn entry(long: &[u8], is_needed: bool) -> Entry {
-        Name::Long.with(&format!(
-            "{:08x}{}",
-            Fnv::start().write(long).hash(),
-            if is_needed { "!" } else { "" }
-        ))
+        let mark = if is_needed { "!" } else { "" };
+        Name::Long.with(&format!("{:08x}{mark}", Fnv::start().write(long).hash()))
     }
 
     pub fn is_of(self, long: &[u8]) -> bool {

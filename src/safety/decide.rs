@@ -9,8 +9,7 @@ use super::verify::LastProbe;
 use super::{AllDown, AppPolicy, Decision, MinUp, Reason};
 use crate::check::AppState;
 use crate::membership::State;
-use crate::time::flap;
-use crate::time::{Instant, earliest};
+use crate::time::{Instant, earliest, flap};
 use crate::view::Instance;
 
 /// Everything that a decision depends on.

@@ -14,6 +14,7 @@ use std::rc::Rc;
 
 use super::verify::LastProbe;
 use crate::encoding::hash::Fnv;
+use crate::encoding::names::names;
 use crate::limits::OBSERVED_MAX;
 use crate::membership::Member;
 use crate::tags::Name;
@@ -33,19 +34,19 @@ pub struct Outside {
     pub removes: bool,
 }
 
-/// An observer's opinion of one server. In the tag it follows the hash of the server's name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-enum Mark {
-    Answers = b'+',
-    /// It has not answered yet, but fewer than [`FAILURES`] probes were made.
-    FirstFailed = b'?',
-    /// [`FAILURES`] probes in a row failed.
-    Fails = b'-',
-    /// They failed while another server answers. That rules out a filter at the observer, and a wrong `verify`.
-    FailsWhileOthersAnswer = b'!',
-    /// The rule has removed it, and no observer has got an answer since.
-    Removed = b'x',
+names! {
+    /// An observer's opinion of one server. In the tag it follows the hash of the server's name.
+    enum Mark {
+        Answers = "+",
+        /// It has not answered yet, but fewer than [`FAILURES`] probes were made.
+        FirstFailed = "?",
+        /// [`FAILURES`] probes in a row failed.
+        Fails = "-",
+        /// They failed while another server answers. That rules out a filter at the observer, and a wrong `verify`.
+        FailsWhileOthersAnswer = "!",
+        /// The rule has removed it, and no observer has got an answer since.
+        Removed = "x",
+    }
 }
 
 /// What this node knows about one server that it observes.
@@ -122,7 +123,7 @@ pub fn tag(servers: &[Observation], addresses: &[Observation], removed: &[Rc<str
         let stays_removed = *mark != Some(Mark::Answers) && removed.contains(node);
         let Some(mark) = stays_removed.then_some(Mark::Removed).or(*mark) else { continue };
         let comma = if tag.is_empty() { "" } else { "," };
-        let _ = write!(tag, "{comma}{:08x}{}", id(node), char::from(mark as u8));
+        let _ = write!(tag, "{comma}{:08x}{mark}", id(node));
     }
     tag
 }
@@ -226,10 +227,7 @@ impl<'a> Report<'a> {
     /// Returns `None` for an entry that this version does not know.
     fn parse(observer: &'a str, entry: &str) -> Option<Self> {
         let (id, mark) = entry.split_at_checked(8)?;
-        let marks =
-            [Mark::Answers, Mark::FirstFailed, Mark::Fails, Mark::FailsWhileOthersAnswer, Mark::Removed];
-        let mark = marks.into_iter().find(|known| mark.as_bytes() == [*known as u8])?;
-        Some(Self { id: u32::from_str_radix(id, 16).ok()?, mark, observer })
+        Some(Self { id: u32::from_str_radix(id, 16).ok()?, mark: Mark::parse(mark)?, observer })
     }
 }
 
@@ -247,7 +245,7 @@ mod tests {
             let at = Instant::ZERO + Duration::from_secs(20) * nth;
             let probe = LastProbe { began: at, ended: at, answered: result == 'a' };
             (0..2).for_each(|_| observation.update(probe, result != 'u', other_answers, HOLD_UP));
-            observation.mark.map_or(' ', |mark| char::from(mark as u8))
+            observation.mark.map_or(" ", Mark::as_str)
         };
         (0..).zip(probes.chars()).map(mark).collect()
     }

@@ -79,10 +79,6 @@ impl NodeRules {
         }
     }
 
-    pub fn saved(&self) -> safety::Saved {
-        self.voters.saved()
-    }
-
     pub fn reconfigure(&mut self, config: safety::Config, expected: &[Box<str>]) {
         self.config = config;
         self.expected = expected.to_vec();

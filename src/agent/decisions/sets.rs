@@ -90,19 +90,11 @@ impl Agent {
         let apps = self.apps.iter_mut().zip(&self.decisions).filter(|_| self.rules.may_act.is_ok());
         for (own, app) in apps.filter(|(own, _)| own.app.is_held()) {
             let published = own.published(&self.delivery);
-            let me = &self.identity.node;
-            if published
-                .as_ref()
-                .is_some_and(|set| publish::is_last_good(me, &app.instances, &app.overall, set))
-            {
+            let (me, published) = (&self.identity.node, published.as_deref());
+            let AppDecision { instances, overall, .. } = app;
+            if published.is_some_and(|set| publish::is_last_good(me, instances, overall, set)) {
                 own.app.end_hold(now);
-            } else if publish::is_hold_needless(
-                me,
-                &own.policy,
-                &app.instances,
-                &app.overall,
-                published.as_deref(),
-            ) {
+            } else if publish::is_hold_needless(me, &own.policy, instances, overall, published) {
                 own.app.shorten_hold(now);
             }
         }
@@ -111,17 +103,16 @@ impl Agent {
     /// Logs once why another node's instance is removed although it is up.
     fn log_faults(&mut self, now: Instant, index: usize, app: &AppDecision) {
         let has_fault = |node: &str| app.instance(node).is_some_and(|instance| instance.fault.is_some());
-        self.apps[index]
-            .logged_faults
-            .retain(|node| has_fault(node) || self.membership.watch_of(node).is_some());
-        self.apps[index].logged_faults.shrink_to_fit();
+        let mut logged = core::mem::take(&mut self.apps[index].logged_faults);
+        logged.retain(|node| has_fault(node) || self.membership.watch_of(node).is_some());
+        logged.shrink_to_fit();
         for instance in app.instances.iter().filter(|instance| instance.fault.is_some()) {
-            if instance.node != self.identity.node && !self.apps[index].logged_faults.contains(&instance.node)
-            {
-                self.apps[index].logged_faults.push(instance.node.clone());
+            if instance.node != self.identity.node && !logged.contains(&instance.node) {
+                logged.push(instance.node.clone());
                 self.emit(event_text::of_fault(now, &app.name, instance));
             }
         }
+        self.apps[index].logged_faults = logged;
     }
 
     fn log_decision(&mut self, now: Instant, index: usize, app: &AppDecision) {

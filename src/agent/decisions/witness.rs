@@ -58,8 +58,9 @@ impl Witnesses {
         self.enough_answer && !self.was_reported
     }
 
-    pub fn problem(&self) -> Option<TooFew> {
-        self.too_few.then(|| TooFew { answering: self.answering.clone(), needed: self.needed })
+    /// `{:#}` prints it without the advice.
+    pub fn problem(&self) -> Option<impl fmt::Display> {
+        self.too_few.then_some(self)
     }
 
     /// Returns a change that is due to be reported: true for a failure, false for a recovery.
@@ -70,15 +71,9 @@ impl Witnesses {
     }
 }
 
-/// `{:#}` prints it without the advice.
-pub struct TooFew {
-    answering: String,
-    needed: usize,
-}
-
-impl fmt::Display for TooFew {
+impl fmt::Display for Witnesses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { answering, needed } = self;
+        let Self { answering, needed, .. } = self;
         write!(
             f,
             "{answering} witnesses answer, but {needed} must, or this node can change nothing when half of the \

@@ -209,15 +209,11 @@ pub fn of_reachability(now: Instant, event: &Occurrence, why: Option<&str>) -> E
 
 /// A different safety rule, or none, now restricts the app's desired set.
 pub fn of_guard(now: Instant, app: &str, guard: Option<&Reason>) -> Event {
-    let event = match guard {
-        Some(reason) => Event::warn(now, LogEvent::Guard, format!("{app}: {reason}")),
-        None => Event::info(
-            now,
-            LogEvent::GuardOver,
-            format!("{app}: the published addresses follow the checks again"),
-        ),
+    let Some(reason) = guard else {
+        let text = format!("{app}: the published addresses follow the checks again");
+        return Event::info(now, LogEvent::GuardOver, text).with("app", app);
     };
-    event.with("app", app)
+    Event::warn(now, LogEvent::Guard, format!("{app}: {reason}")).with("app", app)
 }
 
 pub fn published(now: Instant, app: &str, publish: &[Address]) -> Event {
@@ -381,7 +377,8 @@ fn about_apps(event: Event, node: &str, app: Option<&str>) -> Event {
     event.with("node", node).with("app", app.unwrap_or("*"))
 }
 
-fn apps_of(node: &str, app: Option<&str>) -> String {
+/// The beginning of a sentence: `web at par1 is`, `all apps of par1 are`.
+pub fn apps_of(node: &str, app: Option<&str>) -> String {
     match app {
         Some(app) => format!("{app} at {node} is"),
         None => format!("all apps of {node} are"),

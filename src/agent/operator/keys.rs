@@ -81,15 +81,10 @@ impl Agent {
             self.actions.push_back(Action::WriteKeys { id, path, keys: keys.clone(), known });
             return;
         }
-        self.emit(event_text::keys_not_stored(
-            now,
-            "they are in the configuration file, which picored never writes",
-        ));
-        self.membership.handle_keys_stored(
-            now,
-            id,
-            Ok("in use, but not stored: put it into the configuration"),
-        );
+        let why = "they are in the configuration file, which picored never writes";
+        self.emit(event_text::keys_not_stored(now, why));
+        let warning = "in use, but not stored: put it into the configuration";
+        self.membership.handle_keys_stored(now, id, Ok(warning));
     }
 
     /// Takes the result of [`Action::WriteKeys`]. A success may carry a warning.

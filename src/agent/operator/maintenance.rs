@@ -254,13 +254,8 @@ pub fn maint_elsewhere(membership: &Membership, node: &str) -> Vec<control::Main
     found.collect()
 }
 
-/// The beginning of a sentence: `web is`, `all apps of par1 are`.
 fn subject(Scope { node, app }: Scope<'_>) -> String {
-    let at = node.map_or("this node".into(), |node| visible(node).into_owned());
-    match app {
-        Some(app) => format!("{} at {at} is", visible(app)),
-        None => format!("all apps of {at} are"),
-    }
+    event_text::apps_of(&visible(node.unwrap_or("this node")), app.map(visible).as_deref())
 }
 
 /// Formats the scope as command-line options.

@@ -8,10 +8,9 @@ use std::rc::Rc;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::agent::VERSION;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides;
-use crate::agent::{Action, Agent, ClientId};
+use crate::agent::{Action, Agent, ClientId, OwnApp, VERSION};
 use crate::check::AppState;
 use crate::collections::long_buffer;
 use crate::control::{Done, reply_line};
@@ -232,21 +231,18 @@ impl Agent {
         let acts_since = if is_restarting { self.rules.acts_since } else { None };
         let started = self.apps.iter().filter(|own| own.app.has_started(now));
         let dated = |(node, at): &(Rc<str>, Instant)| (node.clone(), date.unix(*at).as_secs());
+        let numbered = |own: &OwnApp| Some(((*own.app.config().name).into(), own.last_failure.0?.into()));
         let saving = Saving {
             v: FORMAT,
             node: &self.identity.node,
             membership: self.membership.saved(now, date),
             delivery: &self.delivery,
-            safety: self.rules.saved(),
+            safety: self.rules.voters.saved(),
             overrides: self.operator.overrides.saved(date),
             check_results: self.transitions.check_results(&self.identity.node).collect(),
             boot: &self.store.boot,
             out_since: self.operator.out_since.iter().map(dated).collect(),
-            last_failures: self
-                .apps
-                .iter()
-                .filter_map(|own| Some(((*own.app.config().name).into(), own.last_failure.0?.into())))
-                .collect(),
+            last_failures: self.apps.iter().filter_map(numbered).collect(),
             started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };

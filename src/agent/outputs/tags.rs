@@ -2,17 +2,16 @@
 
 use core::net::IpAddr;
 
-use crate::agent::VERSION;
 use crate::agent::operator::overrides::{Override, Overrides};
 use crate::agent::outputs::fingerprint;
-use crate::agent::{AppConfig, Identity, OwnApp};
+use crate::agent::{AppConfig, Identity, OwnApp, VERSION};
 use crate::check::AppState;
 use crate::delivery::inputs::tag::jobs_of;
 use crate::delivery::{self, Delivery};
 use crate::encoding::hash::gist;
 use crate::limits::{LONG_TAGS_COUNT_MAX, LONG_TAGS_MAX, LONG_TAGS_NODES_MAX, META_MAX, REASON_MAX};
 use crate::membership::{Member, State};
-use crate::safety::outside;
+use crate::safety::{Address, outside};
 use crate::tags::{Announcement, Entry, Name, encode, from_text, node_in_maint, size};
 use crate::text::{printable, shortened};
 use crate::view;
@@ -67,12 +66,8 @@ pub fn own(
     tags.extend(node.of_operator());
     // Peers never add an unintended private address (`view::unset`). This tag also lets them remove one that is already
     // published. If the tag does not fit, the address stays.
-    let sees_public = |own: &OwnApp| {
-        own.published(delivery)
-            .iter()
-            .flat_map(|set| set.iter())
-            .any(|address| !view::is_private(address.addr))
-    };
+    let is_public = |address: &Address| !view::is_private(address.addr);
+    let sees_public = |own: &OwnApp| own.published(delivery).is_some_and(|set| set.iter().any(is_public));
     let gossip = identity.advertise.ip();
     let mut hints = Vec::new();
     if identity.publish.is_empty() && view::is_private(gossip) && apps.iter().any(sees_public) {

@@ -71,11 +71,6 @@ pub fn key_of_handlers(Publication { world, jobs }: Publication<'_>, names: &str
 
 /// The running servers whose certificate for `app` ends at `until`.
 pub fn with_certificate<'a>(world: &World<'a>, app: &str, until: &str) -> Vec<&'a str> {
-    let mut names = Vec::new();
-    for member in world.members.iter().filter(|member| member.state.is_running()) {
-        if member.tags().get(Name::Certificate(app)) == Some(until) {
-            names.push(&*member.name);
-        }
-    }
-    names
+    let running = world.members.iter().filter(|member| member.state.is_running());
+    running.filter(|it| it.tags().get(Name::Certificate(app)) == Some(until)).map(|it| &*it.name).collect()
 }

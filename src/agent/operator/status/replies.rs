@@ -3,18 +3,16 @@
 use core::time::Duration;
 
 use super::view::View;
-use crate::agent::OwnApp;
-use crate::agent::VERSION;
 use crate::agent::operator::maintenance::maint_elsewhere;
 use crate::agent::operator::overrides::Override;
+use crate::agent::{OwnApp, VERSION};
 use crate::check::schedule::Schedule;
 use crate::control;
 use crate::delivery::{AppDecision, HandlerStatus, LastRun};
 use crate::membership::{Member, State};
 use crate::tags::Name;
 use crate::time::Instant;
-use crate::view;
-use crate::wire;
+use crate::{view, wire};
 
 impl View<'_> {
     pub fn members(&self) -> control::Members {
@@ -60,7 +58,7 @@ impl View<'_> {
             overrides: self.overrides(),
             state_problem: self.store.problem(),
             members: count(&members),
-            servers: self.servers(),
+            servers: self.servers().map(|member| self.server(member)).collect(),
             apps: apps.map(|(own, decision)| self.app(own, decision, verbose)).collect(),
             handlers: self.handlers.iter().map(|handler| self.handler(handler, verbose)).collect(),
             rss_kib: self.operator.rss_kib,
@@ -97,7 +95,7 @@ impl View<'_> {
     }
 
     fn app(&self, own: &OwnApp, decision: &AppDecision, verbose: bool) -> control::App {
-        let has_instance = own.app.has_instance();
+        let (has_instance, unix_now) = (own.app.has_instance(), self.wall.unix_secs(self.now));
         let publish = decision.overall.desired.as_ref();
         let instances = decision.instances.iter().map(|instance| control::Instance {
             node: instance.node.to_string(),
@@ -119,10 +117,7 @@ impl View<'_> {
             summary: if has_instance { own.app.summary(self.now) } else { "no checks here".into() },
             publish: publish.map(|publish| publish.iter().map(|address| address.addr.to_string()).collect()),
             guard: decision.overall.guard.as_ref().map(|guard| self.explain(guard)),
-            certificate_days: own
-                .app
-                .certificate()
-                .map(|it| it.at.saturating_sub(self.wall.unix_secs(self.now)) / 86_400),
+            certificate_days: own.app.certificate().map(|it| it.at.saturating_sub(unix_now) / 86_400),
             instances: instances.collect(),
             checks: checks.map(|check| check_status(self.now, check)).collect(),
         }

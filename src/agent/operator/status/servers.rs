@@ -6,18 +6,13 @@ use crate::control;
 use crate::delivery::inputs::tag::{self, Availability, Tag};
 use crate::delivery::inputs::world::why_failed;
 use crate::delivery::{AppDecision, Config};
-use crate::membership::{Member, State};
+use crate::membership::Member;
 use crate::safety::addresses::has_instance;
 use crate::tags::{Name, to_text};
 use crate::view::Fault;
 
 impl<'a> View<'a> {
-    pub fn servers(&self) -> Vec<control::Server> {
-        let is_server = |member: &&Member| member.state != State::Left && member.tags().has(Name::Version);
-        self.membership.members().filter(is_server).map(|member| self.server(member)).collect()
-    }
-
-    fn server(&self, member: &Member) -> control::Server {
+    pub fn server(&self, member: &Member) -> control::Server {
         let is_published = |app: &&AppDecision| {
             let sets = app.published.as_ref().filter(|_| app.has_jobs);
             sets.zip(app.instance(&member.name)).is_some_and(|(set, instance)| has_instance(set, instance))
@@ -69,17 +64,15 @@ impl<'a> View<'a> {
 
     /// The node, the handler and its words, for each dry run that fails.
     pub fn failed_retests(&'a self) -> Vec<(&'a str, &'a str, String)> {
-        let others =
-            self.membership.members().filter(|it| it.state.is_running() && it.name != self.identity.node);
-        let mut failed: Vec<_> = self
-            .delivery
-            .failed_retests()
-            .map(|(name, words)| (&*self.identity.node, name, words.into()))
-            .collect();
-        for member in others {
-            failed.extend(
-                member.tags().each(Name::Retest).map(|(name, it)| (&*member.name, name, to_text(it))),
-            );
+        let mut failed = Vec::new();
+        for (name, words) in self.delivery.failed_retests() {
+            failed.push((&*self.identity.node, name, words.into()));
+        }
+        let others = self.membership.members().filter(|it| it.name != self.identity.node);
+        for member in others.filter(|it| it.state.is_running()) {
+            for (name, words) in member.tags().each(Name::Retest) {
+                failed.push((&*member.name, name, to_text(words)));
+            }
         }
         failed
     }
