@@ -158,7 +158,7 @@ impl Delivery {
         about: Occurrence,
     ) -> Run {
         let decision = app.map(|app| app.decision_for(&config.name));
-        let good = || app.map(|app| app.addresses(Instance::is_good).into());
+        let good = || app.map(|app| app.addresses(&Instance::is_good).into());
         let desired =
             decision.and_then(|decision| decision.desired.clone()).or_else(good).unwrap_or_default();
         let job = app.and_then(|app| self.jobs_of(&app.name).find(|(it, _)| it.name == config.name));

@@ -84,7 +84,7 @@ impl Facts<'_> {
     /// Returns the set before min_up, and a decision that so far lists only the held addresses.
     fn each_address(&self) -> (Vec<Address>, Decision) {
         let (mut set, mut decision) = (Vec::new(), Decision::default());
-        for (address, instance, choice) in choices(self.instances, |instance| self.choose(instance)) {
+        for (address, instance, choice) in choices(self.instances, &|instance| self.choose(instance)) {
             match choice {
                 Choice::Publish => set.push(address),
                 Choice::Remove => {}
@@ -243,7 +243,7 @@ impl Facts<'_> {
 
     fn in_service(&self) -> Vec<Address> {
         let choose = |it: &Instance| if it.is_in_service() { Choice::Publish } else { Choice::Remove };
-        let all = choices(self.instances, choose).into_iter();
+        let all = choices(self.instances, &choose).into_iter();
         all.filter(|(_, instance, _)| instance.is_in_service()).map(|(address, ..)| address).collect()
     }
 }
@@ -263,10 +263,10 @@ impl MinUp {
 
 /// One choice for each address, sorted. Several members may have the same address, for example after a rename. Then a
 /// running member wins over a failed one, and after that the choice that is most in favour of publishing.
-fn choices(
-    instances: &[Instance],
-    choose: impl Fn(&Instance) -> Choice,
-) -> Vec<(Address, &Instance, Choice)> {
+fn choices<'a>(
+    instances: &'a [Instance],
+    choose: &dyn Fn(&Instance) -> Choice,
+) -> Vec<(Address, &'a Instance, Choice)> {
     let mut all = Vec::new();
     for instance in instances {
         let choice = choose(instance);

@@ -52,7 +52,7 @@ impl Agent {
             self.apps.iter().any(|own| *own.app.config().name == *name && own.app.has_instance())
         };
         let is_orphan = |entry: &Override| entry.node.is_none() && !entry.app.as_deref().is_none_or(has);
-        for entry in self.operator.overrides.remove(is_orphan) {
+        for entry in self.operator.overrides.remove(&is_orphan) {
             self.emit(event_text::override_dropped(now, &entry, &self.identity.node));
         }
     }

@@ -90,13 +90,13 @@ impl Overrides {
     }
 
     /// Removes and returns the matching overrides.
-    pub fn remove(&mut self, matches: impl Fn(&Override) -> bool) -> Vec<Override> {
+    pub fn remove(&mut self, matches: &dyn Fn(&Override) -> bool) -> Vec<Override> {
         self.entries.extract_if(.., |entry| matches(entry)).collect()
     }
 
     /// Removes the forced state of `app`, but not its maintenance. Returns false if it was not forced.
     pub fn unforce(&mut self, app: &str) -> bool {
-        !self.remove(|entry| entry.state != AppState::Maint && entry.app.as_deref() == Some(app)).is_empty()
+        !self.remove(&|entry| entry.state != AppState::Maint && entry.app.as_deref() == Some(app)).is_empty()
     }
 
     /// Ends maintenance and returns the number of removed overrides. A scope without an app also covers the node's
@@ -104,12 +104,12 @@ impl Overrides {
     pub fn end_maint(&mut self, of: Scope<'_>, exact: bool) -> usize {
         let has_app = |entry: &Override| of.app.is_none() && !exact || entry.app.as_deref() == of.app;
         let is_covered = |entry: &Override| entry.node.as_deref() == of.node && has_app(entry);
-        self.remove(|entry| entry.state == AppState::Maint && is_covered(entry)).len()
+        self.remove(&|entry| entry.state == AppState::Maint && is_covered(entry)).len()
     }
 
     /// Removes and returns the expired overrides.
     pub fn expire(&mut self, now: Instant) -> Vec<Override> {
-        self.remove(|entry| entry.is_over(now))
+        self.remove(&|entry| entry.is_over(now))
     }
 
     pub fn deadline(&self) -> Option<Instant> {

@@ -150,7 +150,7 @@ impl Agent {
         let is_back = |it: &Override| {
             it.turn == Some(Turn::Rebooted) && (it.was_down || it.app.as_deref().is_none_or(is_up))
         };
-        for entry in self.operator.overrides.remove(is_back) {
+        for entry in self.operator.overrides.remove(&is_back) {
             let why = if entry.was_down { "the reboot is over" } else { "it is up again" };
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, why));
             self.apply_overrides(now);
@@ -165,7 +165,7 @@ impl Agent {
         app: Option<&str>,
         failure: Option<&str>,
     ) {
-        for mut entry in self.operator.overrides.remove(|it| it.is_turn_of(app)) {
+        for mut entry in self.operator.overrides.remove(&|it| it.is_turn_of(app)) {
             entry.was_down = false;
             entry.turn = Some(if failure.is_some() { Turn::Taken } else { Turn::Rebooted });
             if let Some(failure) = failure {
@@ -181,7 +181,7 @@ impl Agent {
     }
 
     pub(super) fn cancel_turn(&mut self, now: Instant, client: ClientId, app: Option<&str>) {
-        for entry in self.operator.overrides.remove(|it| it.is_turn_of(app)) {
+        for entry in self.operator.overrides.remove(&|it| it.is_turn_of(app)) {
             self.emit(event_text::turn_over(now, &entry, &self.identity.node, "it was cancelled"));
         }
         self.apply_overrides(now);

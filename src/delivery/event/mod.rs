@@ -594,7 +594,7 @@ fn addresses(publication: Publication<'_>, app: &AppDecision) -> (Addresses, &'s
     {
         return (desired.clone(), decision.guard());
     }
-    (app.addresses(|it| it.is_good() && !app.overall.is_backup(&it.node)).into(), "")
+    (app.addresses(&|it| it.is_good() && !app.overall.is_backup(&it.node)).into(), "")
 }
 
 /// Versions 0.1 and 0.2 have the same tag, but no record of what they told.

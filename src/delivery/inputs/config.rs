@@ -84,7 +84,7 @@ impl Config {
         let mut own = self.variables();
         own.retain(|(name, _)| !before.contains(&**name));
         own.append(&mut self.own_env);
-        self.own_env = own.extract_if(.., |(name, _)| names.contains(&**name)).collect();
+        (self.own_env, own) = own.into_iter().partition(|(name, _)| names.contains(&**name));
         self.env =
             own.iter().chain(variables).map(|(name, value)| ((**name).into(), (**value).into())).collect();
         self.secrets = names.iter().copied().map(Into::into).collect();

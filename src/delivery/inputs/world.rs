@@ -107,7 +107,7 @@ impl AppDecision {
     }
 
     /// The addresses of the instances that match `filter`.
-    pub fn addresses(&self, filter: impl Fn(&Instance) -> bool) -> Vec<Address> {
+    pub fn addresses(&self, filter: &dyn Fn(&Instance) -> bool) -> Vec<Address> {
         addresses::sorted(
             self.instances.iter().filter(|instance| filter(instance)).flat_map(addresses::of).collect(),
         )

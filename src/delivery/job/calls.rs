@@ -26,7 +26,7 @@ pub struct Calls {
 
 impl Calls {
     pub fn repeat_all(&mut self, me: &str, place: Place, app: &AppDecision, desired: &[Address]) {
-        let known = app.addresses(|instance| match place {
+        let known = app.addresses(&|instance| match place {
             Place::One | Place::OnePerSide => true,
             // This node never tested such a server unless it had called it up.
             Place::All => !instance.may_still_serve(),

@@ -120,7 +120,7 @@ impl Job {
         let is_old_version = turn.world.member(node).is_some_and(|member| !fetch::serves_records(member));
         if is_lost || (is_old_version && recognized.is_some()) {
             // A `sync` run drops servers that are out of service anyway. `picored1` needs a call for each.
-            let known = app.addresses(|it| it.is_in_service() || config.mode == Mode::Picored1);
+            let known = app.addresses(&|it| it.is_in_service() || config.mode == Mode::Picored1);
             let record = self.replica.reconstruct(recognized, &known);
             self.merge(turn.now, config, &record, turn.out);
         }
@@ -168,7 +168,7 @@ impl Job {
         let first_run = self.update_availability(turn, handler, app);
         let overdue = self.overdue.take();
         let is_silent = |member: &Member| app.instance(&member.name).is_some_and(Instance::is_silent);
-        let runner = self.state.runner_without(config, turn.world, self.tag(), is_silent);
+        let runner = self.state.runner_without(config, turn.world, self.tag(), &is_silent);
         self.is_runner = runner == Some(turn.world.node);
         let plan = self.plan(turn.world, config, app, runner);
         let differs = plan.as_ref().is_some_and(|plan| self.record().last_published_other(&plan.desired));
@@ -214,7 +214,7 @@ impl Job {
 
     /// Whether this node would be the runner without `runner`.
     fn is_next(&self, config: &Config, world: &World<'_>, runner: &str) -> bool {
-        self.state.runner_without(config, world, self.tag(), |member| *member.name == *runner)
+        self.state.runner_without(config, world, self.tag(), &|member| *member.name == *runner)
             == Some(world.node)
     }
 
@@ -267,7 +267,7 @@ impl Job {
             }
             calls.plan(&mut change, &desired, decision);
             // min_up keeps doubtful addresses too. That is no reason to add a server that is out of service.
-            let out_of_service = app.addresses(|instance| !instance.is_in_service());
+            let out_of_service = app.addresses(&|instance| !instance.is_in_service());
             change
                 .add
                 .retain(|it| !out_of_service.contains(it) || contains(self.record().addresses(), it.addr));

@@ -51,7 +51,7 @@ impl RunState {
 
     /// Elects the runner from the running members' tags and this node's `own`.
     pub fn runner<'a>(&self, config: &Config, world: &World<'a>, own: Tag) -> Option<&'a str> {
-        self.runner_without(config, world, own, |_| false)
+        self.runner_without(config, world, own, &|_| false)
     }
 
     /// Elects the runner as if some members had failed.
@@ -60,7 +60,7 @@ impl RunState {
         config: &Config,
         world: &World<'a>,
         own: Tag,
-        is_out: impl Fn(&Member) -> bool,
+        is_out: &dyn Fn(&Member) -> bool,
     ) -> Option<&'a str> {
         let running = world.others().filter(|member| member.state.is_running() && !is_out(member));
         let tags = running.filter_map(|member| Some((&*member.name, Tag::of(member, &self.key)?)));
@@ -69,7 +69,7 @@ impl RunState {
 
     /// Whether this node would run the handler about another node, if all suspects failed.
     pub fn would_run(&self, config: &Config, world: &World<'_>, own: Tag) -> bool {
-        let runner = self.runner_without(config, world, own, |member| member.state == State::Suspect);
+        let runner = self.runner_without(config, world, own, &|member| member.state == State::Suspect);
         config.place == Place::All || (config.place.is_one() && runner == Some(world.node))
     }
 

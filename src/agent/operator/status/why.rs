@@ -93,7 +93,7 @@ impl View<'_> {
         let published = own.published(&self.delivery);
         let (shown, publish) = (published.as_deref(), decision.overall.desired.as_deref());
         let in_sets = union(shown.unwrap_or_default(), publish.unwrap_or_default());
-        let mut known = difference(&in_sets, &decision.addresses(|_| true));
+        let mut known = difference(&in_sets, &decision.addresses(&|_| true));
         known.extend(decision.instances.iter().flat_map(addresses::of));
         known.sort_unstable();
         let reports = Reports::read(&own.app.config().name, self.membership.members());
