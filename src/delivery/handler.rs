@@ -171,15 +171,17 @@ impl Handler {
         let ends = !self.starts_runs(lifecycle);
         // A node that only stops will be back soon, so it stays the runner.
         let leaves = ends && lifecycle == Lifecycle::Leaving;
-        let orphans =
-            self.tags().into_iter().map(|(state, _)| Some(Waiting::Orphan { until: state.orphan_until? }));
+        let mut other_runs = self.peer_runs.waits();
+        for (state, _) in self.tags() {
+            other_runs.push(state.orphan());
+        }
         let is_alert = self.config.place == Place::OnePerSide;
         let mut context = HandlerContext {
             config: &self.config,
             hands_over: blocked.is_some_and(|it| turn.has_reached(it.hand_over_at)) || stuck || leaves,
             run_is_stuck: stuck,
             busy: if ends { Some(Waiting::Shutdown) } else { child.map(|_| Waiting::OwnRun) },
-            other_run: Waiting::longest(turn.now, self.peer_runs.waits().chain(orphans)),
+            other_run: Waiting::longest(turn.now, &other_runs),
             unasked_peer: if self.config.place.is_one() { unasked_peer } else { None },
             alert_waited_too_long: is_alert
                 && blocked.is_some_and(|it| turn.has_reached(it.since + ALERT_DELAY_MAX)),

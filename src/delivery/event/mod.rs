@@ -367,21 +367,17 @@ impl EventQueue {
         }
         let items = self.backlog.items(config, &self.told, findings.outages, &positions);
         let is_local = items.iter().all(|item| item.event.kind.is_local());
-        let other_run = match is_local {
-            true => self.state.orphan_until.map(|until| Waiting::Orphan { until }),
-            false => handler.other_run.clone(),
-        };
-        let is_run = items.iter().any(|item| item.is_wanted);
-        let of_run = [
-            self.state.backoff(),
-            self.state.min_interval(config),
-            self.group(config, findings.publication, &items, ready_since),
-        ];
-        let timers = is_run.then_some(of_run).into_iter().flatten().chain([other_run]);
+        let other_run = if is_local { self.state.orphan() } else { handler.other_run.clone() };
+        let mut timers = Vec::new();
+        if items.iter().any(|item| item.is_wanted) {
+            let group = self.group(config, findings.publication, &items, ready_since);
+            timers = vec![self.state.backoff(), self.state.min_interval(config), group];
+        }
+        timers.push(other_run);
         let missing = self.replica.missing.iter().find(|(_, missing)| !turn.has_reached(missing.lost_at));
         let peer = if is_local { None } else { missing.map(|(node, _)| node).or(handler.unasked_peer) };
         let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
-        match Waiting::longest(turn.now, timers).or(fetch).or(handler.busy.clone()) {
+        match Waiting::longest(turn.now, &timers).or(fetch).or(handler.busy.clone()) {
             None => Ok(items),
             waiting => Err(waiting),
         }

@@ -359,7 +359,7 @@ impl Job {
         ];
         let peer = self.replica.missing.keys().next().or(handler.unasked_peer);
         let fetch = peer.map(|node| Waiting::Fetch { node: node.clone() });
-        let waiting = Waiting::longest(turn.now, timers).or(fetch).or(handler.busy.clone());
+        let waiting = Waiting::longest(turn.now, &timers).or(fetch).or(handler.busy.clone());
         if waiting.is_some() || plan.withdraws {
             self.verify.reset();
             return waiting;

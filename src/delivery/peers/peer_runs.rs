@@ -53,8 +53,8 @@ impl PeerRuns {
         self.0.shrink_to_fit();
     }
 
-    pub fn waits(&self) -> impl Iterator<Item = Option<Waiting>> {
-        self.0.iter().map(|run| Some(Waiting::PeerRun { node: run.node.clone(), until: run.until }))
+    pub fn waits(&self) -> Vec<Option<Waiting>> {
+        self.0.iter().map(|run| Some(Waiting::PeerRun { node: run.node.clone(), until: run.until })).collect()
     }
 
     pub fn is_running(&self, now: Instant, node: &str, key: &str) -> bool {

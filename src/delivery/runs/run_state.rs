@@ -81,6 +81,10 @@ impl RunState {
         }
     }
 
+    pub fn orphan(&self) -> Option<Waiting> {
+        self.orphan_until.map(|until| Waiting::Orphan { until })
+    }
+
     pub fn backoff(&self) -> Option<Waiting> {
         self.retry.retry_at.map(|until| Waiting::Backoff { until })
     }

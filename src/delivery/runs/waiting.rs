@@ -71,8 +71,8 @@ pub enum FirstRunWait {
 
 impl Waiting {
     /// The timed wait that ends last, if any is still on.
-    pub fn longest(now: Instant, waits: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
-        waits.into_iter().flatten().max_by_key(Self::until).filter(|waiting| waiting.until() > Some(now))
+    pub fn longest(now: Instant, waits: &[Option<Self>]) -> Option<Self> {
+        waits.iter().flatten().max_by_key(|it| it.until()).filter(|it| it.until() > Some(now)).cloned()
     }
 
     pub fn until(&self) -> Option<Instant> {
