@@ -406,65 +406,7 @@ const NODES: &str = r#""// nodes": "All servers by host name, with their address
     @NODES@
   },"#;
 
-const TEMPLATE: &str = r#"{
-  "// picored": "Keys that begin with // are comments. Test this file with `picored check-config`. It contains a secret key: chmod 600.",
-
-  "// node": "This server's name in the cluster. Default: the host name.",
-  @NODE@
-
-  @SERVERS@
-
-  "// keys": "Gossip keys, the same on all servers. The first one encrypts; all of them decrypt.",
-  "keys": @KEY@,
-
-  "apps": {
-    "web": {
-      "// checks": "All must pass. This one requests the page from the local web server, whatever DNS says. A redirect counts as a failure. Other kinds: {\"tcp\": \"127.0.0.1:5432\"}, {\"unix\": \"/run/app.sock\"}, {\"exec\": [\"/path/program\", \"argument\"]}",
-      "checks": [{ "https": "https://www.example.com/" }],
-      "// verify": "If picored stops answering on a server, the others repeat the check at this port. The server stays in DNS as long as it answers.",
-      "verify": "tcp://{addr}:443",
-      "// without HTTPS": "Remove checks and verify above, and remove the // from the next two lines.",
-      "//checks": [{ "http": "http://127.0.0.1:80/", "host": "www.example.com" }],
-      "//verify": "tcp://{addr}:80",
-      "// outside": "The other servers test the verify endpoint at this interval, and take this server out of DNS if they cannot reach it. \"warn\" only reports that.",
-      "//outside": "60s",
-      "// fastinter": "Checks run every 10s, and at this pace once one has failed. Three failures in a row take the server out, so a restart may last twice this long. Raise it if restarts take longer.",
-      "fastinter": "3s",
-      "timeout": "5s",
-      "rise": 2
-    }
-  },
-
-  "safety": {
-    "// witness": "Endpoints outside the cluster, such as public resolvers. A server that is left alone changes DNS only if it can reach one, because otherwise it may be cut off itself. Two servers need a witness, and so does the last of three.",
-    "//witness": ["tcp://1.1.1.1:53", "tcp://9.9.9.9:53"]
-  },
-
-  "// handlers": "If /etc/picored/handlers is missing: @INSTALL@.",
-  "handlers": {
-    "dns": {
-      "// run": "One node runs this with the addresses to publish whenever they change. Also shipped: cloudflare, desec, digitalocean, gandi, hetzner, powerdns, and lexicon for others.",
-      "run": ["/etc/picored/handlers/nsupdate"],
-      "mode": "sync",
-      "apps": ["web"],
-      "retest": "1d",
-      "env": { "DNS_SERVER": "192.0.2.53", "DNS_ZONE": "example.com", "DNS_NAME": "www.example.com." },
-      "// env_file": "NAME=value lines for secrets, such as a TSIG key; chmod 600.",
-      "//env_file": "/etc/picored/dns.env"
-    },
-    "//mail": {
-      "run": ["/etc/picored/handlers/mail", "root"],
-      "mode": "event",
-      "quorum": "off",
-      "group": "20s",
-      "remind": "1d"
-    }
-  },
-
-  "// log": "Without a file the log goes to stderr, which is discarded under cron. One old file is kept.",
-  "log": { "file": "/var/log/picored.log", "level": "info", "max_size": "1MiB" }
-}
-"#;
+const TEMPLATE: &str = include_str!("template.txt");
 
 #[cfg(test)]
 mod tests;
