@@ -18,7 +18,7 @@ mod screen;
 pub mod stuck_daemon;
 pub mod syntax;
 mod table;
-mod usage;
+pub mod usage;
 mod withdraw;
 
 use core::time::Duration;
@@ -35,7 +35,7 @@ use crate::control::{self, FOR_MAX_SECS, ForceTo, Request, Switch, target_text};
 use crate::driver::children::{EXEC, RESOLVE, STORE};
 use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
 use crate::text::{parse_duration, shortened, typed};
-use syntax::{COMMANDS, OPTIONS, USAGES, WITH_JSON};
+use syntax::{OPTIONS, USAGES, WITH_JSON};
 
 /// The exit codes. See picored(8) and sysexits(3).
 pub mod exit {
@@ -141,7 +141,7 @@ fn perform(invocation: Invocation) -> u8 {
     }
     let control = || socket.clone().unwrap_or_else(|| client::named(&config).control);
     match command {
-        Command::Help(name) => print(&usage::help(name.and_then(usage::command))),
+        Command::Help(name) => print(&usage::help(usage::commands().find(|help| Some(help.name) == name))),
         Command::Version => print(&format!("picored {}\n", env!("CARGO_PKG_VERSION"))),
         Command::Run { cron } => run::run(&config, cron, socket.as_deref()),
         Command::Init(options) => init::init(&options),
@@ -329,7 +329,7 @@ fn validate(args: RawArgs) -> Result<Invocation, String> {
 }
 
 fn known(name: &str) -> Result<&'static str, String> {
-    match units::nearest(name, COMMANDS.iter().map(|help| help.name)) {
+    match units::nearest(name, usage::commands().map(|help| help.name)) {
         Some(same) if same == name => Ok(same),
         Some(near) => Err(format!("unknown command {}; did you mean {near}?", typed(name))),
         None => Err(format!("unknown command {}; see `picored --help`", typed(name))),

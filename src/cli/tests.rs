@@ -77,7 +77,7 @@ fn every_command_is_understood() {
     assert_eq!(asked("events --help"), Command::Help(Some("events")));
     assert_eq!(asked("help stop"), Command::Help(Some("stop")));
     assert_eq!(asked("-h"), Command::Help(None));
-    for command in COMMANDS {
+    for command in usage::commands() {
         let words = match command.name {
             "app" => "app web up",
             "maint" => "maint off",

@@ -1,6 +1,16 @@
 //! Puts the text of `--help` together. `commands.md` has that of each command.
 
-use super::syntax::{COMMANDS, Help};
+/// One command.
+pub struct Help {
+    pub name: &'static str,
+    pub arguments: &'static str,
+    pub summary: &'static str,
+    /// The details, including the exit codes.
+    pub text: &'static str,
+}
+
+/// Begins a command in `help.txt`. Its name, arguments and summary follow, with tabs between them, and then its text.
+pub const SEPARATOR: &str = "\n\n### ";
 
 const GLOBAL: &str = "Options of every command:
   -c, --config FILE  the configuration (default: /etc/picored.json)
@@ -10,21 +20,28 @@ const GLOBAL: &str = "Options of every command:
 ";
 
 /// Returns the help for one command or for the whole program.
-pub fn help(command: Option<&Help>) -> String {
+pub fn help(command: Option<Help>) -> String {
     if let Some(Help { name, arguments, summary, text }) = command {
         let line = format!("picored [-c FILE] {name} {arguments}");
         return format!("usage: {}\n\n{name}: {summary}.\n\n{text}\n\n{GLOBAL}", line.trim_end());
     }
-    let list: String =
-        COMMANDS.iter().map(|help| format!("  {:<13} {}\n", help.name, help.summary)).collect();
+    let list: String = commands().map(|help| format!("  {:<13} {}\n", help.name, help.summary)).collect();
     format!(
         "picored keeps DNS records pointing at the servers that are up.\n\n\
          usage: picored [-c FILE] COMMAND\n\n{list}\nRun `picored COMMAND --help` for details.\n\n{GLOBAL}"
     )
 }
 
-pub fn command(name: &str) -> Option<&'static Help> {
-    COMMANDS.iter().find(|help| help.name == name)
+pub fn commands() -> impl Iterator<Item = Help> {
+    include_str!("help.txt").trim_end().split(SEPARATOR).skip(1).filter_map(|entry| {
+        let mut parts = entry.splitn(4, ['\t', '\n']);
+        Some(Help {
+            name: parts.next()?,
+            arguments: parts.next()?,
+            summary: parts.next()?,
+            text: parts.next()?,
+        })
+    })
 }
 
 #[cfg(test)]
@@ -33,12 +50,12 @@ mod tests {
 
     #[test]
     fn every_help_fits_the_screen_and_names_exit_codes() {
-        for text in COMMANDS.iter().map(|command| help(Some(command))).chain([help(None)]) {
+        for text in commands().map(|command| help(Some(command))).chain([help(None)]) {
             assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
             assert!(text.contains("--config FILE"));
             let option = text.lines().find(|line| line.starts_with('-'));
             assert_eq!(option, None, "options are indented");
         }
-        assert!(COMMANDS.iter().all(|command| command.text.contains("Exit codes: ")));
+        assert!(commands().all(|command| command.text.contains("Exit codes: ")));
     }
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use picored::cli::syntax::{COMMANDS, CommandOption, OPTIONS, WITH_JSON};
+use picored::cli::syntax::{CommandOption, OPTIONS, WITH_JSON};
 
 use crate::support::skip;
 
@@ -90,7 +90,7 @@ pub fn program(name: &str, probe: &[&str], package: &str) -> Option<PathBuf> {
 
 #[test]
 fn every_option_is_in_the_help_of_its_command() {
-    for help in &COMMANDS {
+    for help in picored::cli::usage::commands() {
         let said = format!("{} {}", help.arguments, help.text);
         for option in OPTIONS.iter().filter(|option| option.command == help.name) {
             let CommandOption { long, short, .. } = option;

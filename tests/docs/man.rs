@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use picored::cli::exit;
-use picored::cli::syntax::COMMANDS;
+use picored::cli::usage::commands;
 use picored::config::profile;
 use picored::config::schema::FILE;
 use picored::config::units::show_duration;
@@ -141,9 +141,9 @@ fn the_pages_are_rendered_without_a_warning() {
 fn every_command_has_its_synopsis_options_and_exit_codes_and_there_is_no_other() {
     let entries = entries_between(PAGES[0], "COMMANDS", "EXIT STATUS");
     let name = |entry: &Entry| entry.headers[0].split(' ').next().unwrap_or("").to_owned();
-    assert_same("commands", &entries.iter().map(name).collect(), &set(COMMANDS.map(|help| help.name)));
-    assert_eq!(entries.len(), COMMANDS.len());
-    for help in &COMMANDS {
+    assert_same("commands", &entries.iter().map(name).collect(), &set(commands().map(|help| help.name)));
+    assert_eq!(entries.len(), commands().count());
+    for help in commands() {
         let entry = entries.iter().find(|entry| name(entry) == help.name).expect("compared above");
         let synopsis = format!("{} {}", help.name, help.arguments);
         // The help abbreviates long synopses with [...].
@@ -181,7 +181,7 @@ fn every_exit_code_is_explained_and_no_other() {
         exit::ALREADY_RUNNING,
         exit::SYSTEM,
     ]);
-    codes.extend(COMMANDS.iter().flat_map(|help| exit_codes(help.text)));
+    codes.extend(commands().flat_map(|help| exit_codes(help.text)));
     let found = headers(&part(PAGES[0], "EXIT STATUS").entries);
     assert_same("exit codes", &found, &set(codes.iter().map(u8::to_string)));
 }

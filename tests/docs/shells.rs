@@ -118,7 +118,7 @@ fn check(shell: &Shell, daemon: &mut Daemon) {
         assert_eq!(found, wanted, "{line}");
     };
     let commands = daemon.completed(shell, "picored ");
-    let mut wanted: Vec<&str> = picored::cli::syntax::COMMANDS.iter().map(|help| help.name).collect();
+    let mut wanted: Vec<&str> = picored::cli::usage::commands().map(|help| help.name).collect();
     wanted.push("help");
     wanted.sort_unstable();
     assert_eq!(commands, wanted);

@@ -1,6 +1,8 @@
-//! The rows of `src/cli/commands.md`, and src/cli/syntax.rs.
+//! The rows of `src/cli/commands.md`, and src/cli/syntax.rs and help.txt.
 
 use std::sync::LazyLock;
+
+use picored::cli::usage::SEPARATOR;
 
 use super::table::{self, Field, Row};
 use super::{UPDATE, is_up_to_date};
@@ -37,16 +39,7 @@ pub fn texts(command: &Row) -> (&str, &str) {
     texts.unwrap_or_else(|| panic!("{} needs a fenced help, and an entry for the manual", command.name))
 }
 
-const TYPES: &str = "/// One command.
-pub struct Help {
-    pub name: &'static str,
-    pub arguments: &'static str,
-    pub summary: &'static str,
-    /// The details, including the exit codes.
-    pub text: &'static str,
-}
-
-pub struct CommandOption {
+const TYPES: &str = "pub struct CommandOption {
     pub command: &'static str,
     pub long: &'static str,
     pub short: Option<char>,
@@ -59,7 +52,7 @@ fn the_syntax_is_up_to_date() {
     let [mut helps, mut options, mut with_json, mut usages] = [const { Vec::new() }; 4];
     for command in &TABLE.rows {
         let name = &command.name;
-        helps.push(help_in_rust(command));
+        helps.push(help_entry(command));
         for option in command.all("option") {
             match long_name(option) {
                 "json" => with_json.push(format!("{name:?}")),
@@ -76,19 +69,18 @@ fn the_syntax_is_up_to_date() {
     let parts = [
         format!("//! The commands. Do not edit: this is generated from `commands.md` by\n//! `{UPDATE}`.\n"),
         TYPES.into(),
-        array("COMMANDS", "Help", helps),
         array("OPTIONS", "CommandOption", options),
         array("WITH_JSON", "&str", with_json),
         format!("/// The commands that take words.\n{}", array("USAGES", "(&str, &str)", usages)),
     ];
     is_up_to_date("src/cli/syntax.rs", &parts.join("\n"));
+    is_up_to_date("src/cli/help.txt", &format!("Do not edit: `{UPDATE}` writes this.{}\n", helps.concat()));
 }
 
-fn help_in_rust(command: &Row) -> String {
+fn help_entry(command: &Row) -> String {
     let (name, summary) = (&command.name, command.required("summary"));
     let arguments = command.value("synopsis").map_or(synopsis(command), Into::into);
-    let text = texts(command).0.replace('\\', "\\\\").replace('"', "\\\"");
-    format!("Help {{ name: {name:?}, arguments: {arguments:?}, summary: {summary:?}, text: \"{text}\" }}")
+    format!("{SEPARATOR}{name}\t{arguments}\t{summary}\n{}", texts(command).0)
 }
 
 fn option_in_rust(command: &str, option: &Field) -> String {
