@@ -125,25 +125,16 @@ fn may_be_unmounted(program: &Path) -> bool {
 }
 
 fn explain(program: &Path, error: &io::Error) -> Failure {
-    let may_be_unmounted = may_be_unmounted(program);
-    let program = program.display();
-    match error.kind() {
-        io::ErrorKind::NotFound if may_be_unmounted => Failure {
-            code: TEMPORARY_FAILURE,
-            text: format!("cannot run {program} now: its directory is empty; is its disk mounted?"),
-        },
-        io::ErrorKind::NotFound => Failure {
-            code: NOT_FOUND,
-            text: format!("cannot run {program}: no such file, or its interpreter is missing"),
-        },
-        io::ErrorKind::PermissionDenied => {
-            failure(format!("cannot run {program}: not executable for this user"))
+    let (code, why) = match error.kind() {
+        io::ErrorKind::NotFound if may_be_unmounted(program) => {
+            (TEMPORARY_FAILURE, "its directory is empty; is its disk mounted?")
         }
-        _ if is_temporary(error) => {
-            Failure { code: TEMPORARY_FAILURE, text: format!("cannot run {program} now: {error}") }
-        }
-        _ => failure(format!("cannot run {program}: {error}")),
-    }
+        io::ErrorKind::NotFound => (NOT_FOUND, "no such file, or its interpreter is missing"),
+        io::ErrorKind::PermissionDenied => (CANNOT_RUN, "not executable for this user"),
+        _ => (if is_temporary(error) { TEMPORARY_FAILURE } else { CANNOT_RUN }, &*error.to_string()),
+    };
+    let when = if code == TEMPORARY_FAILURE { " now" } else { "" };
+    Failure { code, text: format!("cannot run {}{when}: {why}", program.display()) }
 }
 
 /// Whether the error may go away by itself, such as a lack of memory.

@@ -62,14 +62,12 @@ pub fn require_config(config: &Path) -> Result<(), String> {
     }
     let head = head_of(config, CONFIG_FILE_MAX).map_err(reason)?;
     let text = head.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&head).trim_ascii_start();
-    match text {
-        [b'{', ..] => Ok(()),
-        [b'#', ..] | [b'/', b'/' | b'*', ..] => Err(
-            "is not a configuration: it must begin with {, and JSON has no comments (see `picored check-config`)"
-                .into(),
-        ),
-        _ => Err("is not a configuration: it must begin with {".into()),
-    }
+    let hint = match text {
+        [b'{', ..] => return Ok(()),
+        [b'#', ..] | [b'/', b'/' | b'*', ..] => ", and JSON has no comments (see `picored check-config`)",
+        _ => "",
+    };
+    Err(["is not a configuration: it must begin with {", hint].concat())
 }
 
 /// Reads at most `max` bytes of a file.
@@ -130,29 +128,25 @@ impl Failure {
 
     /// `doing` is a phrase such as "read from". `waited` is the timeout, which is zero for connecting.
     fn of(error: &io::Error, doing: &str, socket: &Path, waited: Duration) -> Self {
-        use io::ErrorKind as Kind;
-        let place = typed(&socket.to_string_lossy());
-        match error.kind() {
-            Kind::NotFound | Kind::ConnectionRefused => {
-                Self::new(exit::NO_DAEMON, format!("no daemon answers at {place}: is picored running?"))
+        use io::ErrorKind::*;
+        let (place, secs) = (typed(&socket.to_string_lossy()), waited.as_secs());
+        let is_gone = matches!(error.kind(), ConnectionReset | BrokenPipe | UnexpectedEof);
+        let text = match error.kind() {
+            NotFound | ConnectionRefused => format!("no daemon answers at {place}: is picored running?"),
+            WouldBlock | TimedOut if waited.is_zero() => {
+                format!("the daemon at {place} accepts no connections: it hangs")
             }
-            Kind::WouldBlock | Kind::TimedOut if waited.is_zero() => {
-                Self::new(exit::NO_DAEMON, format!("the daemon at {place} accepts no connections: it hangs"))
+            WouldBlock | TimedOut => format!("the daemon at {place} gave no answer within {secs} s"),
+            _ if is_gone => format!("the daemon at {place} closed the connection"),
+            PermissionDenied => {
+                let advice = "run the command as root or as the socket's owner";
+                return Self::new(exit::SYSTEM, format!("not allowed to {doing} {place}: {advice}"));
             }
-            Kind::WouldBlock | Kind::TimedOut => {
-                let secs = waited.as_secs();
-                Self::new(exit::NO_DAEMON, format!("the daemon at {place} gave no answer within {secs} s"))
+            _ => {
+                return Self::new(exit::SYSTEM, format!("cannot {doing} {place}: {}", without_number(error)));
             }
-            Kind::PermissionDenied => Self::new(
-                exit::SYSTEM,
-                format!("not allowed to {doing} {place}: run the command as root or as the socket's owner"),
-            ),
-            Kind::ConnectionReset | Kind::BrokenPipe | Kind::UnexpectedEof => {
-                let text = format!("the daemon at {place} closed the connection");
-                Self { is_gone: true, ..Self::new(exit::NO_DAEMON, text) }
-            }
-            _ => Self::new(exit::SYSTEM, format!("cannot {doing} {place}: {}", without_number(error))),
-        }
+        };
+        Self { code: exit::NO_DAEMON, text, is_gone }
     }
 }
 

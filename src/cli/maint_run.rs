@@ -31,26 +31,22 @@ const POLL: Duration = Duration::from_secs(1);
 pub struct Options {
     pub command: Vec<String>,
     pub app: Option<String>,
+    /// How long to wait for the turn.
+    pub wait: Duration,
     /// Replaces the wait for the name servers and for the TTL.
     pub drain: Option<Duration>,
     /// The reboot ends the turn, not this process.
     pub reboots: bool,
 }
 
-pub fn run(
-    socket: &Path,
-    file: &Path,
-    turn: &Request,
-    wait: Duration,
-    options: &Options,
-) -> Result<u8, Failure> {
+pub fn run(socket: &Path, file: &Path, turn: &Request, options: &Options) -> Result<u8, Failure> {
     let config = files::load(file).map_err(|error| Failure::new(exit::CONFIGURATION, error.text("")))?;
     let server = Server { socket, config: &config, app: options.app.as_deref() };
     let drain = match options.drain {
         Some(time) => time,
         None => server.ttl().map_err(|why| refused(format!("{why}; give the time with --drain")))? + MARGIN,
     };
-    withdraw::in_turn(socket, turn, wait)?;
+    withdraw::in_turn(socket, turn, options.wait)?;
     if options.drain.is_none()
         && let Some(why) = wait_while(SPREAD_MAX, &|| server.still_answered())?
     {

@@ -111,7 +111,6 @@ enum Command {
     },
     MaintRun {
         turn: Request,
-        wait: Duration,
         options: maint_run::Options,
     },
     /// A request to the daemon.
@@ -158,13 +157,9 @@ fn perform(invocation: Invocation) -> u8 {
         Command::TakeTurn { request, wait } => {
             commands::finish(withdraw::in_turn(&control(), &request.with_operator(login()), wait))
         }
-        Command::MaintRun { turn, wait, options } => commands::finish(maint_run::run(
-            &control(),
-            &config,
-            &turn.with_operator(login()),
-            wait,
-            &options,
-        )),
+        Command::MaintRun { turn, options } => {
+            commands::finish(maint_run::run(&control(), &config, &turn.with_operator(login()), &options))
+        }
         Command::Ask(request) => ask_daemon(request, socket, json, &config),
     }
 }
@@ -482,12 +477,13 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
         let options = maint_run::Options {
             command: command.into(),
             app: app.clone(),
+            wait: wait.unwrap_or(maint_run::WAIT_DEFAULT),
             drain: seconds("drain", args.value("drain"))?.map(Duration::from_secs),
             reboots: args.has("reboot") || maint_run::is_reboot(command),
         };
         let reason = reason.or((!options.reboots).then(|| "its turn to run a command".into()));
         let turn = Request::TakeTurn { app, for_secs, reason, by: None };
-        return Ok(Command::MaintRun { turn, wait: wait.unwrap_or(maint_run::WAIT_DEFAULT), options });
+        return Ok(Command::MaintRun { turn, options });
     }
     if args.has("drain") || args.has("reboot") {
         return Err("--drain and --reboot are for `picored maint run -- COMMAND`".into());

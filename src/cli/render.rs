@@ -26,8 +26,7 @@ fn why_app(out: &mut String, app: &WhyApp, colour: bool) {
     push_line(out, &[&*visible(&app.name), if app.not_served { " (not served here)" } else { "" }].concat());
     let mut table = Table::new(&["ADDRESS", "NODE", "WANTED", "PUBLISHED", "WHY"]);
     for address in &app.addresses {
-        table.cell(&address.address);
-        table.cell(or_dash(&address.node));
+        table.row(&[&address.address, or_dash(&address.node)]);
         yes_or_no(&mut table, address.publish);
         yes_or_no(&mut table, address.shown);
         table.cell(&address.why);

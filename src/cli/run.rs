@@ -104,7 +104,7 @@ fn serve(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
                 let agent = new_agent(&config, saved).map_err(not_started)?;
                 let reader =
                     Reader { reload: reloader(config_path.into(), config), path: config_path.into() };
-                break (Driver::new(*sources, agent, children::trampoline(), state, reader).run(), lock);
+                break (Driver::new(*sources, agent, state, reader).run(), lock);
             }
         }
     };

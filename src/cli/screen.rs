@@ -31,17 +31,15 @@ pub fn members(members: &Members, colour: bool) -> String {
         for (name, value) in member.tags.iter().filter(|_| member.version.is_none()) {
             runs.push([name, "=", value].concat());
         }
-        table.cell(&[name.as_str(), if member.is_self { " *" } else { "" }].concat());
-        table.cell(address);
+        table.row(&[&[name.as_str(), if member.is_self { " *" } else { "" }].concat(), address]);
         if member.udp_blocked {
             table.toned(&[&**state, " (no UDP)"].concat(), Tone::Warning);
             blocked.push([name, " (", address, ")"].concat());
         } else {
             table.word(state);
         }
-        table.cell(&secs(member.since_secs));
-        table.cell(if runs.is_empty() { "-".into() } else { runs.join(" ") }.as_str());
-        table.cell(member.version.as_deref().unwrap_or("-"));
+        let version = member.version.as_deref().unwrap_or("-");
+        table.row(&[&secs(member.since_secs), or_dash(&runs.join(" ")), version]);
     }
     let mut out = table.render(colour);
     if !blocked.is_empty() {
@@ -305,8 +303,7 @@ fn apps(out: &mut String, status: &Status, verbose: bool, colour: bool) {
         table.cell(&app.name);
         table.toned(&state_text(&app.state, app.forced), Tone::from(&app.state));
         let age = if app.state == NOT_SERVED { "-".into() } else { secs(app.since_secs) };
-        table.cell(&age);
-        table.cell(&app.summary);
+        table.row(&[&age, &app.summary]);
         table.cell(&match app.publish.as_deref() {
             None => "-".into(),
             Some([]) => "nothing".into(),
@@ -328,12 +325,10 @@ fn apps(out: &mut String, status: &Status, verbose: bool, colour: bool) {
 fn overrides(out: &mut String, status: &Status, colour: bool) {
     let mut table = Table::new(&["OVERRIDE", "NODE", "STATE", "ENDS IN", "SET BY", "REASON"]);
     for entry in &status.overrides {
-        table.cell(entry.app.as_deref().unwrap_or("all apps"));
-        table.cell(&entry.node);
+        let set_by = [by::name(&entry.by).unwrap_or("-"), ", ", &secs(entry.since_secs), " ago"].concat();
+        table.row(&[entry.app.as_deref().unwrap_or("all apps"), &entry.node]);
         table.word(&entry.state);
-        table.cell(&entry.for_secs.map_or("never".into(), secs));
-        table.cell(&[by::name(&entry.by).unwrap_or("-"), ", ", &secs(entry.since_secs), " ago"].concat());
-        table.cell(&entry.reason);
+        table.row(&[&entry.for_secs.map_or("never".into(), secs), &set_by, &entry.reason]);
     }
     if !status.overrides.is_empty() {
         add(out, &table, colour);
@@ -348,12 +343,10 @@ fn instances(out: &mut String, status: &Status, colour: bool) {
             if let Some(by) = &instance.withdrawn_by {
                 state = [&state, " (maint by ", by, ")"].concat();
             }
-            table.cell(&app.name);
-            table.cell(&instance.node);
+            table.row(&[&app.name, &instance.node]);
             table.word(&instance.member);
             table.toned(&state, Tone::from(&instance.state));
-            table.cell(if instance.published { "yes" } else { "no" });
-            table.cell(&instance.addrs.join(" "));
+            table.row(&[if instance.published { "yes" } else { "no" }, &instance.addrs.join(" ")]);
         }
     }
     add(out, &table, colour);
@@ -368,12 +361,10 @@ fn checks(out: &mut String, status: &Status, colour: bool) {
                 (0, fails) => format!("{fails} failed"),
                 (passes, _) => format!("{passes} passed"),
             };
-            table.cell(&app.name);
-            table.cell(&check.target);
+            let age = check.last_secs_ago.map_or("-".into(), secs);
+            table.row(&[&app.name, &check.target]);
             table.word(&check.state);
-            table.cell(&row);
-            table.cell(check.last.as_deref().unwrap_or("-"));
-            table.cell(&check.last_secs_ago.map_or("-".into(), secs));
+            table.row(&[&row, check.last.as_deref().unwrap_or("-"), &age]);
         }
     }
     add(out, &table, colour);
@@ -389,8 +380,7 @@ fn handlers(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     });
     for handler in &status.handlers {
         let nobody = if handler.place == Where::One { "nobody" } else { "each" };
-        table.cell(&handler.name);
-        table.cell(handler.app.as_deref().unwrap_or("-"));
+        table.row(&[&handler.name, handler.app.as_deref().unwrap_or("-")]);
         if verbose {
             table.cell(&[&*handler.mode, "/", &handler.place].concat());
         }

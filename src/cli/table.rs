@@ -99,13 +99,18 @@ pub struct Table {
 impl Table {
     pub fn new(header: &[&str]) -> Self {
         let mut table = Self { columns: header.len().max(1), cells: Vec::new() };
-        header.iter().for_each(|name| table.toned(name, Tone::Plain));
+        table.row(header);
         table
     }
 
     /// The next cell, without a colour. A row has as many as the header.
     pub fn cell(&mut self, text: &str) {
         self.toned(text, Tone::Plain);
+    }
+
+    /// Several plain cells at once.
+    pub fn row(&mut self, texts: &[&str]) {
+        texts.iter().for_each(|text| self.cell(text));
     }
 
     /// The next cell, in the colour of its state.

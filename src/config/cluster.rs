@@ -6,7 +6,7 @@ use super::file::{Kind, Spot};
 use super::lists::node_names;
 use super::report::{Report, quoted};
 use super::section::Section;
-use super::{ReadSecret, Reader, address, keys, profile};
+use super::{Reader, address, keys, profile};
 use crate::collections::sorted_map::SortedMap;
 use crate::membership::{Cidr, Config, Target};
 
@@ -45,15 +45,10 @@ fn note_unclear(report: &mut Report, spot: &Spot<'_>, text: &str) {
 }
 
 /// Reads the settings of the membership layer. [`own`] adds the address.
-pub fn read(
-    report: &mut Report,
-    root: &Section<'_>,
-    reader: &Reader<'_>,
-    read_secret: ReadSecret<'_>,
-) -> Config {
-    let (keys, keys_given) = keys::read(report, root, reader.secrets_allowed, read_secret);
+pub fn read(report: &mut Report, root: &Section<'_>, reader: &mut Reader<'_>) -> Config {
+    let keys = keys::read(report, root, reader);
     root.flag(report, "insecure");
-    match keys_given {
+    match root.is_set("keys") || root.is_set("keys_file") {
         true => report.hide("insecure"),
         false => report.show("insecure", true),
     }
@@ -190,12 +185,7 @@ fn members(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec<
     let mut names = node_names(report, root, "members");
     names.retain(|name| reader.nodes.find(name).is_none());
     names.extend(reader.nodes.names().map(Into::into));
-    note_not_a_member(report, root, &names, reader.name);
-    report.show_list("members", &names);
-    names
-}
-
-fn note_not_a_member(report: &mut Report, root: &Section<'_>, names: &[Box<str>], node: &str) {
+    let node = reader.name;
     if !names.iter().any(|name| name.as_ref() == node) {
         let meant = names.iter().find(|name| Target::are_alike(name, node));
         let meant = meant.map_or(String::new(), |name| {
@@ -206,6 +196,8 @@ fn note_not_a_member(report: &mut Report, root: &Section<'_>, names: &[Box<str>]
         });
         root.warn(report, "members", &format!("this node, {}, is not in the list{meant}", quoted(node)));
     }
+    report.show_list("members", &names);
+    names
 }
 
 fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {

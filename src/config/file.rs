@@ -91,9 +91,17 @@ fn read<'a>(text: &'a str, part: &'a str, depth: usize) -> Result<Value<'a>, Pro
     let bad = |_| error_at(text, at, "a string here is not valid (half of a surrogate pair?)");
     let kind = match part.as_bytes().first() {
         Some(b'{') => {
-            let pairs: Pairs<'a> = json::read(part).map_err(bad)?;
-            let entries = pairs.0.into_iter().map(|(key, value)| entry(text, key, value, depth));
-            Kind::Object(entries.filter_map(Result::transpose).collect::<Result<_, _>>()?)
+            let Pairs(pairs) = json::read(part).map_err(bad)?;
+            let mut entries = Vec::new();
+            for (key, value) in pairs {
+                let at = offset(text, key.get());
+                let bad_key = |_| error_at(text, at, "this key is not a valid string");
+                let key = string(key.get()).map_err(bad_key)?;
+                if !key.starts_with("//") {
+                    entries.push(Entry { at, key, value: read(text, value.get(), depth + 1)? });
+                }
+            }
+            Kind::Object(entries)
         }
         Some(b'[') => {
             let items: Vec<&'a RawValue> = json::read(part).map_err(bad)?;
@@ -108,20 +116,6 @@ fn read<'a>(text: &'a str, part: &'a str, depth: usize) -> Result<Value<'a>, Pro
     Ok(Value { at, kind })
 }
 
-fn entry<'a>(
-    text: &'a str,
-    key: &'a RawValue,
-    value: &'a RawValue,
-    depth: usize,
-) -> Result<Option<Entry<'a>>, Problem> {
-    let at = offset(text, key.get());
-    let key = string(key.get()).map_err(|_| error_at(text, at, "this key is not a valid string"))?;
-    if key.starts_with("//") {
-        return Ok(None);
-    }
-    Ok(Some(Entry { at, key, value: read(text, value.get(), depth + 1)? }))
-}
-
 fn string(part: &str) -> Result<Cow<'_, str>, serde_json::Error> {
     if part.contains('\\') {
         return json::read::<String>(part).map(Cow::Owned);
@@ -132,11 +126,6 @@ fn string(part: &str) -> Result<Cow<'_, str>, serde_json::Error> {
 /// Where `part`, a part of `text`, begins in it.
 fn offset(text: &str, part: &str) -> usize {
     (part.as_ptr() as usize).saturating_sub(text.as_ptr() as usize)
-}
-
-/// Line and column, from 1, of an offset; columns count characters.
-pub fn place(text: &str, at: usize) -> (usize, usize) {
-    Places::new(text).of(at)
 }
 
 /// Converts offsets to lines and columns. Ascending offsets need only one pass over the text.
@@ -151,7 +140,7 @@ impl<'a> Places<'a> {
         Self { text, at: 0, place: (1, 1) }
     }
 
-    /// See [`place`].
+    /// Line and column, from 1, of an offset; columns count characters.
     pub fn of(&mut self, at: usize) -> (usize, usize) {
         if at < self.at {
             *self = Self::new(self.text);
@@ -167,7 +156,7 @@ impl<'a> Places<'a> {
 }
 
 fn error_at(text: &str, at: usize, what: &str) -> Problem {
-    Problem::placed(place(text, at), "", what.into())
+    Problem::placed(Places::new(text).of(at), "", what.into())
 }
 
 /// Turns serde_json's error into advice, using the text at the error's position.
@@ -253,6 +242,10 @@ impl<'de: 'a, 'a> Visitor<'de> for Pairs<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn place(text: &str, at: usize) -> (usize, usize) {
+        Places::new(text).of(at)
+    }
 
     #[test]
     fn keys_and_values_know_their_places_and_comments_are_left_out() {

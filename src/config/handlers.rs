@@ -149,7 +149,7 @@ fn read_where(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
 }
 
 fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mode: Mode) -> Vec<Box<str>> {
-    let all = || apps.iter().map(|app| &*app.check.name);
+    let all: Vec<&str> = apps.iter().map(|app| &*app.check.name).collect();
     if mode == Mode::Serf {
         return Vec::new();
     }
@@ -167,17 +167,17 @@ fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mod
             );
             report.note(section.at, &section.path_of("apps"), text);
         }
-        return all().map(Into::into).collect();
+        return all.iter().map(|&name| name.into()).collect();
     }
     let mut names: Vec<Box<str>> = Vec::new();
     for (name, spot) in section.texts(report, "apps", "apps") {
         if names.iter().any(|known| known.as_ref() == name) {
             report.at(&spot, "is the same app again; remove it");
-        } else if all().any(|app| app == name) {
+        } else if all.contains(&name) {
             names.push(name.into());
         } else {
             let what = format!("there is no app {} in this file", quoted(name));
-            report.unknown(spot.value.at, &spot.path, &what, name, all());
+            report.unknown(spot.value.at, &spot.path, &what, name, &all);
         }
     }
     if mode.publishes() && section.is_empty_list("apps") {

@@ -1,5 +1,6 @@
 //! Gossip keys: base64 in the file or in a key file (Serf's keyring format).
 
+use super::Reader;
 use super::file::{self, Spot, Value};
 use super::report::Report;
 use super::section::Section;
@@ -7,20 +8,15 @@ use crate::limits::KEYS_MAX;
 use crate::wire::base64;
 use crate::wire::crypt::{Key, KeyRing};
 
-/// Returns the key ring and whether any keys are configured, valid or not.
-pub fn read(
-    report: &mut Report,
-    config: &Section<'_>,
-    secrets_allowed: &Result<(), String>,
-    read_secret: &mut dyn FnMut(&str) -> Result<String, String>,
-) -> (KeyRing, bool) {
+/// Reads `keys` or `keys_file`.
+pub(super) fn read(report: &mut Report, config: &Section<'_>, reader: &mut Reader<'_>) -> KeyRing {
     let path = config.text(report, "keys_file");
     let mut ring = KeyRing::default();
     if let Some(spot) = config.spot("keys") {
         if config.is_set("keys_file") {
             report.at(&spot, "cannot be combined with keys_file; use only one of them");
         }
-        if let Err(why) = secrets_allowed {
+        if let Err(why) = reader.secrets_allowed {
             report
                 .at(&spot, format!("{why}; a file with keys must be readable by its owner only (chmod 600)"));
         }
@@ -30,11 +26,12 @@ pub fn read(
             report.at(&spot, "holds no key; `picored keygen` makes one, or leave it out");
         }
     } else if let (Some(path), Some(spot)) = (path, config.spot("keys_file")) {
-        ring = report.ok(&spot, read_secret(path).and_then(|text| parse_file(&text))).unwrap_or_default();
+        let parsed = (reader.read_secret)(path).and_then(|text| parse_file(&text));
+        ring = report.ok(&spot, parsed).unwrap_or_default();
     }
     report.hide("keys_file");
     report.show("// keys", format!("{} (not shown)", ring.keys.len()));
-    (ring, config.is_set("keys") || config.is_set("keys_file"))
+    ring
 }
 
 /// Formats a key file as Serf does.
@@ -54,7 +51,7 @@ pub fn parse_file(text: &str) -> Result<KeyRing, String> {
     };
     let mut wrong = None;
     let ring = decode(&items, &mut |spot, what| {
-        let (line, column) = file::place(text, spot.value.at);
+        let (line, column) = file::Places::new(text).of(spot.value.at);
         wrong.get_or_insert_with(|| format!("line {line}, column {column} of the file: {what}"));
     });
     match wrong {

@@ -207,8 +207,9 @@ fn read(
     // A machine that is not listed shows the first entry's settings.
     let entry = nodes.find(name).or(nodes.iter().next());
     let own = entry.map_or(name, |entry| entry.name);
-    let reader = Reader { name: own, entry, nodes: &nodes, secrets_allowed, is_first: true };
-    let mut config = read_node(report, &root, &reader, &mut read_once);
+    let read_secret = &mut read_once;
+    let mut reader = Reader { name: own, entry, nodes: &nodes, secrets_allowed, read_secret, is_first: true };
+    let mut config = read_node(report, &root, &mut reader);
     // Only what an entry can change is read again, or the lists of servers would be read once for each server.
     let mut agent = config.agent.clone();
     for entry in nodes.iter() {
@@ -216,9 +217,9 @@ fn read(
             break;
         }
         let (mut other, root) = (Report::default(), &root.overlaid(&entry.section));
-        let reader = &Reader { name: entry.name, entry: Some(entry), is_first: false, ..reader };
-        let (_, advertise) = cluster::own(&mut other, root, reader, &mut agent.membership);
-        agent.apps = apps::read(&mut other, root, reader, advertise.map(|addr| addr.ip()));
+        reader = Reader { name: entry.name, entry: Some(entry), is_first: false, ..reader };
+        let (_, advertise) = cluster::own(&mut other, root, &reader, &mut agent.membership);
+        agent.apps = apps::read(&mut other, root, &reader, advertise.map(|addr| addr.ip()));
         read_tags(&mut other, root, reader.entry, &mut agent);
         config.servers.push(Server::new(entry, &agent));
         report.merge(other);
@@ -234,22 +235,19 @@ struct Reader<'a> {
     nodes: &'a Nodes<'a>,
     /// See [`Config::parse`].
     secrets_allowed: &'a Result<(), String>,
+    read_secret: ReadSecret<'a>,
     /// False while the entries are checked. What they have in common has been read by then.
     is_first: bool,
 }
 
-fn read_node(
-    report: &mut Report,
-    common: &Section<'_>,
-    reader: &Reader<'_>,
-    read_secret: ReadSecret<'_>,
-) -> Config {
+fn read_node(report: &mut Report, common: &Section<'_>, reader: &mut Reader<'_>) -> Config {
     let root = &common.overlaid(reader.entry.map_or(common, |entry| &entry.section));
-    let mut membership = cluster::read(report, root, reader, read_secret);
+    let mut membership = cluster::read(report, root, reader);
     let (bind, advertise) = cluster::own(report, root, reader, &mut membership);
-    let apps =
-        report.nested("apps", |report| apps::read(report, root, reader, advertise.map(|addr| addr.ip())));
-    let handlers = report.nested("handlers", |report| handlers::read(report, root, &apps, read_secret));
+    let gossip = advertise.map(|addr| addr.ip());
+    let apps = report.nested("apps", |report| apps::read(report, root, reader, gossip));
+    let handlers =
+        report.nested("handlers", |report| handlers::read(report, root, &apps, reader.read_secret));
     let safety = report.nested("safety", |report| safety::read(report, root));
     let keys_file = root.text(&mut Report::default(), "keys_file").map(Into::into); // any error is already reported
     let (publish, tags) = Default::default();

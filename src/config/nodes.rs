@@ -103,7 +103,7 @@ impl<'v> Nodes<'v> {
         for spot in section.list(&mut Report::default(), key).iter().filter(|_| !self.0.is_empty()) {
             if let Some(name) = spot.value.text().filter(|name| self.find(name).is_none()) {
                 let text = format!("there is no node {} in \"nodes\"", quoted(name));
-                report.unknown(spot.value.at, &spot.path, &text, name, self.names());
+                report.unknown(spot.value.at, &spot.path, &text, name, &Vec::from_iter(self.names()));
             }
         }
     }
@@ -135,7 +135,7 @@ impl<'v> Node<'v> {
             let Some(name) = spot.text(report, name_max) else { continue };
             if !known.contains(&name) {
                 let text = format!("there is no app {}", quoted(name));
-                report.unknown(spot.value.at, &spot.path, &text, name, known.iter().copied());
+                report.unknown(spot.value.at, &spot.path, &text, name, known);
             }
             names.push(name);
         }

@@ -101,16 +101,9 @@ impl Report {
     }
 
     /// Reports an unknown name and suggests the most similar known one.
-    pub fn unknown<'n>(
-        &mut self,
-        at: usize,
-        path: &str,
-        what: &str,
-        wrong: &str,
-        names: impl Iterator<Item = &'n str>,
-    ) {
+    pub fn unknown(&mut self, at: usize, path: &str, what: &str, wrong: &str, known: &[&str]) {
         // The search is expensive, so skip it once the limit of problems is reached.
-        let meant = if self.is_full() { None } else { units::nearest(wrong, names) };
+        let meant = if self.is_full() { None } else { units::nearest(wrong, known.iter().copied()) };
         let hint = meant.map_or(String::new(), |name| format!("; did you mean \"{name}\"?"));
         self.problem(at, path, format!("{what}{hint}"));
     }

@@ -88,7 +88,8 @@ impl<'v> Section<'v> {
         let mut section = Self::empty(&spot.path, spot.value.at, keys);
         for (name, at, value) in spot.members(report).unwrap_or_default() {
             let Some(key) = keys.iter().find(|key| key.name == name) else {
-                report.unknown(at, &value.path, "unknown key", name, keys.iter().map(|key| key.name));
+                let known: Vec<&str> = keys.iter().map(|key| key.name).collect();
+                report.unknown(at, &value.path, "unknown key", name, &known);
                 continue;
             };
             section.values.push((key.name, value));
@@ -312,7 +313,7 @@ pub fn word(report: &mut Report, spot: &Spot<'_>, words: &'static [&'static str]
     let known = words.iter().find(|word| **word == text).copied();
     if known.is_none() {
         let what = format!("{} is not one of \"{}\"", quoted(text), words.join("\", \""));
-        report.unknown(spot.value.at, &spot.path, &what, text, words.iter().copied());
+        report.unknown(spot.value.at, &spot.path, &what, text, words);
     }
     known
 }

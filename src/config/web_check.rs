@@ -42,7 +42,7 @@ pub fn http(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> O
             &format!("{} is not a Host header, as in \"www.example.com\"", quoted(text)),
         );
     }
-    let mut target = request(report, section, server, "http", url::http)?;
+    let mut target = request(report, section, server, "http")?;
     target.host = host.map_or(target.host, Into::into);
     report.show("http", format!("http://{}{}", place(&target), target.path));
     report.show("host", &*target.host);
@@ -60,7 +60,7 @@ pub fn https(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> 
             "cannot be combined with \"any_certificate\"; use only one of them",
         );
     }
-    let mut target = request(report, section, server, "https", url::https)?;
+    let mut target = request(report, section, server, "https")?;
     if let Some(text) = section.text(report, "address") {
         let at = server.fill(text).and_then(|text| address::literal(&text, Some(target.addr.port())));
         let at = section.parsed(report, "address", at)?;
@@ -76,13 +76,8 @@ pub fn https(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> 
 }
 
 /// Reads the URL at `key`, and the expected answer.
-fn request(
-    report: &mut Report,
-    section: &Section<'_>,
-    server: Server<'_>,
-    key: &str,
-    parse: fn(&str) -> Result<HttpTarget, String>,
-) -> Option<HttpTarget> {
+fn request(report: &mut Report, section: &Section<'_>, server: Server<'_>, key: &str) -> Option<HttpTarget> {
+    let parse = if key == "https" { url::https } else { url::http };
     let (status, body) = (status(report, section), body(report, section));
     let url = section.text(report, key)?;
     let headers = headers::read(report, section, server.secrets_allowed);

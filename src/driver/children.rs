@@ -307,12 +307,6 @@ impl Child {
         }
     }
 
-    /// Kills a child that has missed its deadline.
-    pub fn give_up(&mut self) {
-        self.deadline = None;
-        self.signal(Signal::Kill);
-    }
-
     /// If the child has exited, kills the rest of its group, reads the remaining output and returns the status.
     pub fn reap(&mut self, scratch: &mut [u8]) -> Option<Exit> {
         let pid = Pid::from_child(&self.process);

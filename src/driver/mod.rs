@@ -46,7 +46,7 @@ use program::Program;
 pub use sources::{ALREADY_RUNNING, Failure, Opened, Poller, SYSTEM_ERROR, Sources};
 use tasks::attempts::Attempt;
 use tasks::control::{Client, Control};
-use tasks::loading::{KeysToWrite, Loading, ReadRequest};
+use tasks::loading::{Loading, ReadRequest};
 use tasks::secrets::Preparing;
 use tasks::storing::Storing;
 use tasks::streams::Stream;
@@ -80,6 +80,7 @@ pub struct Driver {
     listeners: Option<Listeners>,
     control: Control,
     slots: Slots<Slot>,
+    /// The program that children are started through.
     trampoline: PathBuf,
     state: StateFile,
     storing: Storing,
@@ -134,14 +135,7 @@ pub struct Ended {
 }
 
 impl Driver {
-    /// `trampoline`: the program that children are started through ([`children::trampoline`]).
-    pub fn new(
-        sources: Sources,
-        agent: Agent,
-        trampoline: PathBuf,
-        state: StateFile,
-        reader: Reader,
-    ) -> Self {
+    pub fn new(sources: Sources, agent: Agent, state: StateFile, reader: Reader) -> Self {
         let Sources { poll, signals, sockets, control, notify, found } = sources;
         Self {
             agent,
@@ -151,7 +145,7 @@ impl Driver {
             sockets,
             control,
             slots: Slots::new(),
-            trampoline,
+            trampoline: children::trampoline(),
             state,
             storing: Storing::default(),
             reader,
@@ -473,9 +467,7 @@ impl Driver {
             Action::Signal { id, signal } => self.signal_run(now, id, signal),
             Action::Reply { client, line, last } => self.reply(client, &line, last),
             Action::Log { level, line } => ::log::log!(level, "{line}"),
-            Action::WriteKeys { id, path, keys, known } => {
-                self.write_keys(now, KeysToWrite { id, path, keys, known })
-            }
+            Action::WriteKeys { id, path, keys, known } => self.write_keys(now, id, path, keys, known),
             Action::Reload { client } => self.reload(now, Some(client)),
             Action::LogLevel { level } => ::log::set_max_level(level),
             Action::Persist { text } => self.store(now, text),

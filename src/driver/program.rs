@@ -51,12 +51,8 @@ pub fn name_process(path: &Path) {
 
 fn is_running(path: &Path) -> bool {
     let file = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
-    match (file(path), file(Path::new(RUNNING))) {
-        (Some(found), Some(running)) => found == running,
-        // Without /proc there is nothing to compare with.
-        (found, None) => found.is_some(),
-        (None, _) => false,
-    }
+    // Without /proc there is nothing to compare with.
+    file(path).is_some_and(|found| file(Path::new(RUNNING)).is_none_or(|running| found == running))
 }
 
 /// Executes `program` with the same arguments, which closes all descriptors but the standard ones. If the file on disk

@@ -65,7 +65,10 @@ pub struct Poller {
 impl Poller {
     pub fn new() -> Result<Self, Failure> {
         let poll = Poll::new().map_err(|error| Failure::system("cannot open epoll", &error))?;
-        let signals = signals(&poll).map_err(|error| Failure::system("cannot catch signals", &error))?;
+        let wanted = [Signal::TERM, Signal::INT, Signal::HUP, Signal::CHILD];
+        let failed = |error| Failure::system("cannot catch signals", &error);
+        let mut signals = Signals::new(wanted.map(Signal::as_raw)).map_err(failed)?;
+        poll.registry().register(&mut signals, SIGNALS, Interest::READABLE).map_err(failed)?;
         Ok(Self { poll, signals })
     }
 }
@@ -126,13 +129,6 @@ impl Sources {
         // This raises a new event for clients that are already waiting.
         registry.reregister(&mut self.control.listener, CONTROL, Interest::READABLE)
     }
-}
-
-fn signals(poll: &Poll) -> io::Result<Signals> {
-    let wanted = [Signal::TERM, Signal::INT, Signal::HUP, Signal::CHILD];
-    let mut signals = Signals::new(wanted.map(Signal::as_raw))?;
-    poll.registry().register(&mut signals, SIGNALS, Interest::READABLE)?;
-    Ok(signals)
 }
 
 /// Returns `Ok(Err(why))` if a later attempt may succeed.

@@ -12,7 +12,7 @@ use std::io::{self, ErrorKind, IsTerminal, Read, Write};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use picored::check::attempt::{Expiry, HttpTarget, Outcome, Remarks, Target, Tls};
+use picored::check::attempt::{Expiry, HttpTarget, Outcome, Remarks, Target};
 use picored::check::http::Exchange;
 use picored::check::https::{PROGRAM, parse_request, reply};
 use picored::config::address::{Host, host_port};
@@ -62,7 +62,7 @@ fn run() -> Result<String, Outcome> {
     let trust =
         Arc::new(Trust::open(tls, trusted, provider.signature_verification_algorithms).map_err(untried)?);
     let mut session = session(&target, provider, trust.clone(), client_cert.clone())?;
-    let outcome = request(&mut session, &target, tls, timeout).unwrap_or_else(|failure| failure);
+    let outcome = ask(&mut session, &target, timeout).unwrap_or_else(|failure| failure);
     let text = outcome.text();
     let outcome = match &outcome {
         _ if outcome.passed() && !tls.any_certificate => with_expiry(outcome, &session),
@@ -100,12 +100,7 @@ fn session(
     ClientConnection::new(Arc::new(config), name).map_err(internal)
 }
 
-fn request(
-    session: &mut ClientConnection,
-    target: &HttpTarget,
-    tls: &Tls,
-    timeout: Duration,
-) -> Result<Outcome, Outcome> {
+fn ask(session: &mut ClientConnection, target: &HttpTarget, timeout: Duration) -> Result<Outcome, Outcome> {
     let within = duration::exact(timeout);
     let connection =
         Connection::open(&Target::Http(target.clone().into()), timeout - MARGIN_MAX.min(timeout / 10));
@@ -128,7 +123,8 @@ fn request(
     let outcome = connection.exchange(&mut rustls::Stream::new(session, &mut socket), &mut exchange);
     session.send_close_notify();
     let _ = session.write_tls(&mut socket);
-    match (outcome, exchange.location().filter(|_| !tls.is_probe)) {
+    let is_probe = target.tls.as_ref().is_some_and(|tls| tls.is_probe);
+    match (outcome, exchange.location().filter(|_| !is_probe)) {
         // A login page may have a header's value in its address.
         (Ok(Outcome::Wrong(text)), Some(_)) if !target.extras.headers.is_empty() => {
             Ok(Outcome::Wrong(format!("{text}, a redirect; check the URL and \"headers\"").into()))

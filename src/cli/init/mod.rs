@@ -301,13 +301,11 @@ fn checked(sites: &[Site]) -> Result<&Site, &'static str> {
 /// The settings of the site's app.
 fn app(site: &Site) -> String {
     let (name, port, path) = (&site.name, site.port_suffix(), &site.path);
+    let origin = if site.is_https { &format!("https://{name}") } else { "http://{addr}" };
+    let url = quote(&format!("{origin}{port}{path}"));
     let check = match site.is_https {
-        true => {
-            format!(r#""https": {}, "address": "{{addr}}""#, quote(&format!("https://{name}{port}{path}")))
-        }
-        false => {
-            format!(r#""http": {}, "host": "{name}{port}""#, quote(&format!("http://{{addr}}{port}{path}")))
-        }
+        true => format!(r#""https": {url}, "address": "{{addr}}""#),
+        false => format!(r#""http": {url}, "host": "{name}{port}""#),
     };
     let verify = if port.is_empty() { port } else { format!(r#", "verify": "tcp://{{addr}}{port}""#) };
     format!(r#""checks": [{{ {check} }}]{verify}"#)

@@ -64,8 +64,6 @@ impl fmt::Display for LoadError {
     }
 }
 
-impl std::error::Error for LoadError {}
-
 /// Reads and checks the configuration, its secrets and the programs that it names.
 ///
 /// A program that is unsafe for root is an error. A missing program is only a note, because it may be

@@ -104,13 +104,11 @@ pub fn connect(path: &Path) -> io::Result<Blocking> {
 }
 
 fn remove_stale(path: &Path) -> io::Result<()> {
-    let is_socket = match std::fs::symlink_metadata(path) {
-        Ok(metadata) => metadata.file_type().is_socket(),
+    match std::fs::symlink_metadata(path) {
+        Ok(metadata) if metadata.file_type().is_socket() => {}
+        Ok(_) => return Err(io::ErrorKind::AlreadyExists.into()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error),
-    };
-    if !is_socket {
-        return Err(io::ErrorKind::AlreadyExists.into());
     }
     match connect(path).map_err(|error| error.kind()) {
         Err(io::ErrorKind::ConnectionRefused) => std::fs::remove_file(path),
@@ -230,14 +228,13 @@ impl Driver {
             match self.control.listener.accept() {
                 Ok((socket, _)) => self.accept_client(now, socket),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    self.accept_clients_again = false;
+                Err(error) => {
+                    // Any other error means a lack of descriptors; retry in a later turn.
+                    self.accept_clients_again = error.kind() != io::ErrorKind::WouldBlock;
                     return;
                 }
-                Err(_) => break, // out of descriptors; retry in a later turn
             }
         }
-        self.accept_clients_again = true;
     }
 
     fn accept_client(&mut self, now: Instant, socket: UnixStream) {

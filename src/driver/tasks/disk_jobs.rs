@@ -6,6 +6,7 @@
 use core::time::Duration;
 
 use crate::check::attempt::Exit;
+use crate::delivery::Signal;
 use crate::driver::children::{Child, DiskJob, Job, Purpose};
 use crate::driver::{Driver, Slot};
 use crate::time::Instant;
@@ -71,9 +72,10 @@ impl Driver {
     pub fn child_timeout(&mut self, now: Instant, index: usize) {
         let Some(Slot::Child(child)) = self.slots.get_mut(index) else { return };
         let was_late = core::mem::replace(&mut child.is_late, true);
-        match &child.purpose {
-            Purpose::Disk(DiskJob::WriteState) if !was_late => child.deadline = Some(now + WRITER_MAX),
-            _ => child.give_up(),
+        let may_continue = !was_late && matches!(child.purpose, Purpose::Disk(DiskJob::WriteState));
+        child.deadline = may_continue.then(|| now + WRITER_MAX);
+        if !may_continue {
+            child.signal(Signal::Kill);
         }
         if let (Purpose::Disk(kind), false) = (&child.purpose, was_late) {
             let kind = kind.clone();

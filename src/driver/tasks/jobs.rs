@@ -90,7 +90,7 @@ impl Driver {
         let output = child.output().to_vec();
         match &child.purpose {
             Purpose::Run { id, filter } => {
-                self.note_end(filter, &exit);
+                self.preparing.set_failed(&filter.handler, exit != Exit::Code(0));
                 self.agent.handle_exit(now, *id, exit, &filter.output(&output));
             }
             Purpose::Check { id, target } => {

@@ -30,12 +30,12 @@ pub struct Loading {
 }
 
 /// A pending write of the key file.
-pub struct KeysToWrite {
-    pub id: QueryId,
-    pub path: Box<str>,
-    pub keys: KeyRing,
+struct KeysToWrite {
+    id: QueryId,
+    path: Box<str>,
+    keys: KeyRing,
     /// What the file held when it was last read or written.
-    pub known: KeyRing,
+    known: KeyRing,
 }
 
 impl Driver {
@@ -83,8 +83,8 @@ impl Driver {
         }
     }
 
-    pub fn write_keys(&mut self, now: Instant, keys: KeysToWrite) {
-        self.loading.keys.push_back(keys);
+    pub fn write_keys(&mut self, now: Instant, id: QueryId, path: Box<str>, keys: KeyRing, known: KeyRing) {
+        self.loading.keys.push_back(KeysToWrite { id, path, keys, known });
         self.write_next_keys(now);
     }
 

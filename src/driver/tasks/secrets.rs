@@ -3,7 +3,6 @@
 
 use super::disk_jobs::DiskResult;
 use crate::agent::LogEvent;
-use crate::check::attempt::Exit;
 use crate::delivery::inputs::env_file;
 use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{Run, RunId};
@@ -33,7 +32,7 @@ impl Preparing {
         self.problems.extend(problem.map(|problem| (handler.into(), problem)));
     }
 
-    fn set_failed(&mut self, handler: &str, has_failed: bool) {
+    pub fn set_failed(&mut self, handler: &str, has_failed: bool) {
         self.failed.retain(|name| **name != *handler);
         self.failed.extend(has_failed.then(|| handler.into()));
     }
@@ -109,10 +108,6 @@ impl Driver {
             secrets: self.agent.handler(handler).map(Secrets::of).unwrap_or_default(),
             problem: self.preparing.problem(handler).cloned(),
         }
-    }
-
-    pub fn note_end(&mut self, filter: &OutputFilter, exit: &Exit) {
-        self.preparing.set_failed(&filter.handler, *exit != Exit::Code(0));
     }
 
     /// Looks for new secrets for the handlers that are failing, and for those whose `retest` must try them.

@@ -92,17 +92,14 @@ impl Driver {
         for _ in 0..ACCEPTS_PER_TURN {
             match self.sockets.listener.accept() {
                 Ok((socket, from)) => self.accept_stream(now, socket, net::normalise(from)),
-                Err(error) => match error.kind() {
-                    io::ErrorKind::WouldBlock => {
-                        self.accept_again = false;
-                        return;
-                    }
-                    io::ErrorKind::Interrupted | io::ErrorKind::ConnectionAborted => {}
-                    _ => break,
-                },
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+                Err(error) => {
+                    self.accept_again = error.kind() != io::ErrorKind::WouldBlock;
+                    return;
+                }
             }
         }
-        self.accept_again = true;
     }
 
     fn accept_stream(&mut self, now: Instant, socket: TcpStream, from: SocketAddr) {
@@ -313,13 +310,11 @@ pub mod tests {
         let sources = Sources { poll: Poll::new().unwrap(), signals, sockets, control, notify, found: None };
         let seed = Seed { rng: 1, nonce: [1; 12] };
         let agent = Agent::new(config.agent, seed, Instant::ZERO);
-        Driver::new(
-            sources,
-            agent,
-            PathBuf::new(),
-            StateFile::new(PathBuf::new()),
-            Reader { reload: Box::new(|_, _| Err("no file".into())), path: PathBuf::new() },
-        )
+        let reader = Reader { reload: Box::new(|_, _| Err("no file".into())), path: PathBuf::new() };
+        Driver {
+            trampoline: PathBuf::new(),
+            ..Driver::new(sources, agent, StateFile::new(PathBuf::new()), reader)
+        }
     }
 
     #[test]
