@@ -86,33 +86,28 @@ struct Invocation {
 
 #[derive(Debug, PartialEq)]
 enum Command {
+    /// The help for one command, or for the whole program.
     Help(Option<&'static str>),
+    /// `--version`.
     Version,
-    Run {
-        cron: bool,
-    },
+    /// Starts the daemon.
+    Run { cron: bool },
+    /// Prints a new configuration.
     Init(init::Options),
-    CheckConfig {
-        show: bool,
-    },
+    /// Validates the configuration. `show` prints its effective values.
+    CheckConfig { show: bool },
+    /// Tries everything that a failover needs.
     Doctor(doctor::Options),
-    Keygen {
-        from_raw: Option<String>,
-    },
-    Holds {
-        app: String,
-    },
+    /// Prints a gossip key: a random one, or the given bytes in base64.
+    Keygen { from_raw: Option<String> },
+    /// Tells by its exit code whether this server holds the app.
+    Holds { app: String },
     /// `status --prometheus`.
     Prometheus,
     /// `maint on --wait`.
-    TakeTurn {
-        request: Request,
-        wait: Duration,
-    },
-    MaintRun {
-        turn: Request,
-        options: maint_run::Options,
-    },
+    TakeTurn { request: Request, wait: Duration },
+    /// `maint run`.
+    MaintRun { turn: Request, options: maint_run::Options },
     /// A request to the daemon.
     Ask(Request),
 }

@@ -12,11 +12,10 @@ use super::paths::{beside, folder, give_to_owner, make_folder};
 
 #[derive(Debug)]
 pub enum Lock {
+    /// No other picored holds the lock.
     Locked(StateLock),
     /// Another picored holds the lock. `pid` is set only if it is certain.
-    Held {
-        pid: Option<u32>,
-    },
+    Held { pid: Option<u32> },
 }
 
 /// The lock on the state. The kernel releases it when the process ends, so it cannot become stale.

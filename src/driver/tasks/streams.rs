@@ -38,16 +38,14 @@ pub struct Stream {
 
 #[derive(Clone, Copy, PartialEq)]
 enum State {
+    /// An outgoing connection that is not established yet.
     Connecting,
+    /// The agent gets the bytes that arrive.
     Open,
     /// The agent has closed the stream and gets no more events for it.
-    Flushing {
-        until: Instant,
-    },
+    Flushing { until: Instant },
     /// Everything is sent and the sending side is shut down. Incoming bytes are discarded.
-    Lingering {
-        until: Instant,
-    },
+    Lingering { until: Instant },
 }
 
 impl Stream {
