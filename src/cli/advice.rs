@@ -110,9 +110,8 @@ fn cluster(config: &Config, note: Note<'_>) {
 
 /// Returns this server's gossip address.
 pub fn own_address(config: &Config) -> Option<SocketAddr> {
-    config
-        .advertise
-        .or_else(|| advertise::find_advertise(*config.bind.first()?, &config.agent.membership.join))
+    let join = &config.agent.membership.join;
+    config.advertise.or_else(|| advertise::find_advertise(*config.bind.first()?, join))
 }
 
 fn apps(config: &Config, note: Note<'_>) {

@@ -126,8 +126,7 @@ fn check_as_owner(socket: &Path, path: &Path) -> Option<(String, u8)> {
 fn logs_nowhere(config: &Config) -> Option<Problem> {
     let text = "not set: the log goes to standard error, which is discarded under `run --cron`; for cron, set it \
          to \"/var/log/picored.log\"";
-    let note = Problem::unplaced("log.file", text.into());
-    config.log.file.is_none().then_some(note)
+    config.log.file.is_none().then_some(Problem::unplaced("log.file", text.into()))
 }
 
 /// Detects the gossip address as the daemon would, and warns if a private one would be published.

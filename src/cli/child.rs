@@ -110,11 +110,8 @@ fn exec_program(job: &Job) -> Failure {
     }
     let error = command.exec();
     let failure = explain(&program, &error);
-    if job.is_check && lacks_resources(&error) {
-        Failure { code: EXIT_NO_RESOURCES, ..failure }
-    } else {
-        failure
-    }
+    let code = if job.is_check && lacks_resources(&error) { EXIT_NO_RESOURCES } else { failure.code };
+    Failure { code, ..failure }
 }
 
 /// Whether the program's nearest existing directory is empty, like an unused mount point. Such a failure is
@@ -148,20 +145,11 @@ fn is_temporary(error: &io::Error) -> bool {
 /// Exec resets every signal that has a handler, so this installs handlers. [`Command::exec`] resets SIGPIPE.
 /// TERM is left out because a handler could swallow it before the exec, and the parent never ignores it.
 fn reset_signals() {
-    let signals = [
-        Signal::HUP,
-        Signal::INT,
-        Signal::QUIT,
-        Signal::USR1,
-        Signal::USR2,
-        Signal::ALARM,
-        Signal::CHILD,
-        Signal::TSTP,
-        Signal::TTIN,
-        Signal::TTOU,
-    ];
+    let fatal = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::ALARM];
+    let job_control = [Signal::CHILD, Signal::TSTP, Signal::TTIN, Signal::TTOU];
+    let signals = fatal.iter().chain(&job_control).map(|signal| signal.as_raw());
     // The handlers must stay installed until the exec.
-    core::mem::forget(signal_hook_mio::v1_0::Signals::new(signals.map(Signal::as_raw)));
+    core::mem::forget(signal_hook_mio::v1_0::Signals::new(signals));
 }
 
 /// Searches PATH for a name without a slash.

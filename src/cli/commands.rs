@@ -4,11 +4,9 @@ use core::time::Duration;
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 
-use crate::cli::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, TIMEOUT, reply_to};
-use crate::cli::withdraw::{self, Withdrawn};
-use crate::cli::{
-    complain, exit, has_colour, plan, print, print_then, prometheus, render, screen, write_failed,
-};
+use super::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, TIMEOUT, reply_to};
+use super::withdraw::{self, Withdrawn};
+use super::{complain, exit, has_colour, plan, print, print_then, prometheus, render, screen, write_failed};
 use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, TestResult, Trying, Why};
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRYING_CLIENTS_MAX};
 use crate::text::visible;
@@ -177,8 +175,7 @@ fn join(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> 
         return Ok(exit::REFUSED);
     }
     let file = config.to_string_lossy();
-    let file = visible(&file);
-    Ok(print(&format!("To keep an address after a restart, add it to \"join\" in {file}\n")))
+    Ok(print(&format!("To keep an address after a restart, add it to \"join\" in {}\n", visible(&file))))
 }
 
 /// Prints the daemon's messages until it closes the connection.

@@ -112,17 +112,10 @@ enum Command {
     Ask(Request),
 }
 
-fn perform(invocation: Invocation) -> u8 {
-    let Invocation { config, is_named, socket, json, command } = invocation;
+fn perform(Invocation { config, is_named, socket, json, command }: Invocation) -> u8 {
+    use Command::{CheckConfig, Doctor, Help, Run, Version};
     // These commands either check the file themselves or do not need it.
-    let skips_file_check = matches!(
-        command,
-        Command::Help(_)
-            | Command::Version
-            | Command::Run { .. }
-            | Command::CheckConfig { .. }
-            | Command::Doctor(_)
-    );
+    let skips_file_check = matches!(command, Help(_) | Version | Run { .. } | CheckConfig { .. } | Doctor(_));
     if is_named
         && !skips_file_check
         && let Err(why) = client::require_config(&config)
@@ -483,15 +476,13 @@ fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
     if args.has("drain") || args.has("reboot") {
         return Err("--drain and --reboot are for `picored maint run -- COMMAND`".into());
     }
-    match wait {
-        None => Ok(Command::Ask(Request::Maint { to, exact: false, app, node, for_secs, reason, by: None })),
-        Some(_) if node.is_some() => {
-            Err("--wait cannot be used with --node; run the command on that server".into())
-        }
-        Some(wait) => {
-            Ok(Command::TakeTurn { request: Request::TakeTurn { app, for_secs, reason, by: None }, wait })
-        }
+    let Some(wait) = wait else {
+        return Ok(Command::Ask(Request::Maint { to, exact: false, app, node, for_secs, reason, by: None }));
+    };
+    if node.is_some() {
+        return Err("--wait cannot be used with --node; run the command on that server".into());
     }
+    Ok(Command::TakeTurn { request: Request::TakeTurn { app, for_secs, reason, by: None }, wait })
 }
 
 fn join_targets(words: &[String]) -> Result<Vec<String>, String> {

@@ -66,9 +66,7 @@ fn dry_run(socket: &Path, config: &Path, job: &SyncJob) -> Result<String, String
     Ok(match (result.succeeded, last) {
         (true, Some(last)) => last.into(),
         (true, None) => "the handler printed nothing".into(),
-        (false, last) => {
-            format!("the handler failed ({}): {}", result.exit, last.unwrap_or("no output"))
-        }
+        (false, last) => format!("the handler failed ({}): {}", result.exit, last.unwrap_or("no output")),
     })
 }
 
@@ -99,9 +97,8 @@ fn supports_dry_run(program: &Path) -> bool {
 
 /// Whether the handler is one of picored's own, by its name and its first comment. These heed `PICORED_DRY_RUN`.
 pub fn is_shipped(handler: &delivery::Config) -> bool {
-    let Some(program) = handler.run.first().and_then(|path| fs::canonicalize(&**path).ok()) else {
-        return false;
-    };
+    let Some(path) = handler.run.first() else { return false };
+    let Ok(program) = fs::canonicalize(&**path) else { return false };
     let comment = format!("# {}: picored ", program.file_name().unwrap_or_default().display());
     let text = bytes(&program);
     // The first line names the interpreter.

@@ -80,13 +80,11 @@ fn by_getent(program: &str, host: &str) -> Option<Result<Vec<IpAddr>, String>> {
 const NOT_FOUND: i32 = 2;
 
 fn by_libc(host: &str) -> Result<Vec<IpAddr>, String> {
-    match (host, 0u16).to_socket_addrs() {
-        Ok(found) => Ok(found.map(|addr| addr.ip()).collect()),
-        Err(error) => {
-            let text = error.to_string();
-            Err(text.strip_prefix("failed to lookup address information: ").unwrap_or(&text).to_owned())
-        }
-    }
+    let found = (host, 0u16).to_socket_addrs().map_err(|error| {
+        let text = error.to_string();
+        text.strip_prefix("failed to lookup address information: ").unwrap_or(&text).to_owned()
+    })?;
+    Ok(found.map(|addr| addr.ip()).collect())
 }
 
 #[cfg(test)]

@@ -13,25 +13,20 @@ use mio::unix::pipe::Receiver;
 use rustix::process::{Pid, Signal};
 use signal_hook_mio::v1_0::Signals;
 
-use crate::agent::Agent;
-use crate::agent::LogEvent;
 use crate::agent::state::Saved;
+use crate::agent::{Agent, LogEvent};
 use crate::check::attempt;
 use crate::cli::client::{self, DaemonPaths};
 use crate::cli::stuck_daemon::{ANSWER_MAX, PROMPT_MAX, answers, end_hanging, hanging, silent, still_holds};
 use crate::cli::{complain, exit, fail};
 use crate::config::address::is_private;
 use crate::config::{self, Config};
-use crate::driver::disk::files;
-use crate::driver::disk::keyfile;
 use crate::driver::disk::lock::{self, Lock, StateLock};
 use crate::driver::disk::statefile::{Found, StateFile};
-use crate::driver::log::Level;
-use crate::driver::log::logwriter;
+use crate::driver::disk::{files, keyfile};
+use crate::driver::log::{self, Level, logwriter};
 use crate::driver::os::{clock, notify};
-use crate::driver::{
-    Driver, End, Failure, Opened, Poller, Reader, Reloader, Sources, children, log, program,
-};
+use crate::driver::{Driver, End, Failure, Opened, Poller, Reader, Reloader, Sources, children, program};
 use crate::membership::Target;
 use crate::rng::Seed;
 
@@ -144,29 +139,21 @@ fn open_files(config: &mut Config) -> Result<(StateLock, StateFile), u8> {
 fn open_log(config: &mut Config, log_hangs: bool) {
     if log_hangs {
         log::switch_to(&config.log);
-        complain(&format!(
-            "log.file {}: the disk hangs; logging resumes when it responds",
-            config.log.file.as_deref().unwrap_or_default()
-        ));
+        let file = config.log.file.as_deref().unwrap_or_default();
+        complain(&format!("log.file {file}: the disk hangs; logging resumes when it responds"));
     } else if let Err(error) = log::init(&config.log) {
         log::init_unopened(&config.log);
         // No valid configuration has these values, so the next reload sees a change and tries the file again.
         let file = config.log.file.take().unwrap_or_default();
         config.log.max_size = 0;
-        log::event(
-            Level::Warn,
-            LogEvent::LogFailed,
-            &[("file", &file)],
-            &format_args!("{error}; logging to standard error"),
-        );
+        let text = format!("{error}; logging to standard error");
+        log::event(Level::Warn, LogEvent::LogFailed, &[("file", &file)], &text);
         complain(&format!("log.file {file}: {error}; nothing is logged there until you fix this"));
     }
     if std::process::id() == 1 {
-        log::warn(
-            LogEvent::NoInit,
-            &"picored is process 1 and does not reap orphaned processes; run it under an \
-             init, for example with docker run --init",
-        );
+        let text = "picored is process 1 and does not reap orphaned processes; run it under an init, for \
+             example with docker run --init";
+        log::warn(LogEvent::NoInit, &text);
     }
 }
 
@@ -320,13 +307,9 @@ fn start_detached(config_path: &OsStr) -> io::Result<Child> {
     for name in notify::VARIABLES {
         command.env_remove(name);
     }
-    command
-        .arg0(program::path())
-        .args([OsStr::new(DAEMON), config_path])
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped()) // read only during start-up
-        .spawn()
+    command.arg0(program::path()).args([OsStr::new(DAEMON), config_path]);
+    // Standard error is read only during start-up.
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()
 }
 
 /// Prints start-up errors, so that cron mails them.

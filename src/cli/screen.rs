@@ -72,9 +72,8 @@ pub fn pinged(all: &[Pinged], colour: bool) -> String {
         answer(&mut table, pinged.tcp_ms, "");
     }
     let mut out = table.render(colour);
-    all.iter()
-        .filter_map(|pinged| pinged.problem.as_deref())
-        .for_each(|problem| paragraph(&mut out, problem));
+    let problems = all.iter().filter_map(|pinged| pinged.problem.as_deref());
+    problems.for_each(|problem| paragraph(&mut out, problem));
     out
 }
 

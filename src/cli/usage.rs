@@ -35,12 +35,8 @@ pub fn help(command: Option<Help>) -> String {
 pub fn commands() -> impl Iterator<Item = Help> {
     include_str!("help.txt").trim_end().split(SEPARATOR).skip(1).filter_map(|entry| {
         let mut parts = entry.splitn(4, ['\t', '\n']);
-        Some(Help {
-            name: parts.next()?,
-            arguments: parts.next()?,
-            summary: parts.next()?,
-            text: parts.next()?,
-        })
+        let mut next = || parts.next();
+        Some(Help { name: next()?, arguments: next()?, summary: next()?, text: next()? })
     })
 }
 

@@ -211,7 +211,6 @@ fn is_running(instance: &Instance) -> bool {
 
 /// Whether a safety rule keeps a running instance published although it is in maintenance.
 fn is_kept_in_maint(instance: &Instance) -> bool {
-    is_running(instance)
-        && instance.published
-        && (instance.state == AppState::Maint || instance.withdrawn_by.is_some())
+    let is_in_maint = instance.state == AppState::Maint || instance.withdrawn_by.is_some();
+    is_running(instance) && instance.published && is_in_maint
 }

@@ -95,10 +95,8 @@ fn read_host_port(text: &str) -> Result<(Host<'_>, Option<u16>), String> {
     }
     let Some((before, digits)) = text.rsplit_once(':') else { return Ok((host(text)?, None)) };
     if before.contains(':') {
-        return Err(format!(
-            "{} is not an address; IPv6 with a port is written [2001:db8::7]:7946",
-            quoted(text)
-        ));
+        let text = quoted(text);
+        return Err(format!("{text} is not an address; IPv6 with a port is written [2001:db8::7]:7946"));
     }
     Ok((host(before)?, Some(port(digits)?)))
 }
@@ -214,10 +212,8 @@ pub fn literal(text: &str, default_port: Option<u16>) -> Result<Literal, String>
 /// The target of a tcp check.
 pub fn tcp(text: &str) -> Result<Literal, String> {
     if let Some((scheme, _)) = text.split_once("://") {
-        return Err(format!(
-            "write it without {}, as in \"127.0.0.1:5432\"",
-            quoted(&format!("{scheme}://"))
-        ));
+        let prefix = quoted(&format!("{scheme}://"));
+        return Err(format!("write it without {prefix}, as in \"127.0.0.1:5432\""));
     }
     literal(text, None)
 }

@@ -179,19 +179,14 @@ fn target(report: &mut Report, spot: &Spot<'_>, section: &Section<'_>, server: S
     let mut kinds = KINDS.into_iter().filter(|kind| section.is_set(kind));
     let Some(kind) = kinds.next() else {
         if matches!(spot.value.kind, Kind::Object(_)) {
-            report.at(
-                spot,
-                "checks nothing: one of \"http\", \"https\", \"tcp\", \"unix\" or \"exec\" is needed",
-            );
+            let text = "checks nothing: one of \"http\", \"https\", \"tcp\", \"unix\" or \"exec\" is needed";
+            report.at(spot, text);
         }
         return None;
     };
     for other in kinds {
-        section.reject(
-            report,
-            other,
-            &format!("this check already has \"{kind}\"; make it a separate check"),
-        );
+        let text = format!("this check already has \"{kind}\"; make it a separate check");
+        section.reject(report, other, &text);
     }
     for key in CHECK.iter().filter(|key| !key.is_for(kind) && section.is_set(key.name)) {
         let text = format!("applies only to {} checks; this one is \"{kind}\"", key.only.join(" and "));
@@ -207,10 +202,8 @@ fn target(report: &mut Report, spot: &Spot<'_>, section: &Section<'_>, server: S
             let text = section.text(report, "tcp")?;
             let Literal { addr, is_localhost } =
                 section.parsed(report, "tcp", server.fill(text).and_then(|text| address::tcp(&text)))?;
-            report.show(
-                "tcp",
-                if is_localhost { format!("localhost:{}", addr.port()) } else { addr.to_string() },
-            );
+            let shown = if is_localhost { format!("localhost:{}", addr.port()) } else { addr.to_string() };
+            report.show("tcp", shown);
             Some(if is_localhost { Target::Localhost(addr.port()) } else { Target::Tcp(addr) })
         }
         "unix" => section.text(report, "unix").map(|path| Target::Unix(path.into())),

@@ -214,10 +214,8 @@ fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
         root.reject(report, "allow", "is an empty list; leave it out to allow all sources");
     }
     if !networks.is_empty() {
-        report.show_list(
-            "allow",
-            networks.iter().map(|network| format!("{}/{}", network.addr, network.prefix)),
-        );
+        let shown = networks.iter().map(|network| format!("{}/{}", network.addr, network.prefix));
+        report.show_list("allow", shown);
     }
     networks
 }

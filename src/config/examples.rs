@@ -12,11 +12,9 @@ pub fn note(report: &mut Report, file: &Value<'_>) {
     look(file, "", &mut found);
     for (at, path, text) in &found {
         if let Some(trace) = trace_of_pasting(text) {
-            report.note(
-                *at,
-                path,
-                format!("has {trace}; was it pasted from a word processor or a web page? Type it anew"),
-            );
+            let text =
+                format!("has {trace}; was it pasted from a word processor or a web page? Type it anew");
+            report.note(*at, path, text);
         }
     }
     found.retain(|(.., text)| text.contains(NAME));
@@ -25,16 +23,14 @@ pub fn note(report: &mut Report, file: &Value<'_>) {
         0 => String::new(),
         n => format!(", and so do {n} more places"),
     };
-    report.note(
-        *at,
-        path,
-        format!("{} still uses the placeholder {NAME}{others}: write your own domain", quoted(text)),
-    );
+    let text = format!("{} still uses the placeholder {NAME}{others}: write your own domain", quoted(text));
+    report.note(*at, path, text);
 }
 
 fn trace_of_pasting(text: &str) -> Option<&'static str> {
     let is_wrapped = |start, end| text.len() > 2 && text.starts_with(start) && text.ends_with(end);
     let begins_with_dash = text.starts_with(['\u{2010}', '\u{2011}', '–', '—', '\u{2212}']);
+    let is_autolink = is_wrapped('<', '>') && text.contains(['@', ':']) && !text.contains(' ');
     Some(match () {
         () if text.contains(['\u{a0}', '\u{202f}', '\u{2007}']) => "a no-break space",
         () if text.contains(['\u{ad}', '\u{200b}', '\u{200e}', '\u{2060}', '\u{feff}']) => {
@@ -45,11 +41,7 @@ fn trace_of_pasting(text: &str) -> Option<&'static str> {
             "a typographic dash instead of -"
         }
         () if text.contains("](http") || text.contains("](mailto:") => "a Markdown link",
-        () if is_wrapped('`', '`')
-            || (is_wrapped('<', '>') && text.contains(['@', ':']) && !text.contains(' ')) =>
-        {
-            "Markdown's marks around it"
-        }
+        () if is_wrapped('`', '`') || is_autolink => "Markdown's marks around it",
         () => return None,
     })
 }

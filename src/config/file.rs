@@ -66,10 +66,7 @@ impl Value<'_> {
     }
 
     pub fn text(&self) -> Option<&str> {
-        match &self.kind {
-            Kind::Text(text) => Some(text),
-            _ => None,
-        }
+        if let Kind::Text(text) = &self.kind { Some(text) } else { None }
     }
 }
 
@@ -176,6 +173,8 @@ fn advice<'a>(message: &'a str, line: &str, before: &str, rest: &str) -> &'a str
     let is_in_string = message.contains("string") && !message.starts_with("key must")
         || message.starts_with("invalid escape");
     let comment = |text: &str| ["//", "#", "/*"].into_iter().any(|mark| text.starts_with(mark));
+    let is_special_space = |c: char| !c.is_ascii() && (c.is_whitespace() || "\u{200b}\u{feff}".contains(c));
+    let follows_digit = before.ends_with(|c: char| c.is_ascii_digit());
     if !is_in_string && (comment(rest) || comment(line.trim_start())) {
         "JSON has no comments; use a key that starts with //, such as \"// note\": \"…\""
     } else if message.starts_with("EOF while parsing a string") {
@@ -190,15 +189,11 @@ fn advice<'a>(message: &'a str, line: &str, before: &str, rest: &str) -> &'a str
         "a backslash within a string is written twice: \\\\"
     } else if rest.starts_with(['“', '”', '„', '«', '»', '‘', '’', '\'', '`']) {
         "wrong kind of quotes; put strings and keys in plain double quotes (\")"
-    } else if rest
-        .starts_with(|c: char| !c.is_ascii() && (c.is_whitespace() || "\u{200b}\u{feff}".contains(c)))
-    {
+    } else if rest.starts_with(is_special_space) {
         "this is a special space character, perhaps pasted from a web page; type a normal space"
     } else if rest.starts_with(['}', ']', ',']) && before.ends_with(',') {
         "extra comma; remove it"
-    } else if rest.starts_with(|c: char| c.is_ascii_alphabetic())
-        && before.ends_with(|c: char| c.is_ascii_digit())
-    {
+    } else if follows_digit && rest.starts_with(|c: char| c.is_ascii_alphabetic()) {
         "a number with a unit needs double quotes, such as \"10s\""
     } else if message.starts_with("expected `,` or") {
         "expected a comma or the closing bracket; is a comma missing before this?"

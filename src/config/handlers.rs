@@ -208,11 +208,7 @@ fn events(report: &mut Report, section: &Section<'_>, mode: Mode) -> (Vec<EventK
 }
 
 /// The events that the list at `spot` names.
-fn chosen<E: Named + PartialEq>(
-    report: &mut Report,
-    spot: &Spot<'_>,
-    words: &'static [&'static str],
-) -> Vec<E> {
+fn chosen<E: Named + PartialEq>(report: &mut Report, spot: &Spot<'_>, words: &[&'static str]) -> Vec<E> {
     let mut events = Vec::new();
     let items = spot.list(report);
     for spot in items.iter().flatten() {

@@ -25,17 +25,11 @@ pub fn read(report: &mut Report, section: &Section<'_>, secrets_allowed: &Result
         // RFC 9110, 5.6.2.
         let is_token = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
         if name.is_empty() || !name.bytes().all(is_token) {
-            report.problem(
-                at,
-                &spot.path,
-                "a header's name has letters, digits and hyphens, as in \"X-Token\"",
-            );
+            let text = "a header's name has letters, digits and hyphens, as in \"X-Token\"";
+            report.problem(at, &spot.path, text);
         } else if RESERVED.contains(&&*name.to_ascii_lowercase()) {
-            report.problem(
-                at,
-                &header.path,
-                "cannot be set; for the site's name, use \"host\" or the https URL",
-            );
+            let text = "cannot be set; for the site's name, use \"host\" or the https URL";
+            report.problem(at, &header.path, text);
         } else if let Some(value) = header.value.text()
             && !value.contains(char::is_control)
         {

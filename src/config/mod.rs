@@ -34,6 +34,8 @@ mod web_check;
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 
+use serde_json::Value;
+
 use crate::agent;
 use file::Spot;
 use nodes::{Node, Nodes};
@@ -123,12 +125,8 @@ impl Server {
             (app.check.name.clone(), addrs.unwrap_or(&gossip).clone())
         };
         let apps = agent.apps.iter().filter(|app| app.check.is_served()).map(of_app).collect();
-        Self {
-            name: entry.name.into(),
-            gossip: entry.gossip,
-            apps,
-            addrs: [&agent.publish[..], &gossip].concat(),
-        }
+        let addrs = [&agent.publish[..], &gossip].concat();
+        Self { name: entry.name.into(), gossip: entry.gossip, apps, addrs }
     }
 
     pub fn addresses(&self, app: &str) -> &[IpAddr] {
@@ -170,11 +168,7 @@ impl Config {
 }
 
 /// Returns the settings of a valid file with all defaults filled in and without secrets.
-pub fn effective_values(
-    text: &str,
-    default_node: &str,
-    read_secret: ReadSecret<'_>,
-) -> Option<serde_json::Value> {
+pub fn effective_values(text: &str, default_node: &str, read_secret: ReadSecret<'_>) -> Option<Value> {
     let mut value = file::parse(text).ok()?;
     let mut report = Report::default();
     sites::expand(&mut report, &mut value);

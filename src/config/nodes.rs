@@ -66,11 +66,10 @@ impl<'v> Nodes<'v> {
 
     /// The error for a machine called `name`, if the file has entries but none for it.
     pub fn unlisted(&self, name: &str) -> Option<String> {
-        let advice = match self.names().find(|other| Target::are_alike(other, name)) {
+        let advice = match self.names().find(|other| Target::are_alike(other, name)).map(quoted) {
             Some(alike) => {
                 format!(
-                    "if this is {}, set \"node\" in this machine's copy, or rename the entry {0}",
-                    quoted(alike)
+                    "if this is {alike}, set \"node\" in this machine's copy, or rename the entry {alike}"
                 )
             }
             None => "add it, change the host name, or set \"node\" in this machine's copy".into(),

@@ -49,10 +49,8 @@ impl<'v> Spot<'v> {
     /// Returns a string that can be passed to a program, or reports a problem.
     pub fn argument(&self, report: &mut Report) -> Option<&'v str> {
         let text = self.string(report)?;
-        report.ok(
-            self,
-            if text.contains('\0') { Err("must not contain a NUL character".into()) } else { Ok(text) },
-        )
+        let is_valid = !text.contains('\0');
+        report.ok(self, if is_valid { Ok(text) } else { Err("must not contain a NUL character".into()) })
     }
 
     /// Returns a string of 1 to `max` bytes without control characters, or reports a problem.
@@ -305,7 +303,7 @@ fn too_many(count: usize, what: &str, max: usize) -> String {
 }
 
 /// One of `words`.
-pub fn word(report: &mut Report, spot: &Spot<'_>, words: &'static [&'static str]) -> Option<&'static str> {
+pub fn word(report: &mut Report, spot: &Spot<'_>, words: &[&'static str]) -> Option<&'static str> {
     let Some(text) = spot.value.text() else {
         report.wrong_type(spot, &format!("one of \"{}\"", words.join("\", \"")));
         return None;

@@ -26,11 +26,8 @@ fn of_section(report: &mut Report, section: &Section<'_>, apps: &[AppConfig]) ->
                 report.problem(at, &spot.path, format!("{what} reserved by picored; choose another name"));
             }
             Usage::Collides => {
-                report.note(
-                    at,
-                    &spot.path,
-                    "is a tag that picored uses itself, so it is left out; choose another name",
-                );
+                let text = "is a tag that picored uses itself, so it is left out; choose another name";
+                report.note(at, &spot.path, text);
             }
             Usage::Free if name.is_empty() || name.chars().any(char::is_control) => {
                 report.problem(at, &spot.path, "is not a valid tag name");

@@ -114,16 +114,8 @@ pub fn verify(text: &str) -> Result<Verify, String> {
     let target = if has_scheme(text, "https") { Target::Http(https(&url)?.into()) } else { witness(&url)? };
     let port = target.addr().map_or(0, |addr| addr.port());
     let Target::Http(http) = target else { return Ok(Verify::Tcp { port }) };
-    let http = std::rc::Rc::unwrap_or_clone(http);
-    Ok(Verify::Http {
-        port,
-        host: None,
-        path: http.path,
-        status: Vec::new(),
-        body: Body::Any,
-        extras: http.extras,
-        tls: http.tls,
-    })
+    let HttpTarget { path, extras, tls, .. } = std::rc::Rc::unwrap_or_clone(http);
+    Ok(Verify::Http { port, host: None, path, status: Vec::new(), body: Body::Any, extras, tls })
 }
 
 const HTTPS_PORT: u16 = 443;

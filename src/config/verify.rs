@@ -77,24 +77,16 @@ fn as_checked(verify: Verify, checks: &[CheckConfig]) -> Verify {
         }
         Verify::Http { port, path, status, body, tls, .. } => {
             let alike = requests.clone().filter(|(_, http)| http.tls.is_some() == tls.is_some());
-            if let Some((_, http)) =
-                alike.clone().filter(|it| it.1.path == path).min_by_key(|it| it.0 != port)
-            {
+            let same_path = alike.clone().filter(|it| it.1.path == path);
+            if let Some((_, http)) = same_path.min_by_key(|it| it.0 != port) {
                 return of_check(port, http);
             }
             // The headers of an https check are never sent in the clear.
             let extras = alike.clone().find(|it| it.0 == port).map(|(_, http)| extras_at(port, http));
             let named = alike.chain(requests).find(|(_, http)| site(http).is_some()).map(|(_, http)| http);
             let tls = tls.map(|own| of_probe(named.and_then(|http| http.tls.as_deref()).unwrap_or(&own)));
-            Verify::Http {
-                port,
-                host: named.and_then(site),
-                path,
-                status,
-                body,
-                extras: extras.unwrap_or_default(),
-                tls,
-            }
+            let host = named.and_then(site);
+            Verify::Http { port, host, path, status, body, extras: extras.unwrap_or_default(), tls }
         }
     }
 }

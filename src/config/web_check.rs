@@ -24,9 +24,8 @@ impl Server<'_> {
     /// Replaces `{addr}`. An IPv6 address gets brackets in a URL and before a port.
     pub fn fill(self, text: &str) -> Result<String, String> {
         let Some((before, after)) = text.split_once(ADDR) else { return Ok(text.into()) };
-        let addr = self
-            .addr
-            .ok_or("{addr} needs this server's address; set \"publish\", or list it in \"nodes\"")?;
+        let missing = "{addr} needs this server's address; set \"publish\", or list it in \"nodes\"";
+        let addr = self.addr.ok_or(missing)?;
         let has_brackets = addr.is_ipv6() && (before.ends_with("//") || after.starts_with(':'));
         let (open, close) = if has_brackets { ("[", "]") } else { ("", "") };
         Ok(format!("{before}{open}{addr}{close}{}", after.replace(ADDR, &addr.to_string())))
@@ -36,11 +35,8 @@ impl Server<'_> {
 pub fn http(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> Option<Target> {
     let host = section.text(report, "host");
     if let Some(text) = host.filter(|text| text.bytes().any(|b| !b.is_ascii_graphic() || b == b'/')) {
-        section.reject(
-            report,
-            "host",
-            &format!("{} is not a Host header, as in \"www.example.com\"", quoted(text)),
-        );
+        let text = format!("{} is not a Host header, as in \"www.example.com\"", quoted(text));
+        section.reject(report, "host", &text);
     }
     let mut target = request(report, section, server, "http")?;
     target.host = host.map_or(target.host, Into::into);
@@ -54,11 +50,8 @@ pub fn https(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> 
         ["ca_file", "client_cert"].map(|key| section.text(report, key).map(Into::into));
     let any_certificate = section.flag(report, "any_certificate");
     if any_certificate {
-        section.reject(
-            report,
-            "ca_file",
-            "cannot be combined with \"any_certificate\"; use only one of them",
-        );
+        let text = "cannot be combined with \"any_certificate\"; use only one of them";
+        section.reject(report, "ca_file", text);
     }
     let mut target = request(report, section, server, "https")?;
     if let Some(text) = section.text(report, "address") {

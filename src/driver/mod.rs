@@ -31,7 +31,7 @@ use crate::agent::{Action, Agent, ClientId, LogEvent};
 use crate::check::https::Trusted;
 use crate::delivery::Signal;
 use crate::limits::{PACKET_IN_MAX, PACKET_OUT_MAX, PACKETS_PER_TURN};
-use crate::membership;
+use crate::membership::Action::{Resolve, StreamClose, StreamOpen, StreamSend};
 use crate::time::{Instant, earliest};
 use children::Child;
 use disk::Disk;
@@ -452,14 +452,10 @@ impl Driver {
 
     fn perform(&mut self, now: Instant, action: Action) {
         match action {
-            Action::Membership(membership::Action::StreamOpen { id, to }) => self.open_stream(now, id, to),
-            Action::Membership(membership::Action::StreamSend { id, bytes }) => {
-                self.send_stream(now, id, &bytes)
-            }
-            Action::Membership(membership::Action::StreamClose { id }) => self.close_stream(now, id),
-            Action::Membership(membership::Action::Resolve { id, host }) => {
-                self.start_resolve(now, id, &host)
-            }
+            Action::Membership(StreamOpen { id, to }) => self.open_stream(now, id, to),
+            Action::Membership(StreamSend { id, bytes }) => self.send_stream(now, id, &bytes),
+            Action::Membership(StreamClose { id }) => self.close_stream(now, id),
+            Action::Membership(Resolve { id, host }) => self.start_resolve(now, id, &host),
             Action::Attempt { id, target, timeout } => self.start_attempt(now, id, target, timeout),
             Action::AttemptAbort { id } => self.abort_attempt(id, Signal::Term),
             Action::AttemptKill { id } => self.abort_attempt(id, Signal::Kill),

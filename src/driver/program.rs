@@ -65,11 +65,9 @@ pub fn replace(program: Program, path: &Path) -> io::Error {
     let error = exec(path, path);
     // The failed exec has reset SIGPIPE, which would kill the process if the log's reader is gone.
     core::mem::forget(Signals::new([Signal::PIPE.as_raw()]));
-    log::error(
-        LogEvent::RestartFailed,
-        &format_args!("{}: {error}; restarting the current version instead", path.display()),
-    );
-    super::log::finish();
+    let text = format!("{}: {error}; restarting the current version instead", path.display());
+    log::error(LogEvent::RestartFailed, &text);
+    log::finish();
     exec(Path::new(RUNNING), path)
 }
 

@@ -101,7 +101,7 @@ impl Sources {
             Break(interrupt) => return Ok(waiting.end(interrupt)),
         };
         let local = sockets.local;
-        let advertise = match waiting.wait_for(|| Ok(find_advertise(config.advertise, local, join)))? {
+        let advertise = match waiting.wait_for(|| Ok(find_advertise(config, local, join)))? {
             Continue(advertise) => advertise,
             Break(interrupt) => return Ok(waiting.end(interrupt)),
         };
@@ -144,23 +144,17 @@ fn bind_once(bind: &[SocketAddr]) -> Result<Result<Sockets, String>, Failure> {
 const IPV4_COMES_WITHIN: Duration = Duration::from_secs(60);
 
 /// Returns the address to advertise, or the reason why there is none yet.
-fn find_advertise(
-    configured: Option<SocketAddr>,
-    local: SocketAddr,
-    join: &[Target],
-) -> Result<SocketAddr, String> {
-    if let Some(addr) = configured {
+fn find_advertise(config: &Config, local: SocketAddr, join: &[Target]) -> Result<SocketAddr, String> {
+    if let Some(addr) = config.advertise {
         return Ok(if addr.port() == 0 { SocketAddr::new(addr.ip(), local.port()) } else { addr });
     }
     let found = advertise::find_advertise(local, join);
     let is_ipv6_only =
         local.ip().is_unspecified() && advertise::default_advertise(local).is_some_and(|at| at.is_ipv6());
     if is_ipv6_only && clock::now().since(clock::started()) < IPV4_COMES_WITHIN {
-        return Err(
-            "no address to advertise yet: only IPv6 has a default route; waiting for IPv4 until one minute \
-             after boot (set \"advertise\" to skip this)"
-                .into(),
-        );
+        let why = "no address to advertise yet: only IPv6 has a default route; waiting for IPv4 until one minute \
+             after boot (set \"advertise\" to skip this)";
+        return Err(why.into());
     }
     found
         .ok_or_else(|| "no address to advertise: no default route (yet), and \"advertise\" is not set".into())
@@ -232,10 +226,7 @@ impl<'a> Waiting<'a> {
                 Err(why) => why,
             };
             if !core::mem::replace(&mut is_logged, true) {
-                log::warn(
-                    LogEvent::Waiting,
-                    &format_args!("{why}; trying again every {} s", RETRY.as_secs()),
-                );
+                log::warn(LogEvent::Waiting, &format!("{why}; trying again every {} s", RETRY.as_secs()));
                 self.notify.status(&format!("waiting: {why}"));
             }
             if let Some(interrupt) = self.sleep(&why)? {

@@ -64,10 +64,8 @@ impl CertificateFile {
             return Err(self.complaint(&why));
         }
         let mut bytes = Vec::with_capacity(size as usize);
-        (&self.file)
-            .take(size)
-            .read_to_end(&mut bytes)
-            .map_err(|error| self.complaint(&error_text(&error)))?;
+        let read = (&self.file).take(size).read_to_end(&mut bytes);
+        read.map_err(|error| self.complaint(&error_text(&error)))?;
         let contents = Contents::parse(bytes);
         match contents.certificates.is_empty() {
             true => Err(self.complaint(contents.certificate_flaw.unwrap_or(NONE))),

@@ -64,11 +64,10 @@ fn run() -> Result<String, Outcome> {
     let mut session = session(&target, provider, trust.clone(), client_cert.clone())?;
     let outcome = ask(&mut session, &target, timeout).unwrap_or_else(|failure| failure);
     let text = outcome.text();
+    let lacks_client_cert = client_cert.is_missed() && !tls.is_probe;
     let outcome = match &outcome {
         _ if outcome.passed() && !tls.any_certificate => with_expiry(outcome, &session),
-        Outcome::Fail(_) | Outcome::Wrong(_) | Outcome::NoStatus(_)
-            if client_cert.is_missed() && !tls.is_probe =>
-        {
+        Outcome::Fail(_) | Outcome::Wrong(_) | Outcome::NoStatus(_) if lacks_client_cert => {
             let kind = if matches!(outcome, Outcome::Wrong(_)) { Outcome::Wrong } else { Outcome::Fail };
             kind(format!("{text}; the server asks for a client certificate: set \"client_cert\"").into())
         }
@@ -132,11 +131,10 @@ fn ask(session: &mut ClientConnection, target: &HttpTarget, timeout: Duration) -
         (Ok(Outcome::Wrong(text)), Some(to)) => Ok(Outcome::Wrong(
             format!("{text}, a redirect to {}; check a page that does not redirect", hidden(to)).into(),
         )),
-        (Ok(outcome), _) => Ok(outcome),
-        (Err(error), _) if error.kind() == ErrorKind::TimedOut => {
-            Err(fail(format!("no answer within {within}")))
-        }
-        (Err(error), _) => Err(explain(&error, target)),
+        (outcome, _) => outcome.map_err(|error| match error.kind() {
+            ErrorKind::TimedOut => fail(format!("no answer within {within}")),
+            _ => explain(&error, target),
+        }),
     }
 }
 

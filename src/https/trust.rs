@@ -105,9 +105,7 @@ impl Trust {
         let parsed = ParsedCertificate::try_from(own).map_err(|error| refuse(flaw(&error)))?;
         let hash = store.hash(own, others, now.as_secs());
         if !hash.as_ref().is_some_and(|hash| self.remembers(hash, now.as_secs())) {
-            let roots = store
-                .roots_for(own, &chain, now.as_secs())
-                .map_err(|why| Outcome::NoResources(why.into()))?;
+            let roots = store.roots_for(own, &chain, now.as_secs()).map_err(crate::untried)?;
             // A self-signed certificate mostly claims to be a CA. rustls does not allow that for a server's own.
             if !roots.is_listed {
                 let all = self.algorithms.all;
@@ -139,12 +137,7 @@ impl Store {
         Some(base64::encode(hash.finish().as_ref()))
     }
 
-    fn roots_for(
-        &self,
-        own: &CertificateDer<'_>,
-        chain: &[Certificate<'_>],
-        now: u64,
-    ) -> Result<Roots, String> {
+    fn roots_for(&self, own: &[u8], chain: &[Certificate<'_>], now: u64) -> Result<Roots, String> {
         let contents = self.file.read()?;
         let flaw = contents.certificate_flaw.filter(|_| !self.is_system);
         let mut left_out = flaw.map(|flaw| format!("its issuer is not in \"ca_file\", which {flaw}"));
@@ -160,7 +153,8 @@ impl Store {
                 (from, until) = (from.max(root.not_before), until.min(root.not_after));
             }
         }
-        Ok(Roots { in_date, period: from..=until, is_listed: contents.certificates.contains(own), left_out })
+        let is_listed = contents.certificates.iter().any(|der| **der == *own);
+        Ok(Roots { in_date, period: from..=until, is_listed, left_out })
     }
 
     fn explain(&self, error: &Error, chain: &[Certificate<'_>], roots: &Roots) -> String {
@@ -229,12 +223,11 @@ fn flaw(error: &Error) -> String {
 }
 
 fn check_dates(certificate: &Certificate<'_>, now: u64) -> Result<(), String> {
+    let &Certificate { not_before, not_after, .. } = certificate;
     match now {
-        _ if now > certificate.not_after => {
-            Err(format!("expired on {}; renew it", date(certificate.not_after)))
-        }
-        _ if now < certificate.not_before => {
-            Err(format!("is not valid before {}; check this machine's clock", date(certificate.not_before)))
+        _ if now > not_after => Err(format!("expired on {}; renew it", date(not_after))),
+        _ if now < not_before => {
+            Err(format!("is not valid before {}; check this machine's clock", date(not_before)))
         }
         _ => Ok(()),
     }

@@ -27,17 +27,13 @@ pub fn dry_runs(report: &mut Report, config: &Config) {
             );
             continue;
         }
-        let apps = if handler.mode.publishes() || handler.mode == Mode::Fence {
-            &handler.apps[..]
-        } else {
-            &["".into()]
-        };
+        let is_per_app = handler.mode.publishes() || handler.mode == Mode::Fence;
+        let apps = if is_per_app { &handler.apps[..] } else { &["".into()] };
         for app in apps {
             match wanted(config, status.as_ref(), app) {
                 set if set.is_empty() && handler.mode.publishes() => {
-                    report.note(&format!(
-                        "not tried for {app}, because no address is known; list the servers in \"nodes\""
-                    ));
+                    let advice = "list the servers in \"nodes\"";
+                    report.note(&format!("not tried for {app}, because no address is known; {advice}"));
                 }
                 _ if report.failures >= FAILURES_MAX => return,
                 set => dry_run(report, config, handler, app, &set),
@@ -86,16 +82,14 @@ fn wanted(config: &Config, status: Option<&Status>, app: &str) -> Vec<Address> {
     let instances = || shown.into_iter().flat_map(|app| &app.instances);
     let address = |node: &str, addr: IpAddr| Address { addr, node: node.into() };
     let mut set = Vec::new();
-    for server in
-        config.servers.iter().filter(|it| instances().all(|seen| seen.node != *it.name || seen.published))
-    {
+    let is_wanted = |name: &str| instances().all(|seen| seen.node != name || seen.published);
+    for server in config.servers.iter().filter(|it| is_wanted(&it.name)) {
         set.extend(server.addresses(app).iter().map(|&addr| address(&server.name, addr)));
     }
     if config.servers.is_empty() {
         for instance in instances().filter(|it| it.published) {
-            set.extend(
-                instance.addrs.iter().filter_map(|addr| Some(address(&instance.node, addr.parse().ok()?))),
-            );
+            let addrs = instance.addrs.iter().filter_map(|addr| addr.parse().ok());
+            set.extend(addrs.map(|addr| address(&instance.node, addr)));
         }
     }
     if config.servers.is_empty() && shown.is_none() {
@@ -103,9 +97,8 @@ fn wanted(config: &Config, status: Option<&Status>, app: &str) -> Vec<Address> {
         let addrs = joined.chain(config.agent.publish.iter().copied());
         set.extend(addrs.map(|addr| address(&addr.to_string(), addr)));
     }
-    if let Some(backup) =
-        config.agent.apps.iter().find(|it| *it.check.name == *app).and_then(|it| it.policy.backup.as_ref())
-    {
+    let configured = config.agent.apps.iter().find(|it| *it.check.name == *app);
+    if let Some(backup) = configured.and_then(|it| it.policy.backup.as_ref()) {
         let mut nodes: Vec<Box<str>> = Vec::new();
         for node in backup.prefer.iter().map(|it| &**it).chain(set.iter().map(|it| &*it.node)) {
             let is_new = set.iter().any(|it| *it.node == *node) && nodes.iter().all(|it| **it != *node);

@@ -39,12 +39,10 @@ pub fn become_user(report: &mut Report, config: &Path, named: Option<&str>) -> O
 /// Returns the user that the supervisor starts picored as, if it names one.
 fn supervisor(report: &mut Report) -> Option<String> {
     if let Some((user, file)) = ask("crontabs '^[*].*picored.*--cron'").split_once(' ') {
+        let advice = "Install and start cron, or picored will not come back after a reboot.";
         match ask("cron_runs && echo yes") == "yes" {
             true => report.ok(&format!("cron starts picored as {user} ({file})")),
-            false => report.fail(
-                &format!("{file} has picored's line, but cron is not running"),
-                "Install and start cron, or picored will not come back after a reboot.",
-            ),
+            false => report.fail(&format!("{file} has picored's line, but cron is not running"), advice),
         }
         return Some(user.into());
     }

@@ -33,10 +33,8 @@ pub fn peers(report: &mut Report, config: &Config, must_listen: bool) {
         };
         let Ok(Some(addr)) = found else {
             report.begin(Test::Port, "");
-            report.fail(
-                &format!("{}: the name has no address", target_text(target)),
-                "Correct it in \"join\".",
-            );
+            let text = format!("{}: the name has no address", target_text(target));
+            report.fail(&text, "Correct it in \"join\".");
             continue;
         };
         let is_own_port = config.bind.iter().any(|it| it.port() == addr.port());
@@ -51,20 +49,17 @@ pub fn peers(report: &mut Report, config: &Config, must_listen: bool) {
         );
         match TcpStream::connect_timeout(&addr, PING_TIME_MAX) {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused && !must_listen => {
-                report.note(&format!(
-                    "{addr} refuses connections: picored is not running there, or a firewall rejects them"
-                ));
+                let why = "picored is not running there, or a firewall rejects them";
+                report.note(&format!("{addr} refuses connections: {why}"));
             }
             Err(error) => {
                 report.fail(&format!("{addr} over TCP: {}", blocking::why(&error, PING_TIME_MAX)), &open)
             }
-            Ok(_) if answers_ping(config, addr).is_ok() => {
-                report.ok(&format!("{addr} answers over TCP and UDP"))
-            }
-            Ok(_) => {
+            Ok(_) if answers_ping(config, addr).is_err() => {
                 let advice = format!("{open} If it is open, compare \"keys\" and \"label\" on both.");
                 report.fail(&format!("{addr} answers over TCP, but not over UDP"), &advice);
             }
+            Ok(_) => report.ok(&format!("{addr} answers over TCP and UDP")),
         }
     }
 }
@@ -89,12 +84,10 @@ fn answers_ping(config: &Config, addr: SocketAddr) -> io::Result<()> {
 /// `doctor --listen`: stands in for a daemon that is not running yet, so that the others can test this server's port.
 pub fn listen(path: &Path, is_staged: bool) -> u8 {
     let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
+    let failed = |error| format!("cannot listen at the gossip port: {}", blocking::why(&error, LISTEN_MAX));
     let bind = |config: Config| {
-        let sockets = UdpSocket::bind(&config.bind[..])
-            .and_then(|udp| Ok((TcpListener::bind(udp.local_addr()?)?, udp)));
-        sockets.map_err(|error| {
-            format!("cannot listen at the gossip port: {}", blocking::why(&error, LISTEN_MAX))
-        })
+        let udp = UdpSocket::bind(&config.bind[..]).map_err(failed)?;
+        Ok((udp.local_addr().and_then(TcpListener::bind).map_err(failed)?, udp))
     };
     let (tcp, udp) = match loaded.map_err(|error| error.text("")).and_then(|(config, _)| bind(config)) {
         Ok(sockets) => sockets,

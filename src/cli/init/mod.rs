@@ -158,9 +158,8 @@ impl<'a> Provider<'a> {
         let lexicon =
             dns.strip_prefix("lexicon:").or(LEXICON.iter().any(|(name, _)| *name == dns).then_some(dns));
         let own = PROVIDERS.into_iter().find(|(name, ..)| *name == lexicon.unwrap_or(dns));
-        let is_name = |name: &&str| {
-            !name.is_empty() && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit())
-        };
+        let is_of_name = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+        let is_name = |name: &&str| !name.is_empty() && name.bytes().all(is_of_name);
         match (own, lexicon.filter(is_name)) {
             (Some((handler, secret, source)), None) => {
                 Ok(Self { handler, lexicon: None, secrets: secret.into(), source: source.into() })
@@ -290,12 +289,11 @@ fn each(all: &[Site]) -> Result<(String, Site), String> {
 fn checked(sites: &[Site]) -> Result<&Site, &'static str> {
     let mut plain = sites.iter().filter(|site| !site.name.starts_with('*'));
     let mut pages = plain.clone().filter(|site| site.path != "/");
-    match (pages.next(), pages.next()) {
-        (_, Some(_)) => Err("give only one URL with a path; you can add further checks to the file"),
-        (page, None) => {
-            page.or(plain.next()).ok_or("a wildcard cannot be checked; add a name that it covers")
-        }
+    let page = pages.next();
+    if pages.next().is_some() {
+        return Err("give only one URL with a path; you can add further checks to the file");
     }
+    page.or(plain.next()).ok_or("a wildcard cannot be checked; add a name that it covers")
 }
 
 /// The settings of the site's app.
@@ -325,6 +323,7 @@ fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<Str
         }
         zone = format!("\"DNS_ZONE\": \"{given}\", ");
     }
+    let lexicon = provider.lexicon.map(|name| format!("\"LEXICON_PROVIDER\": \"{name}\", "));
     let server = match (provider.handler, options.dns_server.as_deref()) {
         ("nsupdate", None) => {
             return Err("--dns nsupdate needs --dns-server, the address of the primary name server".into());
@@ -333,14 +332,11 @@ fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<Str
         ("nsupdate", Some(server)) => format!("\"DNS_SERVER\": {}, ", quote(server)),
         ("powerdns", Some(url)) => format!("\"POWERDNS_URL\": {}, ", quote(url)),
         (_, Some(_)) => return Err(format!("--dns {} takes no --dns-server", provider.handler)),
-        (_, None) => {
-            provider.lexicon.map(|name| format!("\"LEXICON_PROVIDER\": \"{name}\", ")).unwrap_or_default()
-        }
+        (_, None) => lexicon.unwrap_or_default(),
     };
     // A type for which no server has an address is left alone. Otherwise its records would be deleted.
-    let has = |is_ipv4: bool| {
-        options.nodes.iter().flat_map(|node| &node.addrs).any(|addr| addr.is_ipv4() == is_ipv4)
-    };
+    let addrs = || options.nodes.iter().flat_map(|node| &node.addrs);
+    let has = |is_ipv4: bool| addrs().any(|addr| addr.is_ipv4() == is_ipv4);
     let types = match (has(true), has(false)) {
         (true, true) => "A AAAA",
         (true, false) => "A",

@@ -109,10 +109,9 @@ pub(crate) fn load_parts_from(
     let failed = |kind| LoadError { path: path.into(), kind };
     let mut secrets = Ok(());
     let text = disk.ask(|| {
-        read_config(path).map(|(text, private)| {
-            secrets = private;
-            text
-        })
+        let (text, private) = read_config(path)?;
+        secrets = private;
+        Ok(text)
     });
     let text = text.map_err(|why| failed(LoadErrorKind::Unreadable(why)))?;
     let secrets = disk.ask(|| secrets.map(|()| String::new())).map(drop);

@@ -21,10 +21,8 @@ pub fn write(path: &Path, keys: &KeyRing, known: &KeyRing) -> Result<Option<Stri
     is_known(&file, keys, known).map_err(named)?;
     replace(&file, &keys::file_text(keys)).map_err(named)?;
     // Make the rename durable.
-    let synced = File::open(folder(&file)).and_then(|folder| folder.sync_all());
-    Ok(synced
-        .err()
-        .map(|error| format!("written, but its directory could not be synced to the disk: {}", named(error))))
+    let Err(error) = File::open(folder(&file)).and_then(|folder| folder.sync_all()) else { return Ok(None) };
+    Ok(Some(format!("written, but its directory could not be synced to the disk: {}", named(error))))
 }
 
 /// Removes the temporary file of an interrupted write, which may contain keys.

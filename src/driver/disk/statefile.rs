@@ -297,12 +297,10 @@ fn target(path: &Path) -> io::Result<PathBuf> {
 
 /// Fails for a directory, a device, a socket or a pipe.
 fn check_file_type(path: &Path) -> io::Result<()> {
-    match fs::metadata(path) {
-        Ok(found) if !found.is_file() => {
-            Err(io::Error::other("not a regular file; name a regular file or a new path"))
-        }
-        _ => Ok(()),
+    if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
+        return Err(io::Error::other("not a regular file; name a regular file or a new path"));
     }
+    Ok(())
 }
 
 #[cfg(test)]

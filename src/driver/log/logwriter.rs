@@ -40,11 +40,9 @@ pub fn run(mut args: impl Iterator<Item = OsString>) {
             _ => {
                 let read = recv(&stdin, &mut message[..], RecvFlags::PEEK | RecvFlags::DONTWAIT);
                 let Ok((length, _)) = read else { return };
-                let Some((lost, line)) =
-                    message.get(..length).and_then(|message| message.split_first_chunk::<HEAD>())
-                else {
-                    return; // the daemon has ended
-                };
+                let received = message.get(..length).unwrap_or_default();
+                // Without a message, the daemon has ended.
+                let Some((lost, line)) = received.split_first_chunk::<HEAD>() else { return };
                 log.put_queued(u32::from_ne_bytes(*lost), line);
                 let _ = recv(stdin.as_fd(), &mut [0][..], RecvFlags::DONTWAIT);
             }

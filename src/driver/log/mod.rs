@@ -279,10 +279,8 @@ enum Output {
 
 impl Output {
     fn stderr() -> Self {
-        let is_terminal = io::stderr().is_terminal();
-        Self::Stderr(
-            is_terminal.then(|| nonblocking_options().write(true).open("/proc/self/fd/2").ok()).flatten(),
-        )
+        let reopen = || nonblocking_options().write(true).open("/proc/self/fd/2").ok();
+        Self::Stderr(if io::stderr().is_terminal() { reopen() } else { None })
     }
 
     /// Writes `line`, after a notice if lines were lost before it.

@@ -130,8 +130,7 @@ fn may_replace(old: IpAddr, new: IpAddr) -> bool {
 
 /// The source address on the way to `to`. Connecting a datagram socket sends nothing.
 fn source_address(to: IpAddr) -> Option<IpAddr> {
-    let any =
-        if to.is_ipv6() { IpAddr::V6(Ipv6Addr::UNSPECIFIED) } else { IpAddr::V4(Ipv4Addr::UNSPECIFIED) };
+    let any: IpAddr = if to.is_ipv6() { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     let socket = std::net::UdpSocket::bind((any, 0)).ok()?;
     socket.connect((to, 9)).ok()?;
     let ip = socket.local_addr().ok()?.ip();

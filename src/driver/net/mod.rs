@@ -151,9 +151,7 @@ impl Sockets {
             }
         }
         let to = match (self.local, to.ip()) {
-            (SocketAddr::V6(_), IpAddr::V4(ip)) => {
-                SocketAddr::new(IpAddr::V6(ip.to_ipv6_mapped()), to.port())
-            }
+            (SocketAddr::V6(_), IpAddr::V4(ip)) => SocketAddr::new(ip.to_ipv6_mapped().into(), to.port()),
             _ => to,
         };
         self.udp.all.send_to(packet, to).map(drop)
@@ -169,8 +167,7 @@ impl Datagrams {
 
     /// Receives from either socket.
     pub fn recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        let own = self.own.as_ref().map(|own| own.recv_from(buf));
-        match own {
+        match self.own.as_ref().map(|own| own.recv_from(buf)) {
             Some(Err(error)) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
             Some(Ok(received)) => Ok(received),
             _ => self.all.recv_from(buf),
@@ -274,6 +271,7 @@ pub fn finish_connect(socket: impl AsFd) -> io::Result<bool> {
 /// Returns a short, lower-case description of a connection error.
 pub fn error_text(error: &io::Error) -> String {
     use io::ErrorKind as Kind;
+    let lacks_descriptors = matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE));
     let text = match error.kind() {
         Kind::ConnectionRefused => "connection refused",
         Kind::ConnectionReset => "connection reset",
@@ -287,9 +285,7 @@ pub fn error_text(error: &io::Error) -> String {
         Kind::AddrNotAvailable => "no local address or port free",
         Kind::BrokenPipe => "broken pipe",
         Kind::WouldBlock => "busy: backlog full",
-        _ if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)) => {
-            "too many open files"
-        }
+        _ if lacks_descriptors => "too many open files",
         other => return other.to_string(),
     };
     text.to_owned()

@@ -42,6 +42,9 @@ pub struct Attempt {
     pub rest_until: Option<Instant>,
 }
 
+/// `Ok(None)` means that there is no result yet.
+type Progress = io::Result<Option<Outcome>>;
+
 enum Fallback {
     None,
     Untried(SocketAddr),
@@ -100,12 +103,7 @@ impl Attempt {
         self.try_advance(registry, token, scratch).unwrap_or_else(|error| Some(failure(&error)))
     }
 
-    fn try_advance(
-        &mut self,
-        registry: &Registry,
-        token: Token,
-        scratch: &mut [u8],
-    ) -> io::Result<Option<Outcome>> {
+    fn try_advance(&mut self, registry: &Registry, token: Token, scratch: &mut [u8]) -> Progress {
         if !self.connected && !self.finish_connect(registry, token)? {
             return Ok(None);
         }
@@ -113,9 +111,7 @@ impl Attempt {
         if core::mem::take(&mut self.owes_proxy_line) {
             net::request::send_proxy_line(&OwnedFd::from(self.socket.try_clone()?).into())?;
         }
-        let Some(exchange) = &mut self.exchange else {
-            return Ok(Some(Outcome::Pass("connected".into())));
-        };
+        let Some(exchange) = &mut self.exchange else { return Ok(Some(Outcome::Pass("connected".into()))) };
         let written = write_some(&mut self.socket, exchange.request(), &mut self.sent);
         // Read even if the write failed, because a server may answer and close without reading the whole request.
         let outcome = match read(&mut self.socket, exchange, registry, token, scratch) {
@@ -162,7 +158,7 @@ fn read(
     registry: &Registry,
     token: Token,
     scratch: &mut [u8],
-) -> io::Result<Option<Outcome>> {
+) -> Progress {
     let mut budget = READ_PER_TURN;
     while budget > 0 {
         let Some(data) = read_some(socket, scratch)? else { return Ok(None) };

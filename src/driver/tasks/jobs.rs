@@ -28,9 +28,8 @@ impl Driver {
     }
 
     pub fn start_resolve(&mut self, now: Instant, id: ResolveId, host: &str) {
-        if let Err(error) =
-            self.start_child(Job::resolve(host), Purpose::Resolve { id }, Some(now + RESOLVE_MAX))
-        {
+        let deadline = Some(now + RESOLVE_MAX);
+        if let Err(error) = self.start_child(Job::resolve(host), Purpose::Resolve { id }, deadline) {
             self.agent.handle_resolved(now, id, &[], &error.to_string());
         }
     }
@@ -52,10 +51,8 @@ impl Driver {
         child.deadline = deadline;
         if let Err(error) = child.register(self.poll.registry(), token(index)) {
             // The child still gets a slot, so that it is reaped and its failure is reported.
-            log::warn(
-                LogEvent::ChildFailed,
-                &format_args!("cannot read the output of a child process, so it is killed: {error}"),
-            );
+            let text = format!("cannot read the output of a child process, so it is killed: {error}");
+            log::warn(LogEvent::ChildFailed, &text);
             child.signal(Signal::Kill);
         }
         self.slots.put(index, Slot::Child(Box::new(child)));
@@ -134,9 +131,8 @@ impl Driver {
 
     /// Closes the attempt's connection without a result, or signals its child, whose exit is reported as usual.
     pub fn abort_attempt(&mut self, id: AttemptId, signal: Signal) {
-        if let Some(index) =
-            self.slots.find(|slot| matches!(slot, Slot::Attempt(attempt) if attempt.id == id))
-        {
+        let wanted = |slot: &Slot| matches!(slot, Slot::Attempt(attempt) if attempt.id == id);
+        if let Some(index) = self.slots.find(wanted) {
             self.slots.close(index);
             return;
         }
