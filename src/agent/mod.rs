@@ -78,68 +78,32 @@ pub type ClientId = u32;
 pub enum Action {
     /// Streams and look-ups.
     Membership(membership::Action),
-    /// Start the attempt and call `handle_attempt`, also if it cannot be started.
-    Attempt {
-        id: AttemptId,
-        target: Target,
-        /// The agent aborts the attempt after this time.
-        timeout: Duration,
-    },
+    /// Start the attempt and call `handle_attempt`, also if it cannot be started. The agent aborts it after `timeout`.
+    Attempt { id: AttemptId, target: Target, timeout: Duration },
     /// Close a connection without reporting it. Send TERM to a child's process group and report its exit.
-    AttemptAbort {
-        id: AttemptId,
-    },
+    AttemptAbort { id: AttemptId },
     /// Send KILL to the process group of a child that ignored TERM.
-    AttemptKill {
-        id: AttemptId,
-    },
+    AttemptKill { id: AttemptId },
     /// Start the handler, and call `handle_exit` when it ends.
-    Run {
-        id: RunId,
-        run: Box<Run>,
-    },
-    Signal {
-        id: RunId,
-        signal: Signal,
-    },
+    Run { id: RunId, run: Box<Run> },
+    /// Send a signal to the process group of a running handler.
+    Signal { id: RunId, signal: Signal },
     /// Send one JSON line to a control client. If `last` is set, close the connection afterwards.
-    Reply {
-        client: ClientId,
-        line: String,
-        last: bool,
-    },
+    Reply { client: ClientId, line: String, last: bool },
     /// One line for the log: `event=… key=value …` and a sentence.
-    Log {
-        level: log::Level,
-        line: String,
-    },
+    Log { level: log::Level, line: String },
     /// Write the key file, unless it holds something other than `keys` or `known`. Then call `handle_keys_written`.
-    WriteKeys {
-        id: QueryId,
-        path: Box<str>,
-        keys: KeyRing,
-        known: KeyRing,
-    },
+    WriteKeys { id: QueryId, path: Box<str>, keys: KeyRing, known: KeyRing },
     /// Read the configuration and call `handle_reload` with this client.
-    Reload {
-        client: ClientId,
-    },
+    Reload { client: ClientId },
     /// Set the log level.
-    LogLevel {
-        level: log::LevelFilter,
-    },
+    LogLevel { level: log::LevelFilter },
     /// Write the state file and call `handle_persisted`. This action precedes any run that the file records.
-    Persist {
-        text: String,
-    },
+    Persist { text: String },
     /// Restart in place. Only the operator's restart executes the program that is now on disk.
-    Restart {
-        by_operator: bool,
-    },
+    Restart { by_operator: bool },
     /// Exit the process.
-    Exit {
-        code: u8,
-    },
+    Exit { code: u8 },
 }
 
 /// The whole daemon without its I/O.

@@ -14,7 +14,7 @@ use crate::text;
 
 /// Declares [`Request`] and its reader. `#[derive(Deserialize)]` would make the binary much larger.
 macro_rules! requests {
-    ($($(#[$doc:meta])* $variant:ident = $name:literal $({ $($(#[$meta:meta])* $field:ident: $type:ty,)+ })?,)+) => {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal $({ $($(#[$meta:meta])* $field:ident: $type:ty),+ $(,)? })?,)+) => {
         /// One JSON object, such as `{"cmd":"why","app":"web"}`. Unknown fields are ignored.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
         #[serde(tag = "cmd")]
@@ -34,15 +34,10 @@ macro_rules! requests {
 }
 
 requests! {
-    Status = "status" {
-        verbose: bool,
-    },
+    Status = "status" { verbose: bool },
     Members = "members",
     /// Lists the newest `n` events, or all. With `follow`, new events are sent as they happen.
-    Events = "events" {
-        n: Option<usize>,
-        follow: bool,
-    },
+    Events = "events" { n: Option<usize>, follow: bool },
     /// Overrides the state of an app on this node.
     App = "app" {
         app: String,
@@ -70,19 +65,12 @@ requests! {
         by: Option<String>,
     },
     /// Ends the maintenance that `take-turn` began.
-    CancelTurn = "cancel-turn" {
-        app: Option<String>,
-    },
+    CancelTurn = "cancel-turn" { app: Option<String> },
     /// The work of `maint run` is over. With a `reason` it has failed, and the server stays out. Otherwise each app
     /// returns as soon as it is up.
-    EndTurn = "end-turn" {
-        app: Option<String>,
-        reason: Option<String>,
-    },
+    EndTurn = "end-turn" { app: Option<String>, reason: Option<String> },
     /// Explains why each address of one app, or of all apps, is or is not published.
-    Why = "why" {
-        app: Option<String>,
-    },
+    Why = "why" { app: Option<String> },
     /// Runs one `sync` handler, or all of them, now.
     Sync = "sync" {
         handler: Option<String>,
@@ -105,17 +93,11 @@ requests! {
         send: bool,
     },
     /// Tests UDP and TCP to one member, or to all that have not left.
-    PingMembers = "ping-members" {
-        node: Option<String>,
-    },
+    PingMembers = "ping-members" { node: Option<String> },
     /// Tries each of the [`targets`] once.
-    Join = "join" {
-        targets: Vec<String>,
-    },
+    Join = "join" { targets: Vec<String> },
     /// Removes a member that has failed or left.
-    Forget = "forget" {
-        node: String,
-    },
+    Forget = "forget" { node: String },
     Leave = "leave",
     Stop = "stop",
     /// Stops the daemon and replaces it with the program that is on disk.
@@ -123,9 +105,7 @@ requests! {
     /// Reads the configuration again.
     Reload = "reload",
     /// Sets the log [`level`].
-    LogLevel = "log-level" {
-        level: String,
-    },
+    LogLevel = "log-level" { level: String },
     /// Tests whether the daemon responds.
     Ping = "ping",
 }

@@ -86,9 +86,8 @@ pub struct AppPolicy {
 /// An app's public endpoint, without the address.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verify {
-    Tcp {
-        port: u16,
-    },
+    /// An accepted connection counts as an answer.
+    Tcp { port: u16 },
     /// Repeats a check's request, which tells the app from an unrelated server that took over the address. `host` is
     /// the Host header and defaults to the address.
     Http {

@@ -41,11 +41,8 @@ pub enum Key {
     Witness(usize),
     /// The same, while the deadtime rule watches the other node of a pair.
     PairWitness(usize),
-    Node {
-        app: Box<str>,
-        node: Rc<str>,
-        purpose: Purpose,
-    },
+    /// The public endpoint of an app on another node. Each purpose has its own probe and result.
+    Node { app: Box<str>, node: Rc<str>, purpose: Purpose },
 }
 
 /// Why a node's app is probed.

@@ -43,6 +43,7 @@ struct Ended {
 
 /// The phase of the shutdown.
 pub enum Shutdown {
+    /// Nobody has asked the agent to stop, restart or leave.
     Not,
     /// Waiting for running handlers, whose timeouts limit the wait.
     Stopping {
@@ -53,10 +54,7 @@ pub enum Shutdown {
     },
     /// This node's apps are announced as in maintenance. It leaves at `until`, which runs on any node can postpone up
     /// to `latest`.
-    Withdrawing {
-        until: Instant,
-        latest: Instant,
-    },
+    Withdrawing { until: Instant, latest: Instant },
     /// Waiting for the leave message to spread.
     Leaving {
         /// After this time only a running handler delays the exit. `None` once it has passed.

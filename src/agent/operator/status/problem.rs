@@ -26,74 +26,44 @@ pub enum Severity {
 pub enum Problem<'a> {
     /// It is as severe as its consequences.
     Mismatch(&'a Mismatch<'a>, Severity),
+    /// Settle, self-check, witness or quorum keeps this node from making changes.
     MayNotAct(&'a Reason),
-    NoQuorum {
-        alive: usize,
-        electorate: usize,
-    },
-    Failed {
-        node: &'a str,
-        age: Duration,
-    },
-    UdpBlocked {
-        node: &'a str,
-        port: u16,
-    },
+    /// `alive` of the `electorate` voters are not enough for a quorum.
+    NoQuorum { alive: usize, electorate: usize },
+    /// A member was declared failed `age` ago.
+    Failed { node: &'a str, age: Duration },
+    /// Only TCP or other members reach a running member. `port` is its gossip port.
+    UdpBlocked { node: &'a str, port: u16 },
     /// Some entries of `join` were never reached. These have not answered at all.
     NotJoined(Vec<JoinEntry<'a>>),
-    Safety {
-        app: &'a str,
-        reason: Reason,
-    },
-    Untried {
-        app: &'a str,
-        node: &'a str,
-        cause: Option<String>,
-    },
-    PublishesForOther {
-        node: &'a str,
-        addr: IpAddr,
-        owner: &'a str,
-    },
+    /// A rule has changed the app's desired set, or keeps one of its servers out.
+    Safety { app: &'a str, reason: Reason },
+    /// A running node cannot start the checks of an app.
+    Untried { app: &'a str, node: &'a str, cause: Option<String> },
+    /// `node` publishes the gossip address of `owner`, as after copying a `publish` setting.
+    PublishesForOther { node: &'a str, addr: IpAddr, owner: &'a str },
+    /// An operator has set maintenance here, or forced an app up.
     Override(&'a control::Override),
+    /// Every app that this node serves is down, apart from those that cannot fail.
     AllAppsDown,
     /// `checks` is their summary, which is only known for this node.
-    Down {
-        app: &'a str,
-        instance: &'a control::Instance,
-        checks: Option<&'a str>,
-    },
-    Maint {
-        app: &'a str,
-        instance: &'a control::Instance,
-    },
-    FirstRun {
-        handler: &'a str,
-        app: &'a str,
-        wait: &'a FirstRunWait,
-    },
+    Down { app: &'a str, instance: &'a control::Instance, checks: Option<&'a str> },
+    /// The maintenance was set on another node. One that was set here is an `Override`.
+    Maint { app: &'a str, instance: &'a control::Instance },
+    /// The published set is unknown, and the First run rule holds the job back.
+    FirstRun { handler: &'a str, app: &'a str, wait: &'a FirstRunWait },
+    /// A handler fails or is stuck here, or its runner publishes other addresses.
     Handler(&'a control::Handler, HandlerFault),
     /// `node` is `None` for this one.
-    DoorClosed {
-        node: Option<&'a str>,
-        handler: &'a str,
-    },
-    Certificate {
-        app: String,
-        nodes: Vec<String>,
-        left: Duration,
-    },
-    Retest {
-        node: &'a str,
-        handler: &'a str,
-        words: String,
-    },
+    DoorClosed { node: Option<&'a str>, handler: &'a str },
+    /// The app's certificate on these nodes expires soon.
+    Certificate { app: String, nodes: Vec<String>, left: Duration },
+    /// A handler's dry run fails on `node`. `words` is what it printed about the cause.
+    Retest { node: &'a str, handler: &'a str, words: String },
+    /// The nodes' files differ in a setting that decides what is published.
     Differs(Difference<'a>),
     /// A name in the setting `key` that no member has.
-    NoSuchServer {
-        key: String,
-        name: &'a str,
-    },
+    NoSuchServer { key: String, name: &'a str },
     /// A message that the log has as well, such as that about the state file.
     Logged(String),
 }
