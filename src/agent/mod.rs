@@ -195,7 +195,7 @@ impl Agent {
             tags: config.tags,
             start: seed.rng as u16,
         };
-        let key_source = keys::KeySource::new(config.keys_file, &config.membership.keys);
+        let key_source = keys::KeySource { file: config.keys_file, stored: config.membership.keys.clone() };
         let mut delivery = Delivery::new(identity.node.clone(), &config.handlers, rng.next_u64(), now);
         let (mut overrides, mut voters) = (Overrides::default(), safety::Saved::default());
         if let Some(saved) = saved {
@@ -228,7 +228,7 @@ impl Agent {
             meta,
             transitions: Transitions::default(),
             shutdown: Shutdown::Not,
-            store: state::Store::none(),
+            store: state::Store::default(),
             actions: VecDeque::new(),
             events: RecentEvents::default(),
             log_throttle: LogThrottle::default(),
@@ -256,12 +256,6 @@ impl Agent {
     }
 
     // Inputs.
-    /// Takes the result of [`Action::Persist`]. The error is shown to the operator.
-    pub fn handle_persisted(&mut self, now: Instant, result: Result<(), String>) {
-        self.begin(now);
-        self.persisted(now, result);
-        self.finish_frequent(now);
-    }
     /// Takes the Unix time at `now`. The driver reports it at the start and periodically.
     pub fn handle_wall_clock(&mut self, now: Instant, unix: Duration) {
         let before = self.wall.unix(now).map(stamp);
@@ -448,7 +442,7 @@ impl Agent {
     pub fn next_deadline(&self) -> Option<Instant> {
         let apps = self.apps.iter().chain(&self.removed_apps);
         let checks = earliest(apps.map(|own| own.app.next_deadline()));
-        let pass = earliest([self.dirty.then(|| self.lateness.last_input()), self.next_pass()]);
+        let pass = earliest([self.dirty.then_some(self.lateness.last_input), self.next_pass()]);
         let deadline = earliest([
             self.membership.next_deadline(),
             checks,

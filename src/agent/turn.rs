@@ -148,7 +148,7 @@ impl Agent {
                     }
                     self.membership.request_sync(now, peer);
                 }
-                delivery::Action::Verify { app, since } => self.rules.refresh(now, &app, since),
+                delivery::Action::Verify { app, since } => self.rules.probes.refresh(now, &app, since),
                 delivery::Action::Signal { id, signal } => {
                     self.actions.push_back(Action::Signal { id, signal });
                 }

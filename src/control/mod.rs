@@ -18,6 +18,7 @@ use crate::collections::sorted_map::SortedMap;
 use crate::delivery::{Door, Mode, Phase, Where};
 use crate::encoding::json::objects;
 use crate::encoding::names::names;
+use crate::limits::REPLY_MAX;
 use crate::membership::State;
 use crate::safety::Reason;
 
@@ -33,6 +34,16 @@ pub fn reply_line(body: &impl Serialize) -> String {
         Some("}") | None => "{\"ok\":true}".into(),
         Some(fields) => ["{\"ok\":true,", fields].concat(),
     }
+}
+
+/// Like [`reply_line`], but calls `shorten` if the line would be longer than [`REPLY_MAX`].
+pub fn reply_within_limit<T: Serialize>(body: &mut T, shorten: fn(&mut T)) -> String {
+    let line = reply_line(body);
+    if line.len() <= REPLY_MAX {
+        return line;
+    }
+    shorten(body);
+    reply_line(body)
 }
 
 pub fn error_line(error: &str) -> String {

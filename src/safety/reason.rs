@@ -94,29 +94,19 @@ impl Reason {
 
     /// Whether the quorum is definitely lost.
     pub fn is_no_quorum(&self) -> bool {
-        matches!(
-            self,
-            Self::NoWitness { .. }
-                | Self::WitnessSilent { .. }
-                | Self::MissingServes { .. }
-                | Self::Minority { .. }
-        )
-    }
-
-    /// Whether a delay, a suspicion or a probe is still pending.
-    fn is_undecided(&self) -> bool {
-        matches!(
-            self,
-            Self::Waiting { .. }
-                | Self::MissingNotTried { .. }
-                | Self::WitnessNotTried { .. }
-                | Self::Suspecting { .. }
-        )
+        use Reason::{Minority, MissingServes, NoWitness, WitnessSilent};
+        matches!(self, NoWitness { .. } | WitnessSilent { .. } | MissingServes { .. } | Minority { .. })
     }
 
     /// Whether the reason comes from the witness or quorum rule.
     pub fn is_quorum(&self) -> bool {
-        self.is_no_quorum() || self.is_undecided()
+        use Reason::{MissingNotTried, Suspecting, Waiting, WitnessNotTried};
+        // A delay, a suspicion or a probe is still pending.
+        let is_undecided = matches!(
+            self,
+            Waiting { .. } | MissingNotTried { .. } | WitnessNotTried { .. } | Suspecting { .. }
+        );
+        self.is_no_quorum() || is_undecided
     }
 }
 

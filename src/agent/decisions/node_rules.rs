@@ -31,7 +31,7 @@ impl Agent {
         // Once this wait is over, an app without a check result blocks only its own jobs.
         self.rules.awaits_checks &= !self.rules.has_settled && now < self.rules.checks_deadline();
         let silent = self.apps.iter().find(|own| own.awaits_checks() && self.rules.awaits_checks);
-        let settled = self.rules.settle.check(silent.map(|own| &*own.app.config().name));
+        let settled = self.rules.settle.check(silent.map(|own| own.name()));
         let first = settled.is_ok() && !self.rules.has_settled;
         self.rules.has_settled |= first;
         let node = settled.and_then(|()| self.rules.self_check.check());
@@ -113,8 +113,7 @@ impl Agent {
         let witnesses = |since: Instant| probes.witnesses_since(since.max(now - WITNESS_AGE_MAX));
         let apps = &self.apps;
         let tried = |node: &str| {
-            let keys =
-                apps.iter().map(|own| Key::node(&own.app.config().name, &node.into(), Purpose::Failed));
+            let keys = apps.iter().map(|own| Key::node(own.name(), &node.into(), Purpose::Failed));
             // One answering app is enough. The node counts as silent only after all its apps were probed.
             let results = keys.filter(|key| probes.is_wanted(key)).map(|key| Probe::of(probes.last(&key)));
             results.min().unwrap_or(Probe::Failed)

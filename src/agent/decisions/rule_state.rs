@@ -4,13 +4,14 @@ use core::time::Duration;
 
 use crate::agent::Identity;
 use crate::agent::decisions::witness::Witnesses;
+use crate::check::attempt::Target;
 use crate::control;
 use crate::delivery::{AppDecision, World};
 use crate::membership::{self, Member};
 use crate::safety::quorum::Quorum;
 use crate::safety::self_check::SelfCheck;
 use crate::safety::settle::Settle;
-use crate::safety::verify::EndpointProbes;
+use crate::safety::verify::{EndpointProbes, Key, Wanted};
 use crate::safety::voters::{Voters, Votes};
 use crate::safety::{self, OnNoQuorum, Reason};
 use crate::time::{Instant, earliest};
@@ -68,7 +69,7 @@ impl NodeRules {
             votes: Votes::default(),
             quorum: Quorum::default(),
             probes: EndpointProbes::default(),
-            witnesses: Witnesses::new(now),
+            witnesses: Witnesses::default(),
             has_stalled: false,
             may_act: Err(Reason::Settling),
             acts_since: None,
@@ -77,11 +78,6 @@ impl NodeRules {
             may_withdraw: false,
             reported_quorum: None,
         }
-    }
-
-    pub fn reconfigure(&mut self, config: safety::Config, expected: &[Box<str>]) {
-        self.config = config;
-        self.expected = expected.to_vec();
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
@@ -122,9 +118,13 @@ impl NodeRules {
     pub fn witnesses(&self) -> &Witnesses {
         &self.witnesses
     }
-    /// Requests fresh probes of the app's failed nodes before a run.
-    pub fn refresh(&mut self, now: Instant, app: &str, since: Instant) {
-        self.probes.refresh(now, app, since);
+
+    pub fn witness_probes(&self, key: fn(usize) -> Key, since: Instant, every: Duration) -> Vec<Wanted> {
+        let wanted = |(index, target): (usize, &Target)| {
+            let (targets, healthy_peers) = (vec![target.clone()].into(), Vec::new().into());
+            Wanted { key: key(index), since, targets, healthy_peers, request: None, every }
+        };
+        self.config.witness.iter().enumerate().map(wanted).collect()
     }
 
     /// The input of `delivery`.

@@ -160,7 +160,7 @@ pub fn app_input<'a>(
     publish::App {
         now,
         me,
-        name: &own.app.config().name,
+        name: own.name(),
         policy: &own.policy,
         config: &rules.config,
         instances,

@@ -27,10 +27,6 @@ pub struct Witnesses {
 }
 
 impl Witnesses {
-    pub fn new(now: Instant) -> Self {
-        Self { since: now, ..Self::default() }
-    }
-
     /// Records how many witnesses answered recently and how many have not been probed.
     pub fn count(&mut self, now: Instant, config: &safety::Config, answered: usize, untried: usize) {
         let all = config.witness.len();

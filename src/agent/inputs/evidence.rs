@@ -35,7 +35,7 @@ impl<'a> Evidence<'a> {
     pub fn partner(&self, apps: &[OwnApp]) -> Option<Partner> {
         let (watch, mut is_silent) = (self.partner_watch()?, None);
         for own in apps.iter().filter(|own| own.policy.verify.is_some()) {
-            let instances = view::instances(&own.app.config().name, self.membership.members());
+            let instances = view::instances(own.name(), self.membership.members());
             if let Some(instance) =
                 instances.iter().find(|it| it.node == watch.node && it.withdrawn_by.is_none())
             {
@@ -53,7 +53,7 @@ impl<'a> Evidence<'a> {
         if own.policy.verify.is_none() {
             return Probe::Failed;
         }
-        let result = Probe::of(self.last_probe(&own.app.config().name, instance));
+        let result = Probe::of(self.last_probe(own.name(), instance));
         // The deadtime rule's probes are more frequent.
         let watch = self.watch_of(instance);
         watch.map_or(result, |watch| self.deadtime().correct(result, self.endpoint(own, watch)))
@@ -87,7 +87,7 @@ impl<'a> Evidence<'a> {
     pub fn endpoint(&self, own: &OwnApp, watch: &Watch) -> Endpoint {
         let (probes, mut answered_at, mut failed) = (&self.rules.probes, None, None);
         for purpose in (0..PROBES).map(Purpose::Suspect).chain([Purpose::Failed, Purpose::Observed]) {
-            let key = Key::node(&own.app.config().name, &watch.node, purpose);
+            let key = Key::node(own.name(), &watch.node, purpose);
             answered_at = answered_at.max(probes.answered_at(&key));
             failed = failed.max(probes.last(&key).filter(|last| !last.answered).map(|last| last.began));
         }

@@ -11,21 +11,23 @@ use crate::time::Instant;
 pub struct Lateness {
     /// The deadline that was last returned to the driver.
     pub deadline: Cell<Option<Instant>>,
-    max: Duration,
+    /// The maximum since the start.
+    pub max: Duration,
     /// The maxima of the current and the previous minute.
     max_by_minute: [Duration; 2],
     minute: u64,
-    count: u64,
+    /// How often the lateness exceeded [`LATE`].
+    pub count: u64,
     counted_at: Option<Instant>,
     /// The time of the last input.
-    last: Instant,
+    pub last_input: Instant,
 }
 
 impl Lateness {
     /// Records an input. Returns the lateness if it exceeds [`LATE`], but only once for inputs at the same instant.
     pub fn note(&mut self, now: Instant, deadline: Option<Instant>) -> Option<Duration> {
         // The last input may have moved a deadline into the past. The time before that input does not count.
-        let last = core::mem::replace(&mut self.last, now);
+        let last = core::mem::replace(&mut self.last_input, now);
         let late = now.since(deadline?.max(last));
         if late.is_zero() {
             return None;
@@ -56,18 +58,6 @@ impl Lateness {
         let [current, previous] = self.maxima(now);
         current.max(previous)
     }
-    pub fn last_input(&self) -> Instant {
-        self.last
-    }
-
-    /// The maximum since the start.
-    pub fn max(&self) -> Duration {
-        self.max
-    }
-    /// How often the lateness exceeded [`LATE`].
-    pub fn count(&self) -> u64 {
-        self.count
-    }
 }
 
 fn minute(now: Instant) -> u64 {
@@ -87,7 +77,7 @@ mod tests {
         let mut late = Lateness::default();
         assert_eq!(late.note(at(5_000), None), None);
         assert_eq!(late.note(at(5_000), Some(at(6_000))), None);
-        assert_eq!((late.max(), late.count()), (Duration::ZERO, 0));
+        assert_eq!((late.max, late.count), (Duration::ZERO, 0));
     }
 
     /// Confirmations from peers can shorten a suspicion to a time in the past. That must not fail the self-check.
@@ -106,7 +96,7 @@ mod tests {
         late.note(at(1_310), Some(at(1_300)));
         assert_eq!(late.recent_max(at(61_000)), Duration::from_millis(300));
         assert_eq!(late.recent_max(at(125_000)), Duration::ZERO);
-        assert_eq!(late.max(), Duration::from_millis(300));
+        assert_eq!(late.max, Duration::from_millis(300));
     }
 
     #[test]
@@ -114,8 +104,8 @@ mod tests {
         let mut late = Lateness::default();
         assert_eq!(late.note(at(9_000), Some(at(1_000))), Some(Duration::from_secs(8)));
         assert_eq!(late.note(at(9_000), Some(at(1_000))), None);
-        assert_eq!(late.count(), 1);
+        assert_eq!(late.count, 1);
         assert_eq!(late.note(at(20_000), Some(at(17_999))), Some(Duration::from_millis(2_001)));
-        assert_eq!(late.count(), 2);
+        assert_eq!(late.count, 2);
     }
 }

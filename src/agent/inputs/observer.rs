@@ -48,7 +48,7 @@ impl Agent {
             let before =
                 own.observer.0.as_mut().map(|it| core::mem::take(&mut it.removed)).unwrap_or_default();
             if own.policy.outside.is_some_and(|outside| outside.removes) {
-                let reports = Reports::read(&own.app.config().name, membership.members());
+                let reports = Reports::read(own.name(), membership.members());
                 let is_removed = |node: &&Rc<str>| match reports.verdict(node) {
                     Verdict::Remove => true,
                     Verdict::Reachable => false,

@@ -1,13 +1,11 @@
 //! The apps of this node's configuration, and their checks.
 
-use crate::agent::AppConfig;
 use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::observations::Observer;
 use crate::agent::operator::overrides::Overrides;
-use crate::agent::{Action, Agent};
-use crate::check::App;
+use crate::agent::{Action, Agent, AppConfig};
 use crate::check::attempt::{Expiry, Outcome};
-use crate::check::{self, AppState};
+use crate::check::{self, App, AppState};
 use crate::delivery::{Delivery, Record};
 use crate::rng::Rng;
 use crate::safety::publish::Histories;
@@ -52,9 +50,13 @@ impl OwnApp {
         }
     }
 
+    pub fn name(&self) -> &str {
+        &self.app.config().name
+    }
+
     /// The addresses that any handler may have published. An app without handlers pretends that its decisions take effect.
     pub fn published(&self, delivery: &Delivery) -> Option<safety::Addresses> {
-        let mut jobs = delivery.jobs_of(&self.app.config().name).peekable();
+        let mut jobs = delivery.jobs_of(self.name()).peekable();
         if jobs.peek().is_none() {
             return self.logged.desired.clone();
         }
@@ -70,7 +72,7 @@ impl OwnApp {
 
     /// Why the local instance is down, untried or in maintenance. The text stays the same for as long as that lasts.
     pub fn cause<'a>(&'a self, overrides: &'a Overrides) -> Option<&'a str> {
-        let cause = match overrides.of_own(&self.app.config().name) {
+        let cause = match overrides.of_own(self.name()) {
             Some(entry) => &*entry.reason,
             None => self.app.failure()?,
         };

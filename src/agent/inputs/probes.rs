@@ -2,7 +2,6 @@
 //! `safety::verify` makes the probes.
 
 use core::net::IpAddr;
-use core::time::Duration;
 use std::rc::Rc;
 
 use crate::agent::Action;
@@ -105,24 +104,7 @@ impl Agent {
         };
         // Changing `since` probes the witnesses again as soon as the majority is lost.
         let since = self.rules.quorum.lost_since().unwrap_or(self.rules.started);
-        self.witness_probes(Key::Witness, since, every)
-    }
-
-    pub(crate) fn witness_probes(
-        &self,
-        key: fn(usize) -> Key,
-        since: Instant,
-        every: Duration,
-    ) -> Vec<Wanted> {
-        let wanted = |(index, target): (usize, &crate::check::attempt::Target)| Wanted {
-            key: key(index),
-            since,
-            targets: vec![target.clone()].into(),
-            healthy_peers: Vec::new().into(),
-            request: None,
-            every,
-        };
-        self.rules.config.witness.iter().enumerate().map(wanted).collect()
+        self.rules.witness_probes(Key::Witness, since, every)
     }
 }
 

@@ -32,7 +32,7 @@ impl Agent {
         let evidence = self.evidence(now);
         let mut wanted = if nodes.len() * self.apps.len() > WATCHES_MAX { long_buffer() } else { Vec::new() };
         if let Some(watch) = evidence.partner_watch() {
-            wanted.append(&mut self.witness_probes(Key::PairWitness, watch.since, WITNESS_EVERY));
+            wanted.append(&mut self.rules.witness_probes(Key::PairWitness, watch.since, WITNESS_EVERY));
         }
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             let prober = Prober { own, app, me: &self.identity.node };

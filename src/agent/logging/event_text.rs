@@ -348,29 +348,23 @@ pub fn turn_over(now: Instant, entry: &Override, own: &str, why: &str) -> Event 
 }
 
 pub fn override_expired(now: Instant, entry: &Override, own: &str) -> Event {
-    let node = entry.node.as_deref().unwrap_or(own);
-    let what = apps_of(node, entry.app.as_deref());
-    let (kind, text) = match entry.state {
-        AppState::Maint => {
-            (LogEvent::MaintOver, format!("{what} no longer in maintenance: the time has expired"))
-        }
-        state => {
-            (LogEvent::AppForced, format!("{what} no longer forced {}: the time has expired", state.as_str()))
-        }
-    };
-    about_apps(Event::info(now, kind, text), node, entry.app.as_deref())
+    override_over(now, Level::Info, entry, own, "the time has expired")
 }
 
 /// An override was dropped because this node no longer serves its app.
 pub fn override_dropped(now: Instant, entry: &Override, own: &str) -> Event {
+    override_over(now, Level::Warn, entry, own, "this node does not serve the app any more")
+}
+
+fn override_over(now: Instant, level: Level, entry: &Override, own: &str, why: &str) -> Event {
     let (kind, state) = match entry.state {
         AppState::Maint => (LogEvent::MaintOver, "in maintenance"),
         AppState::Up => (LogEvent::AppForced, "forced up"),
         _ => (LogEvent::AppForced, "forced down"),
     };
-    let what = apps_of(own, entry.app.as_deref());
-    let text = format!("{what} no longer {state}: this node does not serve the app any more");
-    about_apps(Event::warn(now, kind, text), own, entry.app.as_deref())
+    let (node, app) = (entry.node.as_deref().unwrap_or(own), entry.app.as_deref());
+    let text = format!("{} no longer {state}: {why}", apps_of(node, app));
+    about_apps(Event::new(now, level, kind, text), node, app)
 }
 
 fn about_apps(event: Event, node: &str, app: Option<&str>) -> Event {

@@ -11,15 +11,11 @@ use crate::wire::crypt::KeyRing;
 
 /// The key file, if any, and the keys that were last read or written.
 pub struct KeySource {
-    file: Option<Box<str>>,
-    stored: KeyRing,
+    pub file: Option<Box<str>>,
+    pub stored: KeyRing,
 }
 
 impl KeySource {
-    pub fn new(file: Option<Box<str>>, keys: &KeyRing) -> Self {
-        Self { file, stored: keys.clone() }
-    }
-
     /// Returns a message for the operator while the keys in use differ from the stored ones.
     pub fn problem(&self, in_use: &KeyRing) -> Option<String> {
         let Self { file, stored } = self;
@@ -42,13 +38,8 @@ impl KeySource {
 
 impl Agent {
     /// Applies the keys and their file name together, or neither.
-    pub(crate) fn reload_keys(
-        &mut self,
-        now: Instant,
-        keys: KeyRing,
-        file: Option<Box<str>>,
-        reloaded: &mut Reloaded,
-    ) {
+    pub(crate) fn reload_keys(&mut self, now: Instant, new: KeySource, reloaded: &mut Reloaded) {
+        let KeySource { file, stored: keys } = new;
         let before = self.membership.keys().clone();
         if keys != before && keys == self.key_source.stored {
             // The stored keys are older than those in use. Going back to them would cut this node off.

@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use crate::agent::Agent;
 use crate::agent::logging::event_text;
+use crate::agent::operator::Result;
 use crate::agent::operator::claim::Claim;
 use crate::agent::operator::overrides::{Override, Scope};
 use crate::check::AppState;
@@ -26,7 +27,7 @@ impl Agent {
     /// Applies the overrides to this node's apps. The next pass updates the tags.
     pub(crate) fn apply_overrides(&mut self, now: Instant) {
         for own in &mut self.apps {
-            let found = self.operator.overrides.of_own(&own.app.config().name);
+            let found = self.operator.overrides.of_own(own.name());
             let until = found.and_then(|entry| entry.until).map(|(at, _)| at);
             own.app.force(now, found.map(|entry| entry.state), until);
         }
@@ -48,9 +49,7 @@ impl Agent {
 
     /// Drops the overrides of apps that this node no longer serves, because they would linger without a purpose.
     pub(crate) fn drop_orphaned_overrides(&mut self, now: Instant) {
-        let has = |name: &str| {
-            self.apps.iter().any(|own| *own.app.config().name == *name && own.app.has_instance())
-        };
+        let has = |name: &str| self.apps.iter().any(|own| own.name() == name && own.app.has_instance());
         let is_orphan = |entry: &Override| entry.node.is_none() && !entry.app.as_deref().is_none_or(has);
         for entry in self.operator.overrides.remove(&is_orphan) {
             self.emit(event_text::override_dropped(now, &entry, &self.identity.node));
@@ -67,7 +66,7 @@ impl Agent {
         to: ForceTo,
         time: Option<Duration>,
         by: &str,
-    ) -> Result<String, String> {
+    ) -> Result<String> {
         let time = if to == ForceTo::Auto { None } else { time };
         if to != ForceTo::Auto {
             self.own_instance(name)?;
@@ -93,7 +92,7 @@ impl Agent {
 
     // Maintenance.
 
-    pub(super) fn begin_maint(&mut self, now: Instant, asked: &MaintRequest<'_>) -> Result<String, String> {
+    pub(super) fn begin_maint(&mut self, now: Instant, asked: &MaintRequest) -> Result<String> {
         let MaintRequest { scope, time, .. } = *asked;
         self.check_scope(scope)?;
         let entry = self.new_maint(now, asked);
@@ -118,12 +117,7 @@ impl Agent {
     }
 
     /// With `exact`, ends only the override with exactly this scope, not all of the node's.
-    pub(super) fn end_maint(
-        &mut self,
-        now: Instant,
-        asked: &MaintRequest<'_>,
-        exact: bool,
-    ) -> Result<String, String> {
+    pub(super) fn end_maint(&mut self, now: Instant, asked: &MaintRequest, exact: bool) -> Result<String> {
         let scope = asked.scope;
         if self.operator.overrides.end_maint(scope, exact) == 0 {
             let none = || format!("{} not in any maintenance that was set here", subject(scope));
@@ -174,7 +168,7 @@ impl Agent {
     }
 
     /// Checks that there is something to put into maintenance.
-    pub(super) fn check_scope(&self, scope: Scope<'_>) -> Result<(), String> {
+    pub(super) fn check_scope(&self, scope: Scope<'_>) -> Result<()> {
         match (scope.node, scope.app) {
             (None, Some(app)) => self.own_instance(app),
             (None, None) if !self.apps.iter().any(|own| own.app.has_instance()) => {
@@ -186,7 +180,7 @@ impl Agent {
     }
 
     /// Checks that `node` is a member and that the app name is valid in a tag.
-    fn can_withdraw(&self, node: &str, app: Option<&str>) -> Result<(), String> {
+    fn can_withdraw(&self, node: &str, app: Option<&str>) -> Result<()> {
         if self.membership.member(node).is_none() {
             return Err(self.no_such_member(node));
         }
@@ -199,9 +193,9 @@ impl Agent {
         }
     }
 
-    fn own_instance(&self, name: &str) -> Result<(), String> {
-        let Some(own) = self.apps.iter().find(|own| &*own.app.config().name == name) else {
-            let known: Vec<&str> = self.apps.iter().map(|own| &*own.app.config().name).collect();
+    fn own_instance(&self, name: &str) -> Result<()> {
+        let Some(own) = self.apps.iter().find(|own| own.name() == name) else {
+            let known: Vec<&str> = self.apps.iter().map(|own| own.name()).collect();
             let known = if known.is_empty() { "none".into() } else { known.join(", ") };
             return Err(format!("no app {} here; configured apps: {known}", typed(name)));
         };
@@ -213,7 +207,7 @@ impl Agent {
         }
     }
 
-    pub(super) fn new_maint(&self, now: Instant, asked: &MaintRequest<'_>) -> Override {
+    pub(super) fn new_maint(&self, now: Instant, asked: &MaintRequest) -> Override {
         let entry = self.new_override(now, AppState::Maint, Some(asked.time), asked.by);
         Override { reason: asked.reason.into(), ..entry }
     }
@@ -233,7 +227,7 @@ impl Agent {
     }
 
     /// Adds the overrides and replaces the claim, if the list has room for them.
-    pub(super) fn set_overrides(&mut self, entries: &[Override], claim: Option<Claim>) -> Result<(), String> {
+    pub(super) fn set_overrides(&mut self, entries: &[Override], claim: Option<Claim>) -> Result<()> {
         let mut overrides = self.operator.overrides.clone();
         overrides.claim = claim;
         if !entries.iter().all(|entry| overrides.insert(entry.clone())) {

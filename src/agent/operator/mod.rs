@@ -17,6 +17,9 @@ mod test_handler;
 use crate::agent::ClientId;
 use crate::agent::operator::overrides::Overrides;
 
+/// The result of a command. The error is the message for the operator.
+type Result<T> = core::result::Result<T, String>;
+
 /// The state that commands set or show.
 #[derive(Default)]
 pub struct Operator {

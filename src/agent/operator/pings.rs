@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
+use crate::agent::operator::Result;
 use crate::agent::{Action, Agent, ClientId, Shutdown};
 use crate::control::{self, Trying, error_line, reply_line, target_text};
 use crate::limits::{TRYING_CLIENTS_MAX, TRYING_TIME_MAX};
@@ -47,50 +48,43 @@ impl OperatorPings {
 
 impl Agent {
     /// Pings `node`, or all members that have not left.
-    pub(crate) fn begin_pings(&mut self, now: Instant, client: ClientId, node: Option<&str>) {
+    pub(crate) fn begin_pings(&mut self, now: Instant, client: ClientId, node: Option<&str>) -> Result<()> {
         let own = &self.identity.node;
         let tasks: VecDeque<Task> = match node {
-            Some(node) if *node == **own => {
-                let error = format!("{} is this node itself", printable(node));
-                return self.reply(client, error_line(&error));
-            }
-            Some(node) if self.membership.member(node).is_none() => {
-                return self.reply(client, error_line(&self.no_such_member(node)));
-            }
+            Some(node) if *node == **own => return Err(format!("{} is this node itself", printable(node))),
+            Some(node) if self.membership.member(node).is_none() => return Err(self.no_such_member(node)),
             Some(node) => VecDeque::from([Task::Ping(node.into())]),
             None => {
                 let asked = |member: &&Member| member.name != *own && member.state != State::Left;
                 self.membership.members().filter(asked).map(|m| Task::Ping(m.name.clone())).collect()
             }
         };
-        self.queue_tasks(now, client, tasks);
+        self.queue_tasks(now, client, tasks)
     }
 
-    pub(crate) fn begin_joins(&mut self, now: Instant, client: ClientId, targets: Vec<Target>) {
+    pub(crate) fn begin_joins(&mut self, now: Instant, client: ClientId, targets: Vec<Target>) -> Result<()> {
         if !matches!(self.shutdown, Shutdown::Not) {
-            return self.refuse_join(client);
+            return Err(self.join_refusal());
         }
-        self.queue_tasks(now, client, targets.into_iter().map(Task::Join).collect());
+        self.queue_tasks(now, client, targets.into_iter().map(Task::Join).collect())
     }
 
-    fn refuse_join(&mut self, client: ClientId) {
-        let error = format!("this node is {} and cannot join others", self.shutdown.phase());
-        self.reply(client, error_line(&error));
+    fn join_refusal(&self) -> String {
+        format!("this node is {} and cannot join others", self.shutdown.phase())
     }
 
     /// Cancels all running and queued joins when the shutdown begins.
     pub(crate) fn stop_joins(&mut self) {
         while let Some(&Job { client, .. }) = self.operator.pings.jobs.iter().find(|job| job.joins()) {
             self.cancel_pings(client);
-            self.refuse_join(client);
+            self.reply(client, error_line(&self.join_refusal()));
         }
     }
 
-    fn queue_tasks(&mut self, now: Instant, client: ClientId, left: VecDeque<Task>) {
+    fn queue_tasks(&mut self, now: Instant, client: ClientId, left: VecDeque<Task>) -> Result<()> {
         let same = self.operator.pings.jobs.iter().any(|job| job.client == client);
         if same || self.operator.pings.jobs.len() >= TRYING_CLIENTS_MAX {
-            let error = "too many `ping` or `join` commands are running; try again when they are done";
-            return self.reply(client, error_line(error));
+            return Err("too many `ping` or `join` commands are running; try again when they are done".into());
         }
         let head = reply_line(&Trying { count: left.len() });
         self.actions.push_back(Action::Reply { client, line: head, last: left.is_empty() });
@@ -98,6 +92,7 @@ impl Agent {
             let until = now + TRYING_TIME_MAX;
             self.operator.pings.jobs.push_back(Job { client, left, running: Vec::new(), until });
         }
+        Ok(())
     }
 
     /// Times out old jobs and starts as many tasks as fit. Runs after every input.

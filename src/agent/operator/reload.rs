@@ -3,6 +3,8 @@
 use core::net::IpAddr;
 
 use crate::agent::logging::event_text;
+use crate::agent::operator::Result;
+use crate::agent::operator::keys::KeySource;
 use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp};
 use crate::control::{Reloaded, error_line, reply_line};
 use crate::delivery::inputs::env_file::Variables;
@@ -35,12 +37,7 @@ pub struct Reload {
 
 impl Agent {
     /// Applies a reload, or reports its error and changes nothing. `client` is `None` if a signal caused it.
-    pub fn handle_reload(
-        &mut self,
-        now: Instant,
-        client: Option<ClientId>,
-        result: Result<Box<Reload>, String>,
-    ) {
+    pub fn handle_reload(&mut self, now: Instant, client: Option<ClientId>, result: Result<Box<Reload>>) {
         self.begin(now);
         let line = match result {
             Ok(reload) => {
@@ -63,11 +60,11 @@ impl Agent {
         let Reload { membership, keys, keys_file, tags, publish, apps, handlers, .. } = reload;
         let (changed, at_restart) = (reload.changed, reload.at_restart);
         let mut reloaded = Reloaded { changed, at_restart, notes: reload.notes };
-        self.reload_keys(now, keys, keys_file, &mut reloaded);
-        let members = membership.members.clone();
+        self.reload_keys(now, KeySource { file: keys_file, stored: keys }, &mut reloaded);
+        self.rules.config = reload.safety;
+        self.rules.expected = membership.members.clone();
         self.membership.reconfigure(now, membership);
         (self.identity.tags, self.identity.publish) = (tags, publish);
-        self.rules.reconfigure(reload.safety, &members);
         self.reload_apps(now, apps);
         self.delivery.reconfigure(&handlers, now);
         let waits = |config: &delivery::Config| {

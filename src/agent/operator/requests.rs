@@ -3,13 +3,14 @@
 use core::time::Duration;
 
 use crate::agent::logging::event_text;
+use crate::agent::operator::Result;
 use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::overrides::Scope;
 use crate::agent::operator::status::View;
 use crate::agent::{Action, Agent, ClientId, Shutdown};
-use crate::control::{self, Done, Events, Request, Switch, by, error_line, reply_line};
+use crate::control::{self, Done, Events, Request, Switch, by, error_line, reply_line, reply_within_limit};
 use crate::delivery::test_run::TestRequest;
-use crate::limits::{CLIENTS_MAX, REPLY_MAX};
+use crate::limits::CLIENTS_MAX;
 use crate::membership::NotForgotten;
 use crate::text::{nearest, typed, visible};
 use crate::time::Instant;
@@ -22,13 +23,7 @@ impl Agent {
         }
     }
 
-    fn dispatch(
-        &mut self,
-        now: Instant,
-        client: ClientId,
-        uid: Option<u32>,
-        request: Request,
-    ) -> Result<(), String> {
+    fn dispatch(&mut self, now: Instant, client: ClientId, uid: Option<u32>, request: Request) -> Result<()> {
         match request {
             Request::Status { verbose } => self.reply_status(now, client, verbose),
             Request::Members => self.reply_members(now, client),
@@ -86,8 +81,8 @@ impl Agent {
             Request::Leave => self.begin_leave(now).map(|()| self.reply_ending(client))?,
             Request::LogLevel { level } => self.set_log_level(now, client, control::level(&level)?),
             Request::Reload => self.actions.push_back(Action::Reload { client }),
-            Request::PingMembers { node } => self.begin_pings(now, client, node.as_deref()),
-            Request::Join { targets } => self.begin_joins(now, client, control::targets(&targets)?),
+            Request::PingMembers { node } => self.begin_pings(now, client, node.as_deref())?,
+            Request::Join { targets } => self.begin_joins(now, client, control::targets(&targets)?)?,
             Request::Forget { node } => {
                 let message = self.forget_member(now, &node)?;
                 self.reply_when_stored(now, client, message);
@@ -100,22 +95,18 @@ impl Agent {
     /// Leaves out the instances if the reply would be too long.
     fn reply_status(&mut self, now: Instant, client: ClientId, verbose: bool) {
         let mut status = View::of(self, now).status(verbose);
-        let mut line = reply_line(&status);
-        if line.len() > REPLY_MAX {
+        let line = reply_within_limit(&mut status, |status| {
             status.apps.iter_mut().for_each(|app| app.instances.clear());
-            line = reply_line(&status);
-        }
+        });
         self.reply(client, line);
     }
 
     /// Leaves out the raw tags if the reply would be too long.
     fn reply_members(&mut self, now: Instant, client: ClientId) {
         let mut members = View::of(self, now).members();
-        let mut line = reply_line(&members);
-        if line.len() > REPLY_MAX {
-            members.members.iter_mut().for_each(|member| member.tags = Default::default());
-            line = reply_line(&members);
-        }
+        let line = reply_within_limit(&mut members, |reply| {
+            reply.members.iter_mut().for_each(|member| member.tags = Default::default());
+        });
         self.reply(client, line);
     }
 
@@ -144,8 +135,7 @@ impl Agent {
             let error = format!("{CLIENTS_MAX} clients already follow the events; stop one of them");
             return self.reply(client, error_line(&error));
         }
-        let wall = self.wall;
-        let lines = self.events.newest(n, wall);
+        let lines = self.events.newest(n, self.wall);
         let count = lines.len();
         let head = reply_line(&Events { events: count });
         self.actions.push_back(Action::Reply { client, line: head, last: !follow && count == 0 });
@@ -168,7 +158,7 @@ impl Agent {
         self.reply(client, reply_line(&Done { message }));
     }
 
-    fn forget_member(&mut self, now: Instant, node: &str) -> Result<String, String> {
+    fn forget_member(&mut self, now: Instant, node: &str) -> Result<String> {
         let name = typed(node);
         match self.membership.forget_member(now, node) {
             Ok(named) => {

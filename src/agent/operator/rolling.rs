@@ -7,6 +7,7 @@
 use core::time::Duration;
 
 use crate::agent::logging::event_text;
+use crate::agent::operator::Result;
 use crate::agent::operator::claim::Claim;
 use crate::agent::operator::maintenance::MaintRequest;
 use crate::agent::operator::out::Out;
@@ -28,12 +29,7 @@ const OUT_MAX: Duration = Duration::from_secs(24 * 3_600);
 const ASKING: &str = "asking the other servers";
 
 impl Agent {
-    pub(super) fn answer_turn(
-        &mut self,
-        now: Instant,
-        client: ClientId,
-        asked: &MaintRequest<'_>,
-    ) -> Result<(), String> {
+    pub(super) fn answer_turn(&mut self, now: Instant, client: ClientId, asked: &MaintRequest) -> Result<()> {
         if asked.scope.app.is_some() {
             self.check_scope(asked.scope)?;
         }
@@ -53,7 +49,7 @@ impl Agent {
     }
 
     /// Takes the next step. Returns what the node is waiting for, or `None` if it has the turn.
-    fn claim_turn(&mut self, now: Instant, app: Option<&str>) -> Result<Option<String>, String> {
+    fn claim_turn(&mut self, now: Instant, app: Option<&str>) -> Result<Option<String>> {
         let obstacle = self.obstacle(now, app);
         if obstacle.is_some() {
             self.dirty |= self.operator.overrides.claim.take().is_some();
@@ -121,7 +117,7 @@ impl Agent {
 
     /// Each app gets its own override, so that it returns to DNS whether or not the others do. The server has the turn
     /// until the last one ends.
-    fn begin_turn(&mut self, now: Instant, asked: &MaintRequest<'_>) -> Result<String, String> {
+    fn begin_turn(&mut self, now: Instant, asked: &MaintRequest) -> Result<String> {
         let entry = Override { turn: Some(Turn::Taken), ..self.new_maint(now, asked) };
         let of_app = |(own, app): (&OwnApp, &AppDecision)| Override {
             app: Some(app.name.clone()),
@@ -145,8 +141,7 @@ impl Agent {
 
     /// After the reboot, ends the maintenance of each app whose checks pass, or did not pass before either.
     pub(crate) fn end_turns(&mut self, now: Instant) {
-        let is_up =
-            |name: &str| self.apps.iter().any(|own| *own.app.config().name == *name && own.app.is_healthy());
+        let is_up = |name: &str| self.apps.iter().any(|own| own.name() == name && own.app.is_healthy());
         let is_back = |it: &Override| {
             it.turn == Some(Turn::Rebooted) && (it.was_down || it.app.as_deref().is_none_or(is_up))
         };

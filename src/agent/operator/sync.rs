@@ -1,6 +1,7 @@
 //! The command `sync`. It requests runs and describes what each job will do.
 
 use crate::agent::Agent;
+use crate::agent::operator::Result;
 use crate::collections::sorted_set;
 use crate::control::{SyncJob, Synced};
 use crate::delivery::{Config, HandlerStatus, Mode, Phase, Place, Waiting, test_run};
@@ -16,7 +17,7 @@ impl Agent {
         handler: Option<&str>,
         dry_run: bool,
         force: bool,
-    ) -> Result<Synced, String> {
+    ) -> Result<Synced> {
         if !dry_run {
             self.can_start_runs()?;
         }
@@ -40,7 +41,7 @@ impl Agent {
         })
     }
 
-    fn can_sync(&self, handler: Option<&str>) -> Result<(), String> {
+    fn can_sync(&self, handler: Option<&str>) -> Result<()> {
         if self.delivery.configs().any(|config| is_selected(config, handler)) {
             return Ok(());
         }
@@ -108,7 +109,7 @@ impl Agent {
         has_set: bool,
         was: &JobBeforeSync,
         dry_run: bool,
-    ) -> Result<String, String> {
+    ) -> Result<String> {
         self.can_start_runs().map_err(|reason| format!("does not run: {reason}"))?;
         if matches!(job.waiting, Some(Waiting::GaveUp)) {
             return Err(GAVE_UP.into());
@@ -126,12 +127,7 @@ impl Agent {
         self.when_it_runs(job, was, dry_run)
     }
 
-    fn when_it_runs(
-        &self,
-        job: &HandlerStatus<'_>,
-        was: &JobBeforeSync,
-        dry_run: bool,
-    ) -> Result<String, String> {
+    fn when_it_runs(&self, job: &HandlerStatus<'_>, was: &JobBeforeSync, dry_run: bool) -> Result<String> {
         let is_one = job.config.place == Place::One;
         let other = was.runner.as_deref().filter(|runner| is_one && **runner != *self.identity.node);
         match (dry_run, job.waiting, other) {

@@ -47,7 +47,7 @@ pub fn tag(apps: &[OwnApp], delivery: &Delivery) -> String {
         dns_names(config).into_iter().for_each(|text| add(Part::DnsNames, &config.name, text));
     }
     for own in apps {
-        let name = &own.app.config().name;
+        let name = own.name();
         if own.policy.backup.is_some() || shared().any(|config| config.has_app(name)) {
             add(Part::Policy, name, policy(&own.policy));
         }

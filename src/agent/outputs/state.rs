@@ -157,13 +157,9 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    pub fn none() -> Self {
-        Self::default()
-    }
-
     /// The first write is due at once, so that a problem shows at the start.
     pub fn new(now: Instant) -> Self {
-        Self { exists: true, changed: true, next: now, ..Self::none() }
+        Self { exists: true, changed: true, next: now, ..Self::default() }
     }
 
     pub fn problem(&self) -> Option<String> {
@@ -189,11 +185,11 @@ impl Agent {
     /// Restores the members and the check results. Must run before the first input.
     pub(crate) fn restore(&mut self, now: Instant, saved: Saved) {
         let date = self.wall.date(now);
-        for own in self.apps.iter_mut().filter(|own| saved.has_started(&own.app.config().name)) {
+        for own in self.apps.iter_mut().filter(|own| saved.has_started(own.name())) {
             own.app.end_grace(now);
         }
         for own in &mut self.apps {
-            let found = saved.last_failures.iter().find(|(app, _)| **app == *own.app.config().name);
+            let found = saved.last_failures.iter().find(|(app, _)| **app == *own.name());
             own.last_failure.0 = found.and_then(|&(_, number)| number.try_into().ok());
         }
         self.membership.restore(now, date, saved.membership);
@@ -231,7 +227,7 @@ impl Agent {
         let acts_since = if is_restarting { self.rules.acts_since } else { None };
         let started = self.apps.iter().filter(|own| own.app.has_started(now));
         let dated = |(node, at): &(Rc<str>, Instant)| (node.clone(), date.unix(*at).as_secs());
-        let numbered = |own: &OwnApp| Some(((*own.app.config().name).into(), own.last_failure.0?.into()));
+        let numbered = |own: &OwnApp| Some((own.name().into(), own.last_failure.0?.into()));
         let saving = Saving {
             v: FORMAT,
             node: &self.identity.node,
@@ -286,9 +282,10 @@ impl Agent {
         self.actions.push_back(Action::Persist { text });
     }
 
-    pub(crate) fn persisted(&mut self, now: Instant, result: Result<(), String>) {
-        let waiting = self.store.waiting.pop_front().flatten();
-        if let Some((client, mut message)) = waiting {
+    /// Takes the result of [`Action::Persist`]. The error is shown to the operator.
+    pub fn handle_persisted(&mut self, now: Instant, result: Result<(), String>) {
+        self.begin(now);
+        if let Some((client, mut message)) = self.store.waiting.pop_front().flatten() {
             if let Err(why) = &result {
                 message
                     .push_str(&format!(". This could not be saved and is lost at the next restart: {why}"));
@@ -312,6 +309,7 @@ impl Agent {
                 }
             }
         }
+        self.finish_frequent(now);
     }
 
     /// Takes the current error of writing the log, if any.

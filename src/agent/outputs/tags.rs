@@ -54,10 +54,10 @@ pub fn own(
         let state = if withdrawn { AppState::Maint } else { own.app.state() };
         let mark = if own.app.is_forced() && !withdrawn { "!" } else { "" };
         let word = if own.app.is_untried() && !withdrawn { view::UNTRIED } else { state.as_str() };
-        node.add_app(&mut tags, &own.app.config().name, &format!("{word}{mark}"), &own.publish);
+        node.add_app(&mut tags, own.name(), &format!("{word}{mark}"), &own.publish);
     }
     for own in apps {
-        tags.extend(own.observer.tag().map(|value| Name::Observer(&own.app.config().name).with(&value)));
+        tags.extend(own.observer.tag().map(|value| Name::Observer(own.name()).with(&value)));
     }
     tags.extend(delivery.tags());
     tags.extend(overrides.tags());
@@ -75,14 +75,14 @@ pub fn own(
     }
     for own in apps.iter().filter(|own| own.policy.backup.is_some() && own.app.has_instance()) {
         let number = own.last_failure.number().to_string();
-        hints.push(Name::LastFailure(&own.app.config().name).with(&number));
+        hints.push(Name::LastFailure(own.name()).with(&number));
     }
     // A failure is announced even if its words find no room.
     let retests = || delivery.failed_retests().map(|(name, words)| (Name::Retest(name).to_string(), words));
     retests().for_each(|(name, _)| hints.push((name, "?".into())));
     for own in apps {
         if let Some(expiry) = own.app.certificate().filter(|expiry| expiry.is_near) {
-            hints.push(Name::Certificate(&own.app.config().name).with(&expiry.at.to_string()));
+            hints.push(Name::Certificate(own.name()).with(&expiry.at.to_string()));
         }
     }
     if let Some(handler) = delivery.closed_door() {
@@ -94,13 +94,13 @@ pub fn own(
     if apps.iter().any(|own| own.app.has_instance()) {
         hints.push(Name::Start.with(&format!("{:x}", identity.start)));
     }
-    let ends = apps.iter().filter_map(|own| overrides.of_own(&own.app.config().name));
+    let ends = apps.iter().filter_map(|own| overrides.of_own(own.name()));
     if let Some(end) = ends.filter(|entry| entry.state == AppState::Maint).filter_map(Override::end).min() {
         hints.push(Name::MaintEnd.with(&end.to_string()));
     }
     let causes = apps.iter().filter(|own| own.app.has_instance() && !withdrawn);
     let causes: Vec<_> = causes
-        .filter_map(|own| Some((Name::Why(&own.app.config().name).to_string(), own.cause(overrides)?)))
+        .filter_map(|own| Some((Name::Why(own.name()).to_string(), own.cause(overrides)?)))
         .chain(overrides.list().filter_map(reason))
         .chain(retired.iter().map(|node| (Name::MaintWhy(node).to_string(), "retired; run scripts/deploy")))
         .chain(retests())

@@ -65,8 +65,8 @@ impl View<'_> {
             descriptors: self.operator.descriptors,
             loop_late: control::Late {
                 recent_max_ms: millis(self.lateness.recent_max(self.now)),
-                max_ms: millis(self.lateness.max()),
-                count: self.lateness.count(),
+                max_ms: millis(self.lateness.max),
+                count: self.lateness.count,
             },
             health_score: self.membership.health_score(),
             incarnation: self.membership.member(&self.identity.node).map_or(0, |own| own.incarnation),

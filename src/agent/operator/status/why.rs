@@ -8,10 +8,9 @@ use crate::agent::inputs::observer::{unreachable_text, unreached};
 use crate::agent::logging::event_text::SILENT;
 use crate::agent::operator::rolling::turn_ends;
 use crate::check::AppState;
-use crate::control::{Block, Flag, Why, WhyAddress, WhyApp, WhyJob, reply_line};
+use crate::control::{Block, Flag, Why, WhyAddress, WhyApp, WhyJob, reply_within_limit};
 use crate::delivery::inputs::tag;
 use crate::delivery::{AppDecision, Config, Door, HandlerStatus, Job, Place, Record, Verified};
-use crate::limits::REPLY_MAX;
 use crate::membership::{Member, State};
 use crate::safety::addresses::{self, Address, contains, difference, has_node, union};
 use crate::safety::outside::Reports;
@@ -20,7 +19,7 @@ use crate::text::{duration, nearest, printable, visible};
 use crate::time::Instant;
 use crate::view::Instance;
 
-/// The most addresses in a shortened reply. With the longest names and reasons they fill half of [`REPLY_MAX`].
+/// The most addresses in a shortened reply. With the longest names and reasons they fill half of `REPLY_MAX`.
 const ADDRESSES_MAX: usize = 500;
 
 /// A part of an explanation, and the flag that tells programs the same.
@@ -29,20 +28,21 @@ type Flagged = (String, Option<Flag>);
 impl View<'_> {
     /// Returns the reply line.
     pub fn why(&self, app: Option<&str>) -> Result<String, String> {
-        let known = || self.apps.iter().map(|own| &*own.app.config().name);
+        let known = || self.apps.iter().map(|own| own.name());
         if let Some(name) = app.filter(|name| !known().any(|known| known == *name)) {
             let near = nearest(name, known()).map_or(String::new(), |near| format!("; did you mean {near}?"));
             return Err(format!("no app {} here{near}", printable(name)));
         }
         let pairs = self.apps.iter().zip(&self.decisions);
         let asked = pairs.filter(|(_, decision)| app.is_none_or(|app| *decision.name == *app));
-        Ok(reply_within_limit(Why {
+        let mut why = Why {
             node: self.identity.node.to_string(),
             waiting: self.waiting(),
             blocked_by: self.rules.may_act.as_ref().err().map(|reason| Block::from(reason).into()),
             short: None,
             apps: asked.map(|(own, decision)| self.why_app(own, decision)).collect(),
-        }))
+        };
+        Ok(reply_within_limit(&mut why, shorten))
     }
 
     fn why_app(&self, own: &OwnApp, decision: &AppDecision) -> WhyApp {
@@ -96,7 +96,7 @@ impl View<'_> {
         let mut known = difference(&in_sets, &decision.addresses(&|_| true));
         known.extend(decision.instances.iter().flat_map(addresses::of));
         known.sort_unstable();
-        let reports = Reports::read(&own.app.config().name, self.membership.members());
+        let reports = Reports::read(own.name(), self.membership.members());
         known.iter().map(|entry| self.why_address(own, decision, &reports, entry)).collect()
     }
 
@@ -268,16 +268,6 @@ fn same(mut all: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     all.all(|other| other == Some(first)).then_some(first)
 }
 
-/// The reply, shortened if it is too long.
-fn reply_within_limit(mut why: Why) -> String {
-    let line = reply_line(&why);
-    if line.len() <= REPLY_MAX {
-        return line;
-    }
-    shorten(&mut why);
-    reply_line(&why)
-}
-
 /// Drops the nodes' run tags and truncates the address lists. Pending changes are kept first.
 fn shorten(why: &mut Why) {
     let most = ADDRESSES_MAX / why.apps.len().max(1);
@@ -303,6 +293,7 @@ fn verify_text(now: Instant, tried: &Verified) -> Flagged {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::REPLY_MAX;
 
     #[test]
     fn a_reply_that_is_too_long_is_shortened_to_what_differs_first() {
@@ -322,8 +313,9 @@ mod tests {
         };
         let read = |line: &str| -> Why { serde_json::from_str(line).expect("a reply") };
         let small = Why { apps: vec![app(10)], ..Why::default() };
-        assert_eq!(read(&reply_within_limit(small.clone())), small);
-        let line = reply_within_limit(Why { apps: vec![app(4_000), app(4_000)], ..Why::default() });
+        assert_eq!(read(&reply_within_limit(&mut small.clone(), shorten)), small);
+        let mut large = Why { apps: vec![app(4_000), app(4_000)], ..Why::default() };
+        let line = reply_within_limit(&mut large, shorten);
         assert!(line.len() <= REPLY_MAX, "{}", line.len());
         let short = read(&line);
         assert!(short.short.is_some_and(|text| text.contains("at most 250 addresses")));
