@@ -59,28 +59,17 @@ pub type Entry = (String, String);
 impl<'a> Name<'a> {
     /// Returns `None` for a name that only an operator or another program uses.
     pub fn parse(name: &'a str) -> Option<Self> {
+        use Name::*;
         let subject = name.split_once('.').map_or("", |(_, subject)| subject);
-        let with_subject =
-            [Self::PublishApp, Self::App, Self::Why, Self::Observer, Self::Maint, Self::Handler];
-        let plain = [
-            Self::Cluster,
-            Self::Version,
-            Self::Publish,
-            Self::Start,
-            Self::Claim,
-            Self::Until,
-            Self::MaintEnd,
-            Self::Fingerprint,
-            Self::RetestHash,
-            Self::Door,
-            Self::Long,
-        ];
+        let with_subject = [PublishApp, App, Why, Observer, Maint, Handler];
+        let plain =
+            [Cluster, Version, Publish, Start, Claim, Until, MaintEnd, Fingerprint, RetestHash, Door, Long];
         plain
             .into_iter()
-            .chain(subject.strip_prefix("m.").map(Self::MaintWhy))
-            .chain(subject.strip_prefix("h.").map(Self::Retest))
-            .chain(subject.strip_prefix("c.").map(Self::Certificate))
-            .chain(subject.strip_prefix("f.").map(Self::LastFailure))
+            .chain(subject.strip_prefix("m.").map(MaintWhy))
+            .chain(subject.strip_prefix("h.").map(Retest))
+            .chain(subject.strip_prefix("c.").map(Certificate))
+            .chain(subject.strip_prefix("f.").map(LastFailure))
             .chain(with_subject.map(|kind| kind(subject)))
             .find(|known| known.is(name.as_bytes()))
     }

@@ -117,11 +117,8 @@ pub fn instances<'a>(app: &str, members: impl Iterator<Item = &'a Member>) -> Ve
 /// Returns the nodes where `member`'s `m.NODE` tags put `app` into maintenance. Each is paired with
 /// `member`'s name.
 fn withdrawn_by<'a>(app: &'a str, member: &'a Member) -> impl Iterator<Item = (&'a str, &'a str)> {
-    member
-        .tags()
-        .each(Name::Maint)
-        .filter(move |(_, value)| lists_app(value, app))
-        .map(|(node, _)| (node, &*member.name))
+    let covering = member.tags().each(Name::Maint).filter(move |(_, value)| lists_app(value, app));
+    covering.map(|(node, _)| (node, &*member.name))
 }
 
 /// Whether the value of an `m.NODE` tag covers `app`.

@@ -42,6 +42,7 @@ pub use operator::reload;
 use operator::shutdown::Shutdown;
 use operator::{Operator, keys};
 pub use outputs::state;
+use outputs::state::Saved;
 use outputs::tags;
 
 /// The agent's validated configuration.
@@ -168,7 +169,7 @@ impl Agent {
         seed: Seed,
         now: Instant,
         unix: Duration,
-        mut saved: Option<state::Saved>,
+        mut saved: Option<Saved>,
     ) -> Self {
         let mut agent = Self::assemble(config, seed, now, unix, saved.as_mut());
         agent.store = state::Store::new(now);
@@ -177,13 +178,7 @@ impl Agent {
     }
 
     /// Builds the parts. Takes delivery's state, the overrides and the voters out of `saved`.
-    fn assemble(
-        config: Config,
-        seed: Seed,
-        now: Instant,
-        unix: Duration,
-        saved: Option<&mut state::Saved>,
-    ) -> Self {
+    fn assemble(config: Config, seed: Seed, now: Instant, unix: Duration, saved: Option<&mut Saved>) -> Self {
         let mut rng = Rng::new(seed.rng);
         let apps = config.apps.into_iter().enumerate();
         let apps: Vec<OwnApp> = apps.map(|(number, app)| OwnApp::new(number, app, &mut rng, now)).collect();
@@ -241,7 +236,7 @@ impl Agent {
     }
 
     /// Logs the start, restores the rest of `saved` and runs the first pass.
-    fn start(mut self, now: Instant, saved: Option<state::Saved>) -> Self {
+    fn start(mut self, now: Instant, saved: Option<Saved>) -> Self {
         let (handlers, keys) = (self.delivery.configs().count(), self.membership.keys().keys.len());
         self.emit(event_text::started(now, &self.identity, self.apps.len(), handlers, keys));
         if let Some(saved) = saved {

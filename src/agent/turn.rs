@@ -103,8 +103,7 @@ impl Agent {
         let mut retired: Vec<&str> = self.rules.config.retired.iter().map(|name| &**name).collect();
         retired.retain(|name| self.membership.member(name).is_some());
         let own = tags::own(&self.identity, &self.apps, &self.delivery, overrides, &retired, withdrawn);
-        let peers: Vec<&Member> =
-            self.membership.members().filter(|it| it.name != self.identity.node).collect();
+        let peers = Vec::from_iter(self.membership.members().filter(|it| it.name != self.identity.node));
         let tags::Encoded { meta, long, problem: tags_problem } = own.encode(&peers);
         if tags_problem != self.operator.tags_problem {
             if let Some(text) = &tags_problem {

@@ -490,12 +490,8 @@ impl Reloaded {
 
 impl MemberCounts {
     pub fn by_state(&self) -> [(State, usize); 4] {
-        [
-            (State::Alive, self.alive),
-            (State::Suspect, self.suspect),
-            (State::Dead, self.failed),
-            (State::Left, self.left),
-        ]
+        let Self { alive, suspect, failed, left, .. } = *self;
+        [(State::Alive, alive), (State::Suspect, suspect), (State::Dead, failed), (State::Left, left)]
     }
 }
 

@@ -32,14 +32,8 @@ impl Backup {
             let is_incumbent = incumbents.iter().any(|old| old.node == it.node || old.addr == it.addr);
             let is_usable = contains(usable, it.addr);
             // A switch between two broken servers helps nobody.
-            (
-                !is_usable,
-                !is_usable && !is_incumbent,
-                place,
-                !is_incumbent,
-                last_failure(&it.node),
-                it.node.clone(),
-            )
+            let is_useless_switch = !is_usable && !is_incumbent;
+            (!is_usable, is_useless_switch, place, !is_incumbent, last_failure(&it.node), it.node.clone())
         };
         // Fallback addresses belong to no server.
         let mut ranked: Vec<_> = desired.iter().filter(|it| !it.node.is_empty()).map(rank).collect();

@@ -175,9 +175,8 @@ impl Facts<'_> {
 
     /// An instance whose check cannot be started stays while it answers. Only its checks can add it.
     fn choose_untried(&self, instance: &Instance) -> Choice {
-        match self.published.is_some_and(|set| has_instance(set, instance))
-            && (self.probe)(instance) != Probe::Failed
-        {
+        let is_published = self.published.is_some_and(|set| has_instance(set, instance));
+        match is_published && (self.probe)(instance) != Probe::Failed {
             true => Choice::Hold(Reason::Untried { node: instance.node.clone() }, None),
             false => Choice::Remove,
         }
@@ -203,9 +202,7 @@ impl Facts<'_> {
             return Vec::new();
         }
         let mut kept = addresses::difference(&self.in_service(), set);
-        kept.retain(|it| {
-            it.addr.is_ipv4() && self.published.is_none_or(|published| contains(published, it.addr))
-        });
+        kept.retain(|it| it.addr.is_ipv4() && self.published.is_none_or(|old| contains(old, it.addr)));
         kept
     }
 

@@ -117,9 +117,8 @@ impl Mark {
 pub fn tag(servers: &[Observation], addresses: &[Observation], removed: &[Rc<str>]) -> String {
     let with = |mark| addresses.iter().filter(move |it| it.mark == Some(mark));
     let mut tag = String::new();
-    for Observation { node, mark, .. } in
-        servers.iter().chain(with(Mark::Fails)).chain(with(Mark::FirstFailed)).take(OBSERVED_MAX)
-    {
+    let observations = servers.iter().chain(with(Mark::Fails)).chain(with(Mark::FirstFailed));
+    for Observation { node, mark, .. } in observations.take(OBSERVED_MAX) {
         let stays_removed = *mark != Some(Mark::Answers) && removed.contains(node);
         let Some(mark) = stays_removed.then_some(Mark::Removed).or(*mark) else { continue };
         let comma = if tag.is_empty() { "" } else { "," };

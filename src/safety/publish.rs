@@ -107,10 +107,8 @@ impl App<'_> {
         };
         let awaits_checks = published.is_none() && !job.is_some_and(|job| job.is_manual);
         if let Some(instance) = instances.iter().find(|instance| awaits_checks && instance.awaits_check()) {
-            return Decision {
-                guard: Some(Reason::NoFirstResult { node: instance.node.clone() }),
-                ..Decision::default()
-            };
+            let guard = Some(Reason::NoFirstResult { node: instance.node.clone() });
+            return Decision { guard, ..Decision::default() };
         }
         let facts = Facts {
             now: self.now,
@@ -181,9 +179,8 @@ impl App<'_> {
             !self.membership.is_forgotten(self.now, &it.node)
                 || self.instances.iter().any(|other| other.addrs.contains(&it.addr))
         };
-        set.map(|set| {
-            if set.iter().all(stays) { set } else { set.iter().filter(|it| stays(it)).cloned().collect() }
-        })
+        let set = set?;
+        Some(if set.iter().all(stays) { set } else { set.iter().filter(|it| stays(it)).cloned().collect() })
     }
 }
 

@@ -5,6 +5,9 @@ use super::voters::Votes;
 use super::{Config, Reason};
 use crate::time::Instant;
 
+/// Whether this node may act, or why not.
+type MayAct = Result<(), Reason>;
+
 /// The evidence that a node needs to act without a majority.
 #[derive(Clone, Copy)]
 pub struct ProbeResults<'a> {
@@ -41,15 +44,9 @@ enum Case {
 
 impl Quorum {
     /// Applies both rules. Also starts or resets the delay.
-    pub fn check(
-        &mut self,
-        now: Instant,
-        config: &Config,
-        votes: &Votes,
-        results: &ProbeResults<'_>,
-    ) -> Result<(), Reason> {
+    pub fn check(&mut self, now: Instant, config: &Config, votes: &Votes, probes: &ProbeResults) -> MayAct {
         // The deadtime rule has newer evidence than the probes of this one.
-        match (self.check_votes(now, config, votes, results), results.partner, votes.missing.first()) {
+        match (self.check_votes(now, config, votes, probes), probes.partner, votes.missing.first()) {
             // This node may have lost its own network since.
             (Err(reason @ Reason::WitnessSilent { .. }), ..) => Err(reason),
             (Err(_), Some(Partner::Silent), _) => Ok(()),
@@ -60,13 +57,7 @@ impl Quorum {
         }
     }
 
-    fn check_votes(
-        &mut self,
-        now: Instant,
-        config: &Config,
-        votes: &Votes,
-        results: &ProbeResults<'_>,
-    ) -> Result<(), Reason> {
+    fn check_votes(&mut self, now: Instant, config: &Config, votes: &Votes, probes: &ProbeResults) -> MayAct {
         self.due = None;
         let is_enough = !config.quorum || votes.has_majority();
         // Even a majority with suspects restarts the delay, because other servers may be missing afterwards.
@@ -96,8 +87,8 @@ impl Quorum {
         if self.due.is_some() {
             return Err(Reason::Waiting { alive, voters, missing });
         }
-        check_witnesses(config, results, since, missing)?;
-        if case == Case::Half { check_other_half(votes, results) } else { Ok(()) }
+        check_witnesses(config, probes, since, missing)?;
+        if case == Case::Half { check_other_half(votes, probes) } else { Ok(()) }
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
@@ -112,7 +103,7 @@ impl Quorum {
 
 /// Whether `withdraw_self` may remove this node's addresses. The loss of quorum must be definite. The half with the
 /// lowest name never withdraws, whether or not the other half answers.
-pub fn may_withdraw(found: &Result<(), Reason>, votes: &Votes) -> bool {
+pub fn may_withdraw(found: &MayAct, votes: &Votes) -> bool {
     found.as_ref().is_err_and(Reason::is_no_quorum) && votes.may_withdraw()
 }
 
@@ -127,14 +118,9 @@ fn depends_on_suspects(votes: &Votes) -> bool {
 }
 
 /// The witness rule. Answers from before `since` do not count, because this node may have lost its own uplink then.
-fn check_witnesses(
-    config: &Config,
-    results: &ProbeResults<'_>,
-    since: Instant,
-    missing: Box<str>,
-) -> Result<(), Reason> {
-    let (answered, needed) = ((results.witnesses)(since), config.witness_min);
-    if answered < needed && answered + results.untried >= needed {
+fn check_witnesses(config: &Config, probes: &ProbeResults, since: Instant, missing: Box<str>) -> MayAct {
+    let (answered, needed) = ((probes.witnesses)(since), config.witness_min);
+    if answered < needed && answered + probes.untried >= needed {
         return Err(Reason::WitnessNotTried { answered, needed, missing });
     }
     if answered < needed {
@@ -144,10 +130,10 @@ fn check_witnesses(
 }
 
 /// Requires that no missing node still serves, because the other half might then be acting too.
-fn check_other_half(votes: &Votes, results: &ProbeResults<'_>) -> Result<(), Reason> {
+fn check_other_half(votes: &Votes, probes: &ProbeResults) -> MayAct {
     let mut waiting = Ok(());
     for node in &votes.missing {
-        match (results.tried)(node) {
+        match (probes.tried)(node) {
             Probe::Answered => return Err(Reason::MissingServes { node: node.clone() }),
             Probe::Pending => waiting = Err(Reason::MissingNotTried { node: node.clone() }),
             Probe::Failed => {}

@@ -159,36 +159,28 @@ impl fmt::Display for Reason {
                 write!(f, "and no \"witness\" is configured to tell whether this node is cut off")?;
                 advise(f, GONE)
             }
-            Self::WitnessSilent { answered, needed, missing } => {
-                write!(
-                    f,
-                    "no quorum: {missing} missing, and {answered} of {needed} required witnesses answer: "
-                )?;
-                write!(f, "this node is cut off, or the witnesses are down")
-            }
-            Self::WitnessNotTried { answered, needed, missing } => {
-                write!(
-                    f,
-                    "waiting: {missing} missing, {answered} of {needed} required witnesses answer, and "
-                )?;
-                write!(f, "the others have not been tested yet")
-            }
-            Self::Waiting { alive, voters, missing } => {
-                write!(
-                    f,
-                    "waiting: {alive} of {voters} alive ({missing} missing), no majority: \"half_delay\" or \
-                     \"minority_delay\" must pass first"
-                )
-            }
+            Self::WitnessSilent { answered, needed, missing } => write!(
+                f,
+                "no quorum: {missing} missing, and {answered} of {needed} required witnesses answer: this node is cut \
+                 off, or the witnesses are down"
+            ),
+            Self::WitnessNotTried { answered, needed, missing } => write!(
+                f,
+                "waiting: {missing} missing, {answered} of {needed} required witnesses answer, and the others have \
+                 not been tested yet"
+            ),
+            Self::Waiting { alive, voters, missing } => write!(
+                f,
+                "waiting: {alive} of {voters} alive ({missing} missing), no majority: \"half_delay\" or \
+                 \"minority_delay\" must pass first"
+            ),
             Self::Suspecting { alive, suspects, voters } => {
                 write!(f, "waiting: {alive} of {voters} alive, but {suspects} of them suspected")
             }
-            Self::MissingNotTried { node } => {
-                write!(
-                    f,
-                    "waiting: only half of the voting nodes are alive, and {node} is still being tested"
-                )
-            }
+            Self::MissingNotTried { node } => write!(
+                f,
+                "waiting: only half of the voting nodes are alive, and {node} is still being tested"
+            ),
             Self::MissingServes { node } => {
                 write!(
                     f,
@@ -251,12 +243,10 @@ impl fmt::Display for Reason {
             Self::LastIpv4 { node } => {
                 write!(f, "no server with IPv4 is up: the IPv4 address of {node} stays")
             }
-            Self::NothingToKeep { good, needed } => {
-                write!(
-                    f,
-                    "only {good} up, and min_up is {needed}: no earlier addresses are known, so nothing changes"
-                )
-            }
+            Self::NothingToKeep { good, needed } => write!(
+                f,
+                "only {good} up, and min_up is {needed}: no earlier addresses are known, so nothing changes"
+            ),
             Self::MinUp { good, needed } => {
                 write!(f, "only {good} up, and min_up is {needed}: all_down decides what is published")
             }

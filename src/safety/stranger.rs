@@ -21,9 +21,8 @@ pub fn check(published: &[Address], owner: impl Fn(&Address) -> AddressOwner, de
     let mut strangers = difference(published, desired);
     strangers.retain(|address| owner(address) != AddressOwner::Known);
     // A single failed server may go, or a new server could never replace the dead half of a pair.
-    if let Some(found) =
-        strangers.iter().find(|it| it.node != strangers[0].node || owner(it) == AddressOwner::Unknown)
-    {
+    let must_stay = |it: &&Address| it.node != strangers[0].node || owner(it) == AddressOwner::Unknown;
+    if let Some(found) = strangers.iter().find(must_stay) {
         (decision.desired, decision.guard) = (None, Some(Reason::Stranger { node: found.node.clone() }));
     }
 }

@@ -339,10 +339,8 @@ impl EndpointProbes {
         let Entry { wanted, last: Some(answer), .. } = &self.entries[index] else { return };
         let Key::Node { app, node, purpose: Purpose::Alarm } = &wanted.key else { return };
         let (key, answer) = (Key::node(app, node, Purpose::Failed), *answer);
-        let entry = self.entries.iter_mut().find(|entry| entry.wanted.key == key);
-        if let Some(last) =
-            entry.and_then(|entry| entry.last.as_mut()).filter(|last| last.began < answer.began)
-        {
+        let Some(entry) = self.entries.iter_mut().find(|entry| entry.wanted.key == key) else { return };
+        if let Some(last) = entry.last.as_mut().filter(|last| last.began < answer.began) {
             *last = answer;
         }
     }
@@ -499,20 +497,18 @@ impl EndpointProbes {
 
 impl Entry {
     fn end(&mut self, now: Instant, answered: bool) -> Vec<Step> {
-        let waits = Phase::Waiting { at: now };
-        let phase = core::mem::replace(&mut self.phase, waits);
+        let phase = core::mem::replace(&mut self.phase, Phase::Waiting { at: now });
         let Phase::Running { began, made, ref comparison, .. } = phase else { return Vec::new() };
         self.unsendable_at = (made == 0).then_some(began);
         if self.unsendable_at.is_some() {
             // An old answer stays valid. An old failure must not justify a removal.
             self.last = self.last.filter(|last| last.answered);
             // An observer may lack a route for good, and nothing waits for its result.
-            let is_observer = matches!(
-                self.wanted.key,
-                Key::Node { purpose: Purpose::Observed | Purpose::OtherServers, .. }
-            );
-            self.phase =
-                Phase::Waiting { at: now + if is_observer { self.wanted.every } else { UNTRIED_RETRY } };
+            let pause = match self.wanted.key {
+                Key::Node { purpose: Purpose::Observed | Purpose::OtherServers, .. } => self.wanted.every,
+                _ => UNTRIED_RETRY,
+            };
+            self.phase = Phase::Waiting { at: now + pause };
             return phase.aborts();
         }
         self.set_result(LastProbe { began, ended: now, answered });

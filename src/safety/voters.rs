@@ -228,9 +228,8 @@ impl Voters {
     /// nothing, or two nodes that advertise one address by mistake would each become the only voter.
     fn inherit(&mut self, now: Instant, view: &View<'_>) -> Option<Instant> {
         let mut again = None;
-        for (old, (new, since)) in
-            view.members.iter().filter_map(|member| Some((member.name, member.replaced_by?)))
-        {
+        for &Voter { name: old, replaced_by, .. } in view.members {
+            let Some((new, since)) = replaced_by else { continue };
             let votes = |name| self.voters.as_ref().map(|voters| has(voters, name));
             if **new == *view.me || votes(new) == Some(true) || votes(old) == Some(false) {
                 continue;
@@ -263,15 +262,14 @@ impl Voters {
         // for it.
         let awaited = if view.first_run_done { voters.clone() } else { self.first(view) };
         let suspects = view.members.iter().filter(|m| m.alive && m.suspect && has(&voters, m.name)).count();
+        let lowest_missing = missing.first().filter(|&name| voters.first() == Some(name));
         Votes {
             alive: voters.len().saturating_sub(missing.len()),
             suspects,
             voters: voters.len(),
             never_seen: without(&awaited, &**self.seen).next().cloned(),
             // An unreached `join` entry is not a node name, so its sort position means nothing.
-            lowest_name_missing: missing
-                .first()
-                .is_some_and(|name| voters.first() == Some(name) && has(&self.seen, name)),
+            lowest_name_missing: lowest_missing.is_some_and(|name| has(&self.seen, name)),
             missing,
         }
     }

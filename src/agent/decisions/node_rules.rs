@@ -77,10 +77,9 @@ impl Agent {
         let me = &self.identity.node;
         let members = voters_of(&self.membership, me);
         // An entry that was never reached votes as it is written in the configuration.
-        let entries = self
-            .membership
-            .join_entries()
-            .map(|entry| self.member_at(&entry).map_or_else(|| target_text(entry.target).into(), Box::from));
+        let name_of =
+            |entry| self.member_at(&entry).map_or_else(|| target_text(entry.target).into(), Box::from);
+        let entries = self.membership.join_entries().map(name_of);
         // A forgotten node has no vote even after a restart, although `members` still lists it.
         let expected = self.rules.expected.iter().filter(|node| !self.membership.is_forgotten(now, node));
         let expected: Vec<Box<str>> = expected.cloned().chain(entries).collect();
@@ -182,14 +181,12 @@ fn voters_of<'a>(membership: &'a Membership, me: &str) -> Vec<Voter<'a>> {
         // not inherit the vote.
         Some((&new.name, old.since.max(new.since)))
     };
-    membership
-        .members()
-        .map(|member| Voter {
-            name: &member.name,
-            alive: is_alive(member),
-            suspect: member.state == State::Suspect,
-            left: member.state == State::Left,
-            replaced_by: replaced_by(member),
-        })
-        .collect()
+    let voter = |member: &'a Member| Voter {
+        name: &member.name,
+        alive: is_alive(member),
+        suspect: member.state == State::Suspect,
+        left: member.state == State::Left,
+        replaced_by: replaced_by(member),
+    };
+    membership.members().map(voter).collect()
 }

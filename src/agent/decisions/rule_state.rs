@@ -13,7 +13,7 @@ use crate::safety::self_check::SelfCheck;
 use crate::safety::settle::Settle;
 use crate::safety::verify::{EndpointProbes, Key, Wanted};
 use crate::safety::voters::{Voters, Votes};
-use crate::safety::{self, OnNoQuorum, Reason};
+use crate::safety::{Config, OnNoQuorum, Reason, Saved};
 use crate::time::{Instant, earliest};
 
 /// The interval between probes of a witness while there is no majority.
@@ -26,11 +26,11 @@ const FIRST_CHECKS_MAX: Duration = Duration::from_secs(120);
 /// The state of the node-wide safety rules.
 pub struct NodeRules {
     /// Their result in the last pass.
-    pub may_act: Result<(), safety::Reason>,
+    pub may_act: Result<(), Reason>,
     /// See [`World::acts_since`]. `None` from the loss of that right to its return. A pending probe or delay is no
     /// loss.
     pub acts_since: Option<Instant>,
-    pub config: safety::Config,
+    pub config: Config,
     /// `members` of the configuration.
     pub expected: Vec<Box<str>>,
     pub started: Instant,
@@ -53,12 +53,7 @@ pub struct NodeRules {
 }
 
 impl NodeRules {
-    pub fn new(
-        config: safety::Config,
-        membership: &membership::Config,
-        saved: safety::Saved,
-        now: Instant,
-    ) -> Self {
+    pub fn new(config: Config, membership: &membership::Config, saved: Saved, now: Instant) -> Self {
         Self {
             settle: Settle::new(now + config.settle),
             self_check: SelfCheck::new(membership.timing.probe_interval),

@@ -144,8 +144,7 @@ impl Agent {
 
     /// When the first hold ends.
     pub(crate) fn hold_deadline(&self) -> Option<Instant> {
-        let of_jobs =
-            self.decisions.iter().flat_map(|app| &app.differing).map(|(_, decision)| decision.until);
+        let of_jobs = self.decisions.iter().flat_map(|app| &app.differing).map(|(_, job)| job.until);
         earliest(of_jobs.chain(self.decisions.iter().map(|app| app.overall.until)))
     }
 }

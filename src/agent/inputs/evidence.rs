@@ -36,14 +36,12 @@ impl<'a> Evidence<'a> {
         let (watch, mut is_silent) = (self.partner_watch()?, None);
         for own in apps.iter().filter(|own| own.policy.verify.is_some()) {
             let instances = view::instances(own.name(), self.membership.members());
-            if let Some(instance) =
-                instances.iter().find(|it| it.node == watch.node && it.withdrawn_by.is_none())
-            {
-                if self.deadtime().has_just_served(self.endpoint(own, watch)) {
-                    return Some(Partner::Serves);
-                }
-                is_silent = Some(is_silent != Some(false) && self.is_silent(own, instance));
+            let found = instances.iter().find(|it| it.node == watch.node && it.withdrawn_by.is_none());
+            let Some(instance) = found else { continue };
+            if self.deadtime().has_just_served(self.endpoint(own, watch)) {
+                return Some(Partner::Serves);
             }
+            is_silent = Some(is_silent != Some(false) && self.is_silent(own, instance));
         }
         (is_silent == Some(true)).then_some(Partner::Silent)
     }

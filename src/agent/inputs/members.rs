@@ -102,8 +102,8 @@ impl Agent {
     /// Tells the event handlers that another node has joined, left or moved. Changes found before settling are old.
     fn node_news(&mut self, kind: EventKind, node: &str) {
         let is_new = kind == EventKind::NodeJoined || self.rules.has_settled;
-        if let Some(member) = self.membership.member(node).filter(|_| is_new && *node != *self.identity.node)
-        {
+        let Some(member) = self.membership.member(node) else { return };
+        if is_new && *node != *self.identity.node {
             self.delivery.handle_news(Occurrence::new(kind, member, None));
             self.dirty = true;
         }

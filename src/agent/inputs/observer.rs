@@ -107,8 +107,8 @@ impl Agent {
                 continue;
             };
             let reports = Reports::read(&app.name, self.membership.members());
-            let (verdict, warning) =
-                (reports.verdict(&node), unreachable_text(&node, own, &reports, instance));
+            let verdict = reports.verdict(&node);
+            let warning = unreachable_text(&node, own, &reports, instance);
             let name = app.name.clone();
             let observer = self.apps[index].observer.0.get_or_insert_default();
             let is_new = core::mem::replace(&mut observer.warning, warning.clone()) != warning;
@@ -141,12 +141,7 @@ impl Agent {
 }
 
 /// Says who cannot reach the instance, if anybody.
-pub fn unreachable_text(
-    me: &str,
-    own: &OwnApp,
-    reports: &Reports<'_>,
-    instance: &Instance,
-) -> Option<String> {
+pub fn unreachable_text(me: &str, own: &OwnApp, reports: &Reports, instance: &Instance) -> Option<String> {
     let (observer, addr) = unreached(reports, instance)?;
     let (who, advice) = match observer {
         Some(observer) => (observer, "check the firewalls of both servers"),
@@ -185,14 +180,12 @@ fn probes(
     let every = observation.interval(outside, own.policy.hold_up);
     let probe = prober.endpoint(instance, Purpose::Observed);
     let second = observation.failing_since.map(|since| {
-        let others =
-            app.instances.iter().filter(|it| it.is_good() && *it.node != *me && it.node != instance.node);
-        let addrs =
-            others.filter(|it| reports.verdict(&it.node) == Verdict::Reachable).flat_map(|it| &it.addrs);
+        let others = app.instances.iter().filter(|it| *it.node != *me && it.node != instance.node);
+        let reachable = others.filter(|it| it.is_good() && reports.verdict(&it.node) == Verdict::Reachable);
+        let addrs = reachable.flat_map(|it| &it.addrs);
         // An answer over IPv4 says nothing about this node's IPv6.
         let addrs = addrs.filter(|addr| instance.addrs.iter().any(|it| it.is_ipv4() == addr.is_ipv4()));
-        let targets =
-            addrs.take(OTHER_ADDRESSES_MAX).map(|addr| verify.target(*addr)).collect::<Vec<_>>().into();
+        let targets = Vec::from_iter(addrs.take(OTHER_ADDRESSES_MAX).map(|addr| verify.target(*addr))).into();
         let key = Key::node(&app.name, &instance.node, Purpose::OtherServers);
         Wanted { key, since, targets, healthy_peers: Vec::new().into(), request: None, every }
     });

@@ -37,9 +37,7 @@ impl Agent {
         for (own, app) in self.apps.iter().zip(&self.decisions) {
             let prober = Prober { own, app, me: &self.identity.node };
             for instance in nodes.iter().filter_map(|node| app.instance(node)) {
-                let Some(watch) = evidence.watch_of(instance).filter(|watch| !watch.answered) else {
-                    continue;
-                };
+                let Some(watch) = evidence.watch_of(instance).filter(|it| !it.answered) else { continue };
                 // A server whose picored alone has failed would get a request for every site each second.
                 let endpoint = evidence.endpoint(own, watch);
                 let serves = endpoint.answered_at.is_some() && !endpoint.has_failed;

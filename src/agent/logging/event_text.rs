@@ -329,11 +329,8 @@ pub fn maint_on(now: Instant, entry: &Override, own: &str) -> Event {
     let node = entry.node.as_deref().unwrap_or(own);
     let time = entry.until.map_or(String::new(), |(_, time)| format!(" for {}", duration(time)));
     let reason = if entry.reason.is_empty() { String::new() } else { format!(": {}", entry.reason) };
-    let text = format!(
-        "{} in maintenance{time}, set by {}{reason}",
-        apps_of(node, entry.app.as_deref()),
-        operator(&entry.by)
-    );
+    let what = apps_of(node, entry.app.as_deref());
+    let text = format!("{what} in maintenance{time}, set by {}{reason}", operator(&entry.by));
     about_apps(Event::info(now, LogEvent::Maint, text), node, entry.app.as_deref()).with("by", &entry.by)
 }
 

@@ -89,9 +89,8 @@ impl Event {
     /// Appends the keys and values in turn.
     fn pack(&self, texts: &mut Vec<u8>) -> Head {
         let start = texts.len();
-        for (key, value) in
-            self.fields.iter().map(|(key, value)| (*key, value)).chain([("message", &self.text)])
-        {
+        let fields = self.fields.iter().map(|(key, value)| (*key, value));
+        for (key, value) in fields.chain([("message", &self.text)]) {
             texts.extend([key.as_bytes(), value.as_bytes(), &[]].join(&SEPARATOR));
         }
         Head { at: self.at, level: self.level, kind: self.kind, len: (texts.len() - start) as u32 }

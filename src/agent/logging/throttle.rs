@@ -96,14 +96,8 @@ impl LogThrottle {
         text: &dyn Fn() -> String,
     ) -> Option<Event> {
         let index = self.slots.iter().position(|slot| slot.kind == kind).unwrap_or_else(|| {
-            self.slots.push(Slot {
-                kind,
-                logged: None,
-                seen: None,
-                pending: 0,
-                text: Box::default(),
-                peer: None,
-            });
+            let slot = Slot { kind, logged: None, seen: None, pending: 0, text: Box::default(), peer: None };
+            self.slots.push(slot);
             self.slots.len() - 1
         });
         let slot = self.slots.get_mut(index)?;

@@ -125,10 +125,10 @@ impl Agent {
         }
         self.emit(event_text::maint_off(now, scope.node.unwrap_or(&self.identity.node), scope.app, asked.by));
         self.apply_overrides(now);
-        let ended = || format!("{} no longer in maintenance", subject(scope));
-        Ok(self
-            .still_in_maint(scope)
-            .map_or_else(ended, |text| format!("this maintenance has ended, but {text}")))
+        Ok(match self.still_in_maint(scope) {
+            Some(text) => format!("this maintenance has ended, but {text}"),
+            None => format!("{} no longer in maintenance", subject(scope)),
+        })
     }
 
     /// Describes another maintenance that still covers `scope`.
@@ -213,17 +213,10 @@ impl Agent {
     }
 
     fn new_override(&self, now: Instant, state: AppState, time: Option<Duration>, by: &str) -> Override {
-        Override {
-            node: None,
-            app: None,
-            state,
-            until: time.map(|time| (now + time, time)),
-            at: self.wall.unix_secs(now),
-            by: by.into(),
-            reason: "".into(),
-            turn: None,
-            was_down: false,
-        }
+        let until = time.map(|time| (now + time, time));
+        let at = self.wall.unix_secs(now);
+        let (by, reason) = (by.into(), "".into());
+        Override { node: None, app: None, state, until, at, by, reason, turn: None, was_down: false }
     }
 
     /// Adds the overrides and replaces the claim, if the list has room for them.

@@ -17,8 +17,7 @@ use crate::time::Instant;
 
 impl Agent {
     pub(crate) fn answer(&mut self, now: Instant, client: ClientId, uid: Option<u32>, line: &[u8]) {
-        if let Err(error) = Request::parse(line).and_then(|request| self.dispatch(now, client, uid, request))
-        {
+        if let Err(error) = Request::parse(line).and_then(|it| self.dispatch(now, client, uid, it)) {
             self.reply(client, error_line(&error));
         }
     }
@@ -58,7 +57,10 @@ impl Agent {
                 self.answer_turn(now, client, &asked)?;
             }
             Request::CancelTurn { app } => self.cancel_turn(now, client, app.as_deref()),
-            Request::EndTurn { app, reason } => self.end_work(now, client, app.as_deref(), reason.as_deref()),
+            Request::EndTurn { app, reason } => {
+                self.end_work(now, app.as_deref(), reason.as_deref());
+                self.reply_when_stored(now, client, "noted".into());
+            }
             Request::Sync { handler, dry_run, force } => {
                 let synced = self.sync(now, handler.as_deref(), dry_run, force)?;
                 self.reply(client, reply_line(&synced));
@@ -164,12 +166,8 @@ impl Agent {
             Ok(named) => {
                 // Remove the member from the voters before the state is stored.
                 self.drain_membership(now);
-                let here = match named {
-                    false => "",
-                    true => {
-                        "Remove it from \"members\", \"nodes\" and \"join\", or the next start expects it again. "
-                    }
-                };
+                let advice = "Remove it from \"members\", \"nodes\" and \"join\", or the next start expects it again. ";
+                let here = if named { advice } else { "" };
                 Ok(format!(
                     "{name} is forgotten here. {here}Other nodes remember it: run the same command on each \
                      node that has handlers"

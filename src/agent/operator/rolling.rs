@@ -92,9 +92,8 @@ impl Agent {
             return Some(format!("{} asks at the same time, and comes first", it.name));
         }
         let mut held = self.decisions.iter().flat_map(|app| &app.overall.held).filter(|_| !is_out);
-        if let Some((_, reason)) =
-            held.find(|(_, it)| matches!(it, Reason::JustBack { .. } | Reason::Flaps { .. }))
-        {
+        let has_returned = |it: &Reason| matches!(it, Reason::JustBack { .. } | Reason::Flaps { .. });
+        if let Some((_, reason)) = held.find(|(_, it)| has_returned(it)) {
             return Some(reason.to_string());
         }
         let published = self.published_apps();
@@ -153,13 +152,7 @@ impl Agent {
     }
 
     /// After a `failure` the turn no longer expires, because the checks may not show a release that is half done.
-    pub(super) fn end_work(
-        &mut self,
-        now: Instant,
-        client: ClientId,
-        app: Option<&str>,
-        failure: Option<&str>,
-    ) {
+    pub(super) fn end_work(&mut self, now: Instant, app: Option<&str>, failure: Option<&str>) {
         for mut entry in self.operator.overrides.remove(&|it| it.is_turn_of(app)) {
             entry.was_down = false;
             entry.turn = Some(if failure.is_some() { Turn::Taken } else { Turn::Rebooted });
@@ -172,7 +165,6 @@ impl Agent {
             self.operator.overrides.insert(entry);
         }
         self.apply_overrides(now);
-        self.reply_when_stored(now, client, "noted".into());
     }
 
     pub(super) fn cancel_turn(&mut self, now: Instant, client: ClientId, app: Option<&str>) {

@@ -236,8 +236,7 @@ impl Agent {
         let mut found = Vec::new();
         for (config, job) in self.delivery.jobs_of(&app.name) {
             if config.place.is_one() || (is_alone && config.mode == Mode::Picored1) {
-                let own =
-                    job.record().addresses().iter().filter(|address| address.node == self.identity.node);
+                let own = job.record().addresses().iter().filter(|it| it.node == self.identity.node);
                 found.extend(own.map(|address| (&*config.name, address.addr)));
             }
         }
@@ -288,10 +287,7 @@ impl Agent {
         self.operator.overrides.is_restarting = restart;
         self.persist_changes(now);
         let by_operator = self.operator.asked_for_restart;
-        self.actions.push_back(if restart {
-            Action::Restart { by_operator }
-        } else {
-            Action::Exit { code: 0 }
-        });
+        let action = if restart { Action::Restart { by_operator } } else { Action::Exit { code: 0 } };
+        self.actions.push_back(action);
     }
 }

@@ -35,10 +35,8 @@ impl Agent {
             self.store.note_change();
         }
         let jobs = self.selected(now, handler).zip(&before);
-        Ok(Synced {
-            dry_run,
-            jobs: jobs.filter_map(|(job, was)| self.plan_job(&job, dry_run, was)).collect(),
-        })
+        let jobs = jobs.filter_map(|(job, was)| self.plan_job(&job, dry_run, was)).collect();
+        Ok(Synced { dry_run, jobs })
     }
 
     fn can_sync(&self, handler: Option<&str>) -> Result<()> {

@@ -31,10 +31,8 @@ impl Agent {
             return Err(self.no_such_member(node));
         }
         if let Some(Test { result, .. }) = &self.operator.test {
-            return Err(format!(
-                "{} is already being tested; try again when that has finished",
-                result.handler
-            ));
+            let name = &result.handler;
+            return Err(format!("{name} is already being tested; try again when that has finished"));
         }
         let (name, members) = (test.handler, Vec::from_iter(self.membership.members()));
         let run = self.delivery.test_run(now, &self.world(now, &members), test)?;
@@ -44,10 +42,9 @@ impl Agent {
             ));
         }
         let result = self.describe(&run);
-        let id = self
-            .delivery
-            .start_test(now, run)
-            .ok_or(format!("{name} is running; try again when it has finished"))?;
+        let Some(id) = self.delivery.start_test(now, run) else {
+            return Err(format!("{name} is running; try again when it has finished"));
+        };
         self.operator.test = Some(Test { id, client, result });
         self.emit(run_text::test_started(now, name, test.sends));
         self.dirty = true;

@@ -287,8 +287,7 @@ impl Agent {
         self.begin(now);
         if let Some((client, mut message)) = self.store.waiting.pop_front().flatten() {
             if let Err(why) = &result {
-                message
-                    .push_str(&format!(". This could not be saved and is lost at the next restart: {why}"));
+                message += &format!(". This could not be saved and is lost at the next restart: {why}");
             }
             self.reply(client, reply_line(&Done { message }));
         }

@@ -166,12 +166,10 @@ impl fmt::Display for Problem<'_> {
                 let nodes = first_few(nodes.iter().map(ToString::to_string).collect(), ", ");
                 write!(f, "the file on {nodes} differs from that on {other} in the {kind} {name} ({what})")
             }
-            Self::NoSuchServer { key, name } => {
-                write!(
-                    f,
-                    "\"{key}\" names {name}, but no server has this name; names must match letter for letter"
-                )
-            }
+            Self::NoSuchServer { key, name } => write!(
+                f,
+                "\"{key}\" names {name}, but no server has this name; names must match letter for letter"
+            ),
             Self::Logged(text) => f.write_str(text),
         }
     }

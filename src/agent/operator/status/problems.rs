@@ -37,13 +37,11 @@ impl<'a> View<'a> {
             let worst = problems.iter().map(Problem::severity).max().unwrap_or(Severity::Degraded);
             problems.insert(0, Problem::Mismatch(mismatch, worst));
         }
-        let apps = || status.apps.iter().zip(&self.apps);
-        problems
-            .extend(all_down(&mut apps().filter(|(_, own)| !own.app.config().always_up).map(|(app, _)| app)));
+        let can_fail = status.apps.iter().zip(&self.apps).filter(|(_, own)| !own.app.config().always_up);
+        problems.extend(all_down(&mut can_fail.map(|(app, _)| app)));
         for (app, decision) in status.apps.iter().zip(&self.decisions) {
-            problems.extend(
-                decision.overall.guard.clone().map(|reason| Problem::Safety { app: &app.name, reason }),
-            );
+            let guard = decision.overall.guard.clone();
+            problems.extend(guard.map(|reason| Problem::Safety { app: &app.name, reason }));
             of_instances(app, &self.identity.node, &mut problems);
         }
         status.handlers.iter().for_each(|handler| of_handler(handler, &mut problems));
@@ -62,9 +60,7 @@ impl<'a> View<'a> {
         for member in self.membership.members().filter(|member| member.state == State::Dead) {
             problems.push(Problem::Failed { node: &member.name, age: self.now.since(member.since) });
         }
-        for member in
-            self.membership.members().filter(|member| member.udp_blocked && member.state.is_running())
-        {
+        for member in self.membership.members().filter(|it| it.udp_blocked && it.state.is_running()) {
             problems.push(Problem::UdpBlocked { node: &member.name, port: member.addr.port() });
         }
         if self.rules.is_past_settle() && !self.membership.is_joined() {
@@ -124,9 +120,8 @@ impl<'a> View<'a> {
         }
         let is_known =
             |name| self.membership.member(name).is_some() || self.membership.is_forgotten(self.now, name);
-        names.retain(|(_, name)| {
-            self.rules.is_past_settle() && self.membership.is_joined() && !is_known(name)
-        });
+        let has_reached_all = self.rules.is_past_settle() && self.membership.is_joined();
+        names.retain(|(_, name)| has_reached_all && !is_known(name));
         problems.extend(names.into_iter().map(|(key, name)| Problem::NoSuchServer { key, name }));
     }
 
@@ -135,8 +130,8 @@ impl<'a> View<'a> {
         let (app, overall) = (&*decision.name, &decision.overall);
         let reports = Reports::read(app, self.membership.members());
         for instance in &decision.instances {
-            let (node, is_out) =
-                (&instance.node, || overall.desired.as_ref().is_some_and(|set| !has_instance(set, instance)));
+            let node = &instance.node;
+            let is_out = || overall.desired.as_ref().is_some_and(|set| !has_instance(set, instance));
             if instance.member == State::Suspect && instance.is_up() && is_out() {
                 problems.push(Problem::Safety { app, reason: Reason::Suspected { node: node.clone() } });
             } else if instance.member.is_running() && instance.untried {
@@ -191,9 +186,8 @@ fn of_instances<'a>(app: &'a control::App, me: &str, problems: &mut Vec<Problem<
         problems.push(Problem::Down { app: &app.name, instance, checks });
     }
     // Maintenance that was set here is reported as an override, with its end and reason.
-    for instance in
-        running().filter(|it| it.withdrawn_by.is_some() || (it.state == AppState::Maint && it.node != me))
-    {
+    let is_set_there = |it: &control::Instance| it.state == AppState::Maint && it.node != me;
+    for instance in running().filter(|it| it.withdrawn_by.is_some() || is_set_there(it)) {
         problems.push(Problem::Maint { app: &app.name, instance });
     }
 }

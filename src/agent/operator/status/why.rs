@@ -172,10 +172,8 @@ impl View<'_> {
             return (format!("; {reason}"), Some(Flag::Backup));
         }
         if !instance.member.is_running() && is_others() {
-            return (
-                "; a running node now has this address, so its checks decide".into(),
-                Some(Flag::Reassigned),
-            );
+            let text = "; a running node now has this address, so its checks decide";
+            return (text.into(), Some(Flag::Reassigned));
         }
         let publish = decision.overall.desired.as_deref().map(|set| contains(set, entry.addr));
         let text = match (implied_by_state(instance), publish, &decision.overall.guard) {
@@ -202,26 +200,19 @@ impl View<'_> {
         let found = self.operator.overrides.of_own(&decision.name).filter(|_| is_own);
         let by = found.map(|entry| &*entry.by).filter(|by| !by.is_empty());
         let by = by.map_or(String::new(), |by| format!(" by {by}"));
+        let cause = || self.cause(&instance.node, &decision.name);
         let app = match instance.app {
             AppState::Maint if self.membership.member(&instance.node).and_then(turn_ends).is_some() => {
-                let reason = self.cause(&instance.node, &decision.name).map(|reason| format!(" ({reason})"));
-                format!(
-                    "in maintenance{by}: its turn to reboot or to run a command{}",
-                    reason.unwrap_or_default()
-                )
+                let reason = cause().map(|reason| format!(" ({reason})")).unwrap_or_default();
+                format!("in maintenance{by}: its turn to reboot or to run a command{reason}")
             }
             AppState::Maint => format!("in maintenance{by}"),
             state if instance.forced => format!("forced {}{by}", state.as_str()),
-            AppState::Unknown if instance.untried => {
-                untried_text(self.cause(&instance.node, &decision.name).as_deref())
-            }
+            AppState::Unknown if instance.untried => untried_text(cause().as_deref()),
             AppState::Unknown => "no check result yet".into(),
             AppState::Up => "up".into(),
             AppState::Down if is_own => format!("down: {}", own.app.summary(self.now)),
-            AppState::Down => {
-                let cause = self.cause(&instance.node, &decision.name).unwrap_or("its checks fail".into());
-                format!("down: {}", visible(&cause))
-            }
+            AppState::Down => format!("down: {}", visible(cause().as_deref().unwrap_or("its checks fail"))),
         };
         match instance.member {
             _ if instance.is_silent() => (format!("silent: {SILENT}"), Some(Flag::Unreachable)),
