@@ -7,7 +7,7 @@ use crate::time::Instant;
 use crate::time::flap;
 
 /// The combined check result with `hold_up` applied.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Hold {
     shown: AppState,
     /// The checks pass again, but the instance is reported as down until this time.
@@ -23,17 +23,6 @@ pub struct Hold {
 }
 
 impl Hold {
-    pub fn new() -> Self {
-        Self {
-            shown: AppState::Unknown,
-            until: None,
-            until_min: Instant::ZERO,
-            was_up: false,
-            flaps: 0,
-            changed_at: None,
-        }
-    }
-
     /// Applies the combined check result. Call this whenever it may have changed, and at [`Hold::until`].
     pub fn update(&mut self, now: Instant, verdict: AppState, hold_up: Duration) {
         match (verdict, self.until) {
@@ -116,7 +105,7 @@ mod tests {
 
     impl World {
         fn new() -> Self {
-            Self { hold: Hold::new(), now: Instant::ZERO }
+            Self { hold: Hold::default(), now: Instant::ZERO }
         }
         /// An instance that was up, and is down for the first time.
         fn after_first_fall() -> Self {
@@ -216,7 +205,7 @@ mod tests {
 
     #[test]
     fn no_hold_up_means_no_hold() {
-        let mut hold = Hold::new();
+        let mut hold = Hold::default();
         for verdict in [Up, Down, Up, Down, Up] {
             hold.update(Instant::ZERO, verdict, Duration::ZERO);
             assert_eq!(hold.shown(), verdict);

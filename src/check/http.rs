@@ -11,7 +11,7 @@ use core::time::Duration;
 
 use super::attempt::{Body, HttpTarget, Outcome, Remarks, clean};
 use crate::limits::HTTP_HEAD_MAX;
-use body::{Framing, Matcher};
+use body::{Chunk, Framing, Matcher};
 
 /// One request and the reading of its response.
 pub struct Exchange {
@@ -188,8 +188,7 @@ impl Verdict {
 }
 
 /// Returns `None` if more data is needed.
-fn read_body(code: u16, framing: &mut Framing, verdict: &mut Verdict, data: &[u8]) -> Option<Outcome> {
-    let mut data = data;
+fn read_body(code: u16, framing: &mut Framing, verdict: &mut Verdict, mut data: &[u8]) -> Option<Outcome> {
     loop {
         let Ok(part) = framing.take(data) else {
             return Some(verdict.broken(code, ", bad chunked body"));
@@ -263,10 +262,8 @@ fn framing(code: u16, headers: &[httparse::Header<'_>]) -> Result<Framing, &'sta
     }
     if let Some(codings) = values("transfer-encoding").next_back() {
         let coding = codings.rsplit(|&b| b == b',').next().unwrap_or(codings);
-        return Ok(match coding.trim_ascii().eq_ignore_ascii_case(b"chunked") {
-            true => Framing::chunked(),
-            false => Framing::UntilClose,
-        });
+        let is_chunked = coding.trim_ascii().eq_ignore_ascii_case(b"chunked");
+        return Ok(if is_chunked { Framing::Chunked(Chunk::START) } else { Framing::UntilClose });
     }
     let mut length = None;
     for value in values("content-length").flat_map(|value| value.split(|&b| b == b',')) {

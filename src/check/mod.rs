@@ -24,8 +24,9 @@ use schedule::{Schedule, Step};
 
 names! {
     /// The state of an app on one node, as its gossip tag reports it.
-    #[derive(PartialOrd, Ord)]
+    #[derive(Default, PartialOrd, Ord)]
     pub enum AppState {
+        #[default]
         Unknown = "unknown",
         Up = "up",
         Down = "down",
@@ -34,7 +35,7 @@ names! {
 }
 
 /// The settings of one app.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Config {
     pub name: Box<str>,
     pub checks: Vec<CheckConfig>,
@@ -94,6 +95,7 @@ pub enum Action {
 }
 
 /// A local app. It is up if all its checks are up, down if any is down, and otherwise unknown.
+#[derive(Default)]
 pub struct App {
     config: Config,
     /// One for each check of the configuration, in its order.
@@ -128,19 +130,7 @@ struct Forced {
 
 impl App {
     pub fn new(config: Config, rng: &mut Rng, now: Instant) -> Self {
-        let mut app = Self {
-            config: config.unserved(),
-            checks: Vec::new(),
-            retired: Vec::new(),
-            next_number: 0,
-            grace_until: now,
-            hold: Hold::new(),
-            failure: None,
-            forced: None,
-            state: AppState::Unknown,
-            since: now,
-            actions: VecDeque::new(),
-        };
+        let mut app = Self { since: now, ..Self::default() };
         app.reconfigure(config, rng, now);
         app
     }
@@ -177,7 +167,7 @@ impl App {
         }
         self.retire(old, now);
         if !kept {
-            self.hold = Hold::new();
+            self.hold = Hold::default();
         }
         self.config = config;
         self.begin_grace(now);

@@ -43,10 +43,6 @@ pub struct Part<'d> {
 pub struct BadChunk;
 
 impl Framing {
-    pub fn chunked() -> Self {
-        Self::Chunked(Chunk::START)
-    }
-
     /// The next part of the body; takes at least one byte, unless there is none or the body ended.
     pub fn take<'d>(&mut self, data: &'d [u8]) -> Result<Part<'d>, BadChunk> {
         match self {
@@ -75,7 +71,7 @@ impl Framing {
 }
 
 impl Chunk {
-    const START: Self = Self::Size { value: 0, digits: 0 };
+    pub const START: Self = Self::Size { value: 0, digits: 0 };
     /// Limits a chunk to 2^60 bytes, so that sums cannot overflow.
     const DIGITS_MAX: u8 = 15;
 
@@ -94,8 +90,7 @@ impl Chunk {
             (Self::Size { value, .. }, b'\n') => Ok(line_ended(value)),
             (Self::Size { value, .. }, b'\r' | b';' | b' ' | b'\t') => Ok(Some(Self::Extension { value })),
             (Self::Extension { value }, b'\n') => Ok(line_ended(value)),
-            (Self::Extension { .. } | Self::DataEnd, b'\r') => Ok(Some(self)),
-            (Self::Extension { .. }, _) => Ok(Some(self)),
+            (Self::Extension { .. }, _) | (Self::DataEnd, b'\r') => Ok(Some(self)),
             (Self::DataEnd, b'\n') => Ok(Some(Self::START)),
             (Self::Size { .. } | Self::DataEnd | Self::Data { .. }, _) => Err(BadChunk),
         }
