@@ -11,7 +11,7 @@ use super::inputs::config::Config;
 use super::inputs::tag::{Availability, Hash, Tag};
 use super::inputs::world::World;
 use super::runs::context::{HandlerContext, Outbox, Turn};
-use super::runs::output::{Action, Door, HandlerStatus};
+use super::runs::output::{Action, Door, HandlerStatus, ReportKind};
 use super::runs::retry::RunResult;
 use super::runs::run::{Run, RunInput, join};
 use super::runs::run_state::RunState;
@@ -94,13 +94,18 @@ impl Fence {
         };
         let lapse_secs = confirmed.map_or(0, |began| (began + LAPSE).since(turn.now).as_secs());
         self.lapses_at = turn.now + Duration::from_secs(lapse_secs);
-        let call = Call { step: self.step, attempt: self.state.retry.failures + 1, lapse_secs, substitutes };
+        let attempt = self.state.retry.failures + 1;
         self.state.app = app(config).map(Into::into);
-        let started = self.state.start(turn, self.step.as_str(), call.attempt, Vec::new());
+        self.state.start(turn);
         if self.step != Step::Renew {
-            turn.out.report(config, app(config), started);
+            let reason = self.step.as_str();
+            turn.out.report(
+                config,
+                app(config),
+                ReportKind::Started { reason, attempt, publish: Vec::new() },
+            );
         }
-        Some(call.run(config, turn.now, turn.world))
+        Some(Call { step: self.step, attempt, lapse_secs, substitutes }.run(config, turn.now, turn.world))
     }
 
     /// Begins a round when one is due. Returns when the current one began, if a substitute has answered in it.

@@ -186,22 +186,18 @@ impl Handler {
             alert_waited_too_long: is_alert
                 && blocked.is_some_and(|it| turn.has_reached(it.since + ALERT_DELAY_MAX)),
         };
+        let is_ending = lifecycle != Lifecycle::Running;
         let started = match &mut self.work {
             Work::Jobs(jobs) => update_jobs(jobs, &mut self.next_job, turn, &mut context),
-            Work::Events(queue) => {
-                queue.update(turn, &context, findings).map(|run| (queue.state.app.clone(), run))
-            }
-            Work::Serf(queue) => queue.update(turn, &context, members).map(|run| (None, run)),
-            Work::Fence(fence) => {
-                let run = fence.update(turn, &context, lifecycle != Lifecycle::Running);
-                run.map(|run| (fence.state.app.clone(), run))
-            }
+            Work::Events(queue) => queue.update(turn, &context, findings).map(|run| (&queue.state, run)),
+            Work::Serf(queue) => queue.update(turn, &context, members).map(|run| (&queue.state, run)),
+            Work::Fence(fence) => fence.update(turn, &context, is_ending).map(|run| (&fence.state, run)),
         };
-        if let Some((app, run)) = started {
-            self.cancel_retest(turn.out);
-            self.last_start = Some(turn.now);
-            self.child = Some(Box::new(Child::start(turn.now, turn.out, &self.config, app, run)));
-        }
+        let Some((state, run)) = started else { return };
+        let app = state.app.clone();
+        self.cancel_retest(turn.out);
+        self.last_start = Some(turn.now);
+        self.child = Some(Box::new(Child::start(turn.now, turn.out, &self.config, app, run)));
     }
 
     fn update_blocked(&mut self, turn: &Turn<'_>) -> Option<Blocked> {
@@ -362,21 +358,21 @@ impl Work {
     }
 }
 
-/// Updates every job, beginning with `next`. Returns the app and the run of the first one that is ready.
-fn update_jobs(
-    jobs: &mut [Job],
+/// Updates every job, beginning with `next`. Returns the state and the run of the first one that is ready.
+fn update_jobs<'a>(
+    jobs: &'a mut [Job],
     next: &mut usize,
     turn: &mut Turn<'_>,
     context: &mut HandlerContext<'_>,
-) -> Option<(Option<Box<str>>, Run)> {
+) -> Option<(&'a RunState, Run)> {
     let mut started = None;
     let count = jobs.len();
     for index in (*next..*next + count).map(|index| index % count) {
         if let Some(run) = jobs[index].update(turn, context) {
-            started = Some((Some(jobs[index].app.clone()), run));
+            started = Some((index, run));
             *next = index + 1;
             context.busy = Some(Waiting::OwnRun);
         }
     }
-    started
+    started.map(|(index, run)| (&jobs[index].state, run))
 }

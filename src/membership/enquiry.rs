@@ -162,10 +162,11 @@ impl Membership {
     pub(super) fn expire_enquiries(&mut self, now: Instant) {
         while let Some(at) = self.enquiries.iter().position(|enquiry| enquiry.deadline <= now) {
             let Enquiry { node, addr, purpose, .. } = self.enquiries.swap_remove(at);
+            let is_alive = || self.table.get(&node).is_some_and(|m| m.state == State::Alive);
             match purpose {
                 Purpose::Revival => {}
                 Purpose::Move { claim } => self.follow_to(now, &node, &claim, false),
-                Purpose::Challenge { pings_left: 0, claim } if !self.is_alive(&node) => {
+                Purpose::Challenge { pings_left: 0, claim } if !is_alive() => {
                     self.reassign_name(now, &node, addr, &claim);
                 }
                 Purpose::Challenge { pings_left, claim } => {
@@ -175,10 +176,6 @@ impl Membership {
                 }
             }
         }
-    }
-
-    fn is_alive(&self, node: &str) -> bool {
-        self.table.get(node).is_some_and(|m| m.state == State::Alive)
     }
 
     /// Returns the index of a member to probe out of turn, because it missed a ping while its name is claimed.

@@ -105,24 +105,17 @@ impl Membership {
         }
         let cluster = Tags::of(alive.meta).get(Name::Cluster);
         if let Some(cluster) = cluster.filter(|cluster| **cluster != *self.config.cluster) {
-            self.refuse_foreign(now, alive, cluster, addr, from);
+            let (node, cluster) = (alive.node.into(), cluster.into());
+            self.events.push_back(Event::ForeignCluster { node, cluster, addr: addr.socket() });
+            self.fail_foreign(now, alive, addr, from);
             return None;
         }
         Some(addr)
     }
 
-    /// Reports a node of another cluster. If it was a member here, it now counts as failed rather than left: it may still
-    /// serve, and it has not given up its vote.
-    fn refuse_foreign(
-        &mut self,
-        now: Instant,
-        alive: &Alive<'_>,
-        cluster: &str,
-        addr: WireAddr,
-        from: Option<SocketAddr>,
-    ) {
-        let (node, cluster) = (alive.node.into(), cluster.into());
-        self.events.push_back(Event::ForeignCluster { node, cluster, addr: addr.socket() });
+    /// If a node of another cluster was a member here, it now counts as failed rather than left: it may still serve, and
+    /// it has not given up its vote.
+    fn fail_foreign(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr, from: Option<SocketAddr>) {
         let (node, me) = (alive.node, self.config.node.clone());
         let known = self.table.get_mut(node).filter(|m| *node != *me && m.wire_addr() == addr);
         if let Some(member) = known {

@@ -18,9 +18,6 @@ pub fn encode(bytes: &[u8]) -> String {
 
 /// The inverse of [`encode`], and strict: padding must be there, and the bits it leaves over zero.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
-    if !text.len().is_multiple_of(4) {
-        return None;
-    }
     let unpadded = text.trim_end_matches('=');
     let padding = text.len() - unpadded.len();
     let (mut out, mut bits, mut count) = (Vec::with_capacity(text.len() / 4 * 3), 0u32, 0u32);
@@ -34,7 +31,7 @@ pub fn decode(text: &str) -> Option<Vec<u8>> {
         }
     }
     let left_over = bits & ((1 << count) - 1);
-    (padding <= 2 && left_over == 0 && (unpadded.len() + padding).is_multiple_of(4)).then_some(out)
+    (padding <= 2 && left_over == 0 && text.len().is_multiple_of(4)).then_some(out)
 }
 
 #[cfg(test)]

@@ -436,9 +436,9 @@ impl EventQueue {
         };
         let app = event.app.as_deref().and_then(|name| world.app(name));
         let (set, guard) = app.map(|app| addresses(publication, app)).unwrap_or_default();
-        let report =
-            self.state.start(turn, reason, attempt, set.iter().map(|address| address.addr).collect());
-        turn.out.report(config, event.app.as_deref(), report);
+        let publish = set.iter().map(|address| address.addr).collect();
+        self.state.start(turn);
+        turn.out.report(config, event.app.as_deref(), ReportKind::Started { reason, attempt, publish });
         self.state.app = event.app.clone();
         self.update_availability(turn, handler);
         let input = RunInput::new(config, turn.now, world, app, reason);

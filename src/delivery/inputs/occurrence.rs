@@ -171,14 +171,11 @@ impl SavedEvent {
     pub fn occurrence(self) -> Option<Occurrence> {
         let kind = EventKind::parse(&self.kind)?;
         let state = AppState::parse(&self.state)?;
-        let Self { app, node, mut addrs, incarnation, outage, .. } = self;
+        let Self { app, node, mut addrs, incarnation, mut outage, .. } = self;
         addrs.truncate(ADDRESSES_PER_INSTANCE_MAX);
-        let outage = outage.map(|it| Outage {
-            why: one_line(&it.why),
-            key: one_line(&it.key),
-            fault: one_line(&it.fault),
-            ..it
-        });
+        if let Some(Outage { why, key, fault, .. }) = &mut outage {
+            (*why, *key, *fault) = (one_line(why), one_line(key), one_line(fault));
+        }
         let is_valid = app.iter().chain([&node]).all(|name| name.len() <= NAME_MAX && !name.contains('\0'));
         is_valid.then(|| Occurrence { kind, app, node: node.into(), addrs, state, incarnation, outage })
     }

@@ -379,12 +379,12 @@ impl Job {
         let call = self.calls.as_mut().and_then(|calls| calls.next(&plan.change));
         let generation = self.begin(&plan, call.clone());
         let attempt = self.state.retry.failures.saturating_add(1);
-        let addrs = match &call {
+        let publish = match &call {
             Some(call) => vec![call.address.addr],
             None => plan.desired.iter().map(|address| address.addr).collect(),
         };
-        let report = self.state.start(turn, reason, attempt, addrs);
-        turn.out.report(config, Some(&self.app), report);
+        self.state.start(turn);
+        turn.out.report(config, Some(&self.app), ReportKind::Started { reason, attempt, publish });
         let input = RunInput {
             generation,
             attempt,

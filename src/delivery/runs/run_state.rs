@@ -1,6 +1,5 @@
 //! What all handler modes keep about their runs: the last run, failures, and what the next run is waiting for.
 
-use core::net::IpAddr;
 use core::time::Duration;
 
 use super::context::{Outbox, Turn};
@@ -102,19 +101,12 @@ impl RunState {
         self.waiting = waiting;
     }
 
-    /// Returns the report of the start.
-    pub fn start(
-        &mut self,
-        turn: &Turn<'_>,
-        reason: &'static str,
-        attempt: u32,
-        publish: Vec<IpAddr>,
-    ) -> ReportKind {
+    /// Notes that a run starts. The caller reports that.
+    pub fn start(&mut self, turn: &Turn<'_>) {
         let run = LastRun { started: turn.now, ended: None, exit: None, ok: false, output: Box::default() };
         self.last = Some(Box::new(run));
         self.waiting = None;
         self.started_unix = turn.world.unix_now;
-        ReportKind::Started { reason, attempt, publish }
     }
 
     /// Counts and reports the failure of the last run.

@@ -62,7 +62,8 @@ impl SerfQueue {
         }
         let call = self.calls.pop_front()?;
         self.runs = self.runs.saturating_add(1);
-        let report = self.state.start(turn, call.event.as_str(), 1, Vec::new());
+        self.state.start(turn);
+        let report = ReportKind::Started { reason: call.event.as_str(), attempt: 1, publish: Vec::new() };
         turn.out.report(config, None, report);
         Some(run(config, world, &call, self.runs))
     }
