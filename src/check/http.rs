@@ -25,15 +25,10 @@ pub struct Exchange {
 
 enum Phase {
     /// `seen`: bytes of interim responses (1xx) that were dropped.
-    Head {
-        held: Vec<u8>,
-        seen: usize,
-    },
-    Body {
-        code: u16,
-        framing: Framing,
-        verdict: Verdict,
-    },
+    Head { held: Vec<u8>, seen: usize },
+    /// The final head had the status `code`, and the body is arriving.
+    Body { code: u16, framing: Framing, verdict: Verdict },
+    /// Further input changes nothing.
     Done(Outcome),
 }
 

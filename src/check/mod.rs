@@ -79,19 +79,12 @@ pub struct CheckConfig {
 /// wrong check.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    Start {
-        check: usize,
-        target: Target,
-        timeout: Duration,
-    },
+    /// Make one attempt, and call [`App::handle_attempt`] with its outcome.
+    Start { check: usize, target: Target, timeout: Duration },
     /// Close the connection, or send TERM to the process group.
-    Abort {
-        check: usize,
-    },
+    Abort { check: usize },
     /// Send KILL to the process group.
-    Kill {
-        check: usize,
-    },
+    Kill { check: usize },
 }
 
 /// A local app. It is up if all its checks are up, down if any is down, and otherwise unknown.

@@ -43,23 +43,14 @@ pub enum Step {
 
 #[derive(Debug)]
 enum Phase {
-    Waiting {
-        run_at: Instant,
-    },
-    Running {
-        started: Instant,
-        give_up_at: Instant,
-    },
+    /// Between two attempts.
+    Waiting { run_at: Instant },
+    /// An attempt is under way. It counts as failed at `give_up_at`.
+    Running { started: Instant, give_up_at: Instant },
     /// Aborted, but not exited yet.
-    Ending {
-        kill_at: Instant,
-        next_at: Instant,
-    },
+    Ending { kill_at: Instant, next_at: Instant },
     /// Killed, but not exited yet.
-    Killed {
-        missed_at: Instant,
-        next_at: Instant,
-    },
+    Killed { missed_at: Instant, next_at: Instant },
 }
 
 impl Schedule {

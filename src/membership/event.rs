@@ -10,95 +10,45 @@ use crate::encoding::names::names;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// New, or back from failed or left.
-    Joined {
-        node: Rc<str>,
-        returned: bool,
-    },
-    Suspected {
-        node: Rc<str>,
-        from: Rc<str>,
-    },
+    Joined { node: Rc<str>, returned: bool },
+    /// It did not answer a probe. `from` is the first accuser that this node heard of.
+    Suspected { node: Rc<str>, from: Rc<str> },
     /// A suspect refuted the suspicion.
-    Recovered {
-        node: Rc<str>,
-    },
-    Failed {
-        node: Rc<str>,
-        from: Rc<str>,
-    },
-    Left {
-        node: Rc<str>,
-    },
+    Recovered { node: Rc<str> },
+    /// It was declared dead by the node `from`.
+    Failed { node: Rc<str>, from: Rc<str> },
+    /// It said goodbye, or it is dead and there is a leave intent about it.
+    Left { node: Rc<str> },
     /// Its metadata changed.
-    Updated {
-        node: Rc<str>,
-    },
+    Updated { node: Rc<str> },
     /// It came back at another address.
-    Moved {
-        node: Rc<str>,
-        from: SocketAddr,
-        to: SocketAddr,
-    },
+    Moved { node: Rc<str>, from: SocketAddr, to: SocketAddr },
     /// It was removed from the table, by `forget_after`, by an operator, or to make room.
-    Forgotten {
-        node: Rc<str>,
-    },
+    Forgotten { node: Rc<str> },
     /// Another address claims this name.
-    Conflict {
-        node: Rc<str>,
-        addr: SocketAddr,
-    },
+    Conflict { node: Rc<str>, addr: SocketAddr },
     /// A member of another cluster was refused.
-    ForeignCluster {
-        node: Rc<str>,
-        cluster: Box<str>,
-        addr: SocketAddr,
-    },
+    ForeignCluster { node: Rc<str>, cluster: Box<str>, addr: SocketAddr },
     /// Its long tags changed, or a peer supplied newer tags of a failed member. Serf has no such event.
-    LastTags {
-        node: Rc<str>,
-    },
+    LastTags { node: Rc<str> },
     /// A push/pull listed an unknown failed member, which is now in the table.
-    FoundFailed {
-        node: Rc<str>,
-    },
+    FoundFailed { node: Rc<str> },
     /// A push/pull listed this node with different tags. They are outdated, or belong to a previous process.
-    OwnSeen {
-        meta: Box<[u8]>,
-    },
+    OwnSeen { meta: Box<[u8]> },
     /// This node refuted a claim about itself.
-    Refuted {
-        incarnation: u32,
-    },
+    Refuted { incarnation: u32 },
     /// A push/pull ended. One that a peer started is reported only if it failed.
-    Synced {
-        addr: SocketAddr,
-        join: bool,
-        error: Option<Box<str>>,
-    },
+    Synced { addr: SocketAddr, join: bool, error: Option<Box<str>> },
     /// A join target could not be looked up.
-    NotResolved {
-        host: Box<str>,
-        error: Box<str>,
-    },
+    NotResolved { host: Box<str>, error: Box<str> },
     /// Several probes in a row reached the member only by TCP or through relays.
-    UdpBlocked {
-        node: Rc<str>,
-        addr: SocketAddr,
-    },
+    UdpBlocked { node: Rc<str>, addr: SocketAddr },
     /// Direct pings get through again.
-    UdpRestored {
-        node: Rc<str>,
-    },
+    UdpRestored { node: Rc<str> },
     /// An operator's ping or join ended.
-    Tried {
-        id: TryId,
-        result: Tried,
-    },
+    Tried { id: TryId, result: Tried },
     /// The table is full, so this node was refused.
-    TableFull {
-        node: Rc<str>,
-    },
+    TableFull { node: Rc<str> },
     /// A query asked for a key change; `changed` is false if there was nothing to do. Store the keys, then call
     /// [`super::Membership::handle_keys_stored`] to answer the query.
     KeysAsked {
@@ -111,20 +61,11 @@ pub enum Event {
         changed: bool,
     },
     /// A query about keys was refused.
-    KeysRefused {
-        change: KeyChange,
-        from: Rc<str>,
-        error: Box<str>,
-    },
+    KeysRefused { change: KeyChange, from: Rc<str>, error: Box<str> },
     /// A peer asks for records. Answer with [`super::Membership::answer_records`].
-    RecordsRequested {
-        id: StreamId,
-    },
+    RecordsRequested { id: StreamId },
     /// The result of [`super::Membership::request_records`]. `answer` is `None` if the request failed or timed out.
-    RecordsReceived {
-        node: Rc<str>,
-        answer: Option<Box<[u8]>>,
-    },
+    RecordsReceived { node: Rc<str>, answer: Option<Box<[u8]>> },
     /// [`super::Membership::leave`] is complete, and the process may exit.
     LeaveDone,
 }
@@ -137,23 +78,13 @@ pub type QueryId = u32;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Connect; answer with [`StreamEvent::Connected`] or [`StreamEvent::Closed`].
-    StreamOpen {
-        id: StreamId,
-        to: SocketAddr,
-    },
-    StreamSend {
-        id: StreamId,
-        bytes: Vec<u8>,
-    },
+    StreamOpen { id: StreamId, to: SocketAddr },
+    /// Write the bytes as they are. They already have the framing and any encryption.
+    StreamSend { id: StreamId, bytes: Vec<u8> },
     /// Flush, then close. Report no more events for this id.
-    StreamClose {
-        id: StreamId,
-    },
+    StreamClose { id: StreamId },
     /// Look up the host name; answer with [`super::Membership::handle_resolved`].
-    Resolve {
-        id: ResolveId,
-        host: Box<str>,
-    },
+    Resolve { id: ResolveId, host: Box<str> },
 }
 
 /// What happened on a stream.

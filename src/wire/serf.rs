@@ -25,18 +25,14 @@ pub const NO_TAGS: &[u8] = &[TAGS, 0x80];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SerfMessage<'a> {
     /// A leave intent. `prune` asks receivers to erase the member.
-    Leave {
-        ltime: u64,
-        node: &'a str,
-        prune: bool,
-    },
+    Leave { ltime: u64, node: &'a str, prune: bool },
     /// A join intent.
-    Join {
-        ltime: u64,
-        node: &'a str,
-    },
+    Join { ltime: u64, node: &'a str },
+    /// An event, as sent by `serf event`.
     UserEvent(UserEvent<'a>),
+    /// A request that members answer directly to its sender.
     Query(Query<'a>),
+    /// A response to a query, to be forwarded to the node that asked.
     Relay(Relay<'a>),
     /// A type that picored ignores.
     Other(u8),

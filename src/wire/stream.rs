@@ -40,13 +40,12 @@ pub struct Reader {
 
 /// The next part of the stream to parse.
 enum Stage {
+    /// The label header, which only the side that opens a connection sends.
     Label,
     /// The byte after the label, which selects the next stage.
     Frame,
     /// `length` bytes of version, nonce, ciphertext and tag.
-    Sealed {
-        length: usize,
-    },
+    Sealed { length: usize },
     /// A compress message, not encrypted.
     Compressed,
     /// The message itself, neither encrypted nor compressed; `held` starts with its type byte.
@@ -58,17 +57,12 @@ enum Stage {
 /// How much of a plain message is there.
 #[derive(Clone, Copy)]
 enum Progress {
+    /// The type byte and the first map are not complete yet.
     Head,
     /// Push/pull: `nodes` more node states from `at` on, then `user_state` bytes.
-    Nodes {
-        at: usize,
-        nodes: usize,
-        user_state: usize,
-    },
+    Nodes { at: usize, nodes: usize, user_state: usize },
     /// Complete with `end` bytes.
-    Rest {
-        end: usize,
-    },
+    Rest { end: usize },
 }
 
 impl Reader {

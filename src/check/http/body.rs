@@ -15,17 +15,12 @@ pub enum Framing {
 /// Where in a chunked body we are (RFC 9112, section 7.1). LF alone ends a line, too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Chunk {
-    Size {
-        value: u64,
-        digits: u8,
-    },
+    /// The hexadecimal size that begins a chunk, as far as it has been read.
+    Size { value: u64, digits: u8 },
     /// The rest of the size line, which is ignored.
-    Extension {
-        value: u64,
-    },
-    Data {
-        left: u64,
-    },
+    Extension { value: u64 },
+    /// The chunk's data, of which `left` bytes are still to come.
+    Data { left: u64 },
     /// The end of line behind the data.
     DataEnd,
 }

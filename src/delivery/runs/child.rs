@@ -27,15 +27,12 @@ pub struct Child {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    Running {
-        term_at: Instant,
-    },
-    Terminated {
-        kill_at: Instant,
-    },
-    Killed {
-        stuck_at: Instant,
-    },
+    /// Within its timeout.
+    Running { term_at: Instant },
+    /// It was sent TERM, and counts as failed whatever its exit code is.
+    Terminated { kill_at: Instant },
+    /// It was sent KILL, but has not exited yet.
+    Killed { stuck_at: Instant },
     /// KILL does not end a program that waits for a dead disk. The handler starts no other run here, but neither other
     /// nodes nor a shutdown wait for it.
     Stuck,

@@ -47,46 +47,28 @@ pub struct Report {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReportKind {
-    Started {
-        reason: &'static str,
-        attempt: u32,
-        publish: Vec<IpAddr>,
-    },
-    Succeeded {
-        took: Duration,
-        last_line: Box<str>,
-    },
-    Failed {
-        exit: Exit,
-        output: Box<str>,
-        retry_in: Option<Duration>,
-    },
-    TimedOut {
-        after: Duration,
-    },
+    /// A run has begun. `reason` says why, and `attempt` counts from 1.
+    Started { reason: &'static str, attempt: u32, publish: Vec<IpAddr> },
+    /// The run exited with 0 before its timeout.
+    Succeeded { took: Duration, last_line: Box<str> },
+    /// The run ended in any other way. `retry_in` is `None` if no retry is planned.
+    Failed { exit: Exit, output: Box<str>, retry_in: Option<Duration> },
+    /// The run was sent TERM, or has survived KILL. `after` counts from its start.
+    TimedOut { after: Duration },
     /// This node leaves the handler to others until then; `None` means until a reload.
-    Paused {
-        until: Option<Instant>,
-    },
+    Paused { until: Option<Instant> },
     /// The handler gave up here, or has failed on all nodes.
     Failing,
     /// The dry runs of `retest` fail with these words, or pass again.
-    Retested {
-        failure: Option<Box<str>>,
-    },
+    Retested { failure: Option<Box<str>> },
     /// Events were dropped because the queue was full or they were too old.
-    Dropped {
-        count: usize,
-    },
+    Dropped { count: usize },
+    /// A wait has begun that the operator does not expect; see [`Waiting::is_logged`].
     Waits(Waiting),
     /// A run on that node overlapped another run, so one more follows.
-    Overlapped {
-        with: Rc<str>,
-    },
+    Overlapped { with: Rc<str> },
     /// That node, the runner, keeps publishing another set than this node would.
-    Differs {
-        with: Box<str>,
-    },
+    Differs { with: Box<str> },
 }
 
 /// One job or queue, for `status`.

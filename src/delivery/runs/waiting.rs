@@ -12,44 +12,35 @@ pub enum Waiting {
     Safety(Reason),
     /// There is no desired set yet.
     Undecided(Option<Reason>),
+    /// The First run rule: the published set is still unknown.
     FirstRun(FirstRunWait),
     /// Another node is the runner; `None` if no node is available.
     Runner(Option<Box<str>>),
     /// This node's record may be out of date.
-    Fetch {
-        node: Rc<str>,
-    },
-    PeerRun {
-        node: Rc<str>,
-        until: Instant,
-    },
+    Fetch { node: Rc<str> },
+    /// The Patience rule: that node's tag announces a run.
+    PeerRun { node: Rc<str>, until: Instant },
     /// A run that the previous process started.
-    Orphan {
-        until: Instant,
-    },
+    Orphan { until: Instant },
     /// The handler is running for another app, or is stuck.
     OwnRun,
     /// The Pace rule.
     Pace,
-    Debounce {
-        until: Instant,
-    },
-    MinInterval {
-        until: Instant,
-    },
+    /// The setting `debounce`, counted from when the run became due.
+    Debounce { until: Instant },
+    /// The setting `min_interval`, counted from the end of the last run here.
+    MinInterval { until: Instant },
     /// More events, or the published set that follows them.
-    Group {
-        until: Instant,
-    },
-    Backoff {
-        until: Instant,
-    },
+    Group { until: Instant },
+    /// The Retry rule: the last run here has failed.
+    Backoff { until: Instant },
+    /// Runs keep failing here, so other nodes go first for a while.
     Paused,
+    /// After a fatal exit code, until a reload.
     GaveUp,
     /// Fresh probes of these failed members.
-    Verify {
-        nodes: Vec<Rc<str>>,
-    },
+    Verify { nodes: Vec<Rc<str>> },
+    /// This node is leaving or stopping, and starts no more runs of the handler.
     Shutdown,
 }
 
@@ -57,16 +48,11 @@ pub enum Waiting {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FirstRunWait {
     /// A voter that was never seen alive.
-    Member {
-        node: Rc<str>,
-    },
-    CheckResult {
-        node: Rc<str>,
-    },
+    Member { node: Rc<str> },
+    /// That member's checks of the app have no result yet.
+    CheckResult { node: Rc<str> },
     /// A running member has the handler, but not for this app.
-    MissingApp {
-        node: Rc<str>,
-    },
+    MissingApp { node: Rc<str> },
 }
 
 impl Waiting {
