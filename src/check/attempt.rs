@@ -5,8 +5,7 @@ use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 
 use crate::limits::REASON_MAX;
-use crate::text::passwords;
-use crate::text::{ELLIPSIS, shortened};
+use crate::text::{ELLIPSIS, passwords, shortened};
 
 /// The thing to check.
 #[derive(Clone, Debug, PartialEq)]
@@ -103,10 +102,7 @@ impl HttpTarget {
 
     /// The address and port, as the operator would write them.
     pub fn place(&self) -> String {
-        match self.is_localhost {
-            true => format!("localhost:{}", self.addr.port()),
-            false => self.addr.to_string(),
-        }
+        if self.is_localhost { format!("localhost:{}", self.addr.port()) } else { self.addr.to_string() }
     }
 }
 

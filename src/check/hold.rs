@@ -3,8 +3,7 @@
 use core::time::Duration;
 
 use super::AppState;
-use crate::time::Instant;
-use crate::time::flap;
+use crate::time::{Instant, flap};
 
 /// The combined check result with `hold_up` applied.
 #[derive(Debug, Default)]

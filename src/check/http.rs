@@ -273,10 +273,8 @@ fn framing(code: u16, headers: &[httparse::Header<'_>]) -> Result<Framing, &'sta
 
 /// Parses digits only. `str::parse` would also accept a sign.
 fn decimal(digits: &[u8]) -> Option<u64> {
-    if !digits.iter().all(u8::is_ascii_digit) {
-        return None;
-    }
-    core::str::from_utf8(digits).ok()?.parse().ok()
+    let number = core::str::from_utf8(digits).ok()?.parse().ok()?;
+    digits.iter().all(u8::is_ascii_digit).then_some(number)
 }
 
 fn request(target: &HttpTarget) -> Vec<u8> {

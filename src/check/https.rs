@@ -132,11 +132,10 @@ pub fn outcome(exit: &Exit, output: &[u8]) -> Outcome {
     let line = output.split(|&byte| byte == b'\n').next().unwrap_or_default();
     let said = |(word, kind): (&str, Kind)| {
         let text = clean(line.strip_prefix(word.as_bytes())?.strip_prefix(b" ")?);
-        Some(match (kind(text.into()), remarks(output)) {
-            (Outcome::Pass(text), remarks) if remarks != Remarks::default() => {
-                Outcome::PassWith(text, remarks)
-            }
-            (outcome, _) => outcome,
+        let remarks = remarks(output);
+        Some(match kind(text.into()) {
+            Outcome::Pass(text) if remarks != Remarks::default() => Outcome::PassWith(text, remarks),
+            outcome => outcome,
         })
     };
     WORDS.into_iter().filter(|_| *exit == Exit::Code(0)).find_map(said).unwrap_or_else(|| {

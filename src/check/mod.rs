@@ -15,9 +15,9 @@ use std::collections::VecDeque;
 use crate::encoding::names::names;
 use crate::limits::CHECKS_MAX;
 use crate::rng::Rng;
-use crate::time::duration;
-use crate::time::{Instant, earliest};
+use crate::time::{Instant, duration, earliest};
 use attempt::{Expiry, Outcome, Target};
+use cause::Cause;
 use hold::Hold;
 use listener::Listener;
 use schedule::{Schedule, Step};
@@ -146,14 +146,10 @@ impl App {
                 check.schedule.forget();
                 check
             } else {
+                let number = self.next_number;
                 self.next_number += 1;
                 let schedule = Schedule::new(check, rng, now);
-                Check {
-                    number: self.next_number - 1,
-                    schedule,
-                    listener: Listener::default(),
-                    certificate: None,
-                }
+                Check { number, schedule, listener: Listener::default(), certificate: None }
             };
             found.schedule.reconfigure(check, now);
             self.checks.push(found);
@@ -429,9 +425,7 @@ fn describe(schedule: &Schedule) -> String {
         Some((_, outcome)) if !outcome.passed() => match schedule.fails() {
             // Within `grace`.
             0 => format!("does not count yet: {}", outcome.text()),
-            fails => {
-                cause::Cause::Check { fails: fails.min(fall), fall, outcome: outcome.text() }.to_string()
-            }
+            fails => Cause::Check { fails: fails.min(fall), fall, outcome: outcome.text() }.to_string(),
         },
         Some((_, outcome)) if outcome.remarks().is_rate_limited => "passed with http 429 (rate limit)".into(),
         Some(_) if schedule.state() == AppState::Up => "passed".into(),

@@ -7,8 +7,7 @@ use core::time::Duration;
 use super::attempt::Outcome;
 use super::{AppState, CheckConfig};
 use crate::rng::Rng;
-use crate::time::Instant;
-use crate::time::duration;
+use crate::time::{Instant, duration};
 
 /// `rise` passes in a row make a check up, `fall` failures in a row make it down (the terms are
 /// HAProxy's); anything less changes nothing, so one slow reply never reaches a handler.

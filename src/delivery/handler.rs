@@ -312,14 +312,12 @@ impl Handler {
     }
 
     pub fn saved(&self) -> SavedHandler {
+        let last_retest = || self.retest.as_ref().map(|it| it.last.clone()).unwrap_or_default();
         SavedHandler {
             name: self.config.name.clone(),
             kind: self.config.kind().into(),
             jobs: self.work.jobs().iter().map(Job::saved).collect(),
-            retest: self
-                .config
-                .retest
-                .map(|_| self.retest.as_ref().map(|it| it.last.clone()).unwrap_or_default()),
+            retest: self.config.retest.map(|_| last_retest()),
             queue: if let Work::Events(queue) = &self.work { Some(queue.saved()) } else { None },
         }
     }

@@ -44,6 +44,7 @@ use peers::fetch::{Fetcher, SharedRecord};
 pub use records::record::{Change, Record};
 use runs::context::{Outbox, Turn};
 pub use runs::output::{Action, Door, HandlerStatus, LastRun, Phase, Report, ReportKind, RunId, Signal};
+use runs::pace::Pace;
 pub use runs::run::Run;
 use runs::run_state::RunState;
 pub use runs::waiting::{FirstRunWait, Waiting};
@@ -68,6 +69,7 @@ pub struct Delivery {
 
 impl Delivery {
     pub fn new(me: Rc<str>, configs: &[Config], seed: u64, now: Instant) -> Self {
+        let rng = Rng::new(seed);
         let mut delivery = Self {
             me,
             handlers: Vec::new(),
@@ -77,13 +79,7 @@ impl Delivery {
             outages: Outages::default(),
             news: Vec::new(),
             lifecycle: Lifecycle::Running,
-            out: Outbox {
-                actions: VecDeque::new(),
-                deadline: None,
-                rng: Rng::new(seed),
-                next_id: 1,
-                pace: Default::default(),
-            },
+            out: Outbox { actions: VecDeque::new(), deadline: None, rng, next_id: 1, pace: Pace::default() },
         };
         delivery.reconfigure(configs, now);
         delivery

@@ -120,11 +120,9 @@ impl Delivery {
             return Err(format!("{} is a fence, and gets no events; leave out --event", config.name));
         }
         if test.sends && (config.mode != Mode::Event || test.event.is_some()) {
-            return Err(
-                "--send is only for a handler in mode \"event\", and without --event: any other run \
-                would change something or raise a false alarm"
-                    .into(),
-            );
+            let why = "--send is only for a handler in mode \"event\", and without --event: any other run \
+                would change something or raise a false alarm";
+            return Err(why.into());
         }
         let node = test.node.unwrap_or(world.node);
         let mut run = if config.mode == Mode::Serf {
@@ -190,12 +188,8 @@ pub fn without_daemon(config: &Config, node: &str, cluster: &str, app: &str, set
     };
     let members: Vec<Member> = nodes(set).iter().map(member).collect();
     let overall = Decision { desired: Some(set.into()), ..Decision::default() };
-    let apps = [AppDecision {
-        name: app.into(),
-        instances: view::instances(app, members.iter()),
-        overall,
-        ..AppDecision::default()
-    }];
+    let instances = view::instances(app, members.iter());
+    let apps = [AppDecision { name: app.into(), instances, overall, ..AppDecision::default() }];
     let world = World {
         node,
         cluster,

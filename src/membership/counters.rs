@@ -74,12 +74,10 @@ impl fmt::Display for Refusal {
             Self::Datagrams => write!(f, "a datagram beyond the send queue's limit of {REPLIES_MAX}"),
             Self::Relays => write!(f, "a relayed ping beyond the limit of {RELAYS_MAX} at once"),
             Self::NoMember => write!(f, "a request to ping an address that belongs to no known member"),
-            Self::UserMessage => {
-                write!(
-                    f,
-                    "an event, query or other message too large for a datagram of {PACKET_OUT_MAX} bytes"
-                )
-            }
+            Self::UserMessage => write!(
+                f,
+                "an event, query or other message too large for a datagram of {PACKET_OUT_MAX} bytes"
+            ),
             Self::UserMessages => write!(
                 f,
                 "more than {USER_MESSAGES_MAX} messages of another application in a minute; the rest are \
@@ -90,12 +88,10 @@ impl fmt::Display for Refusal {
             }
             Self::Answer => write!(f, "an answer to a query of more than {QUERY_RESPONSE_MAX} bytes"),
             Self::Name => write!(f, "a node name longer than {NAME_MAX} bytes; give that node a shorter one"),
-            Self::Metadata => {
-                write!(
-                    f,
-                    "a member with tags of more than {META_MAX} bytes; give that node fewer or shorter ones"
-                )
-            }
+            Self::Metadata => write!(
+                f,
+                "a member with tags of more than {META_MAX} bytes; give that node fewer or shorter ones"
+            ),
             Self::Incarnation => {
                 write!(f, "an incarnation above {INCARNATION_MAX}, which is implausible; check the sender")
             }

@@ -176,14 +176,8 @@ impl Membership {
     }
 
     /// A push/pull with target `i` ended.
-    pub(super) fn target_tried(
-        &mut self,
-        now: Instant,
-        i: usize,
-        peer: SocketAddr,
-        error: Option<JoinError>,
-    ) {
-        let is_repeat = self.joins.targets[i].record_exchange(peer, error.clone());
+    pub(super) fn target_tried(&mut self, now: Instant, i: usize, to: SocketAddr, error: Option<JoinError>) {
+        let is_repeat = self.joins.targets[i].record_exchange(to, error.clone());
         if error.is_none() {
             self.announce_first_join();
         }
@@ -193,7 +187,7 @@ impl Membership {
         }
         self.joins.needs_review = true;
         // A target behind a NAT is retried forever. Reporting each success as a join would flood the event log.
-        self.events.push_back(Event::Synced { addr: peer, join: !is_repeat, error: error.map(|it| it.text) });
+        self.events.push_back(Event::Synced { addr: to, join: !is_repeat, error: error.map(|it| it.text) });
     }
 
     /// Matches targets with members, and retries the targets at which no member is known to run. That includes a server
@@ -231,12 +225,7 @@ impl Membership {
     /// If we refused all of the peer's members, this node would otherwise take itself for the whole cluster and
     /// publish only itself. If the peer's name belongs to another member, as on servers that kept their image's
     /// host name, the peer stays unknown here and its address would be removed.
-    pub(super) fn join_error(
-        &self,
-        cause: Cause,
-        peer: SocketAddr,
-        table: &PushPull<'_>,
-    ) -> Option<&'static str> {
+    pub(super) fn join_error(&self, cause: Cause, peer: SocketAddr, table: &PushPull<'_>) -> Option<&str> {
         if !matches!(cause, Cause::Operator(_) | Cause::Target(_)) {
             return None;
         }
@@ -251,10 +240,8 @@ impl Membership {
         let mut others = table.nodes.iter().filter(|node| *node.name != *self.config.node).peekable();
         if others.peek().is_none() {
             let Cause::Operator(_) = cause else { return None };
-            return Some(match table.nodes.iter().all(|node| self.is_this_node(node)) {
-                true => IS_SELF,
-                false => SAME_NAME,
-            });
+            let is_self = table.nodes.iter().all(|node| self.is_this_node(node));
+            return Some(if is_self { IS_SELF } else { SAME_NAME });
         }
         others.all(|node| self.table.get(node.name).is_none()).then_some(REFUSED)
     }

@@ -199,13 +199,10 @@ impl Member {
         claim: &Claim<'_>,
         dead_time: Duration,
     ) -> bool {
-        self.previous_owner.is_some_and(|former| {
-            let is_recent = now.since(former.since) <= dead_time;
-            let is_goodbye = claim.from == claim.node;
-            is_recent
-                && claim.incarnation <= former.incarnation
-                && (!is_goodbye || claim.incarnation > former.successor)
-        })
+        let Some(former) = self.previous_owner else { return false };
+        let is_recent = now.since(former.since) <= dead_time;
+        let is_successors_goodbye = claim.from == claim.node && claim.incarnation <= former.successor;
+        is_recent && claim.incarnation <= former.incarnation && !is_successors_goodbye
     }
 
     /// Its state in memberlist's terms.

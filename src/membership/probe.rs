@@ -162,11 +162,8 @@ impl Membership {
         if self.prober.probe.is_some() {
             return;
         }
-        let out_of_turn = if self.prober.probed_out_of_turn {
-            None
-        } else {
-            self.challenged().or_else(|| self.successor())
-        };
+        let keeps_order = self.prober.probed_out_of_turn;
+        let out_of_turn = if keeps_order { None } else { self.challenged().or_else(|| self.successor()) };
         self.prober.probed_out_of_turn = out_of_turn.is_some();
         if let Some(at) = out_of_turn {
             return self.start_probe(now, at);
@@ -299,13 +296,8 @@ impl Membership {
         }
         let seq = self.prober.next_seq();
         let deadline = now + self.config.timing.probe_timeout;
-        self.prober.relays.push(Relay {
-            seq,
-            requester,
-            requester_seq: request.seq,
-            nack: request.nack,
-            deadline,
-        });
+        let relay = Relay { seq, requester, requester_seq: request.seq, nack: request.nack, deadline };
+        self.prober.relays.push(relay);
         match target {
             Some(to) => self.send(to, Outgoing::Ping { node: request.node.into(), seq, suspect: None }),
             // Without a nack, the requester would doubt its own health. It gets one at the deadline, as from
@@ -316,9 +308,8 @@ impl Membership {
 
     /// Matches an ack with its ping by sequence number alone, as memberlist does. Late acks are ignored.
     pub(super) fn handle_ack(&mut self, now: Instant, seq: u32) {
-        if let Some(probe) =
-            self.prober.probe.take_if(|probe| probe.seq == seq || probe.relayed_seq == Some(seq))
-        {
+        let is_answered = |probe: &mut Probe| probe.seq == seq || probe.relayed_seq == Some(seq);
+        if let Some(probe) = self.prober.probe.take_if(is_answered) {
             self.prober.awareness.apply(-1);
             self.end_challenge(now, &probe.node);
             self.mark_heard(&probe.node);

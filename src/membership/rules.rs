@@ -298,11 +298,8 @@ impl Membership {
         self.joins.needs_review = true;
         self.broadcast(claim.node, &Message::Dead(*claim));
         let node: Rc<str> = claim.node.into();
-        self.events.push_back(if left {
-            Event::Left { node }
-        } else {
-            Event::Failed { node, from: claim.from.into() }
-        });
+        let event = if left { Event::Left { node } } else { Event::Failed { node, from: claim.from.into() } };
+        self.events.push_back(event);
     }
 
     /// How long a leave intent turns a death into a departure: until the slowest suspicion would have ended.

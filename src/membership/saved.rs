@@ -169,14 +169,8 @@ impl Membership {
     fn restore_member(&mut self, now: Instant, date: Date, saved: &SavedMember) {
         let Some(meta) = base64::decode(&saved.tags) else { return };
         let addr = WireAddr::new(saved.addr, saved.mapped);
-        let alive = Alive {
-            node: &saved.name,
-            addr: addr.bytes(),
-            port: saved.addr.port(),
-            incarnation: saved.incarnation,
-            meta: &meta,
-            vsn: &saved.vsn,
-        };
+        let SavedMember { name: ref node, incarnation, ref vsn, .. } = *saved;
+        let alive = Alive { node, addr: addr.bytes(), port: addr.port, incarnation, meta: &meta, vsn };
         let Some(mut member) = self.unheard_member(now, &alive) else { return };
         member.set_tags(now, &meta, &saved.long_tags.as_deref().and_then(base64::decode).unwrap_or_default());
         member.state = match saved.state {

@@ -103,12 +103,11 @@ impl Membership {
             true => known.long_tags == Some(&[]),
             false => known.incarnation <= member.incarnation,
         };
+        let is_member = |node: &&NodeState<'_>| *node.name == *member.name;
         let is_own = member.name == self.config.node;
         let is_wanted = match exchange {
             Exchange::Request(cause) => is_own && cause != Cause::Member,
-            Exchange::Reply(table) => {
-                table.nodes.iter().find(|node| *node.name == *member.name).is_none_or(lacks)
-            }
+            Exchange::Reply(table) => table.nodes.iter().find(is_member).is_none_or(lacks),
         };
         let bytes = (is_wanted && (is_own || *room > 0)).then(|| long.packed.encode())?;
         *room = room.saturating_sub(bytes.len());

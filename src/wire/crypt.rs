@@ -116,9 +116,7 @@ impl fmt::Display for KeyError {
             Self::Length => f.write_str("this is not a key: keys have 16, 24 or 32 bytes"),
             Self::Full => write!(f, "there are {KEYS_MAX} keys already; remove one first"),
             Self::Unknown => f.write_str("this key is not installed here; install it first"),
-            Self::Primary => {
-                f.write_str("this is the primary key; switch to another key before you remove it")
-            }
+            Self::Primary => write!(f, "this is the primary key; switch to another key before you remove it"),
         }
     }
 }

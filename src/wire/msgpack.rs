@@ -146,8 +146,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a marker and returns how many bytes and how many values follow it.
     fn extent(&mut self) -> Result<(usize, u64), Error> {
-        let marker = self.marker()?;
-        Ok(match marker {
+        Ok(match self.marker()? {
             Marker::FixPos(_) | Marker::FixNeg(_) | Marker::Null | Marker::True | Marker::False => (0, 0),
             Marker::U8 | Marker::I8 => (1, 0),
             Marker::U16 | Marker::I16 => (2, 0),
@@ -228,11 +227,7 @@ pub fn write_str(out: &mut Vec<u8>, text: &str) {
 
 /// Appends bytes as [`write_str`] does; nil if there are none.
 pub fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    if bytes.is_empty() {
-        out.push(Marker::Null.to_u8());
-    } else {
-        write_raw(out, bytes);
-    }
+    if bytes.is_empty() { out.push(Marker::Null.to_u8()) } else { write_raw(out, bytes) }
 }
 
 /// Appends a number in the shortest unsigned form.

@@ -80,13 +80,9 @@ pub fn open(
         body = envelope.keys.open(envelope.label(), body)?;
     }
     let body = check_crc(body)?;
-    let mut walk = Walk {
-        packet: body,
-        scratch,
-        each,
-        messages_left: MESSAGES_PER_PACKET_MAX,
-        inflations_left: INFLATED_PARTS_MAX,
-    };
+    let messages_left = MESSAGES_PER_PACKET_MAX;
+    let inflations_left = INFLATED_PARTS_MAX;
+    let mut walk = Walk { packet: body, scratch, each, messages_left, inflations_left };
     walk.dispatch(&Part { inflated: false, range: 0..body.len() }, 0)
 }
 

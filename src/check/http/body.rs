@@ -72,10 +72,7 @@ impl Chunk {
 
     /// The state after one more byte of a line; `None`: that was the last chunk.
     fn after(self, byte: u8) -> Result<Option<Self>, BadChunk> {
-        let line_ended = |value| match value {
-            0 => None,
-            left => Some(Self::Data { left }),
-        };
+        let line_ended = |left| (left > 0).then_some(Self::Data { left });
         match (self, byte) {
             (Self::Size { value, digits }, _) if byte.is_ascii_hexdigit() && digits < Self::DIGITS_MAX => {
                 let digit = char::from(byte).to_digit(16).unwrap_or(0);

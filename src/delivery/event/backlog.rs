@@ -72,18 +72,13 @@ impl Backlog {
             None => told.open(&event).next().is_some(),
         };
         // These exist only to close an alarm.
-        let only_closes = matches!(
-            event.kind,
-            EventKind::HandlerRecovered | EventKind::AppRemoved | EventKind::CertificateRenewed
-        ) && !is_forced;
+        let closing = [EventKind::HandlerRecovered, EventKind::AppRemoved, EventKind::CertificateRenewed];
+        let only_closes = closing.contains(&event.kind) && !is_forced;
         if (only_closes || !filter::follows(config, world.node, &event)) && !is_open(self) {
             return;
         }
-        if !event.is_alarm()
-            && self.take_back(turn.now, &event)
-            && event.kind != EventKind::NodeLeft
-            && !is_open(self)
-        {
+        let is_taken_back = !event.is_alarm() && self.take_back(turn.now, &event);
+        if is_taken_back && event.kind != EventKind::NodeLeft && !is_open(self) {
             return;
         }
         if self.is_full() {
@@ -181,11 +176,8 @@ impl Backlog {
         };
         let held: Vec<bool> = self.events.iter().map(&mut is_held).collect();
         // An event that is free takes the earlier ones of its subject along.
-        let is_free = |&at: &usize| {
-            (at..held.len())
-                .any(|later| !held[later] && self.events[later].event.replaces(&self.events[at].event))
-        };
-        (0..held.len()).filter(is_free).collect()
+        let takes_along = |later: usize, at| !held[later] && self.event(later).replaces(self.event(at));
+        (0..held.len()).filter(|&at| (at..held.len()).any(|later| takes_along(later, at))).collect()
     }
 
     pub fn event(&self, at: usize) -> &Occurrence {

@@ -123,11 +123,8 @@ impl<'a> Message<'a> {
                 let app = visible(subject.app.as_deref().unwrap_or_default());
                 let node = visible(&subject.node);
                 let (state, sentence) = if index == 0 { (state, &*sentence) } else { ("closed", "") };
-                lines += &format!(
-                    "{state}\t{}\t{app}\t{node}\t{}\n",
-                    subject.kind.topic(),
-                    shortened(sentence, 300)
-                );
+                let topic = subject.kind.topic();
+                lines += &format!("{state}\t{topic}\t{app}\t{node}\t{}\n", shortened(sentence, 300));
             }
         }
         lines.trim_end_matches('\n').into()
@@ -290,9 +287,7 @@ impl<'a> Message<'a> {
         let is_cut = world.may_act.as_ref().is_err_and(|reason| reason.is_no_quorum());
         match event.kind {
             EventKind::NodeLeft => format!("{node} has left the cluster"),
-            EventKind::NodeAddress => {
-                format!("{node} has moved to {}", join(&event.addrs))
-            }
+            EventKind::NodeAddress => format!("{node} has moved to {}", join(&event.addrs)),
             EventKind::CertificateExpiring => self.expiry(event),
             EventKind::CertificateRenewed => "the certificate was renewed".into(),
             EventKind::AppRemoved => format!("{node} no longer has this app"),
@@ -357,10 +352,8 @@ impl<'a> Message<'a> {
     fn outcome(&self, event: &Occurrence, server: &Server<'_>) -> String {
         let servers = server.app.instances.iter().filter(|it| it.member != State::Left);
         let serves = |instance: &&Instance| {
-            let server = self.publication.server(server.app, &instance.node);
-            server.is_some_and(|server| {
-                server.is_published() && (instance.is_good() || server.site_answers() == Some(true))
-            })
+            let Some(server) = self.publication.server(server.app, &instance.node) else { return false };
+            server.is_published() && (instance.is_good() || server.site_answers() == Some(true))
         };
         let serving = servers.clone().filter(serves).count();
         let all = servers.count();

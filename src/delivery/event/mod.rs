@@ -98,11 +98,8 @@ pub struct Findings<'a> {
 
 impl EventQueue {
     pub fn new(me: &Rc<str>, config: &Config, now: Instant) -> Self {
-        Self {
-            state: RunState::new(config, None),
-            replica: Replica::new(me.clone(), Record::default(), now),
-            ..Self::default()
-        }
+        let replica = Replica::new(me.clone(), Record::default(), now);
+        Self { state: RunState::new(config, None), replica, ..Self::default() }
     }
 
     pub fn reconfigure(&mut self, config: &Config) {
@@ -190,9 +187,8 @@ impl EventQueue {
         let findings = findings?;
         // An app's first result is news only to the node that saw the app start.
         let is_first_up = |it: &Occurrence| it.kind == EventKind::AppUp && it.outage.is_none();
-        for event in
-            findings.events.iter().filter(|it| !is_first_up(it) || was_runner || !config.place.is_one())
-        {
+        let is_news = |it: &&Occurrence| !is_first_up(it) || was_runner || !config.place.is_one();
+        for event in findings.events.iter().filter(is_news) {
             self.push(turn, config, event.clone(), false);
         }
         if config.place.is_one() {
@@ -267,12 +263,8 @@ impl EventQueue {
     fn compare(&mut self, turn: &mut Turn<'_>, config: &Config, findings: Findings<'_>) {
         let Findings { outages, publication, .. } = findings;
         let world = turn.world;
-        let is_open = |word: &&Word| {
-            word.event.is_alarm()
-                || word.awaits_set
-                || !word.is_sure()
-                || self.told.last(&word.event).is_none()
-        };
+        let is_uncertain = |word: &Word| !word.is_sure() || self.told.last(&word.event).is_none();
+        let is_open = |word: &&Word| word.event.is_alarm() || word.awaits_set || is_uncertain(word);
         let followed = outages.iter().filter(|alarm| filter::follows(config, world.node, alarm));
         let subjects = followed.chain(self.told.iter().filter(is_open).map(|word| &word.event));
         let events: Vec<Occurrence> = subjects.filter_map(|about| outages.current(world, about)).collect();
@@ -426,11 +418,10 @@ impl EventQueue {
         let event = message.main().event.clone();
         let variables = message.variables();
         let (attempt, seen) = self.begin(config, findings, items);
+        let is_takeover = config.place.is_one() && !event.kind.is_local() && self.runner_since > Some(seen);
         let reason = match attempt {
             1 if event.is_reminder() => "remind",
-            1 if config.place.is_one() && !event.kind.is_local() && self.runner_since > Some(seen) => {
-                "takeover"
-            }
+            1 if is_takeover => "takeover",
             1 => "change",
             _ => "retry",
         };
@@ -532,12 +523,8 @@ impl EventQueue {
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {
         let status = self.state.status(config, world, self.tag());
         let is_paused = config.place.is_one() && self.state.availability == Availability::Paused;
-        match status.phase {
-            Phase::Idle if is_paused || self.state.retry.gave_up => {
-                HandlerStatus { phase: Phase::StandsBack, ..status }
-            }
-            _ => status,
-        }
+        let stands_back = status.phase == Phase::Idle && (is_paused || self.state.retry.gave_up);
+        if stands_back { HandlerStatus { phase: Phase::StandsBack, ..status } } else { status }
     }
 
     pub fn saved(&self) -> SavedQueue {

@@ -121,12 +121,10 @@ impl Outages {
     /// may not have seen its certificate since a restart.
     fn state_of_certificate(&self, world: &World<'_>, member: &Member, app: &str) -> Option<EventKind> {
         let kind = EventKind::CertificateExpiring;
-        let mut own = self
-            .iter()
-            .filter(|it| it.kind == kind && it.node == member.name && it.app.as_deref() == Some(app));
-        if member.tags().has(Name::Certificate(app))
-            || own.any(|it| !with_certificate(world, app, it.key()).is_empty())
-        {
+        let alarms = self.iter().filter(|it| it.kind == kind && it.node == member.name);
+        let mut own = alarms.filter(|it| it.app.as_deref() == Some(app));
+        let is_in_use = |alarm: &Occurrence| !with_certificate(world, app, alarm.key()).is_empty();
+        if member.tags().has(Name::Certificate(app)) || own.any(is_in_use) {
             return Some(kind);
         }
         (member.tags().get(Name::App(app)) == Some(AppState::Up.as_str()))
@@ -142,12 +140,8 @@ impl Outages {
     pub fn current(&self, world: &World<'_>, about: &Occurrence) -> Option<Occurrence> {
         let Some(member) = world.member(&about.node) else {
             // This node may just not have heard of it yet. The incarnation 0 lets any word of another node go first.
-            return Some(Occurrence::about(
-                EventKind::NodeLeft,
-                about.node.clone(),
-                None,
-                about.addrs.clone(),
-            ));
+            let left = Occurrence::about(EventKind::NodeLeft, about.node.clone(), None, about.addrs.clone());
+            return Some(left);
         };
         let kind = self.state_of(world, member, about.kind.topic(), about.app.as_deref())?;
         match kind.role() {

@@ -30,18 +30,14 @@ pub struct Server<'a> {
 
 impl<'a> Publication<'a> {
     pub fn jobs_of(self, app: &'a str) -> impl Iterator<Item = (&'a Config, &'a Job)> {
-        self.jobs
-            .iter()
-            .copied()
-            .filter(move |(config, job)| *job.app == *app && config.place != Place::SelfOnly)
+        let jobs = self.jobs.iter().copied();
+        jobs.filter(move |(config, job)| *job.app == *app && config.place != Place::SelfOnly)
     }
 
     /// The handler's apps that another handler publishes.
     pub fn apps(self, config: &'a Config) -> impl Iterator<Item = &'a AppDecision> {
-        self.world
-            .apps
-            .iter()
-            .filter(move |app| config.has_app(&app.name) && self.jobs_of(&app.name).next().is_some())
+        let has_job = move |app: &'a AppDecision| self.jobs_of(&app.name).next().is_some();
+        self.world.apps.iter().filter(move |app| config.has_app(&app.name) && has_job(app))
     }
 
     pub fn server(self, app: &'a AppDecision, node: &str) -> Option<Server<'a>> {
@@ -103,9 +99,8 @@ impl<'a> Server<'a> {
 
     /// Whether every handler has confirmed that it is not published.
     pub fn is_removed(&self) -> bool {
-        self.jobs().all(|(_, job)| {
-            job.record().published.is_some() && !job.record().has_address_of(&self.instance.node)
-        })
+        let mut records = self.jobs().map(|(_, job)| job.record());
+        records.all(|record| record.published.is_some() && !record.has_address_of(&self.instance.node))
     }
 
     /// Whether only `publish_max` keeps it out.

@@ -72,37 +72,27 @@ fn without_export(name: &str) -> &str {
 /// Returns why a shell or systemd would read a different value, or a person would expect one.
 fn ambiguity(value: &str, is_quoted: bool) -> Option<&'static str> {
     let is_curly = |c| matches!(c, '\u{2018}'..='\u{201f}' | '«' | '»');
-    if value.starts_with(is_curly) || value.ends_with(is_curly) {
-        return Some(
-            "has curly quotes, as from a word processor, which become part of the value; remove them",
-        );
-    }
-    if !is_quoted && (value.contains(" #") || value.contains("\t#")) {
-        return Some(
-            "has a # in its value, which does not start a comment here; put the comment on its own line, \
-             or quote the whole value if the # belongs to it",
-        );
-    }
-    if !is_quoted && value.starts_with(['"', '\'']) {
-        return Some(
-            "starts with a quote but does not end with it, so the quote becomes part of the value; close it on \
-             the same line, or put the other kind of quotes around the whole value",
-        );
-    }
-    // Single-quoted text is literal for all of them.
-    if is_quoted && value.starts_with('\'') {
+    let why = if value.starts_with(is_curly) || value.ends_with(is_curly) {
+        "has curly quotes, as from a word processor, which become part of the value; remove them"
+    } else if !is_quoted && (value.contains(" #") || value.contains("\t#")) {
+        "has a # in its value, which does not start a comment here; put the comment on its own line, \
+         or quote the whole value if the # belongs to it"
+    } else if !is_quoted && value.starts_with(['"', '\'']) {
+        "starts with a quote but does not end with it, so the quote becomes part of the value; close it on \
+         the same line, or put the other kind of quotes around the whole value"
+    } else if is_quoted && value.starts_with('\'') {
+        // Single-quoted text is literal for all of them.
         return None;
-    }
-    if value.contains('\\') {
-        return Some(
-            "has a backslash, which stays in the value (unlike in a shell), even at the end of a line; \
-             remove it, or put single quotes around the whole value",
-        );
-    }
-    (value.contains("$(") || value.contains("${")).then_some(
+    } else if value.contains('\\') {
+        "has a backslash, which stays in the value (unlike in a shell), even at the end of a line; \
+         remove it, or put single quotes around the whole value"
+    } else if value.contains("$(") || value.contains("${") {
         "has a $ expression, which only a shell would expand; write the actual value, or put single quotes \
-         around the whole value",
-    )
+         around the whole value"
+    } else {
+        return None;
+    };
+    Some(why)
 }
 
 /// Checks that a handler may have a variable with this name.

@@ -75,15 +75,8 @@ impl Occurrence {
 
     /// The same for a node whose incarnation is unknown.
     pub fn about(kind: EventKind, node: Rc<str>, app: Option<&str>, addrs: Vec<IpAddr>) -> Self {
-        Self {
-            kind,
-            app: app.map(Into::into),
-            node,
-            addrs,
-            state: kind.state(),
-            incarnation: 0,
-            outage: None,
-        }
+        let app = app.map(Into::into);
+        Self { kind, app, node, addrs, state: kind.state(), incarnation: 0, outage: None }
     }
 
     pub fn is_alarm(&self) -> bool {

@@ -81,19 +81,13 @@ impl Hash {
     }
 
     pub fn value(self) -> Option<u32> {
-        match self {
-            Self::Of(hash) => Some(hash),
-            Self::Nothing | Self::Unknown => None,
-        }
+        if let Self::Of(hash) = self { Some(hash) } else { None }
     }
 }
 
 /// What follows `h.` in the tag's name. `event` and `serf` handlers have one tag for all apps.
 pub fn key(handler: &str, app: Option<&str>) -> String {
-    match app {
-        Some(app) => format!("{handler}.{app}"),
-        None => handler.into(),
-    }
+    if let Some(app) = app { format!("{handler}.{app}") } else { handler.into() }
 }
 
 /// The inverse of [`key`]: the handler and the app.

@@ -108,9 +108,8 @@ impl AppDecision {
 
     /// The addresses of the instances that match `filter`.
     pub fn addresses(&self, filter: &dyn Fn(&Instance) -> bool) -> Vec<Address> {
-        addresses::sorted(
-            self.instances.iter().filter(|instance| filter(instance)).flat_map(addresses::of).collect(),
-        )
+        let matching = self.instances.iter().filter(|instance| filter(instance));
+        addresses::sorted(matching.flat_map(addresses::of).collect())
     }
 }
 

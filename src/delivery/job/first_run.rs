@@ -13,14 +13,9 @@ use crate::time::Instant;
 /// The time that an operator gets to load a new job on all nodes.
 pub const ROLLOUT_TIME: Duration = Duration::from_secs(600);
 
-/// What the first run of a job that was configured at `created` is waiting for.
-pub fn wait(
-    turn: &mut Turn<'_>,
-    config: &Config,
-    app: &AppDecision,
-    created: Instant,
-) -> Option<FirstRunWait> {
-    let is_new = !turn.has_reached(created + ROLLOUT_TIME);
+/// What the first run of a job is waiting for. `since` is when the job was configured.
+pub fn wait(turn: &mut Turn<'_>, config: &Config, app: &AppDecision, since: Instant) -> Option<FirstRunWait> {
+    let is_new = !turn.has_reached(since + ROLLOUT_TIME);
     let world = turn.world;
     match config.place {
         Place::One | Place::OnePerSide => {

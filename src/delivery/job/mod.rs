@@ -144,15 +144,10 @@ impl Job {
 
     /// Keeps the words of the newest run that has ended.
     pub(super) fn handle_said(&mut self, said: &Said) {
-        if self.said.as_ref().is_none_or(|own| own.number < said.number)
-            && self.replica.is_plausible(said.number)
-        {
-            self.said = Some(Said {
-                node: one_line(&said.node),
-                text: one_line(&said.text),
-                changed: one_line(&said.changed),
-                ..*said
-            });
+        let is_newer = self.said.as_ref().is_none_or(|own| own.number < said.number);
+        if is_newer && self.replica.is_plausible(said.number) {
+            let (node, text, changed) = (one_line(&said.node), one_line(&said.text), one_line(&said.changed));
+            self.said = Some(Said { node, text, changed, ..*said });
         }
     }
 
@@ -268,9 +263,8 @@ impl Job {
             calls.plan(&mut change, &desired, decision);
             // min_up keeps doubtful addresses too. That is no reason to add a server that is out of service.
             let out_of_service = app.addresses(&|instance| !instance.is_in_service());
-            change
-                .add
-                .retain(|it| !out_of_service.contains(it) || contains(self.record().addresses(), it.addr));
+            let published = self.record().addresses();
+            change.add.retain(|it| !out_of_service.contains(it) || contains(published, it.addr));
         }
         Some(Plan { desired, change, withdraws: false })
     }
@@ -330,9 +324,8 @@ impl Job {
         }
         let needs_runner = config.place.is_one() && !plan.withdraws && !self.is_sync_pending();
         let is_elsewhere = needs_runner && runner != Some(turn.world.node);
-        first_run
-            .map(Waiting::FirstRun)
-            .or_else(|| is_elsewhere.then(|| self.state.left_to(turn.now, runner)))
+        let left_to_runner = || is_elsewhere.then(|| self.state.left_to(turn.now, runner));
+        first_run.map(Waiting::FirstRun).or_else(left_to_runner)
     }
 
     /// What the run still has to wait for.
@@ -407,12 +400,9 @@ impl Job {
         let number = record.begin(me, &change);
         let mut on_success = record.clone();
         on_success.succeed(me, &change, set);
-        self.current = Some(Box::new(Current {
-            desired: plan.desired.clone(),
-            call,
-            has_change: !change.is_empty(),
-            on_success,
-        }));
+        let has_change = !change.is_empty();
+        let current = Current { desired: plan.desired.clone(), call, has_change, on_success };
+        self.current = Some(Box::new(current));
         self.state.availability = Availability::Running;
         self.due_since = None;
         self.verify.reset();

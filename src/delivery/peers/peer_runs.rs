@@ -38,9 +38,8 @@ impl PeerRuns {
         let until = turn.now + config.patience();
         let is_ours = |key: &str| *tag::split_key(key).0 == *config.name;
         for member in turn.world.others() {
-            for (key, value) in
-                member.tags().starting(Name::Handler(&config.name)).filter(|(key, _)| is_ours(key))
-            {
+            let tags = member.tags().starting(Name::Handler(&config.name));
+            for (key, value) in tags.filter(|(key, _)| is_ours(key)) {
                 if let Some(Tag { state: Availability::Running, number, .. }) = Tag::parse(value)
                     && self.find(&member.name, key).is_none()
                     && self.0.len() < PEER_RUNS_MAX

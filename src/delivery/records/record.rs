@@ -59,12 +59,8 @@ pub struct Change {
 impl Record {
     /// Every address that may be published. The safety rules decide from this set.
     pub fn possibly_published(&self) -> Option<Addresses> {
-        let published = self.published.as_ref()?;
-        Some(if self.doubtful.is_empty() {
-            published.clone()
-        } else {
-            union(published, &self.doubtful).into()
-        })
+        let set = self.published.as_ref()?;
+        Some(if self.doubtful.is_empty() { set.clone() } else { union(set, &self.doubtful).into() })
     }
 
     /// What a run must do to publish `desired`. It adds or removes each doubtful address again.

@@ -67,9 +67,8 @@ impl Retest {
         let age =
             self.last.passed.and_then(|at| turn.world.unix_now.checked_sub(at)).map(Duration::from_secs);
         let left = age.map(|age| every.saturating_sub(age)).unwrap_or_default();
-        let due = *self
-            .due
-            .get_or_insert_with(|| turn.now + left + turn.out.rng.duration_below(SPREAD.min(every / 2)));
+        let spread = SPREAD.min(every / 2);
+        let due = *self.due.get_or_insert_with(|| turn.now + left + turn.out.rng.duration_below(spread));
         (self.child.is_none() && turn.has_reached(due)).then_some(self.next_app)
     }
 
@@ -124,9 +123,8 @@ impl Retest {
         let words = one_line(&run.last_line());
         // Another cause counts the second time, so that a timeout in between makes no news.
         let is_repeated = core::mem::replace(&mut self.cause, gist(&words)) == self.cause;
-        if pause.is_none()
-            && self.last.failure.as_ref().is_none_or(|told| is_repeated && gist(told) != self.cause)
-        {
+        let is_news = self.last.failure.as_ref().is_none_or(|told| is_repeated && gist(told) != self.cause);
+        if pause.is_none() && is_news {
             self.last.failure = Some(words.clone());
             out.report(config, None, ReportKind::Retested { failure: Some(words) });
         }

@@ -156,6 +156,7 @@ impl<'a> RunInput<'a> {
         let previous = |(record, _): (&'a Record, _)| {
             Some(PreviousPart { generation: record.generation, nodes: nodes(record.published.as_ref()?) })
         };
+        let (addrs4, addrs6) = (of_family(true), of_family(false));
         let input = Input {
             v: 1,
             mode: self.config.mode.as_str(),
@@ -167,11 +168,7 @@ impl<'a> RunInput<'a> {
             dry_run: false,
             self_: SelfPart { node: self.world.node },
             cluster: self.cluster(),
-            publish: PublishPart {
-                nodes: nodes(self.publish),
-                addrs4: of_family(true),
-                addrs6: of_family(false),
-            },
+            publish: PublishPart { nodes: nodes(self.publish), addrs4, addrs6 },
             previous: self.change.and_then(previous),
             guard: Some(self.guard).filter(|guard| !guard.is_empty()),
             about: self.about.as_ref().map(|about| AboutPart {

@@ -74,10 +74,7 @@ impl RunState {
 
     /// The reason for leaving a run to `runner`.
     pub fn left_to(&self, now: Instant, runner: Option<&str>) -> Waiting {
-        match self.retry.is_paused(now) {
-            true => Waiting::Paused,
-            false => Waiting::Runner(runner.map(Into::into)),
-        }
+        if self.retry.is_paused(now) { Waiting::Paused } else { Waiting::Runner(runner.map(Into::into)) }
     }
 
     pub fn orphan(&self) -> Option<Waiting> {

@@ -76,13 +76,8 @@ impl Job {
             }
         }
         let running_since = self.record.running_since;
-        SavedJob {
-            app: self.app,
-            record,
-            running_since,
-            settings: self.told_with,
-            repeat: sorted(self.round),
-        }
+        let repeat = sorted(self.round);
+        SavedJob { app: self.app, record, running_since, settings: self.told_with, repeat }
     }
 }
 
@@ -90,21 +85,14 @@ impl Queue {
     fn convert(self) -> SavedQueue {
         let RunEntry { number, hash: delivered } = self.record.own();
         let greatest = self.record.greatest.map_or(0, |(number, ..)| number);
-        SavedQueue {
-            number,
-            greatest,
-            delivered,
-            running_since: self.record.running_since,
-            events: self.events,
-            ..SavedQueue::default()
-        }
+        let running_since = self.record.running_since;
+        SavedQueue { number, greatest, delivered, running_since, events: self.events, ..Default::default() }
     }
 }
 
 impl Runs {
     fn own(&self) -> RunEntry {
-        Tag::parse(&self.own)
-            .map(|tag| RunEntry { number: tag.number, hash: tag.hash.value() })
-            .unwrap_or_default()
+        let Some(tag) = Tag::parse(&self.own) else { return RunEntry::default() };
+        RunEntry { number: tag.number, hash: tag.hash.value() }
     }
 }
