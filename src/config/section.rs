@@ -320,7 +320,8 @@ pub fn word(report: &mut Report, spot: &Spot<'_>, words: &[&'static str]) -> Opt
 pub fn path<'v>(report: &mut Report, spot: &Spot<'v>, max: usize) -> Option<&'v str> {
     let text = spot.text(report, max)?;
     if !text.starts_with('/') || text.ends_with('/') {
-        report.at(spot, format!("{} is not an absolute path of a file; it must start with /", quoted(text)));
+        let rule = if text.starts_with('/') { "must not end" } else { "must start" };
+        report.at(spot, format!("{} is not an absolute path of a file; it {rule} with /", quoted(text)));
         return None;
     }
     Some(text)
