@@ -12,6 +12,7 @@ pub mod time;
 pub mod text;
 pub mod wire;
 // layer 3
+pub mod history;
 pub mod tags;
 // layer 4
 pub mod check;

@@ -168,6 +168,17 @@ pub const CONFIG_FILE_MAX: usize = 1 << 20;
 /// The state file. A thousand members with full tags take a third of this.
 pub const STATE_FILE_MAX: usize = 4 << 20;
 
+/// The rows of the history of uptime: six apps on the most servers, and some that are gone.
+pub const HISTORY_ROWS_MAX: usize = 8 * NODES_MAX;
+/// The spans of one row, enough for twenty outages. Older ones are summed up.
+pub const HISTORY_SPANS_MAX: usize = 64;
+/// Its sums: 91 days and 26 hours.
+pub const HISTORY_SUMS_MAX: usize = 117;
+/// The rows for a peer in one round, in bytes. They pass through both daemons.
+pub const HISTORY_ANSWER_MAX: usize = STREAM_MAX / 4;
+/// Spans that wait to be written, in bytes.
+pub const HISTORY_JOURNAL_MAX: usize = 256 * 1024;
+
 /// Datagrams read in one turn of the loop, so that a flood does not delay deadlines.
 pub const PACKETS_PER_TURN: usize = 64;
 /// The minimum time between throttled log lines of one kind.

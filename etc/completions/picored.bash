@@ -21,7 +21,7 @@ _picored() {
         word=${COMP_WORDS[i]}
         ((i += 1))
         case $word in
-        -c | --config | --socket | --app | --dns | --dns-server | --drain | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --output | --reason | --user | --wait | --zone | -n | -o)
+        -c | --config | --socket | --app | --dns | --dns-server | --drain | --event | --for | --from-raw | --join | --lines | --mail | --node | --nodes | --output | --page | --reason | --status-page | --user | --wait | --zone | -n | -o)
             # --config=FILE comes as three words.
             [[ ${COMP_WORDS[i]} == = ]] && ((i += 1))
             option=$word
@@ -59,7 +59,7 @@ _picored() {
     if [[ -z $option && $cur == -* ]]; then
         case ${words[0]-} in
         run) all="--cron $global" ;;
-        init) all="--dns --dns-server --zone --mail --refuse --each --nodes -o --output --join --node $global" ;;
+        init) all="--dns --dns-server --zone --mail --refuse --each --status-page --nodes -o --output --join --node $global" ;;
         doctor) all="--user --json --staged --listen $global" ;;
         check-config) all="--show $global" ;;
         status) all="-v --verbose --json --prometheus $global" ;;
@@ -67,6 +67,7 @@ _picored() {
         events) all="-f --follow -n --lines --json $global" ;;
         ping) all="--json $global" ;;
         why) all="--json $global" ;;
+        uptime) all="--json --page $global" ;;
         app) all="--for $global" ;;
         maint) all="--app --node --for --reason --wait --drain --reboot $global" ;;
         sync) all="--dry-run --force --json $global" ;;
@@ -76,7 +77,7 @@ _picored() {
         esac
     elif [[ -z $option ]]; then
         case ${words[0]-}:${#words[@]} in
-        :0 | help:1) all="run init doctor check-config status members events ping join forget why holds app maint sync test-handler leave stop restart reload log-level keygen help" ;;
+        :0 | help:1) all="run init doctor check-config status members events ping join forget why uptime holds app maint sync test-handler leave stop restart reload log-level keygen help" ;;
         ping:1) all="$(_picored_names members)" ;;
         forget:1) all="$(_picored_names members)" ;;
         why:1) all="$(_picored_names apps)" ;;

@@ -1,9 +1,10 @@
 //! Connects membership, checks, safety rules and delivery. The driver reports inputs and polls for actions. The agent
 //! does no I/O, reads no clock and draws no entropy.
 //!
-//! Start with `turn`, which runs after every input. The folders hold the five kinds of work in it.
+//! Start with `turn`, which runs after every input. The folders hold the six kinds of work in it.
 
 mod decisions;
+mod history;
 mod inputs;
 mod logging;
 mod operator;
@@ -20,6 +21,7 @@ use std::rc::Rc;
 use crate::check::attempt::{Exit, Outcome, Target};
 use crate::collections::queue;
 use crate::delivery::{AppDecision, Delivery, HandlerStatus, MemberEvent, Run, RunId, Signal, World};
+use crate::history::page::Page;
 use crate::membership::{Member, Membership, QueryId, ResolveId, SendError, StreamEvent, StreamId, stamp};
 use crate::rng::{Rng, Seed};
 use crate::text::escape_controls;
@@ -27,6 +29,7 @@ use crate::time::{Date, Instant, earliest};
 use crate::wire::crypt::KeyRing;
 use crate::{check, delivery, membership, safety};
 use decisions::rule_state::NodeRules;
+pub use history::HistoryJob;
 use inputs::attempts::Attempts;
 use inputs::evidence::Evidence;
 use inputs::lateness::Lateness;
@@ -58,6 +61,7 @@ pub struct Config {
     pub tags: Vec<(Box<str>, Box<str>)>,
     /// `None` if the gossip keys are in the configuration itself, or if there are none.
     pub keys_file: Option<Box<str>>,
+    pub status_page: Option<Page>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -101,6 +105,8 @@ pub enum Action {
     LogLevel { level: log::LevelFilter },
     /// Write the state file and call `handle_persisted`. This action precedes any run that the file records.
     Persist { text: String },
+    /// Start a child with this input, and call `handle_history`.
+    History { job: HistoryJob, input: String },
     /// Restart in place. Only the operator's restart executes the program that is now on disk.
     Restart { by_operator: bool },
     /// Exit the process.
@@ -135,6 +141,7 @@ pub struct Agent {
     transitions: Transitions,
     shutdown: Shutdown,
     store: state::Store,
+    history: history::Keeper,
 
     actions: VecDeque<Action>,
     events: RecentEvents,
@@ -224,6 +231,7 @@ impl Agent {
             transitions: Transitions::default(),
             shutdown: Shutdown::Not,
             store: state::Store::default(),
+            history: history::Keeper::new(config.status_page, now, unix),
             actions: VecDeque::new(),
             events: RecentEvents::default(),
             log_throttle: LogThrottle::default(),
@@ -254,6 +262,9 @@ impl Agent {
     /// Takes the Unix time at `now`. The driver reports it at the start and periodically.
     pub fn handle_wall_clock(&mut self, now: Instant, unix: Duration) {
         let before = self.wall.unix(now).map(stamp);
+        if self.wall.unix(now).is_some_and(|known| known.abs_diff(unix).as_secs() > 0) {
+            self.history.clock_set_at = now;
+        }
         // The dates in the state file or its own timestamp have changed.
         if self.wall.set(now, unix) || before != Some(stamp(unix)) {
             self.store.note_change();
@@ -446,6 +457,7 @@ impl Agent {
             self.log_throttle.next_deadline(),
             self.operator.pings.deadline(),
             self.store.deadline(),
+            self.history_deadline(),
             self.operator.overrides.deadline(),
         ]);
         self.lateness.deadline.set(deadline);

@@ -103,6 +103,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
         publish: Vec::new(),
         tags: vec![("dc".into(), "fra".into()), ("cluster".into(), "forged".into())],
         keys_file: None,
+        status_page: None,
     }
 }
 

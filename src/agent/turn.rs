@@ -25,6 +25,7 @@ impl Agent {
             self.rules.was_late(now);
             if late > SILENCE_LONG {
                 self.note_absence();
+                self.interrupt_history(now - late);
             }
             self.dirty = true;
             let late = text::duration(late);
@@ -55,6 +56,7 @@ impl Agent {
         }
         self.drain_probes();
         self.persist_when_due(now);
+        self.begin_round_when_due(now);
         self.advance_shutdown(now);
     }
 
@@ -92,6 +94,7 @@ impl Agent {
         let mut wanted = self.watch_suspects(now);
         wanted.append(&mut self.observe(now));
         self.update_probes(now, wanted);
+        self.record_history(now);
         self.shorten_needless_holds(now);
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);
@@ -137,7 +140,7 @@ impl Agent {
                     self.actions.push_back(Action::Run { id, run });
                 }
                 delivery::Action::FetchRecords { node } => {
-                    self.membership.request_records(now, &node);
+                    self.membership.request_records(now, &node, &[]);
                     self.drain_membership(now); // it may have failed at once
                 }
                 delivery::Action::FetchTags { node } => self.membership.request_table(now, &node),

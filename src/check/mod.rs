@@ -274,6 +274,11 @@ impl App {
         self.failure.as_deref()
     }
 
+    /// When the failure that the checks see has probably begun.
+    pub fn failing_since(&self) -> Option<Instant> {
+        earliest(self.checks().map(Schedule::failing_since))
+    }
+
     /// The most urgent one of the certificates that the checks have seen.
     pub fn certificate(&self) -> Option<Expiry> {
         self.checks.iter().filter_map(|check| check.certificate).min_by_key(|it| (!it.is_near, it.at))

@@ -22,6 +22,8 @@ pub struct Schedule {
     passes: u16,
     fails: u16,
     last: Option<(Instant, Outcome)>,
+    /// Halfway between the last pass and the result after it.
+    failing_since: Option<Instant>,
     /// Since when the check cannot be started, while that does not count as a failure.
     untried_since: Option<Instant>,
     /// Taken off the first interval, so that the checks of one start drift apart. Zero afterwards.
@@ -66,6 +68,7 @@ impl Schedule {
             passes: 0,
             fails: 0,
             last: None,
+            failing_since: None,
             untried_since: None,
         }
     }
@@ -203,6 +206,9 @@ impl Schedule {
     pub fn fails(&self) -> u16 {
         self.fails
     }
+    pub fn failing_since(&self) -> Option<Instant> {
+        self.failing_since
+    }
     pub fn config(&self) -> &CheckConfig {
         &self.config
     }
@@ -217,6 +223,8 @@ impl Schedule {
     }
 
     fn count(&mut self, now: Instant, outcome: Outcome, counts: bool) {
+        let halfway = self.last.as_ref().map_or(now, |(before, _)| now - now.since(*before) / 2);
+        self.failing_since = (!outcome.passed()).then(|| self.failing_since.unwrap_or(halfway));
         let untried_since = self.untried_since.take().unwrap_or(now);
         if matches!(outcome, Outcome::NoResources(_)) && self.state != AppState::Down {
             match now.since(untried_since) < UNTRIED_MAX {

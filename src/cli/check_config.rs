@@ -230,7 +230,7 @@ mod tests {
 
     use super::*;
     use crate::config::key::{Key, Type};
-    use crate::config::schema::{APP, CHECK, FILE, HANDLER, LOG, SAFETY};
+    use crate::config::schema::{APP, CHECK, FILE, HANDLER, LOG, SAFETY, STATUS_PAGE};
 
     /// Removed on drop.
     struct File(PathBuf);
@@ -280,12 +280,14 @@ mod tests {
         "safety": { "settle": "3s", "quorum": "off", "witness": ["tcp://192.0.2.9:53", "http://192.0.2.8/x"],
           "witness_min": 2, "half_delay": "1s", "minority_delay": "1h", "on_no_quorum": "withdraw_self",
           "node_down_after": "1s", "deadtime": "9s", "max_remove": "50%", "retired": ["osa1"] },
+        "status_page": { "folder": "/p", "show": ["servers"] },
         "log": { "level": "debug", "file": "/l", "max_size": "2MiB" } }"#;
 
     fn all() -> String {
         let mut root: Value = serde_json::from_str(ALL).unwrap();
         let mut missing = Vec::new();
-        let places = ["", "/apps/db", "/apps/web/checks/0", "/handlers/dns", "/safety", "/log"];
+        let places =
+            ["", "/apps/db", "/apps/web/checks/0", "/handlers/dns", "/safety", "/status_page", "/log"];
         for ((table, hidden, objects), place) in objects(&root).into_iter().zip(places) {
             let is_missing = |key: &&Key| objects.iter().all(|object| object.get(key.name).is_none());
             for key in table.iter().filter(is_missing).filter(|key| !hidden.contains(&key.name)) {
@@ -315,7 +317,7 @@ mod tests {
     }
 
     /// Returns, for each kind of object, its schema, its hidden keys and its occurrences in `root`.
-    fn objects(root: &Value) -> [(&[Key], &[&str], Vec<&Value>); 6] {
+    fn objects(root: &Value) -> [(&[Key], &[&str], Vec<&Value>); 7] {
         let all = |key: &str| root[key].as_object().into_iter().flat_map(Map::values).collect::<Vec<_>>();
         let checks = all("apps").into_iter().filter_map(|app| app["checks"].as_array()).flatten().collect();
         [
@@ -324,6 +326,7 @@ mod tests {
             (CHECK, &["headers"], checks),
             (HANDLER, &["env", "env_file"], all("handlers")),
             (SAFETY, &[], vec![&root["safety"]]),
+            (STATUS_PAGE, &[], vec![&root["status_page"]]),
             (LOG, &[], vec![&root["log"]]),
         ]
     }

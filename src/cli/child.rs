@@ -17,13 +17,14 @@ use rustix::fs::Mode;
 use rustix::io::Errno;
 use rustix::process::{Gid, Signal, Uid, getgid, getuid};
 
-use super::{client, fail, print};
+use super::{client, fail, history, print};
 use crate::check::attempt::EXIT_NO_RESOURCES;
 use crate::check::https;
 use crate::config::keys;
 use crate::driver::Failure;
 use crate::driver::children::{EXEC, KEYS, READ, SECRETS, TRY};
 use crate::driver::disk::Disk;
+use crate::driver::disk::paths::HISTORY;
 use crate::driver::disk::statefile::StateFile;
 use crate::driver::disk::{files, keyfile, lock};
 use crate::driver::log;
@@ -259,6 +260,7 @@ pub fn store(mut args: impl Iterator<Item = OsString>) -> u8 {
             let _ = disk.ask(|| files::read_secret(&path.to_string_lossy()));
             return print_notes(disk);
         }
+        Some(HISTORY) => return history::child(args),
         Some(KEYS) => return write_keys(args),
         _ => return store_state([first].into_iter().chain(args)),
     }

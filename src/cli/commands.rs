@@ -6,8 +6,12 @@ use std::path::Path;
 
 use super::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, TIMEOUT, reply_to};
 use super::withdraw::{self, Withdrawn};
-use super::{complain, exit, has_colour, plan, print, print_then, prometheus, render, screen, write_failed};
+use super::{
+    complain, exit, has_colour, history, plan, print, print_then, prometheus, render, screen, uptime,
+    write_failed,
+};
 use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, TestResult, Trying, Why};
+use crate::history::report::Report;
 use crate::limits::{JOIN_TIME_MAX, PING_TIME_MAX, TRYING_CLIENTS_MAX};
 use crate::text::visible;
 
@@ -88,10 +92,14 @@ pub fn holds(socket: &Path, app: String) -> u8 {
 }
 
 /// Succeeds whatever the status is, so that a cron line can move the output into place with `&&`.
-pub fn prometheus(socket: &Path) -> u8 {
+pub fn prometheus(socket: &Path, config: &Path) -> u8 {
     let reply = reply_to(socket, &Request::Status { verbose: true });
     match reply.and_then(|reply| reply.require("code")?.parse::<Status>()) {
-        Ok(status) => print(&prometheus::text(Some(&status))),
+        Ok(status) => {
+            let pending = uptime::pending(socket, config).unwrap_or_default();
+            let history = history::read(&pending).inspect_err(|why| complain(why)).unwrap_or_default();
+            print(&prometheus::text(Some((&status, &Report::new(&history, pending.now)))))
+        }
         Err(failure) if failure.code == exit::SYSTEM => finish(Err(failure)),
         Err(_) => print(&prometheus::text(None)),
     }

@@ -7,6 +7,7 @@ mod client;
 mod commands;
 mod dns;
 mod doctor;
+mod history;
 mod init;
 mod maint_run;
 mod plan;
@@ -18,6 +19,7 @@ mod screen;
 pub mod stuck_daemon;
 pub mod syntax;
 mod table;
+mod uptime;
 pub mod usage;
 mod withdraw;
 
@@ -102,6 +104,8 @@ enum Command {
     Keygen { from_raw: Option<String> },
     /// Tells by its exit code whether this server holds the app.
     Holds { app: String },
+    /// Shows the uptime, or writes the data of a private page.
+    Uptime { page: Option<String> },
     /// `status --prometheus`.
     Prometheus,
     /// `maint on --wait`.
@@ -141,7 +145,11 @@ fn perform(Invocation { config, is_named, socket, json, command }: Invocation) -
             print_or_fail(init::keygen(from_raw.as_deref()).map(|key| key + "\n"), exit::REFUSED)
         }
         Command::Holds { app } => commands::holds(&control(), app),
-        Command::Prometheus => commands::prometheus(&control()),
+        Command::Prometheus => commands::prometheus(&control(), &config),
+        Command::Uptime { page: None } => commands::finish(uptime::uptime(&control(), &config, json)),
+        Command::Uptime { page: Some(folder) } => {
+            commands::finish(uptime::page(&control(), &config, folder.as_ref()))
+        }
         Command::TakeTurn { request, wait } => {
             commands::finish(withdraw::in_turn(&control(), &request.with_operator(login()), wait))
         }
@@ -342,6 +350,7 @@ fn command(name: &'static str, args: &RawArgs) -> Result<Command, String> {
             return Err("use either --json or --prometheus".into());
         }
         ("status", []) if args.has("prometheus") => Command::Prometheus,
+        ("uptime", []) => Command::Uptime { page: args.value("page") },
         ("holds", [app]) => Command::Holds { app: app.clone() },
         ("maint", _) => maint(words, args)?,
         _ => Command::Ask(request(name, words, args)?),
@@ -394,7 +403,8 @@ fn wrong_words(name: &str, first: &str) -> String {
 
 fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, String> {
     let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
-    let needs_site = !words.is_empty() || has_any(&["dns", "dns-server", "zone", "mail", "refuse", "each"]);
+    let needs_site =
+        !words.is_empty() || has_any(&["dns", "dns-server", "zone", "mail", "refuse", "each", "status-page"]);
     if needs_site && (words.is_empty() || has_any(&["node", "join"])) {
         return Err(wrong_words("init", ""));
     }
@@ -418,6 +428,7 @@ fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, Strin
         zone: args.value("zone"),
         mail: args.list("mail"),
         each: args.has("each"),
+        status_page: args.value("status-page"),
         refuse: args.has("refuse"),
         nodes: init::nodes::parse(&args.list("nodes"))?,
         node: args.value("node"),

@@ -8,7 +8,7 @@ pub struct CommandOption {
     pub has_value: bool,
 }
 
-pub const OPTIONS: [CommandOption; 34] = [
+pub const OPTIONS: [CommandOption; 36] = [
     CommandOption { command: "run", long: "cron", short: None, has_value: false },
     CommandOption { command: "init", long: "dns", short: None, has_value: true },
     CommandOption { command: "init", long: "dns-server", short: None, has_value: true },
@@ -16,6 +16,7 @@ pub const OPTIONS: [CommandOption; 34] = [
     CommandOption { command: "init", long: "mail", short: None, has_value: true },
     CommandOption { command: "init", long: "refuse", short: None, has_value: false },
     CommandOption { command: "init", long: "each", short: None, has_value: false },
+    CommandOption { command: "init", long: "status-page", short: None, has_value: true },
     CommandOption { command: "init", long: "nodes", short: None, has_value: true },
     CommandOption { command: "init", long: "output", short: Some('o'), has_value: true },
     CommandOption { command: "init", long: "join", short: None, has_value: true },
@@ -28,6 +29,7 @@ pub const OPTIONS: [CommandOption; 34] = [
     CommandOption { command: "status", long: "prometheus", short: None, has_value: false },
     CommandOption { command: "events", long: "follow", short: Some('f'), has_value: false },
     CommandOption { command: "events", long: "lines", short: Some('n'), has_value: true },
+    CommandOption { command: "uptime", long: "page", short: None, has_value: true },
     CommandOption { command: "app", long: "for", short: None, has_value: true },
     CommandOption { command: "maint", long: "app", short: None, has_value: true },
     CommandOption { command: "maint", long: "node", short: None, has_value: true },
@@ -45,8 +47,8 @@ pub const OPTIONS: [CommandOption; 34] = [
     CommandOption { command: "keygen", long: "from-raw", short: None, has_value: true },
 ];
 
-pub const WITH_JSON: [&str; 8] =
-    ["doctor", "status", "members", "events", "ping", "why", "sync", "test-handler"];
+pub const WITH_JSON: [&str; 9] =
+    ["doctor", "status", "members", "events", "ping", "why", "uptime", "sync", "test-handler"];
 
 /// The commands that take words.
 pub const USAGES: [(&str, &str); 11] = [

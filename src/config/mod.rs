@@ -37,11 +37,12 @@ use core::net::{IpAddr, SocketAddr};
 use serde_json::Value;
 
 use crate::agent;
+use crate::history::page::Page;
 use file::Spot;
 use nodes::{Node, Nodes};
 use report::Report;
 pub use report::fold;
-use schema::{FILE, LOG};
+use schema::{FILE, LOG, STATUS_PAGE};
 use section::Section;
 
 /// An error or a warning about the file.
@@ -244,8 +245,10 @@ fn read_node(report: &mut Report, common: &Section<'_>, reader: &mut Reader<'_>)
         report.nested("handlers", |report| handlers::read(report, root, &apps, reader.read_secret));
     let safety = report.nested("safety", |report| safety::read(report, root));
     let keys_file = root.text(&mut Report::default(), "keys_file").map(Into::into); // any error is already reported
+    let status_page = report.nested("status_page", |report| read_status_page(report, root));
     let (publish, tags) = Default::default();
-    let mut agent = agent::Config { membership, apps, handlers, safety, publish, tags, keys_file };
+    let mut agent =
+        agent::Config { membership, apps, handlers, safety, publish, tags, keys_file, status_page };
     let peers = agent.membership.members.iter().filter(|name| ***name != *agent.membership.node).count();
     safety::note_no_witness(report, root, &agent.safety, peers.max(agent.membership.join.len()));
     read_tags(report, root, reader.entry, &mut agent);
@@ -295,6 +298,16 @@ fn read_tags(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>, 
         (None, Some(spot)) => report.at(&spot, text),
         (None, None) => report.problem(root.at, "", text),
     }
+}
+
+fn read_status_page(report: &mut Report, root: &Section<'_>) -> Option<Page> {
+    let section = root.child(report, "status_page", STATUS_PAGE);
+    let words = section.limited(report, "show", "words");
+    let shown: Vec<_> =
+        words.iter().filter_map(|spot| section::word(report, spot, &["apps", "servers"])).collect();
+    report.show_list("show", &shown);
+    let folder = section.text(report, "folder")?.into();
+    Some(Page { folder, names_apps: shown.contains(&"apps"), names_servers: shown.contains(&"servers") })
 }
 
 fn read_log(report: &mut Report, root: &Section<'_>) -> Log {

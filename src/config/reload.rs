@@ -20,6 +20,7 @@ impl Config {
             ("allow", before.allow != membership.allow),
             ("forget_after", before.forget_after != membership.forget_after),
             ("safety", ours.safety != theirs.safety),
+            ("status_page", ours.status_page != theirs.status_page),
             ("log", self.log != new.log),
         ];
         let mut changed = differing(&looked_at);
@@ -30,7 +31,7 @@ impl Config {
         } else {
             at_restart.extend(parts);
         }
-        ours.safety = theirs.safety;
+        (ours.safety, ours.status_page) = (theirs.safety, theirs.status_page);
         before.join.clone_from(&membership.join);
         before.members.clone_from(&membership.members);
         before.allow.clone_from(&membership.allow);
@@ -51,6 +52,7 @@ impl Config {
             apps: ours.apps.clone(),
             handlers: ours.handlers.clone(),
             safety: ours.safety.clone(),
+            status_page: ours.status_page.clone(),
             log_level: self.log.level,
             changed,
             at_restart,

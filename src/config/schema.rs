@@ -41,6 +41,7 @@ pub const FILE: &[Key] = &[
     key("forget_after", Duration(1000, 315360000000), "72h"),
     key("state", Path(4095), "/var/lib/picored/state.json"),
     key("control", Path(107), "/run/picored.sock"),
+    key("status_page", Other, ""),
     key("log", Other, ""),
 ];
 
@@ -129,6 +130,8 @@ pub const SAFETY: &[Key] = &[
     key("max_remove", Other, "off"),
     key("retired", List(1000, &Text(300)), ""),
 ];
+
+pub const STATUS_PAGE: &[Key] = &[key("folder", Path(4095), ""), key("show", List(2, &Other), "")];
 
 pub const LOG: &[Key] = &[
     key("level", Word(&["off", "error", "warn", "info", "debug", "trace"]), "info"),

@@ -36,6 +36,8 @@ macro_rules! requests {
 requests! {
     Status = "status" { verbose: bool },
     Members = "members",
+    /// The part of the history of uptime that is not in its file yet.
+    History = "history",
     /// Lists the newest `n` events, or all. With `follow`, new events are sent as they happen.
     Events = "events" { n: Option<usize>, follow: bool },
     /// Overrides the state of an app on this node.

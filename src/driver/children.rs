@@ -20,10 +20,11 @@ use rustix::process::{
 };
 
 use super::disk::files::PATH;
+use super::disk::paths::HISTORY;
 use super::disk::statefile::StateFile;
 use super::os::clock::wait_until;
 use super::os::nonblocking::{Unsent, read_some};
-use crate::agent::AttemptId;
+use crate::agent::{AttemptId, HistoryJob};
 use crate::check::attempt::{Exit, Outcome, Target, exec_outcome};
 use crate::check::https;
 use crate::config::keys;
@@ -70,6 +71,7 @@ pub enum DiskJob {
     ReadSecrets(Box<str>),
     ReadConfig,
     WriteKeys,
+    History(HistoryJob),
 }
 
 /// Prepares a handler's output for display.
@@ -150,6 +152,13 @@ impl<'a> Job<'a> {
         Self::internal(&[&STORE, &KEYS, &path], [keys::file_text(ring), keys::file_text(known)].join("\0"))
     }
 
+    pub fn history(job: HistoryJob, config: &Path, input: String) -> Self {
+        Self::internal(
+            &[&STORE, &HISTORY, &if job == HistoryJob::Write { WRITE } else { "answer" }, &config],
+            input,
+        )
+    }
+
     pub fn store(state: &StateFile, text: String) -> Self {
         let daemon = std::process::id().to_string();
         let length = text.len().to_string();
@@ -165,6 +174,8 @@ pub const TRY: &str = "try";
 pub const SECRETS: &str = "secrets";
 /// `__store keys FILE` replaces the key file. Stdin holds the new keys, a NUL, and the keys expected in the file.
 pub const KEYS: &str = "keys";
+/// `__store history write CONFIG` does [`HistoryJob::Write`].
+pub const WRITE: &str = "write";
 
 fn exec_args(user: Option<&str>, argv: &[Box<str>]) -> Vec<OsString> {
     let user = user.into_iter().flat_map(|user| ["--user", user]);
@@ -246,9 +257,8 @@ impl Child {
         });
         let kept = match purpose {
             Purpose::Run { .. } => Kept::End(Vec::new()),
-            Purpose::Disk(DiskJob::ReadConfig | DiskJob::ReadSecrets(_)) | Purpose::Resolve { .. } => {
-                Kept::Start(Vec::new(), ANSWERS_MAX)
-            }
+            Purpose::Disk(DiskJob::ReadConfig | DiskJob::ReadSecrets(_) | DiskJob::History(_))
+            | Purpose::Resolve { .. } => Kept::Start(Vec::new(), ANSWERS_MAX),
             _ => Kept::Start(Vec::new(), HEAD_MAX),
         };
         Ok(Self { purpose, deadline: None, is_late: false, process, input, output: Some(output), kept })

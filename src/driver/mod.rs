@@ -35,6 +35,7 @@ use crate::membership::Action::{Resolve, StreamClose, StreamOpen, StreamSend};
 use crate::time::{Instant, earliest};
 use children::Child;
 use disk::Disk;
+use disk::paths::{HISTORY, beside};
 use disk::statefile::StateFile;
 use log::Level;
 use net::listeners::Listeners;
@@ -171,6 +172,7 @@ impl Driver {
     /// Runs until the agent says that the process ends.
     pub fn run(mut self) -> Ended {
         self.agent.handle_boot(clock::now(), &clock::boot());
+        self.agent.keep_history(clock::now(), &beside(self.state.path(), HISTORY).to_string_lossy());
         let mut how = self.run_loop();
         if let Ok(End::Restart(_)) = how {
             self.end_children();
@@ -467,6 +469,7 @@ impl Driver {
             Action::Reload { client } => self.reload(now, Some(client)),
             Action::LogLevel { level } => ::log::set_max_level(level),
             Action::Persist { text } => self.store(now, text),
+            Action::History { job, input } => self.start_history(now, job, input),
             Action::Restart { by_operator: true } => self.end(now, End::Restart(Program::OnDisk)),
             Action::Restart { by_operator: false } => self.end(now, End::Restart(Program::Running)),
             Action::Exit { code } => self.end(now, End::Exit(code)),
@@ -475,6 +478,7 @@ impl Driver {
 
     fn end(&mut self, now: Instant, end: End) {
         self.finish_storing(now);
+        self.finish_history(now);
         self.exit = Some(end);
     }
 }

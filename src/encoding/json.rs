@@ -13,6 +13,11 @@ pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> se
     serde_json::from_slice(text.as_ref())
 }
 
+/// This cannot fail, because all our map keys are strings.
+pub fn text(value: &impl Serialize) -> String {
+    serde_json::to_string(value).unwrap_or_default()
+}
+
 /// Serializes an iterator as a list, without holding all its items at once.
 pub struct Each<F>(pub F);
 

@@ -279,6 +279,10 @@ impl Membership {
         self.running_peers().any(|member| member.heard)
     }
 
+    pub fn probe_interval(&self) -> core::time::Duration {
+        self.config.timing.probe_interval
+    }
+
     pub fn counters(&self) -> &Counters {
         &self.counters
     }

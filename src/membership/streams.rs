@@ -15,6 +15,8 @@ use crate::wire::{self, Ack, Message, Ping};
 
 /// The time limit for connecting, sending a request for records and receiving the answer.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(3);
+/// A history is longer, and the peer reads it from its disk.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a stream is for.
 #[derive(Debug)]
@@ -27,8 +29,8 @@ enum Purpose {
     Ping { seq: u32 },
     /// We send a user message, which has no reply.
     User,
-    /// We ask this member for records.
-    Records { node: Rc<str> },
+    /// We ask this member for records, or for its history.
+    Records { node: Rc<str>, is_history: bool },
 }
 
 /// Why tables are exchanged.
@@ -196,13 +198,15 @@ impl Membership {
         self.open_stream(to, Purpose::User, request, deadline);
     }
 
-    /// Asks the member `node` for its records. Exactly one [`Event::RecordsReceived`] follows.
-    pub fn request_records(&mut self, now: Instant, node: &str) {
+    /// Asks the member `node` for its records. Exactly one [`Event::RecordsReceived`] follows. A `request` that is not
+    /// empty asks for its history instead.
+    pub fn request_records(&mut self, now: Instant, node: &str, request: &[u8]) {
         self.begin_input(now);
-        let to = self.table.get(node).map(|member| member.addr);
-        let purpose = Purpose::Records { node: node.into() };
-        if !to.is_some_and(|to| self.open_stream(to, purpose, records_message(&[]), now + RECORDS_TIMEOUT)) {
-            self.events.push_back(Event::RecordsReceived { node: node.into(), answer: None });
+        let (to, is_history) = (self.table.get(node).map(|member| member.addr), !request.is_empty());
+        let purpose = Purpose::Records { node: node.into(), is_history };
+        let deadline = now + if is_history { HISTORY_TIMEOUT } else { RECORDS_TIMEOUT };
+        if !to.is_some_and(|to| self.open_stream(to, purpose, records_message(request), deadline)) {
+            self.events.push_back(Event::RecordsReceived { node: node.into(), is_history, answer: None });
         }
         self.finish_input(now);
     }
@@ -335,9 +339,9 @@ impl Membership {
                 self.close_stream(at);
                 self.tcp_ping_answered(now, ack.seq);
             }
-            (Purpose::Records { node }, StreamMessage::Records(answer)) => {
-                self.events
-                    .push_back(Event::RecordsReceived { node: node.clone(), answer: Some(answer.into()) });
+            (Purpose::Records { node, is_history }, StreamMessage::Records(answer)) => {
+                let (node, answer) = (node.clone(), Some(answer.into()));
+                self.events.push_back(Event::RecordsReceived { node, is_history: *is_history, answer });
                 self.close_stream(at);
             }
             _ => self.stream_failed(now, at, "an unexpected answer"),
@@ -367,10 +371,10 @@ impl Membership {
                 self.close_stream(at);
                 self.handle_user(now, payload);
             }
-            StreamMessage::Records(_) => {
+            StreamMessage::Records(request) => {
                 // The stream stays open until `answer_records` or its deadline closes it.
                 let id = self.streams.open[at].id;
-                self.events.push_back(Event::RecordsRequested { id });
+                self.events.push_back(Event::RecordsRequested { id, request: request.into() });
             }
             StreamMessage::Ack(_) | StreamMessage::Error(_) => {
                 self.close_stream(at);
@@ -396,7 +400,9 @@ impl Membership {
         match stream.purpose {
             Purpose::PushPull { cause } => self.push_pull_done(now, stream.peer, cause, Some(error)),
             Purpose::Ping { seq } => self.ping_by_tcp_done(now, seq, Err(reason)),
-            Purpose::Records { node } => self.events.push_back(Event::RecordsReceived { node, answer: None }),
+            Purpose::Records { node, is_history } => {
+                self.events.push_back(Event::RecordsReceived { node, is_history, answer: None })
+            }
             Purpose::Accepted | Purpose::User => {}
         }
     }

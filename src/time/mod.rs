@@ -74,7 +74,7 @@ impl fmt::Debug for Instant {
 
 /// Converts between instants and Unix time. The system's date can jump, so a stored date is only used to compute an
 /// age.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Date {
     now: Instant,
     /// Truncated to microseconds like [`Instant`], so that conversions round-trip.

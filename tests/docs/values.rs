@@ -440,7 +440,7 @@ fn schema_and_program_agree_on_each_single_key() {
             // Nested objects are covered by their own tables.
             let is_table = matches!(
                 (&*table.name, &*key.name),
-                ("file", "apps" | "handlers" | "safety" | "log") | ("app", "checks")
+                ("file", "apps" | "handlers" | "safety" | "status_page" | "log") | ("app", "checks")
             );
             let mut values = if is_table { Vec::new() } else { good.clone() };
             values.extend(edges(key));

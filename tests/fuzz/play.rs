@@ -150,6 +150,7 @@ impl Play {
             peer_runs: 0,
             has_ended: false,
         };
+        play.agent.keep_history(play.now, "history");
         play.settle();
         play
     }
@@ -185,6 +186,7 @@ impl Play {
                 self.stored = text;
                 self.agent.handle_persisted(now, Ok(()));
             }
+            Action::History { job, .. } => self.agent.handle_history(now, job, Ok("")),
             Action::Reload { client } => {
                 self.agent.handle_reload(now, Some(client), Err("no such file".into()))
             }

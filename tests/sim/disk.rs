@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use picored::agent::state::Saved;
+use picored::history::History;
 
 /// How many old state files are kept as backups.
 const OLDER_MAX: usize = 8;
@@ -31,6 +32,8 @@ pub struct Disk {
     /// The disk was broken at some time.
     pub failed: bool,
     pub writes: u64,
+    pub history: History,
+    pub history_writes: u64,
 }
 
 impl Disk {
@@ -52,7 +55,7 @@ impl Disk {
     pub fn read(&mut self, memory: Memory) -> Option<Saved> {
         match memory {
             Memory::Kept => {}
-            Memory::Lost => (self.current, self.previous) = (None, None),
+            Memory::Lost => (self.current, self.previous, self.history) = Default::default(),
             Memory::Older => self.current = self.older.front().cloned(),
             Memory::Damaged => {
                 self.current = self.current.take().map(|text| text[..text.len() / 2].to_string());

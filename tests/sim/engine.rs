@@ -229,6 +229,9 @@ impl World {
             }
             Input::Exit { id, exit } => agent.handle_exit(now, id, exit, says.as_bytes()),
             Input::Persisted(result) => agent.handle_persisted(now, result),
+            Input::History { job, output } => {
+                agent.handle_history(now, job, output.as_deref().map_err(Clone::clone))
+            }
             Input::Accept { stream, from } => self.accept(index, stream, from),
             Input::Stream { stream, end, segment } => self.stream_event(index, stream, end, segment),
         }
@@ -344,6 +347,7 @@ impl World {
             }
             Action::WriteKeys { .. } | Action::Reload { .. } => unreachable!("nobody here asks for it"),
             Action::LogLevel { .. } => {}
+            Action::History { job, input } => self.run_history_job(index, job, &input),
             Action::Persist { text } => {
                 invariants::check_state(self, index, &text);
                 let result = self.nodes[index].disk.write(text);

@@ -19,6 +19,7 @@ mod faults;
 mod fences;
 mod fetching;
 mod handlers;
+mod history;
 mod holds;
 mod hostile;
 mod invariants;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use picored::agent::{Agent, AttemptId};
+use picored::agent::{Agent, AttemptId, HistoryJob};
 use picored::check::attempt::{Exit, Outcome};
 use picored::delivery::{Record, RunId};
 use picored::membership::{ResolveId, Timing};
@@ -76,6 +76,10 @@ pub enum Input {
         exit: Exit,
     },
     Persisted(Result<(), String>),
+    History {
+        job: HistoryJob,
+        output: Result<String, String>,
+    },
     Resolved {
         id: ResolveId,
         addresses: Vec<IpAddr>,
@@ -351,6 +355,9 @@ impl Node {
         agent.handle_wall_clock(now, self.date(now));
         self.boots += u32::from(!self.powered);
         agent.handle_boot(now, &self.boots.to_string());
+        if settings.keeps_history {
+            agent.keep_history(now, "history");
+        }
         self.agent = Some(agent);
         self.life += 1;
         self.started = now;

@@ -83,10 +83,14 @@ impl Agent {
                 self.log_throttle.target_reached(&addr.to_string());
             }
             Gossip::KeysAsked { id, .. } => self.store_keys(now, id),
-            Gossip::RecordsRequested { id } => {
+            Gossip::RecordsRequested { id, request } if request.is_empty() => {
                 self.membership.answer_records(now, id, &self.delivery.shared_records())
             }
-            Gossip::RecordsReceived { node, answer } => {
+            Gossip::RecordsRequested { id, request } => self.history_requested(now, id, &request),
+            Gossip::RecordsReceived { node, is_history: true, answer } => {
+                self.history_received(now, Some(node).zip(answer.as_deref()))
+            }
+            Gossip::RecordsReceived { node, answer, .. } => {
                 self.delivery.handle_records(now, &node, answer.as_deref());
                 self.dirty = true;
             }

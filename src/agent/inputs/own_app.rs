@@ -1,5 +1,6 @@
 //! The apps of this node's configuration, and their checks.
 
+use crate::agent::history::open::Open;
 use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::observations::Observer;
 use crate::agent::operator::overrides::Overrides;
@@ -30,6 +31,8 @@ pub struct OwnApp {
     pub logged_faults: Vec<Rc<str>>,
     pub observer: Observer,
     pub last_failure: LastFailure,
+    /// Sorted by node.
+    pub history: Vec<Open>,
 }
 
 impl OwnApp {
@@ -47,6 +50,7 @@ impl OwnApp {
             logged_faults: Vec::new(),
             observer: Observer::default(),
             last_failure: LastFailure::default(),
+            history: Vec::new(),
         }
     }
 

@@ -89,6 +89,7 @@ names! {
         StateNotStored = "state-not-stored",
         KeysStored = "keys-stored",
         KeysNotStored = "keys-not-stored",
+        HistoryFailed = "history-failed",
         LogFailed = "log-failed",
         LogLost = "log-lost",
 

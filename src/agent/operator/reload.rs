@@ -8,6 +8,7 @@ use crate::agent::operator::keys::KeySource;
 use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp};
 use crate::control::{Reloaded, error_line, reply_line};
 use crate::delivery::inputs::env_file::Variables;
+use crate::history::page::Page;
 use crate::membership::Changeable;
 use crate::text::duration;
 use crate::time::Instant;
@@ -25,6 +26,7 @@ pub struct Reload {
     pub apps: Vec<AppConfig>,
     pub handlers: Vec<delivery::Config>,
     pub safety: safety::Config,
+    pub status_page: Option<Page>,
     /// The configured level. It replaces one set by `log-level`.
     pub log_level: log::LevelFilter,
     /// Changed settings that take effect now. The agent compares the gossip keys and their file itself.
@@ -66,6 +68,8 @@ impl Agent {
         self.membership.reconfigure(now, membership);
         (self.identity.tags, self.identity.publish) = (tags, publish);
         self.reload_apps(now, apps);
+        self.history.page = reload.status_page;
+        self.hurry_history(now);
         self.delivery.reconfigure(&handlers, now);
         let waits = |config: &delivery::Config| {
             format!(

@@ -26,6 +26,7 @@ impl Agent {
         match request {
             Request::Status { verbose } => self.reply_status(now, client, verbose),
             Request::Members => self.reply_members(now, client),
+            Request::History => self.reply(client, reply_line(&self.pending_history(now))),
             Request::Events { n, follow } => self.reply_events(client, n.unwrap_or(usize::MAX), follow),
             Request::Why { app } => self.reply(client, View::of(self, now).why(app.as_deref())?),
             Request::App { app, to, for_secs, by } => {

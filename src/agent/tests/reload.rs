@@ -32,6 +32,7 @@ pub fn reload(ring: KeyRing, file: Option<&str>) -> Reload {
         membership: Changeable::of(&config.membership),
         keys: ring,
         keys_file: file.map(Into::into),
+        status_page: None,
         tags: config.tags,
         publish: config.publish,
         apps: config.apps,

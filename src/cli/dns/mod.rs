@@ -1,16 +1,19 @@
 //! Asks a zone's own name servers for the names that the handlers manage. A resolver's cache would hide both a change
-//! and the real TTL. `maint run` and `scripts/deploy` use this; the daemon never does.
+//! and the real TTL. `maint run`, `scripts/deploy` and the history of uptime use this.
 
 mod message;
 
+use core::cell::LazyCell;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs, UdpSocket};
 use std::path::Path;
+use std::time::Instant;
 
 use serde::Serialize;
 
+use crate::collections::sorted_map::SortedMap;
 use crate::config::Config;
 use crate::delivery;
 use crate::driver::disk::files;
@@ -19,6 +22,10 @@ use message::{A, AAAA, Data, NS, Record};
 /// The internal command for `scripts/deploy`: `__records FILE`.
 pub const RECORDS: &str = "__records";
 const PORT: u16 = 53;
+/// The default of `DNS_TTL` in the shipped handlers.
+const TTL_DEFAULT: u32 = 60;
+/// The child that asks for them has a minute in all.
+const TTLS_TIME_MAX: Duration = Duration::from_secs(30);
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// A datagram may be lost.
 const TRIES: usize = 2;
@@ -90,6 +97,27 @@ pub fn records(path: &Path) -> Result<String, String> {
         lines += &(serde_json::to_string(&line).unwrap_or_default() + "\n");
     }
     Ok(lines)
+}
+
+/// Returns a function that says for how long visitors keep a removed address of an app. It loads the file only if it is
+/// called. Without an answer, `DNS_TTL` counts.
+pub fn ttls(path: &Path) -> impl FnMut(&str) -> u32 {
+    let (config, began) = (LazyCell::new(|| files::load(path).ok()), Instant::now());
+    let (mut client, mut known) = (Client::default(), SortedMap::<String, u32>::default());
+    move |app| {
+        let Some(config) = &*config else { return 0 };
+        let of_handler = |handler: &delivery::Config| {
+            let name = managed(config).into_iter().find(|it| it.handler.name == handler.name);
+            let answer = name.filter(|_| began.elapsed() < TTLS_TIME_MAX).and_then(|it| client.look_up(&it));
+            let ttl = answer.filter(|it| !it.addresses.is_empty()).map(|it| it.ttl as u32);
+            ttl.or(variable(handler, "DNS_TTL").parse().ok()).unwrap_or(TTL_DEFAULT)
+        };
+        let shared = config.agent.handlers.iter().filter(|it| it.mode.publishes() && it.place.is_one());
+        let ttl =
+            known.get(app).copied().or_else(|| shared.filter(|it| it.has_app(app)).map(of_handler).max());
+        known.insert(app.into(), ttl.unwrap_or(0));
+        ttl.unwrap_or(0)
+    }
 }
 
 /// Remembers the servers that do not answer, so that each costs its timeout once.

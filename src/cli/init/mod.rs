@@ -58,6 +58,8 @@ pub struct Options {
     pub mail: Vec<String>,
     pub refuse: bool,
     pub each: bool,
+    /// The folder for the page.
+    pub status_page: Option<String>,
     /// The servers, with their addresses.
     pub nodes: Vec<Node>,
     /// Only without a site, like `join`. The default is the host name.
@@ -228,6 +230,9 @@ fn finished(options: &Options) -> Result<(String, String), String> {
             options.mail.join("\", \"")
         )
     }));
+    let folder = options.status_page.as_ref().map(|folder| quote(folder.trim_end_matches('/')));
+    let page = folder
+        .map_or(String::new(), |it| format!("\n  \"status_page\": {{ \"folder\": {it}, \"show\": [] }},"));
     let text = format!(
         r#"{{
   "nodes": {{
@@ -240,7 +245,7 @@ fn finished(options: &Options) -> Result<(String, String), String> {
   "handlers": {{
     {}
   }},
-  "safety": {{ "witness": [{}"tcp://1.1.1.1:53", "tcp://9.9.9.9:53"] }},
+  "safety": {{ "witness": [{}"tcp://1.1.1.1:53", "tcp://9.9.9.9:53"] }},{page}
   "log": {{ "file": "/var/log/picored.log" }}
 }}
 "#,

@@ -26,6 +26,8 @@ impl DiskJob {
             Self::ReadSecrets(_) => 3,
             // Shorter than the command line's timeout.
             Self::ReadConfig | Self::WriteKeys => 7,
+            // It may ask name servers.
+            Self::History(_) => 60,
         })
     }
 
@@ -39,7 +41,7 @@ impl DiskJob {
 
     fn task(&self) -> &'static str {
         match self {
-            Self::WriteState => "write it",
+            Self::WriteState | Self::History(_) => "write it",
             Self::ReadSecrets(_) => "read it",
             Self::ReadConfig => "read the configuration",
             Self::WriteKeys => "write them",
@@ -90,6 +92,7 @@ impl Driver {
             DiskJob::ReadSecrets(handler) => self.secrets_read(now, handler, result),
             DiskJob::ReadConfig => self.config_read(now, result),
             DiskJob::WriteKeys => self.keys_written(now, result),
+            DiskJob::History(job) => self.history_ended(now, *job, result),
         }
     }
 }

@@ -3,7 +3,8 @@
 pub(super) mod attempts;
 pub mod control;
 pub(super) mod disk_jobs;
-pub(super) mod jobs;
+pub(super) mod history;
+mod jobs;
 pub(super) mod loading;
 pub(super) mod secrets;
 pub(super) mod storing;

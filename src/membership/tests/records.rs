@@ -22,10 +22,10 @@ fn pair() -> Net {
 /// Sends a request from a. Returns the stream on which b received it, if it did.
 fn ask(net: &mut Net, node: &str) -> Option<StreamId> {
     net.log.clear();
-    net.nodes[0].request_records(net.now, node);
+    net.nodes[0].request_records(net.now, node, &[]);
     net.settle();
     net.log.iter().find_map(|entry| match entry {
-        (1, Event::RecordsRequested { id }) => Some(*id),
+        (1, Event::RecordsRequested { id, .. }) => Some(*id),
         _ => None,
     })
 }
@@ -37,7 +37,7 @@ fn answer(net: &mut Net, id: StreamId, answer: &[u8]) {
 
 fn results(net: &Net) -> Vec<(&str, Option<&[u8]>)> {
     let results = net.log.iter().filter_map(|(_, event)| match event {
-        Event::RecordsReceived { node, answer } => Some((&**node, answer.as_deref())),
+        Event::RecordsReceived { node, answer, .. } => Some((&**node, answer.as_deref())),
         _ => None,
     });
     results.collect()
@@ -70,7 +70,7 @@ fn a_request_that_cannot_be_sent_fails_at_once() {
 fn requests_beyond_the_stream_limit_each_get_a_result() {
     let mut net = pair();
     for _ in 0..=limits::STREAMS_MAX {
-        net.nodes[0].request_records(net.now, "b");
+        net.nodes[0].request_records(net.now, "b", &[]);
     }
     net.run(15 * SECOND);
     assert_eq!(results(&net), [("b", None); limits::STREAMS_MAX + 1]);
@@ -99,17 +99,20 @@ fn an_oversized_answer_fails_the_request() {
 }
 
 #[test]
-fn a_request_must_be_encrypted_and_its_payload_is_ignored() {
+fn a_request_must_be_encrypted_and_its_payload_is_passed_on() {
     let mut net = pair();
     let sealed = (*net.nodes[0].envelope).clone();
     let plain = Envelope { keys: KeyRing::default(), ..sealed.clone() };
     for (envelope, is_served) in [(sealed, true), (plain, false)] {
         let mut request = Vec::new();
-        encode_records(b"ignored", &mut request);
+        encode_records(b"history ", &mut request);
         let b = &mut net.nodes[1];
         let id = b.accept_stream(net.now, addr(1)).expect("a free stream");
         b.handle_stream(net.now, id, StreamEvent::Data(&seal(&envelope, true, [0; 12], &request)));
-        assert_eq!(b.poll_event(), is_served.then_some(Event::RecordsRequested { id }));
+        assert_eq!(
+            b.poll_event(),
+            is_served.then_some(Event::RecordsRequested { id, request: b"history "[..].into() })
+        );
         assert_eq!(b.stream_peer(id).is_some(), is_served);
         assert_eq!(b.counters().bad[wire::Error::NotAuthentic.kind()], u64::from(!is_served));
     }

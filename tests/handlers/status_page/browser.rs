@@ -86,6 +86,15 @@ impl Browser {
         wait_for("the page to be drawn", PATIENCE, || !self.text("#banner").is_empty());
     }
 
+    /// Presses a key, as a person does.
+    pub fn press(&mut self, key: &str, code: u8) {
+        let text = if key == "Enter" { "\r" } else { "" };
+        for kind in ["keyDown", "keyUp"] {
+            let event = json!({ "type": kind, "key": key, "windowsVirtualKeyCode": code, "text": text });
+            self.call("Input.dispatchKeyEvent", event);
+        }
+    }
+
     pub fn eval(&mut self, script: &str) -> Value {
         let mut reply = self.call("Runtime.evaluate", json!({ "expression": script, "returnByValue": true }));
         assert!(reply["exceptionDetails"].is_null(), "{script}: {reply}");

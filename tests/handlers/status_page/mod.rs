@@ -1,237 +1,167 @@
-//! Tests the status page and its script (`etc/status`) with real daemons, nginx and Chromium.
+//! Tests the history of uptime and its page with real daemons, nginx and Chromium.
 
 mod browser;
-mod history;
+mod cron;
+mod past;
 mod reworded;
 mod site;
-mod story;
+mod upgrade;
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::os::unix::fs::PermissionsExt;
-use std::process::{Command, Stdio};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::process::Stdio;
 
-use crate::support::{Server, executable, inode, picored, shells, text, wait_for};
 use serde_json::{Value, json};
-use site::{Cluster, SOON, Site, row};
 
-fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).expect("it is after 1970").as_secs()
-}
+use crate::support::{Folder, Server, bind, free_addr, run, skip, text, wait_for, which};
+use site::{Cluster, SOON, Site};
 
-fn wait_for_next_second() {
-    let began = now();
-    wait_for("the next second", SOON, || now() > began);
-}
-
-/// Runs the script in two different seconds, so that the present state has a width in the bar.
-fn sample(cluster: &Cluster) {
-    wait_for("the node to settle", SOON, || cluster.nodes[0].status()["waiting"].is_null());
-    cluster.write_status();
-    wait_for_next_second();
-    cluster.write_status();
-}
-
-#[test]
-fn outages_are_drawn_as_bars_and_survive_a_restart() {
-    let mut cluster = Cluster::start(3);
-    let Some(mut site) = Site::start(&cluster.folder) else { return };
-    sample(&cluster);
-    assert_eq!(site.open(), "All is well");
-    assert_eq!(site.browser.text("h1"), "picored, as seen from fra1");
-    assert_eq!(site.bar(1), ["up"]);
-
-    // The script does not run during this outage, so only the events show it.
-    cluster.fail_check(1, "");
-    cluster.pass_check(1);
-    cluster.nodes[2].kill();
-    cluster.wait_for_why(2, "failed");
-    sample(&cluster);
-    assert_eq!(site.open(), "Degraded");
-    assert!(site.browser.text("#banner").contains("par1 failed"));
-    assert_eq!(site.browser.text(".app .state"), "up|up|failed");
-    assert_eq!(site.browser.text("#servers .state"), "alive|alive|failed");
-    assert_eq!(site.bar(0), ["up"]);
-    assert_eq!(site.bar(1), ["up", "outage", "up"]);
-    assert!(site.browser.text(&row(1, ".outages")).contains(": down for "));
-    assert!(site.browser.text(&row(2, ".outages")).starts_with("failed since "));
-
-    // The script does not see this restart either.
-    cluster.nodes[0].kill();
-    wait_for_next_second();
-    cluster.nodes[0].start();
-    cluster.wait_for_why(1, "up");
-    sample(&cluster);
-    site.open();
-    assert_eq!(site.bar(1), ["up", "outage", "up", "unknown", "up"]);
-}
-
-#[test]
-fn maintenance_is_no_outage_and_the_page_shows_what_the_handler_has_applied() {
-    let cluster = Cluster::start_with(2, |_, config| {
-        // The handler runs once at the start, and then not again during this test.
-        let handler =
-            json!({ "run": ["/bin/true"], "apps": ["web"], "debounce": "300ms", "min_interval": "10m" });
+/// A handler publishes `web`, so it is a site.
+fn with_site(count: usize, env: &Value) -> Cluster {
+    let cluster = Cluster::start_with(count, |_, config| {
+        let handler = json!({ "run": ["/bin/true"], "debounce": "300ms", "min_interval": "1s", "env": env });
         config["handlers"] = json!({ "dns": handler });
+        config["apps"]["secret"] = json!({ "checks": "always_up" });
+        config["handlers"]["dns"]["apps"] = json!(["web"]);
     });
-    let Some(mut site) = Site::start(&cluster.folder) else { return };
     cluster.wait_until_well();
-    crate::support::wait_for_quiet(&cluster.nodes);
-    // The command waits for the handler, so it runs in the background.
-    let mut maint = Command::new(picored());
-    maint.arg("-c").arg(cluster.nodes[0].config_path()).args(["maint", "on", "--node", "nyc1"]);
-    let _maint = Server(maint.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it was built"));
-    cluster.wait_for_why(1, "in maintenance");
-    sample(&cluster);
-    site.open();
-    assert_eq!(site.browser.text(".app .row .state"), "up|maintenance");
-    assert_eq!(site.bar(1), ["planned"]);
-    assert_eq!(
-        site.browser.text(&row(1, ".address p")),
-        "192.0.2.2 published|in maintenance, set on fra1; not yet applied by dns"
+    cluster
+}
+
+#[test]
+fn a_server_that_was_dead_or_is_reinstalled_tells_what_the_others_tell() {
+    let mut cluster = with_site(3, &json!({ "DNS_TTL": "5" }));
+    wait_for("some history", SOON, || {
+        let uptime = cluster.uptime(0);
+        uptime["apps"][1]["since"].as_u64().is_some_and(|since| Some(since + 3) < uptime["now"].as_u64())
+    });
+    cluster.nodes[2].kill();
+    wait_for("its removal", SOON, || {
+        cluster.nodes[0].ask("why web").expect("a reply")["apps"][0]["addresses"][2]["shown"] == false
+    });
+    cluster.nodes[2].start();
+    cluster.wait_until_well();
+    let outages = |cluster: &Cluster| [0, 1, 2].map(|index| cluster.uptime(index)["outages"].take());
+    wait_for(
+        "all to agree",
+        SOON,
+        || matches!(outages(&cluster), [a, b, c] if a == b && b == c && a[0]["ongoing"] == false),
     );
-}
-
-#[test]
-fn the_site_comes_before_a_cron_job_and_a_backup_has_no_outage() {
-    let cluster = Cluster::start_with(2, |_, config| {
-        config["apps"]["nightly"] = json!({ "checks": "always_up", "publish_max": 1, "prefer": ["fra1"] });
-        config["apps"]["web"]["publish_max"] = json!(1);
-        config["apps"]["web"]["prefer"] = json!(["fra1"]);
-        config["handlers"] = json!({ "dns": { "run": ["/bin/true"], "apps": ["web"] } });
-    });
-    let Some(mut site) = Site::start(&cluster.folder) else { return };
-    let backup = "up; backup: fra1 comes first";
-    wait_for("nyc1 to be the backup of both apps", SOON, || {
-        let why = cluster.nodes[0].ask("why").expect("the daemon answers");
-        why["waiting"].is_null() && (0..2).all(|app| why["apps"][app]["addresses"][1]["why"] == backup)
-    });
-    sample(&cluster);
-    site.open();
-    assert_eq!(site.browser.text(".uptime h2, .app h2"), "Uptime of web|web|nightly");
+    let [told, ..] = outages(&cluster);
     assert_eq!(
-        site.browser.text(".address p"),
-        format!("192.0.2.1 published|192.0.2.2 not published|{backup}|chosen|{backup}")
+        [&told[0]["node"], &told[0]["state"], &told[1]],
+        [&json!("par1"), &json!("failed"), &Value::Null]
     );
-    assert_eq!(site.table()[..2], ["100 %|100 %|100 %"; 2]);
+    assert!(told[0]["lost_ms"].as_u64() > Some(0), "{told}");
+
+    assert!(cluster.nodes[1].run(&["stop"]).status.success());
+    assert_eq!(cluster.uptime(1)["outages"][0]["node"], "par1", "the command works without a daemon");
+    fs::remove_dir_all(cluster.nodes[1].folder.file("state")).expect("own folder");
+    assert!(text(&cluster.nodes[1].run(&["uptime"])).starts_with("There is no history yet"));
+    cluster.nodes[1].start();
+    wait_for("the history", SOON, || matches!(outages(&cluster), [a, b, _] if a == b));
+
+    let said = text(&cluster.nodes[1].run(&["uptime"]));
+    assert!(said.lines().all(|line| line.len() <= 80) && said.contains("  par1  "), "{said}");
+    let metrics = text(&cluster.nodes[1].run(&["status", "--prometheus"]));
+    let value = |name: &str| -> f64 {
+        let start = format!("picored_{name}{{app=\"web\",period=\"30d\"}} ");
+        metrics.lines().find_map(|line| line.strip_prefix(&start)?.parse().ok()).expect(&metrics)
+    };
+    assert!(value("site_lost_seconds") * 1000.0 >= told[0]["lost_ms"].as_f64().expect("a number") - 1.0);
+    assert!(value("site_uptime_ratio") < 1.0 && value("average_server_uptime_ratio") < 1.0);
 }
 
 #[test]
-fn an_app_that_the_others_cannot_reach_is_not_shown_as_up() {
-    // Only the addresses of the first two nodes have a listener.
-    let first = TcpListener::bind("127.0.0.1:0").expect("a port on loopback");
-    let port = first.local_addr().expect("it is bound").port();
-    let _second = TcpListener::bind(("127.0.0.2", port)).expect("the same port");
-    let cluster = Cluster::start_with(3, |index, config| {
-        config["publish"] = json!([format!("127.0.0.{}", index + 1)]);
-        config["apps"]["web"]["verify"] = json!(format!("tcp://{{addr}}:{port}"));
-        config["apps"]["web"]["outside"] = json!("3s");
+fn the_ttl_is_the_one_that_the_name_server_answers() {
+    if which("named").is_none() {
+        return skip("named is not installed; scripts/dev/setup does it");
+    }
+    let (folder, addr) = (Folder::new(), free_addr());
+    folder
+        .write("zone", "$TTL 300\n@ SOA ns root 1 60 60 600 60\n@ NS ns\nns A 127.0.0.1\nwww A 192.0.2.1\n");
+    let mut named = bind::command(&folder, addr, r#"zone "example.test" { type primary; file "zone"; };"#);
+    let _named = Server(named.stderr(Stdio::null()).spawn().expect("named starts"));
+    let (host, port) = (addr.ip().to_string(), addr.port().to_string());
+    let dig = ["+short", "+time=1", "-p", &port, &format!("@{host}"), "www.example.test"];
+    wait_for("BIND to answer", SOON, || {
+        run(std::process::Command::new("dig").args(dig)).1.contains("192.0.2.1")
     });
-    let Some(mut site) = Site::start(&cluster.folder) else { return };
-    cluster.wait_for_why(2, "the others cannot reach");
-    sample(&cluster);
-    site.open();
-    assert_eq!(site.browser.text(".app .state"), "up|up|unreachable");
-    assert_eq!(site.bar(2), ["outage"]);
+    let env = json!({ "DNS_NAME": "www.example.test", "DNS_SERVER": host, "DNS_PORT": port, "DNS_TTL": "1" });
+    let cluster = with_site(2, &env);
+    cluster.fail_check(1, "");
+    // With a TTL of 1 s, the loss would end with the removal.
+    wait_for("half of the visitors to lose 16 s", SOON, || {
+        cluster.uptime(0)["outages"][0]["lost_ms"].as_u64() > Some(8_000)
+    });
+    let file = cluster.nodes[0].folder.read("state/state.json.history");
+    assert!(file.contains(" 2 300 "), "{file}");
 }
 
 #[test]
-fn markup_in_check_output_and_node_names_stays_text() {
-    let output = format!(r#"<img src=/x onerror=alert(1)>"code":0,\{}"#, "w".repeat(80));
-    let name = format!(r#"<img src=/y>"}}],\{}"#, "n".repeat(80));
-    let cluster = Cluster::start(1);
+fn the_public_page_shows_only_the_names_that_were_chosen() {
+    let cluster = with_site(2, &json!({}));
     let Some(mut site) = Site::start(&cluster.folder) else { return };
-    cluster.fail_check(0, &output);
-    // picored refuses such a name for itself, but a Serf agent can have it. So rename the node in the replies.
-    let renaming = cluster.folder.file("renaming");
-    let in_json = Value::from(name.as_str()).to_string().replace('\\', r"\\");
-    executable(&renaming, &format!("#!/bin/sh\n'{}' \"$@\" | sed 's#\"fra1\"#{in_json}#g'\n", picored()));
-    for shell in shells() {
-        let done = cluster.run_script(shell.command(), &renaming.display().to_string());
-        assert!(done.status.success(), "{}: {}", shell.name, text(&done));
-        assert_eq!(site.open(), "Critical", "{}", shell.name);
-        assert_eq!(site.browser.text("h1"), format!("picored, as seen from {name}"));
-        assert_eq!(site.browser.text("h3"), format!("{name}|{name}"));
-        let address = site.browser.text(".address");
-        assert!(address.contains(&output), "{address}");
-        assert_eq!(site.browser.each("img", "it.src"), json!([]));
-    }
-}
-
-#[test]
-fn the_page_says_why_it_has_no_current_data() {
-    let mut cluster = Cluster::start(1);
-    let Some(mut site) = Site::start(&cluster.folder) else { return };
-    assert_eq!(site.open(), "status.json is missing");
-    for broken in ["", "{\"written\":1", "{}", "null"] {
-        fs::write(cluster.status_path(), broken).expect("own folder");
-        assert_eq!(site.open(), "status.json is broken", "{broken}");
-    }
-    fs::remove_file(cluster.status_path()).expect("own file");
-    cluster.write_status();
+    cluster.set_page(&[]);
+    cluster.wait_for_states("up|up|up", |_| ());
     assert_eq!(site.open(), "All is well");
+    assert_eq!(site.table()[..3], ["100 %|100 %|100 %", "100 %|100 %|100 %", "0 %|0 %|0 %"]);
 
-    cluster.nodes[0].kill();
-    cluster.write_status();
-    assert_eq!(site.open(), "picored is not running");
-    assert_eq!(site.browser.text("h1"), "picored, as seen from fra1");
-    assert_eq!(site.browser.text(".state, .address p"), "unknown");
-
-    let done = cluster.run_script(Command::new("sh"), "/missing/picored");
-    assert!(!done.status.success() && text(&done).contains("/missing/picored"), "{}", text(&done));
-    assert_eq!(site.open(), "Cannot ask picored");
-
-    let mut visitor = TcpStream::connect(site.addr).expect("nginx listens");
-    visitor.write_all(b"GET /picored/status.json HTTP/1.0\r\n\r\n").expect("nginx reads");
-    let mut reply = String::new();
-    visitor.read_to_string(&mut reply).expect("nginx answers");
-    assert!(reply.starts_with("HTTP/1.1 401 "), "the manual's example asks for a password: {reply}");
-
-    // Nobody reloads the page here.
-    site.nginx = None;
-    wait_for("the page to refresh", SOON, || site.browser.text("#banner h2") == "Cannot load status.json");
-}
-
-#[test]
-fn lost_events_leave_a_gap_in_the_history() {
-    let cluster = Cluster::start(1);
-    cluster.write_status();
-    let is_recorded = [200, 256].map(|events| {
-        let before = cluster.written()["rows"].take();
-        for _ in 0..events {
-            assert!(cluster.nodes[0].run(&["log-level", "info"]).status.success());
-        }
-        wait_for_next_second();
-        cluster.write_status();
-        cluster.written()["rows"] != before
-    });
-    assert_eq!(is_recorded, [true, false]);
-}
-
-#[test]
-fn the_file_is_replaced_whole_and_holds_only_what_the_page_needs() {
-    let cluster = Cluster::start(1);
-    for shell in shells() {
-        cluster.write_status();
-        let before = inode(&cluster.status_path());
-        let mut strict = shell.command();
-        strict.args(["-c", "umask 077; . \"$0\""]);
-        let done = cluster.run_script(strict, picored());
-        assert_eq!((done.status.code(), text(&done).as_str()), (Some(0), ""), "{}", shell.name);
-        assert_ne!(inode(&cluster.status_path()), before);
-        assert_eq!(fs::metadata(cluster.status_path()).expect("a file").permissions().mode() & 0o777, 0o644);
-        assert_eq!(fs::read_dir(cluster.folder.file("picored")).expect("a folder").count(), 2);
-    }
+    cluster.fail_check(1, "the database is on fire");
+    cluster.wait_for_states("up|up|down", |_| ());
+    assert_eq!(site.open(), "Running on fewer servers");
+    assert_eq!(site.browser.text(".app h2, .app h3"), "Site 1|Server 1|Server 2");
+    assert!(site.browser.text("#outages li").contains("Server 2 was down for"));
     let file = cluster.folder.read("picored/status.json");
-    assert!(!file.contains(&cluster.nodes[0].addr.to_string()) && !file.contains("\"message\""), "{file}");
-    let written = cluster.written();
-    let member =
-        json!({ "name": "fra1", "state": "alive", "apps": [{ "name": "web", "state": "up" }], "maint": [] });
-    assert_eq!(
-        written["history"].as_array().and_then(|all| all.last()).expect("a sample")["members"],
-        json!([member])
+    for private in ["fra1", "nyc1", "web", "secret", "192.0.2", "127.0", "fire", "dns"] {
+        assert!(!file.contains(private), "{private}: {file}");
+    }
+    assert_eq!(fs::read_dir(cluster.folder.file("picored")).expect("a folder").count(), 2);
+
+    cluster.set_page(&["apps", "servers"]);
+    cluster.wait_for_states("up|up|up|up|down", |_| ());
+    site.open();
+    assert_eq!(site.browser.text(".app h2, .app h3"), "web|fra1|nyc1|secret|fra1|nyc1");
+    let file = cluster.folder.read("picored/status.json");
+    assert!(!file.contains("192.0.2") && !file.contains("fire"), "{file}");
+
+    let refusal = cluster.run_script(std::process::Command::new("sh"), crate::support::picored());
+    assert!(text(&refusal).contains("remove this cron line") && !refusal.status.success());
+}
+
+#[test]
+fn the_page_replaces_no_file_of_somebody_else() {
+    for name in ["index.html", "status.json"] {
+        let cluster = Cluster::start(1);
+        drop(fs::remove_file(cluster.folder.file("picored/index.html")));
+        cluster.folder.write(&format!("picored/{name}"), "the operator's own");
+        cluster.set_page(&[]);
+        wait_for("a problem", SOON, || {
+            cluster.nodes[0].status()["problems"].to_string().contains("a folder of its own")
+        });
+        assert_eq!(cluster.folder.read(&format!("picored/{name}")), "the operator's own");
+        assert_eq!(fs::read_dir(cluster.folder.file("picored")).expect("a folder").count(), 1);
+    }
+}
+
+#[test]
+fn a_stop_writes_the_history_and_a_damaged_file_keeps_its_whole_lines() {
+    let mut cluster = Cluster::start(1);
+    cluster.fail_check(0, "");
+    wait_for("the outage to last", SOON, || cluster.uptime(0)["outages"][0]["secs"].as_u64() > Some(1));
+    let before = cluster.uptime(0)["outages"][0].take();
+    assert!(cluster.nodes[0].run(&["stop"]).status.success());
+    let written = cluster.uptime(0)["outages"][0].take();
+    assert!(written["began"] == before["began"] && written["secs"].as_u64() >= before["secs"].as_u64());
+
+    let folder = &cluster.nodes[0].folder;
+    let damaged = format!("\0\0\0\n{}web\tnyc1\t0\t\t17", folder.read("state/state.json.history"));
+    folder.write("state/state.json.history", &damaged);
+    cluster.nodes[0].start();
+    wait_for("the warning", SOON, || cluster.nodes[0].log().contains("event=history-failed"));
+    assert_eq!(cluster.nodes[0].folder.read("state/state.json.history.damaged"), damaged);
+    let outages = cluster.uptime(0)["outages"].take();
+    assert!(
+        outages.as_array().is_some_and(|all| all.iter().any(|it| it["began"] == before["began"])),
+        "{outages}"
     );
-    assert_eq!(file.matches("\"members\"").count(), 1, "{file}");
 }

@@ -7,11 +7,12 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::Command;
 use std::thread;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::site::{Cluster, SOON, Site};
-use super::story::REWORD;
 use crate::support::{executable, picored, run, text, wait_for};
+
+const REWORD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/reword.awk");
 
 /// Returns a picored that reaches the first node through a socket that rewords the replies.
 fn reworded(cluster: &Cluster) -> String {
@@ -52,15 +53,13 @@ fn states_and_figures_are_right_with_every_message_reworded() {
     let Some(mut site) = Site::start(&cluster.folder) else { return };
     let program = reworded(&cluster);
     let picored = |words: &str| run(Command::new(&program).args(words.split(' ')));
-    let write_status = |cluster: &Cluster| {
-        wait_for("the node to settle", SOON, || cluster.nodes[0].status()["waiting"].is_null());
-        assert_eq!(text(&cluster.run_script(Command::new("sh"), &program)), "");
-    };
+    let write_status =
+        |cluster: &Cluster| assert_eq!(text(&cluster.run_script(Command::new("sh"), &program)), "");
 
     cluster.wait_for_why(2, "the others cannot reach");
-    write_status(&cluster);
+    cluster.wait_for_states("up|up|unreachable|up|up|up", write_status);
     assert_eq!(site.open(), "Degraded");
-    assert_eq!(site.browser.text(".app .state"), "up|up|unreachable|up|up|up");
+    assert_eq!(site.browser.text(".row .state"), "up|up|unreachable|up|up|up");
     let texts = site.browser.text(".address p");
     assert!(texts.starts_with("~UP_") && texts.contains("|chosen|~UP__BACKUP"), "{texts}");
 
@@ -70,8 +69,5 @@ fn states_and_figures_are_right_with_every_message_reworded() {
 
     cluster.nodes[1].kill();
     cluster.wait_for_why(1, "its public address answers");
-    write_status(&cluster);
-    let rows = cluster.written()["rows"].take();
-    let of_nyc1 = rows.as_array().into_iter().flatten().filter(|row| row["node"] == "nyc1");
-    assert_eq!(of_nyc1.map(|row| row["state"].clone()).collect::<Value>(), json!(["up", "failed"]));
+    cluster.wait_for_states("up|up|unreachable|up|failed|up", write_status);
 }

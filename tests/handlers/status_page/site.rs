@@ -35,7 +35,7 @@ impl Cluster {
     /// `adjust` may change the configuration of each node.
     pub fn start_with(count: usize, adjust: impl Fn(usize, &mut Value)) -> Self {
         let folder = Folder::new();
-        fs::create_dir(folder.file("picored")).expect("own folder");
+        make_page_folder(&folder);
         let addrs: Vec<_> = (0..count).map(|_| free_addr()).collect();
         let node = |index: usize| {
             let check = ["/bin/sh", "-c", "! cat \"$0\" 2>/dev/null", &path(&folder, NAMES[index])];
@@ -58,7 +58,8 @@ impl Cluster {
     pub fn wait_until_well(&self) {
         wait_for("all addresses to be published", SOON, || {
             let status = self.nodes[0].status();
-            let published = status["apps"][0]["publish"].as_array().map(Vec::len);
+            let web = status["apps"].as_array().and_then(|all| all.iter().find(|app| app["name"] == "web"));
+            let published = web.unwrap_or(&Value::Null)["publish"].as_array().map(Vec::len);
             status["code"] == 0 && published == Some(self.nodes.len())
         });
     }
@@ -66,7 +67,7 @@ impl Cluster {
     /// Waits until the first node's explanation of the address of node `index` contains `wanted`.
     pub fn wait_for_why(&self, index: usize, wanted: &str) {
         wait_for(wanted, SOON, || {
-            let why = self.nodes[0].ask("why").expect("the daemon answers");
+            let why = self.nodes[0].ask("why web").expect("the daemon answers");
             why["apps"][0]["addresses"][index]["why"].as_str().is_some_and(|why| why.contains(wanted))
         });
     }
@@ -93,6 +94,30 @@ impl Cluster {
         assert_eq!((output.status.code(), text(&output).as_str()), (Some(0), ""));
     }
 
+    /// Makes the first node keep the public page.
+    pub fn set_page(&self, show: &[&str]) {
+        let mut config: Value =
+            serde_json::from_str(&self.nodes[0].folder.read("picored.json")).expect("JSON");
+        config["status_page"] = json!({ "folder": self.folder.file("picored"), "show": show });
+        self.nodes[0].configure(&config);
+        assert!(text(&self.nodes[0].run(&["reload"])).contains("status_page"));
+    }
+
+    pub fn uptime(&self, index: usize) -> Value {
+        self.nodes[index].ask("uptime").expect("JSON")
+    }
+
+    /// Waits until the first node's history has lasted for a second with these states, in the order of the rows.
+    pub fn wait_for_states(&self, wanted: &str, write: impl Fn(&Self)) {
+        wait_for(wanted, SOON, || {
+            write(self);
+            let file = if self.status_path().exists() { self.written() } else { Value::Null };
+            let states =
+                file["rows"].as_array().into_iter().flatten().filter_map(|row| row["state"].as_str());
+            states.collect::<Vec<_>>().join("|") == wanted
+        });
+    }
+
     pub fn status_path(&self) -> PathBuf {
         self.folder.file("picored/status.json")
     }
@@ -101,6 +126,12 @@ impl Cluster {
         let text = self.folder.read("picored/status.json");
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
     }
+}
+
+/// The tests' program is not installed, so it finds no page to copy.
+pub fn make_page_folder(folder: &Folder) {
+    fs::create_dir(folder.file("picored")).expect("own folder");
+    symlink(PAGE, folder.file("picored/index.html")).expect("own folder");
 }
 
 fn path(folder: &Folder, name: &str) -> String {
@@ -123,10 +154,13 @@ impl Site {
         };
         let addr = free_addr();
         let home = folder.path.display().to_string();
-        symlink(PAGE, folder.file("picored/index.html")).expect("own folder");
         fs::write(folder.file("picored.passwd"), "admin:{PLAIN}secret\n").expect("own folder");
-        let example = MANUAL.split("```nginx").nth(1).and_then(|rest| rest.split("```").next());
-        let location = example.expect("an example").replace("/var/www", &home).replace("/etc/nginx", &home);
+        let example = MANUAL.rsplit("```nginx").next().and_then(|rest| rest.split("```").next());
+        let location = example
+            .expect("an example")
+            .replace("-private", "")
+            .replace("/var/www", &home)
+            .replace("/etc/nginx", &home);
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|kind| format!("{kind}_temp_path {home}/{kind}; "))
             .concat();
@@ -169,9 +203,9 @@ impl Site {
         wait_for(wanted, SOON, || self.browser.text(selector) == wanted);
     }
 
-    /// Returns the rows of the uptime table: site, average server, site down and not seen.
-    pub fn table(&mut self) -> [String; 4] {
-        [2, 3, 4, 5].map(|line| self.browser.text(&format!(".uptime tr:nth-child({line}) td")))
+    /// Returns the rows of the uptime table: site, average server, gained, visitors lost and not seen.
+    pub fn table(&mut self) -> [String; 5] {
+        [2, 3, 4, 5, 6].map(|line| self.browser.text(&format!(".app tr:nth-child({line}) td")))
     }
 
     /// Returns the patterns in the bar of node `index`, oldest first.

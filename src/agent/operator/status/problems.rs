@@ -85,6 +85,7 @@ impl<'a> View<'a> {
         problems
             .extend(overrides.iter().filter(|entry| entry.state != AppState::Down).map(Problem::Override));
         problems.extend(self.operator.tags_problem.clone().map(Problem::Logged));
+        problems.extend(self.history.problem.clone().map(Problem::Logged));
         problems.extend(self.store.log_problem().map(Problem::Logged));
         problems
             .extend(self.log_throttle.recent(self.now, Kind::Conflict).map(|it| Problem::Logged(it.into())));

@@ -1,0 +1,59 @@
+//! Starts the children that read and write the history of uptime (`cli/history.rs`).
+
+use core::time::Duration;
+
+use super::disk_jobs::DiskResult;
+use crate::agent::HistoryJob;
+use crate::check::attempt::Exit;
+use crate::delivery::Signal;
+use crate::driver::children::{DiskJob, Job, Purpose};
+use crate::driver::os::clock::wait_until;
+use crate::driver::{Driver, Slot};
+use crate::text::printable;
+use crate::time::Instant;
+
+const WRITER: DiskJob = DiskJob::History(HistoryJob::Write);
+/// How long an exit waits for the last write.
+const LAST_WRITE_MAX: Duration = Duration::from_secs(2);
+
+impl Driver {
+    pub fn start_history(&mut self, now: Instant, job: HistoryJob, input: String) {
+        let child = Job::history(job, &self.reader.path, input);
+        if let Err(why) = self.start_disk_job(now, DiskJob::History(job), child) {
+            self.agent.handle_history(now, job, Err(why));
+        }
+    }
+
+    pub fn history_ended(&mut self, now: Instant, job: HistoryJob, result: DiskResult<'_>) {
+        let output =
+            result.and_then(|(exit, output)| match (exit, str::from_utf8(output).unwrap_or_default()) {
+                (Exit::Code(0), text) => Ok(text),
+                (_, "") => Err(exit.to_string()),
+                (_, text) => Err(printable(text.trim_end()).into()),
+            });
+        self.agent.handle_history(now, job, output);
+    }
+
+    /// Blocks until the last spans are written. Without the configuration's path, the child asks no name server.
+    pub fn finish_history(&mut self, now: Instant) {
+        let Some(input) = self.agent.last_history(now) else { return };
+        if let Some(earlier) = self.disk_child(&WRITER) {
+            earlier.signal(Signal::Kill);
+        }
+        let _ = self.start_child(
+            Job::history(HistoryJob::Write, "".as_ref(), input),
+            Purpose::Disk(WRITER),
+            None,
+        );
+        wait_until(LAST_WRITE_MAX, &mut || {
+            for index in 0..self.slots.end() {
+                if matches!(self.slots.get_mut(index), Some(Slot::Child(it)) if matches!(it.purpose, Purpose::Disk(WRITER)))
+                {
+                    self.child_event(index);
+                    self.take_exited(index);
+                }
+            }
+            self.disk_child(&WRITER).is_none()
+        });
+    }
+}

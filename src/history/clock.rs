@@ -1,0 +1,46 @@
+//! The clock that dates the history. One server whose own clock is wrong uses that of the others.
+
+use std::rc::Rc;
+
+/// Clocks that differ by no more seconds than this agree. It allows for the time that an answer travels.
+pub const TOLERANCE: u64 = 3;
+/// With this server's own clock, these make a majority against a wrong one.
+pub const PEERS: usize = 2;
+
+#[derive(Default)]
+pub struct Clock {
+    /// The cluster's time minus this process's, in seconds.
+    pub offset: i64,
+    /// The last readings of different peers.
+    pub peers: Vec<(Rc<str>, Reading)>,
+}
+
+/// What a machine's clock says.
+#[derive(Clone, Copy)]
+pub struct Reading {
+    /// See [`Clock::offset`].
+    pub offset: i64,
+    /// When its picored started, or the clock was last set. This is the process's time.
+    pub steady_since: i64,
+}
+
+impl Clock {
+    pub fn handle_reading(&mut self, node: Rc<str>, reading: Reading) {
+        self.peers.retain(|(known, _)| *known != node);
+        self.peers.insert(0, (node, reading));
+        self.peers.truncate(PEERS);
+    }
+
+    /// Follows the clock that most agree with, or else the one that has been steady for longest.
+    pub fn vote(&mut self, own: Reading) {
+        let all = || self.peers.iter().map(|(_, reading)| *reading).chain([own]);
+        let agrees = |reading: Reading, offset: i64| reading.offset.abs_diff(offset) <= TOLERANCE;
+        let rank = |it: &Reading| (all().filter(|other| agrees(*other, it.offset)).count(), -it.steady_since);
+        let best = all().max_by_key(rank).unwrap_or(own);
+        let chosen = if agrees(best, own.offset) { own } else { best };
+        // Rounding alone must not move the clock, or the spans would get gaps.
+        if chosen.offset.abs_diff(self.offset) > 1 {
+            self.offset = chosen.offset;
+        }
+    }
+}

@@ -1,0 +1,379 @@
+//! All servers tell the same history of uptime, and a true one. The simulator does the work of the daemon's children.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use picored::agent::HistoryJob;
+use picored::delivery::{Config, Place};
+use picored::history::page::{self, Page};
+use picored::history::report::{Figures, Report};
+use picored::history::{History, Pending};
+
+use crate::disk::Memory;
+use crate::failover::at_rest;
+use crate::faults::{self, Faults};
+use crate::node::{Health, Input};
+use crate::settings::Settings;
+use crate::world::{Down, World};
+use crate::{for_seeds, hours, mins, number_from_environment, readme, say, secs, swarm};
+
+const TTL: u32 = 60;
+
+impl World {
+    /// Like `src/cli/history.rs`.
+    pub fn run_history_job(&mut self, index: usize, job: HistoryJob, input: &str) {
+        let (first, rest) = input.split_once('\n').expect("two parts");
+        let pending: Pending = serde_json::from_str(first).expect("JSON");
+        let disk = &mut self.nodes[index].disk;
+        let mut history = disk.history.clone();
+        history.record(&pending, &mut |_| if job == HistoryJob::Write { TTL } else { 0 });
+        let output = match job {
+            HistoryJob::Answer => Ok(history.answer(rest, pending.now)),
+            HistoryJob::Write if disk.broken => Err("no space left on device".into()),
+            HistoryJob::Write => {
+                history.merge(rest, pending.now);
+                let hashes = history.hashes(pending.now);
+                (disk.history, disk.history_writes) = (history, disk.history_writes + 1);
+                Ok(hashes)
+            }
+        };
+        self.later(index, 2, 20, Input::History { job, output });
+    }
+
+    /// What `picored uptime` reads on this node, and the cluster's time.
+    fn history(&mut self, index: usize) -> (History, u32) {
+        let pending: Pending =
+            serde_json::from_value(self.ask(index, r#"{"cmd":"history"}"#)).expect("a reply");
+        let mut history = self.nodes[index].disk.history.clone();
+        history.record(&pending, &mut |_| 0);
+        (history, pending.now)
+    }
+
+    fn told(&mut self, index: usize) -> Told {
+        let (history, now) = self.history(index);
+        let report = Report::new(&history, now);
+        let Figures { lost_ms, unseen_secs, .. } = report.apps[0].periods[0];
+        let outages =
+            report.outages.iter().rev().map(|it| (it.node.into(), it.state.as_str(), it.began, it.secs));
+        Told { outages: outages.collect(), lost_ms, unseen_secs }
+    }
+
+    /// Lets the servers exchange their accounts, and returns the one that all tell.
+    fn agreed(&mut self) -> Told {
+        self.run_for(mins(2));
+        let running: Vec<_> = (0..self.nodes.len()).filter(|&index| self.nodes[index].is_awake()).collect();
+        let mut all: Vec<Told> = running.into_iter().map(|index| self.told(index)).collect();
+        assert!(all.iter().all(|told| *told == all[0]), "{}", self.blame(&format!("they differ: {all:#?}")));
+        all.remove(0)
+    }
+}
+
+#[derive(Debug, PartialEq)]
+struct Told {
+    /// The node, the state, the start and the seconds. The oldest comes first.
+    outages: Vec<(String, &'static str, u32, u32)>,
+    lost_ms: u64,
+    unseen_secs: u64,
+}
+
+impl Told {
+    /// Each length may be 12 s off: a start is estimated, and an end waits for checks.
+    #[track_caller]
+    fn has(&self, wanted: &[(&str, &str, Duration)]) {
+        let is_same = self.outages.len() == wanted.len()
+            && self.outages.iter().zip(wanted).all(|((node, state, _, secs), wanted)| {
+                (&**node, *state) == (wanted.0, wanted.1) && wanted.2.as_secs().abs_diff((*secs).into()) <= 12
+            });
+        assert!(is_same, "{self:?} instead of {wanted:?}");
+    }
+}
+
+fn new(seed: u64, nodes: usize) -> World {
+    let world = World::new(seed).nodes(nodes).with(|settings| *settings = readme::settings(false));
+    world.with(|settings| settings.keeps_history = true)
+}
+
+fn cluster(seed: u64, nodes: usize) -> World {
+    at_rest(new(seed, nodes))
+}
+
+fn loses_power(world: &mut World, node: &str, time: Duration) {
+    world.crash(node, Down::Machine);
+    world.run_for(time);
+    world.start(node);
+    world.run_for(mins(2));
+}
+
+fn is_unplugged(world: &mut World, nodes: &[&str], time: Duration) {
+    world.partition(nodes);
+    nodes.iter().for_each(|node| world.cut_from_internet(node));
+    world.run_for(time);
+    world.heal();
+    world.run_for(mins(2));
+}
+
+#[test]
+fn a_server_learns_of_its_own_death_cut_or_suspension() {
+    for_seeds(12, |seed| {
+        for nodes in [2, 3, 5] {
+            let mut world = cluster(seed, nodes);
+            loses_power(&mut world, "n1", mins(5));
+            is_unplugged(&mut world, &["n2"], mins(7));
+            world.suspend("n1");
+            world.run_for(mins(3));
+            world.thaw("n1");
+            let told = world.agreed();
+            told.has(&[("n1", "failed", mins(5)), ("n2", "failed", mins(7)), ("n1", "failed", mins(3))]);
+            assert_eq!(told.unseen_secs, 0);
+        }
+    });
+}
+
+#[test]
+fn a_broken_link_or_a_dead_picored_is_no_outage() {
+    for_seeds(12, |seed| {
+        for nodes in [2, 3] {
+            let mut world = cluster(seed, nodes);
+            world.cut("n1", "n2");
+            world.run_for(mins(10));
+            world.heal();
+            world.run_for(mins(5));
+            world.crash("n2", Down::Process);
+            world.run_for(mins(5));
+            world.start("n2");
+            let told = world.agreed();
+            // In a pair, each estimates the start of the cut for itself.
+            assert!(
+                told.outages.iter().all(|outage| outage.3 <= 5) && told.lost_ms <= 5_000,
+                "{nodes}: {told:?}"
+            );
+        }
+    });
+}
+
+#[test]
+fn the_last_of_three_records_that_the_others_are_dead_and_still_published() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed, 3);
+        world.crash("n1", Down::Machine);
+        loses_power(&mut world, "n2", mins(10));
+        world.start("n1");
+        let mut told = world.agreed();
+        told.outages.sort();
+        // A server whose probes all fail slows them down, so it notices the second death later.
+        let lengths: Vec<_> = told.outages.iter().map(|(node, .., secs)| (&**node, *secs)).collect();
+        assert!(matches!(lengths[..], [("n1", 690..730), ("n2", 570..610)]), "{told:?}");
+        // Two of three addresses for ten minutes, and then one until it is removed.
+        assert!((400_000..440_000).contains(&told.lost_ms), "{told:?}");
+    });
+}
+
+#[test]
+fn time_that_nobody_saw_is_unseen() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed, 3);
+        world.names().iter().for_each(|node| world.crash(node, Down::Machine));
+        world.run_for(hours(1));
+        world.start_all();
+        let told = world.agreed();
+        assert!((3600..3600 + 630).contains(&told.unseen_secs) && told.outages.is_empty(), "{told:?}");
+    });
+}
+
+#[test]
+fn the_hold_is_no_downtime_and_a_planned_reboot_costs_nothing() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed, 3);
+        // From the second time on, the hold lasts for 30 s and more.
+        for _ in 0..3 {
+            world.set_health("n2", "web", Health::Wrong);
+            world.run_for(mins(1));
+            world.set_health("n2", "web", Health::Up);
+            world.run_for(mins(3));
+        }
+        let before = world.agreed();
+        before.has(&[("n2", "down", secs(65)); 3]);
+        world.maint("n3", "n3", "web", true);
+        world.run_for(mins(2));
+        loses_power(&mut world, "n3", mins(2));
+        world.maint("n3", "n3", "web", false);
+        assert_eq!(world.agreed(), before);
+    });
+}
+
+#[test]
+fn servers_that_publish_only_themselves_have_no_figure_for_the_site() {
+    let own = |settings: &mut Settings| {
+        settings.handlers = vec![Config { place: Place::SelfOnly, ..settings.handler() }];
+        settings.handler = false;
+    };
+    let mut world = new(1, 3).with(own).started();
+    world.run_for(mins(2));
+    world.set_health("n2", "web", Health::Down);
+    world.run_for(mins(3));
+    world.set_health("n2", "web", Health::Up);
+    let told = world.agreed();
+    told.has(&[("n2", "down", mins(3))]);
+    let (history, now) = world.history(1);
+    assert_eq!((Report::new(&history, now).apps[0].periods[0].site, told.lost_ms), (None, 0));
+}
+
+/// Only the server itself knows when its check began to fail, and when it passed again.
+#[test]
+fn one_servers_account_reaches_a_large_cluster_within_ten_minutes() {
+    let mut world = cluster(1, number_from_environment("NODES").unwrap_or(12) as usize);
+    world.set_health("n2", "web", Health::Wrong);
+    world.run_for(mins(2));
+    world.set_health("n2", "web", Health::Up);
+    world.run_for(mins(8));
+    world.agreed().has(&[("n2", "down", mins(2))]);
+}
+
+#[test]
+fn a_reinstalled_server_gets_the_history() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed, 3);
+        loses_power(&mut world, "n1", mins(5));
+        let before = world.agreed();
+        for node in world.names() {
+            world.crash(&node, Down::Process);
+            world.start_with(&node, Memory::Lost);
+            world.run_for(mins(1));
+        }
+        assert_eq!(world.agreed(), before);
+    });
+}
+
+#[test]
+fn one_wrong_clock_changes_nothing() {
+    const YEAR: i64 = 365 * 86_400;
+    for_seeds(4, |seed| {
+        for (nodes, wrong) in
+            [2, 3].into_iter().flat_map(|nodes| [-50 * YEAR, -3600, 90, 10 * YEAR].map(|it| (nodes, it)))
+        {
+            let mut world = new(seed, nodes);
+            // Of two clocks that were never alike, nobody can tell which is right.
+            world.node_mut("n1").clock_off = if nodes > 2 { wrong } else { 0 };
+            let mut world = at_rest(world);
+            world.set_clock("n1", wrong);
+            let began = world.node("n2").date(world.now).as_secs();
+            loses_power(&mut world, "n1", mins(4));
+            world.set_health("n1", "web", Health::Down);
+            world.run_for(mins(3));
+            world.set_health("n1", "web", Health::Up);
+            let before = world.agreed();
+            before.has(&[("n1", "failed", mins(4)), ("n1", "down", mins(3))]);
+            assert!(began.abs_diff(before.outages[0].2.into()) < 10, "{nodes} {wrong}: {before:?}");
+            world.set_clock("n1", 0);
+            world.run_for(mins(25));
+            assert_eq!(world.agreed(), before, "{nodes} {wrong}");
+        }
+    });
+}
+
+#[test]
+fn a_full_disk_loses_nothing_and_shows_in_status() {
+    let mut world = cluster(1, 1);
+    world.nodes[0].disk.broken = true;
+    world.set_health("n1", "web", Health::Down);
+    world.run_for(mins(15));
+    let is_reported =
+        |world: &mut World| world.ask(0, r#"{"cmd":"status"}"#).to_string().contains("history of uptime");
+    assert!(is_reported(&mut world));
+    world.set_health("n1", "web", Health::Up);
+    world.run_for(mins(15));
+    world.nodes[0].disk.broken = false;
+    world.agreed().has(&[("n1", "down", mins(15))]);
+    assert!(!is_reported(&mut world));
+    assert_eq!(world.count("history-failed"), 1);
+}
+
+#[test]
+fn an_idle_server_writes_once_in_ten_minutes_and_is_sent_no_rows() {
+    let mut world = cluster(1, 3);
+    loses_power(&mut world, "n1", mins(5));
+    world.run_for(mins(5));
+    world.nodes.iter_mut().for_each(|node| node.disk.history_writes = 0);
+    world.run_for(hours(2));
+    let writes: Vec<_> = world.nodes.iter().map(|node| node.disk.history_writes).collect();
+    assert!(writes.iter().all(|count| (11..=12).contains(count)), "{writes:?}");
+    let written = &world.nodes[0].disk.history;
+    let hashes = written.hashes(written.until);
+    let (peers, now) = world.history(1);
+    assert_eq!(peers.answer(&hashes, now), "");
+}
+
+/// Goal: the figure is what clients lose that try one address.
+/// Method: every second, there are clients with a cached answer of each age.
+#[test]
+fn the_loss_is_that_of_clients_with_caches_of_all_ages() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed, 3);
+        let (mut caches, mut lost) = (VecDeque::from(vec![world.records("web"); TTL as usize]), 0.0);
+        for round in 0..9 {
+            let (node, length) = (format!("n{}", round % 3 + 1), 60 + world.rng.below(240));
+            match round / 3 {
+                0 => world.crash(&node, Down::Machine),
+                kind => world.set_health(&node, "web", [Health::Down, Health::Wrong][kind - 1]),
+            }
+            for second in 0..600 {
+                if second == length {
+                    world.set_health(&node, "web", Health::Up);
+                    world.start_all_within(Duration::ZERO);
+                }
+                world.run_for(secs(1));
+                caches.rotate_left(1);
+                caches[0] = world.records("web");
+                let failing = caches.iter().filter(|cache| second < length && cache.contains(&node));
+                lost += failing.map(|cache| 1.0 / cache.len() as f64).sum::<f64>() / f64::from(TTL);
+            }
+        }
+        let told = world.agreed().lost_ms as f64 / 1000.0;
+        say(&format!("sim history: clients lost {lost:.0} s, and the servers tell {told:.0} s"));
+        assert!((0.9..1.1).contains(&(told / lost)), "{told} s instead of {lost} s");
+    });
+}
+
+/// Writes the data for the README's picture. `tests/README.md` says how to take that.
+#[test]
+#[ignore = "takes minutes"]
+fn a_month_for_the_picture() {
+    let mut world = cluster(1, 3);
+    for round in 0..10 {
+        let (node, length) = (format!("n{}", 1 + world.rng.below(3)), mins(5 + world.rng.below(240) as u64));
+        let pause = hours(40) + world.rng.duration_below(hours(60));
+        world.run_for(pause);
+        if round % 3 == 0 {
+            world.set_health(&node, "web", Health::Down);
+            world.run_for(length);
+            world.set_health(&node, "web", Health::Up);
+        } else {
+            loses_power(&mut world, &node, length);
+        }
+    }
+    world.run_for(hours(9));
+    world.agreed();
+    let (mut history, now) = world.history(0);
+    Page::default().conceal(&mut history, now);
+    let mut text = format!("{{\"written\":{now},").into_bytes();
+    page::write(&mut text, &history, now).expect("a buffer");
+    std::fs::write(concat!(env!("CARGO_TARGET_TMPDIR"), "/status.json"), text).expect("cargo's folder");
+}
+
+/// All other judges of the simulator watch these histories too.
+#[test]
+fn after_random_faults_all_tell_the_same() {
+    for_seeds(24, |seed| {
+        let mut world = new(seed, 2 + seed as usize % 5).settled();
+        let mut faults = Faults::draw_mendable(&mut world);
+        faults::play(&mut world, &mut faults, mins(12));
+        faults::stop_faults(&mut world);
+        world.names().iter().for_each(|node| world.set_clock(node, 0));
+        swarm::comes_to_rest(&mut world);
+        world.run_for(hours(1));
+        let running: Vec<_> = (0..world.nodes.len()).filter(|&index| world.nodes[index].is_awake()).collect();
+        let lost: Vec<_> = running.into_iter().map(|index| world.told(index).lost_ms / 1000).collect();
+        // An outage may still last, and the clocks differ by fractions of a second.
+        assert!(lost.iter().all(|secs| secs.abs_diff(lost[0]) <= 2), "{}", world.blame(&format!("{lost:?}")));
+    });
+}
