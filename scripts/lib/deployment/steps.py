@@ -11,7 +11,7 @@ from .facts import Facts
 from .release import Release
 from .server import Server
 from .ssh import MARK
-from .wanted import CONFIG, gossip_keys, with_keys
+from .wanted import CONFIG, gossip_keys, page_folder, with_keys
 
 # For `settle`, the first checks, `hold_up` and a handler's run, or for a dead server to be declared failed.
 PATIENCE_SECS = 150
@@ -84,6 +84,10 @@ class Deployment:
             work = self.work[server.name] = plan.Work.of(facts, files, self.release, archive.digest)
         except Failure as error:
             return server.name, [preflight.Line("fail", str(error), "supervisor")]
+        if folder := page_folder(files):
+            code, said = server.attempt("test_page_folder", folder)
+            if code:
+                return server.name, [preflight.Line("fail", said.decode(errors="replace").strip(), "page")]
         if work.installs:
             files = preflight.unpack(server, archive, files)
             # The tests need the user. Without a configuration, an installed picored does nothing.
@@ -140,6 +144,8 @@ class Deployment:
             server.call("mark", "unfinished", "yes")
             if self.work[server.name].installs:
                 say(self.install(server))
+            if folder := page_folder(self.work[server.name].files):
+                server.call("make_page_folder", folder)
         for server in self.servers + self.leaving:
             self.accept_keys(server)
         for server in busy:
@@ -203,6 +209,7 @@ class Deployment:
                 raise Failure(f"{'; '.join(faults)}. See `picored why`, and where the domain is delegated to.")
         for server in self.servers:
             self.send_mail(server)
+        self.wait("failover works, but the status page is missing", self.page_faults)
         say("\n" + first.attempt("ask", "status")[1].decode(errors="replace"))
         records = self.records()
         names: dict[str, list[str]] = {}
@@ -211,6 +218,8 @@ class Deployment:
                 names.setdefault(verdict.listed(set(record["answer"]["addresses"])), []).append(record["name"])
         for addresses, alike in names.items():
             say(f"DNS answers {addresses} for {', '.join(alike)}.")
+        if folder := page_folder(self.work[first.name].files):
+            say(f"The status page is in {folder} on each server. Let your web server serve that folder.")
         for text in [it for it in verdict.advice(records, self.addresses) if it not in given] + self.omissions():
             say(f"Note: {text}")
 
@@ -221,6 +230,12 @@ class Deployment:
         status = server.ask("status")
         faults = verdict.of_membership(server.name, status, set(self.work))
         return faults or verdict.of_handlers(status, server.ask("why"))
+
+    def page_faults(self, server: Server) -> list[str]:
+        folder = page_folder(self.work[server.name].files)
+        if not folder or not server.attempt("has_page", folder)[0]:
+            return []
+        return server.ask("status").get("problems") or [f"picored has not written {folder}"]
 
     def dns_faults(self) -> list[str]:
         first = self.servers[0]

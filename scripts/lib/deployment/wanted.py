@@ -76,6 +76,10 @@ def settings(files: Files) -> Any:
     return parsed(files.get(CONFIG, b""), dict)
 
 
+def page_folder(files: Files) -> str:
+    return str(settings(files).get("status_page", {}).get("folder", ""))
+
+
 def gossip_keys(files: Files) -> list[str]:
     """The first one encrypts."""
     config = settings(files)

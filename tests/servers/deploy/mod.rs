@@ -2,6 +2,7 @@
 
 mod life;
 mod logins;
+mod page;
 mod rolling;
 mod sites;
 mod times;

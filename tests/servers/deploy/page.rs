@@ -1,0 +1,24 @@
+//! The status page from one option of `init`.
+
+use crate::site::{DEPLOY, NODES, THREE, deploy, init, with_bind};
+
+#[test]
+fn the_first_deploy_leaves_a_page_that_the_web_server_can_serve() {
+    let Some(net) = with_bind(THREE, "") else { return };
+    let (desk, servers) = (net.at("desk"), ["fra1", "par1", "nyc1"].map(|name| net.at(name)));
+    servers[1].run("mkdir -p /var/www/html && echo site >/var/www/html/index.html");
+    init(desk, "www.example.com --status-page /var/www/html", NODES);
+    let (code, said) = desk.code(&format!("{DEPLOY} 2>&1"));
+    assert!(code == 1 && said.contains("/var/www/html has other files"), "{said}");
+
+    init(desk, "www.example.com --status-page /var/www/picored/", NODES);
+    assert!(deploy(desk, "--user picored").contains("The status page is in /var/www/picored"));
+    for server in servers {
+        let read = |file: &str| server.run(&format!("su -s /bin/sh nobody -c 'cat /var/www/picored/{file}'"));
+        assert_eq!(read("index.html"), include_str!("../../../etc/status/index.html"));
+        let data = read("status.json");
+        assert!(data.contains("Server 3") && !data.contains("par1"), "{data}");
+        assert!(server.run("picored uptime").contains("No outages."));
+    }
+    assert!(deploy(desk, "").contains("on the servers: nothing"));
+}
