@@ -161,3 +161,35 @@ class Visit:
         took = time.monotonic() - began
         self.site.log(f"visitor {self.visitor.home.place}, {client.value}: {took:.1f} s, {str(tuple(answer))[:80]}")
         return Request(client, began, began - due, answer)
+
+
+class Crowd:
+    """Clients that try one address, at each home and for each alias of a site. They first ask for the aliases at
+    different times, so a fault finds cached answers of all ages, as it does among real visitors."""
+
+    def __init__(self, homes: list[Home], site: Website, period: float) -> None:
+        self.period, self.ended = period, threading.Event()
+        self.pool = ThreadPoolExecutor(4 * len(homes) * len(site.aliases))
+        self.answers: list[Future[Answer]] = []
+        step = site.setup.ttl / len(site.aliases)
+        self.threads = [
+            threading.Thread(target=self._run, args=(home, name, n * step + place * period / len(homes)), daemon=True)
+            for place, home in enumerate(homes)
+            for n, name in enumerate(site.aliases)
+        ]
+        for thread in self.threads:
+            thread.start()
+
+    def lost_seconds(self) -> float:
+        """Ends the visits, and returns for how long the average client has failed."""
+        self.ended.set()
+        for thread in self.threads:
+            thread.join()
+        self.pool.shutdown()
+        return sum(answer.result().status != 200 for answer in self.answers) * self.period / len(self.threads)
+
+    def _run(self, home: Home, name: str, delay: float) -> None:
+        due = time.monotonic() + delay
+        while not self.ended.wait(due - time.monotonic()):
+            self.answers.append(self.pool.submit(home.ask_first_address, name))
+            due += self.period

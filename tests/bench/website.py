@@ -41,6 +41,8 @@ class Setup(NamedTuple):
     recipe: Literal["nginx", "caddy", None] = None
     # The servers also publish an IPv6 address, and the recipe passes requests to it.
     ipv6: bool = False
+    # Further names with the same addresses. The resolver caches each by itself.
+    aliases: int = 0
 
 
 class Fault(enum.Enum):
@@ -65,6 +67,7 @@ class Website:
         with self.internet.starting:
             self.wire = self.internet.network(GDNSD_PLACE if has_gdnsd else len(self.servers), self.setup.ipv6)
             self.name = f"s{self.wire.number}.{GDNSD_ZONE if has_gdnsd else services.ZONE}"
+            self.aliases = [f"a{n}-{self.name}" for n in range(self.setup.aliases)]
             self.addresses = [self.wire.address(i) for i in self.servers]
             self.key = self.make_key("fallback")
             for i in self.servers:
@@ -73,7 +76,8 @@ class Website:
             if has_gdnsd:
                 self.spawn("gdnsd", GDNSD_PLACE, self._gdnsd())
             else:
-                self.internet.publish(self.name, self.setup.ttl, sum(map(self.addresses_of, self.servers), []))
+                for name in (self.name, *self.aliases):
+                    self.internet.publish(name, self.setup.ttl, sum(map(self.addresses_of, self.servers), []))
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -150,6 +154,12 @@ class Website:
         if ("picored", i) in self.processes:
             self.log(self._daemon(i).ask("why")[1])
 
+    def lost_seconds(self, i: int) -> float:
+        """What `picored uptime` says on server `i`."""
+        text = self._daemon(i).ask("uptime", "--json")[1]
+        self.log(text)
+        return float(json.loads(text)["apps"][0]["periods"][0]["lost_ms"]) / 1000
+
     def _daemon(self, i: int) -> Daemon:
         return Daemon(self.internet.program, f"{self.folder}/n{i}/picored.json")
 
@@ -182,7 +192,7 @@ class Website:
         folder = self.folder / f"n{i}"
         web = json.loads("{" + self._localize(recipe("json"), i) + "}")
         web["checks"][0]["ca_file"] = self.internet.ca
-        env = dict(self.internet.env, DNS_NAME=self.name, DNS_TTL=str(self.setup.ttl))
+        env = dict(self.internet.env, DNS_NAME=" ".join([self.name, *self.aliases]), DNS_TTL=str(self.setup.ttl))
         handlers: dict[str, object] = {"dns": {"run": [self.internet.handler], "mode": "sync", "env": env}}
         if self.setup.refuse:
             handlers["door"] = {"run": [self.internet.refuse, "443"], "mode": "fence", "apps": ["web"]}
