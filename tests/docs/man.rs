@@ -386,6 +386,8 @@ pub fn limits() -> Vec<(&'static str, u64, &'static str)> {
         ("ALERT_AGE_MAX", ALERT_AGE_MAX.as_secs(), "at most, or {} s with"),
         ("GROUP_MAX", n(GROUP_MAX), "{} events in one run"),
         ("HANDLER_QUEUE_AGE_MAX", HANDLER_QUEUE_AGE_MAX.as_secs(), "handler, for {} s"),
+        ("HISTORY_ROWS_MAX", n(HISTORY_ROWS_MAX), "{} apps on servers"),
+        ("HISTORY_SPANS_MAX", n(HISTORY_SPANS_MAX), "{} changes of each"),
         ("EVENTS_MAX", n(EVENTS_MAX), "{} events shown by events"),
         ("CLIENTS_MAX", n(CLIENTS_MAX), "{} connections to the control socket"),
         ("JOIN_ONCE_MAX", n(JOIN_ONCE_MAX), "{} addresses in one join"),
@@ -401,7 +403,7 @@ pub fn limits() -> Vec<(&'static str, u64, &'static str)> {
 }
 
 /// Internal limits, which the manual need not list.
-const INSIDE: [&str; 40] = [
+const INSIDE: [&str; 43] = [
     "JOINS_MAX",
     "WORDS_MAX",
     "WORDS_CLOSED_MAX",
@@ -442,6 +444,9 @@ const INSIDE: [&str; 40] = [
     "RECORD_RUNS_MAX",
     "REMOVAL_HISTORY_MAX",
     "RUN_NUMBER_JUMP_MAX",
+    "HISTORY_SUMS_MAX",
+    "HISTORY_ANSWER_MAX",
+    "HISTORY_JOURNAL_MAX",
 ];
 
 #[test]
