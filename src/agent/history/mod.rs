@@ -55,7 +55,9 @@ pub(crate) struct Keeper {
     /// `None` during a round.
     due: Option<Instant>,
     rounds: usize,
-    quick_rounds: u32,
+    quick_rounds: usize,
+    /// Until then, a round writes only if the peer has sent rows. A change resets it.
+    is_current_until: Instant,
     hashes: Box<str>,
     /// The request that a child is answering.
     answering: Option<StreamId>,
@@ -123,10 +125,11 @@ impl Agent {
         self.history.due.filter(|_| self.rules.has_settled)
     }
 
-    /// Starts quick rounds: enough for one server's news to reach all.
+    /// Starts quick rounds: enough for one server's news to reach all. In a small cluster that is one for each peer.
     pub(crate) fn hurry_history(&mut self, now: Instant) {
         let count = self.membership.members().len();
-        self.history.quick_rounds = (2 * count.next_power_of_two().ilog2()).max(1);
+        self.history.quick_rounds = (2 * count.next_power_of_two().ilog2() as usize).min(count - 1).max(1);
+        self.history.is_current_until = now;
         if self.history.due.is_some_and(|due| due > now + QUICK_PAUSE_MAX) {
             self.history.due = Some(now + self.quick_pause());
         }
@@ -138,7 +141,6 @@ impl Agent {
             return;
         }
         (self.history.due, self.history.rounds) = (None, self.history.rounds + 1);
-        self.history.quick_rounds = self.history.quick_rounds.saturating_sub(1);
         let (peers, turn) = (self.history_peers(), self.history.rounds + usize::from(self.identity.start));
         let Some(turn) = turn.checked_rem(peers.len()) else { return self.history_received(now, None) };
         self.membership.request_records(now, &peers[turn], [ASK, &self.history.hashes].concat().as_bytes());
@@ -174,10 +176,18 @@ impl Agent {
             self.history.due = Some(now + self.quick_pause());
             return;
         }
+        // Every second round without an answer is made up for.
+        let counts = answer.is_some() || needed == 0 || self.history.rounds.is_multiple_of(2);
+        self.history.quick_rounds = self.history.quick_rounds.saturating_sub(counts.into());
+        let is_in_step = |its: i64| its.abs_diff(self.history_time(now).into()) <= 2 * clock::TOLERANCE;
+        let rows =
+            answer.filter(|(_, ([.., cluster], _))| is_in_step(*cluster)).map_or("", |(_, (_, rows))| rows);
+        if rows.is_empty() && now < self.history.is_current_until {
+            return self.plan_round(now);
+        }
+        self.history.is_current_until = now + IDLE_PAUSE;
         let pending = self.pending_history(now);
-        let is_in_step = |cluster: i64| cluster.abs_diff(pending.now.into()) <= 2 * clock::TOLERANCE;
-        let rows = answer.and_then(|(_, ([.., cluster], rows))| is_in_step(cluster).then_some(rows));
-        let input = [&json::text(&pending), "\n", rows.unwrap_or_default()].concat();
+        let input = [&json::text(&pending), "\n", rows].concat();
         self.actions.push_back(Action::History { job: HistoryJob::Write, input });
         (self.history.writing, self.history.journal) = (pending.spans, String::new());
         self.apps.iter_mut().flat_map(|own| &mut own.history).for_each(|open| open.since = time as u32);
@@ -200,10 +210,17 @@ impl Agent {
         if let Some(text) = problem.as_ref().filter(|_| problem != self.history.problem) {
             self.emit(Event::warn(now, LogEvent::HistoryFailed, text));
         }
-        // A repair should show in `status` soon.
-        let idle = if problem.is_some() { IDLE_PAUSE / 10 } else { IDLE_PAUSE };
-        self.history.due = Some(now + if self.history.quick_rounds > 0 { self.quick_pause() } else { idle });
+        if problem.is_some() {
+            // A repair should show in `status` soon.
+            self.history.is_current_until = self.history.is_current_until.min(now + IDLE_PAUSE / 10);
+        }
         self.history.problem = problem;
+        self.plan_round(now);
+    }
+
+    fn plan_round(&mut self, now: Instant) {
+        let quick = (self.history.quick_rounds > 0).then(|| now + self.quick_pause());
+        self.history.due = quick.or(Some(self.history.is_current_until));
     }
 
     fn history_time(&self, now: Instant) -> u32 {
@@ -212,7 +229,7 @@ impl Agent {
 
     /// The random part keeps the servers from asking each other at the same moment.
     fn quick_pause(&mut self) -> Duration {
-        let pause = QUICK_PAUSE_MAX.min(PAUSE_PER_MEMBER * (self.membership.members().len() as u32 + 8));
+        let pause = QUICK_PAUSE_MAX.min(PAUSE_PER_MEMBER * (self.membership.members().len() as u32 + 2));
         pause - self.rng.duration_below(pause / 3)
     }
 
