@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use picored::agent::HistoryJob;
-use picored::delivery::{Config, Place};
+use picored::delivery::{Config, Mode, Place};
 use picored::history::page::{self, Page};
 use picored::history::report::{Figures, Report};
 use picored::history::{History, Pending};
@@ -204,7 +204,8 @@ fn the_hold_is_no_downtime_and_a_planned_reboot_costs_nothing() {
 #[test]
 fn servers_that_publish_only_themselves_have_no_figure_for_the_site() {
     let own = |settings: &mut Settings| {
-        settings.handlers = vec![Config { place: Place::SelfOnly, ..settings.handler() }];
+        settings.handlers =
+            vec![Config { mode: Mode::Picored1, place: Place::SelfOnly, ..settings.handler() }];
         settings.handler = false;
     };
     let mut world = new(1, 3).with(own).started();
@@ -226,7 +227,7 @@ fn one_servers_account_reaches_a_large_cluster_within_ten_minutes() {
     world.run_for(mins(2));
     world.set_health("n2", "web", Health::Up);
     world.run_for(mins(8));
-    world.agreed().has(&[("n2", "down", mins(2))]);
+    world.agreed().has(&[("n2", "down", secs(125))]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The status page from one option of `init`.
 
-use crate::site::{DEPLOY, NODES, THREE, deploy, init, with_bind};
+use crate::site::{DEPLOY, NODES, THREE, deploy, edit, init, with_bind};
 
 #[test]
 fn the_first_deploy_leaves_a_page_that_the_web_server_can_serve() {
@@ -12,6 +12,10 @@ fn the_first_deploy_leaves_a_page_that_the_web_server_can_serve() {
     assert!(code == 1 && said.contains("/var/www/html has other files"), "{said}");
 
     init(desk, "www.example.com --status-page /var/www/picored/", NODES);
+    edit(desk, |file| {
+        file["control"] = "/var/lib/picored/socket".into();
+        file["log"]["file"] = "/var/lib/picored/log".into();
+    });
     assert!(deploy(desk, "--user picored").contains("The status page is in /var/www/picored"));
     for server in servers {
         let read = |file: &str| server.run(&format!("su -s /bin/sh nobody -c 'cat /var/www/picored/{file}'"));
