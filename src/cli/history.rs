@@ -72,14 +72,16 @@ fn write(pending: &Pending, rows: &str, config: &Path) -> Result<String, String>
 fn load(pending: &Pending) -> Result<(History, bool), String> {
     let (path, mut history, mut is_damaged) = (Path::new(&pending.file), History::default(), false);
     if path.try_exists().map_err(|error| named(path, &error))? {
-        for bytes in BufReader::new(File::open(path).map_err(|error| named(path, &error))?).split(b'\n') {
-            let line =
-                String::from_utf8(bytes.map_err(|error| named(path, &error))?).unwrap_or_default() + "\n";
-            match (Row::parse(&line), History::with_head(&line)) {
+        let mut file = BufReader::new(File::open(path).map_err(|error| named(path, &error))?);
+        let mut bytes = Vec::new();
+        while file.read_until(b'\n', &mut bytes).map_err(|error| named(path, &error))? > 0 {
+            let line = str::from_utf8(&bytes).unwrap_or_default();
+            match (Row::parse(line), History::with_head(line)) {
                 (Some(row), _) => history.restore(row),
                 (_, Some(empty)) if history.rows.is_empty() => history = empty,
                 _ => is_damaged = true,
             }
+            bytes.clear();
         }
     }
     if let Ok(rows) = fs::read_to_string(beside(path, IMPORT)) {

@@ -55,14 +55,19 @@ pub fn write(out: &mut dyn Write, history: &History, now: u32) -> io::Result<()>
             let [day, month, all] = PERIODS.map(|days| text(&Figures::new(one, days, now).average_server));
             write!(out, "{comma}\n{{\"app\":{},\"node\":{},", text(&row.app), text(&row.node))?;
             write!(out, r#""state":"{}","uptime":[{day},{month},{all}],"#, state.unwrap_or("unknown"))?;
-            let [days, hours] = [DAY, HOUR].map(|unit| {
+            for (name, unit) in [("days", DAY), ("hours", HOUR)] {
+                write!(out, "\"{name}\":[")?;
                 let is_of_unit = |it: &&Sum| (period(it.start, now).1 - it.start > HOUR) == (unit == DAY);
-                let sums = bar.sums.iter().filter(is_of_unit);
-                list(sums.map(|it| text(&&[it.start / unit, it.up, it.down, it.planned][..])))
-            });
-            let span = |it: &Span| format!(r#"[{},{},"{}"]"#, it.from, it.secs(), it.account.state);
-            let spans = list(bar.spans.iter().map(span));
-            write!(out, r#""days":[{days}],"hours":[{hours}],"spans":[{spans}]}}"#)?;
+                for (comma, it) in commas().zip(bar.sums.iter().filter(is_of_unit)) {
+                    write!(out, "{comma}[{},{},{},{}]", it.start / unit, it.up, it.down, it.planned)?;
+                }
+                out.write_all(b"],")?;
+            }
+            out.write_all(b"\"spans\":[")?;
+            for (comma, it) in commas().zip(&bar.spans) {
+                write!(out, r#"{comma}[{},{},"{}"]"#, it.from, it.secs(), it.account.state)?;
+            }
+            out.write_all(b"]}")?;
             comma = ",";
         }
     }
@@ -71,7 +76,7 @@ pub fn write(out: &mut dyn Write, history: &History, now: u32) -> io::Result<()>
 
 /// The row as a person sees it. A site is partly down while one of its servers fails and is published.
 fn bar(row: &Row, of_app: &[Row], now: u32) -> Row {
-    let mut bar = Row::default();
+    let mut bar = Row { spans: Vec::with_capacity(row.spans.len()), ..Row::default() };
     let mut paint = |span: Span, state| {
         let account = Account { standing: Standing::Alone, state, published: 0, ttl: 0 };
         bar.paint(Span { account, ..span }, false);
@@ -93,6 +98,6 @@ fn bar(row: &Row, of_app: &[Row], now: u32) -> Row {
     Row { sums, ..bar }
 }
 
-fn list(items: impl Iterator<Item = String>) -> String {
-    items.collect::<Vec<_>>().join(",")
+fn commas() -> impl Iterator<Item = &'static str> {
+    [""].into_iter().chain(core::iter::repeat(","))
 }

@@ -81,15 +81,23 @@ impl Figures {
     /// `rows` are of one app, so a site's own row is the first.
     pub fn new(rows: &[Row], days: u32, now: u32) -> Self {
         let from = now.saturating_sub(days * DAY).max(since(rows));
-        let total = |rows: &[Row], of: fn(Sum) -> u32| -> u64 {
-            rows.iter().flat_map(|row| row.since(from, now)).map(|sum| u64::from(of(sum))).sum()
-        };
-        let seen = |rows| total(rows, |it| it.up.saturating_add(it.down).saturating_add(it.planned));
-        let (site, servers) = rows.split_at(rows[0].node.is_empty().into());
-        let (up, down) = (total(servers, |it| it.up), total(servers, |it| it.down));
-        let (watched_ms, lost_ms) = (1000 * seen(site), total(rows, |it| it.lost_ms));
-        let seen = if site.is_empty() { servers.chunks(1).map(seen).max().unwrap_or(0) } else { seen(site) };
-        let unseen_secs = u64::from(now.saturating_sub(from)).saturating_sub(seen);
+        let (mut up, mut down, mut lost_ms, mut watched, mut longest) = (0, 0, 0, None, 0);
+        for row in rows {
+            let mut total = Sum::default();
+            for sum in row.since(from, now) {
+                total.add(sum);
+                lost_ms += u64::from(sum.lost_ms);
+            }
+            let seen = u64::from(total.up) + u64::from(total.down) + u64::from(total.planned);
+            if row.node.is_empty() {
+                watched = Some(seen);
+            } else {
+                (up, down, longest) =
+                    (up + u64::from(total.up), down + u64::from(total.down), longest.max(seen));
+            }
+        }
+        let unseen_secs = u64::from(now.saturating_sub(from)).saturating_sub(watched.unwrap_or(longest));
+        let watched_ms = 1000 * watched.unwrap_or(0);
         let share = |good: u64, all: u64| (all > 0).then(|| good as f64 / all as f64);
         let site = share(watched_ms.saturating_sub(lost_ms), watched_ms);
         Self { days, site, average_server: share(up, up + down), lost_ms, unseen_secs }

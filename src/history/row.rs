@@ -76,7 +76,7 @@ impl Row {
     }
 
     fn sum_until(&mut self, until: u32, now: u32) {
-        let mut sums: Vec<Sum> = Vec::new();
+        let mut sums: Vec<Sum> = Vec::with_capacity(self.sums.len());
         let mut add = |sum: Sum| match (period(sum.start, now).0, sums.last_mut()) {
             (start, Some(last)) if start <= last.start => last.add(sum),
             (start, _) => sums.push(Sum { start, ..sum }),
@@ -90,10 +90,12 @@ impl Row {
             }
         }
         (self.sums, self.summed) = (sums, self.summed.max(until));
-        let last =
-            self.spans.iter().rfind(|span| span.to <= self.summed && span.account.published > 0).copied();
-        self.spans.retain(|span| span.to > self.summed);
-        self.spans.splice(..0, last.map(|span| Span { from: span.to.saturating_sub(1), ..span }));
+        let published = self.spans.iter().filter(|span| span.account.published > 0);
+        let last = published.filter_map(|span| span.within(0, self.summed)).next_back();
+        let later = self.spans.iter().filter_map(|span| span.within(self.summed, u32::MAX));
+        let mut spans = Vec::with_capacity(self.spans.len());
+        spans.extend(last.map(|span| Span { from: span.to - 1, ..span }).into_iter().chain(later));
+        self.spans = spans;
     }
 
     /// The spans between these times that are in no sum. Each comes with the last published one up to it.
@@ -131,13 +133,9 @@ impl Row {
     pub fn parse(line: &str) -> Option<Self> {
         let mut fields = line.strip_suffix('\n')?.split('\t');
         let (app, node, summed) = (fields.next()?, fields.next()?, fields.next()?.parse().ok()?);
-        let mut row = Self { app: app.into(), node: node.into(), summed, ..Self::default() };
-        for [start, weight, lost_ms, down, planned, up] in sextets(fields.next()?)? {
-            row.sums.push(Sum { start, weight, lost_ms, down, planned, up });
-        }
-        for numbers in sextets(fields.next()?)? {
-            row.spans.push(Span::of_numbers(numbers)?);
-        }
+        let sums = sextets(fields.next()?, Sum::of_numbers)?;
+        let spans = sextets(fields.next()?, Span::of_numbers)?;
+        let row = Self { app: app.into(), node: node.into(), summed, sums, spans };
         let is_valid = app.len().max(node.len()) <= 8 * NAME_MAX
             && row.sums.is_sorted_by(|a, b| a.start < b.start)
             && row.spans.is_sorted_by(|a, b| a.to <= b.from);
@@ -168,13 +166,20 @@ impl Sum {
         }
     }
 
-    fn add(&mut self, other: Self) {
-        let own = [&mut self.weight, &mut self.lost_ms, &mut self.down, &mut self.planned, &mut self.up];
-        own.into_iter().zip(&other.numbers()[1..]).for_each(|(own, more)| *own = own.saturating_add(*more));
+    pub(super) fn add(&mut self, other: Self) {
+        self.weight = self.weight.saturating_add(other.weight);
+        self.lost_ms = self.lost_ms.saturating_add(other.lost_ms);
+        self.down = self.down.saturating_add(other.down);
+        self.planned = self.planned.saturating_add(other.planned);
+        self.up = self.up.saturating_add(other.up);
     }
 
     fn numbers(&self) -> [u32; 6] {
         [self.start, self.weight, self.lost_ms, self.down, self.planned, self.up]
+    }
+
+    fn of_numbers([start, weight, lost_ms, down, planned, up]: [u32; 6]) -> Option<Self> {
+        Some(Self { start, weight, lost_ms, down, planned, up })
     }
 }
 
@@ -197,14 +202,16 @@ fn write_sextet(f: &mut fmt::Formatter<'_>, numbers: [u32; 6]) -> fmt::Result {
     numbers.iter().try_for_each(|number| fmt::Display::fmt(number, f).and_then(|()| f.write_str(" ")))
 }
 
-fn sextets(text: &str) -> Option<Vec<[u32; 6]>> {
-    let (mut words, mut all) = (text.split_ascii_whitespace().peekable(), Vec::new());
+fn sextets<T>(text: &str, item: fn([u32; 6]) -> Option<T>) -> Option<Vec<T>> {
+    // musl maps and unmaps memory for most steps of a growing vector.
+    let mut all = Vec::with_capacity(text.bytes().filter(|&byte| byte == b' ').count() / 6);
+    let mut words = text.split_ascii_whitespace().peekable();
     while words.peek().is_some() {
         let mut numbers = [0; 6];
         for number in &mut numbers {
             *number = words.next()?.parse().ok()?;
         }
-        all.push(numbers);
+        all.push(item(numbers)?);
     }
     (all.len() <= 2 * HISTORY_SUMS_MAX).then_some(all)
 }
