@@ -4,6 +4,7 @@
 //! The daemon never holds it. It collects spans (`agent/history/`), and a child process adds them to the file.
 
 pub mod clock;
+mod numbers;
 pub mod page;
 pub mod report;
 pub mod row;

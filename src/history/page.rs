@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use super::History;
+use super::numbers::{Buffer, join};
 use super::report::{Figures, PERIODS, Report, is_recent};
 use super::row::{DAY, HOUR, Row, Sum, period};
 use super::span::{Account, Span, Standing, State};
@@ -47,7 +48,7 @@ impl Page {
 /// Writes the fields `report` and `rows`, and the end of the object.
 pub fn write(out: &mut dyn Write, history: &History, now: u32) -> io::Result<()> {
     write!(out, "\"report\":{},\n\"rows\":[", text(&Report::new(history, now)))?;
-    let mut comma = "";
+    let (mut comma, mut buffer) = ("", [0; size_of::<Buffer>()]);
     for rows in history.rows.chunk_by(|a, b| a.app == b.app) {
         for row in rows.iter().filter(|row| is_recent(row, now)) {
             let (bar, one) = (bar(row, rows, now), core::slice::from_ref(row));
@@ -59,13 +60,15 @@ pub fn write(out: &mut dyn Write, history: &History, now: u32) -> io::Result<()>
                 write!(out, "\"{name}\":[")?;
                 let is_of_unit = |it: &&Sum| (period(it.start, now).1 - it.start > HOUR) == (unit == DAY);
                 for (comma, it) in commas().zip(bar.sums.iter().filter(is_of_unit)) {
-                    write!(out, "{comma}[{},{},{},{}]", it.start / unit, it.up, it.down, it.planned)?;
+                    let numbers = join(&mut buffer, &[it.start / unit, it.up, it.down, it.planned], b',');
+                    write!(out, "{comma}[{}]", &numbers[..numbers.len() - 1])?;
                 }
                 out.write_all(b"],")?;
             }
             out.write_all(b"\"spans\":[")?;
             for (comma, it) in commas().zip(&bar.spans) {
-                write!(out, r#"{comma}[{},{},"{}"]"#, it.from, it.secs(), it.account.state)?;
+                let times = join(&mut buffer, &[it.from, it.secs()], b',');
+                write!(out, r#"{comma}[{times}"{}"]"#, it.account.state)?;
             }
             out.write_all(b"]}")?;
             comma = ",";

@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use super::numbers::{Buffer, join, sextets};
 use super::span::Span;
 use crate::encoding::hash::Fnv;
 use crate::limits::{HISTORY_SPANS_MAX, HISTORY_SUMS_MAX, NAME_MAX};
@@ -146,10 +147,11 @@ impl Row {
 /// `APP NODE SUMMED SUMS SPANS`, with tabs between them. Each sum and each span is six numbers.
 impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut buffer = [0; size_of::<Buffer>()];
         write!(f, "{}\t{}\t{}\t", self.app, self.node, self.summed)?;
-        self.sums.iter().try_for_each(|sum| write_sextet(f, sum.numbers()))?;
+        self.sums.iter().try_for_each(|sum| f.write_str(join(&mut buffer, &sum.numbers(), b' ')))?;
         f.write_str("\t")?;
-        self.spans.iter().try_for_each(|span| write_sextet(f, span.numbers()))?;
+        self.spans.iter().try_for_each(|span| f.write_str(join(&mut buffer, &span.numbers(), b' ')))?;
         f.write_str("\n")
     }
 }
@@ -196,22 +198,4 @@ fn append(spans: &mut Vec<Span>, span: Option<Span>) {
         (Some(last), Some(span)) if (last.to, last.account) == (span.from, span.account) => last.to = span.to,
         _ => spans.extend(span),
     }
-}
-
-fn write_sextet(f: &mut fmt::Formatter<'_>, numbers: [u32; 6]) -> fmt::Result {
-    numbers.iter().try_for_each(|number| fmt::Display::fmt(number, f).and_then(|()| f.write_str(" ")))
-}
-
-fn sextets<T>(text: &str, item: fn([u32; 6]) -> Option<T>) -> Option<Vec<T>> {
-    // musl maps and unmaps memory for most steps of a growing vector.
-    let mut all = Vec::with_capacity(text.bytes().filter(|&byte| byte == b' ').count() / 6);
-    let mut words = text.split_ascii_whitespace().peekable();
-    while words.peek().is_some() {
-        let mut numbers = [0; 6];
-        for number in &mut numbers {
-            *number = words.next()?.parse().ok()?;
-        }
-        all.push(item(numbers)?);
-    }
-    (all.len() <= 2 * HISTORY_SUMS_MAX).then_some(all)
 }
