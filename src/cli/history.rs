@@ -33,7 +33,7 @@ pub fn child(mut args: impl Iterator<Item = OsString>) -> u8 {
     let Ok(pending) = json::read::<Pending>(first) else { return 1 };
     let output = match job == WRITE {
         true => write(&pending, rest, Path::new(&config)),
-        false => read(&pending).map(|history| history.answer(rest, pending.now)),
+        false => answer(&pending, rest, Path::new(&config)),
     };
     output.map_or_else(|why| print_then(&why, 1), |text| print(&text))
 }
@@ -43,6 +43,13 @@ pub fn read(pending: &Pending) -> Result<History, String> {
     let (mut history, _) = load(pending)?;
     history.record(pending, &mut |_| 0);
     Ok(history)
+}
+
+/// It has the TTLs, because the peer may not ask again after this server's next write.
+fn answer(pending: &Pending, hashes: &str, config: &Path) -> Result<String, String> {
+    let (mut history, _) = load(pending)?;
+    history.record(pending, &mut dns::ttls(config));
+    Ok(history.answer(hashes, pending.now))
 }
 
 fn write(pending: &Pending, rows: &str, config: &Path) -> Result<String, String> {

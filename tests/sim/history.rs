@@ -26,7 +26,7 @@ impl World {
         let pending: Pending = serde_json::from_str(first).expect("JSON");
         let disk = &mut self.nodes[index].disk;
         let mut history = disk.history.clone();
-        history.record(&pending, &mut |_| if job == HistoryJob::Write { TTL } else { 0 });
+        history.record(&pending, &mut |_| TTL);
         let output = match job {
             HistoryJob::Answer => Ok(history.answer(rest, pending.now)),
             HistoryJob::Write if disk.broken => Err("no space left on device".into()),

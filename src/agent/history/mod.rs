@@ -128,7 +128,9 @@ impl Agent {
     /// Starts quick rounds: enough for one server's news to reach all. In a small cluster that is one for each peer.
     pub(crate) fn hurry_history(&mut self, now: Instant) {
         let count = self.membership.members().len();
-        self.history.quick_rounds = (2 * count.next_power_of_two().ilog2() as usize).min(count - 1).max(1);
+        let rounds = (2 * count.next_power_of_two().ilog2() as usize).min(count - 1).max(1);
+        // The answer in a round that has begun may be older than the change.
+        self.history.quick_rounds = rounds + usize::from(self.history.due.is_none());
         self.history.is_current_until = now;
         if self.history.due.is_some_and(|due| due > now + QUICK_PAUSE_MAX) {
             self.history.due = Some(now + self.quick_pause());
