@@ -19,9 +19,8 @@ use crate::tags::Name;
 use crate::time::{Date, Instant};
 
 const IDLE_PAUSE: Duration = Duration::from_secs(600);
-/// The pause between quick rounds grows with the cluster.
+/// The pause between quick rounds grows with the cluster, which so makes about three a second in all.
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(400);
-const QUICK_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The start of a request. The hashes of the rows follow.
 const ASK: &str = "history ";
 
@@ -132,7 +131,7 @@ impl Agent {
         // The answer in a round that has begun may be older than the change.
         self.history.quick_rounds = rounds + usize::from(self.history.due.is_none());
         self.history.is_current_until = now;
-        if self.history.due.is_some_and(|due| due > now + QUICK_PAUSE_MAX) {
+        if self.history.due.is_some_and(|due| due > now + self.longest_quick_pause()) {
             self.history.due = Some(now + self.quick_pause());
         }
     }
@@ -231,8 +230,12 @@ impl Agent {
 
     /// The random part keeps the servers from asking each other at the same moment.
     fn quick_pause(&mut self) -> Duration {
-        let pause = QUICK_PAUSE_MAX.min(PAUSE_PER_MEMBER * (self.membership.members().len() as u32 + 2));
+        let pause = self.longest_quick_pause();
         pause - self.rng.duration_below(pause / 3)
+    }
+
+    fn longest_quick_pause(&self) -> Duration {
+        PAUSE_PER_MEMBER * (self.membership.members().len() as u32 + 2)
     }
 
     /// Versions up to 0.3 keep no history.
