@@ -6,6 +6,9 @@ function reword(text) {
     return "~" toupper(text)
 }
 
+# The reply to `history` has spaces, but only in data.
+/^\{.*"spans":"/ { print; next }
+
 !/^\{"/ { print reword($0) }
 
 /^\{"/ {
