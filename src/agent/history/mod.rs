@@ -19,7 +19,7 @@ use crate::tags::Name;
 use crate::time::{Date, Instant};
 
 const IDLE_PAUSE: Duration = Duration::from_secs(600);
-/// The pause between quick rounds grows with the cluster, which so makes about three a second in all.
+/// The pause between quick rounds grows with the cluster. All servers together then make about three rounds a second.
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(400);
 /// The start of a request. The hashes of the rows follow.
 const ASK: &str = "history ";
