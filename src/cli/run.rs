@@ -26,7 +26,9 @@ use crate::driver::disk::statefile::{Found, StateFile};
 use crate::driver::disk::{files, keyfile};
 use crate::driver::log::{self, Level, logwriter};
 use crate::driver::os::{clock, notify};
-use crate::driver::{Driver, End, Failure, Opened, Poller, Reader, Reloader, Sources, children, program};
+use crate::driver::{
+    Driver, End, Ended, Failure, Opened, Poller, Reader, Reloader, Sources, children, program,
+};
 use crate::membership::Target;
 use crate::rng::Seed;
 
@@ -96,10 +98,7 @@ fn serve(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
             Opened::Ended(ended) => break (ended, lock),
             Opened::Ready(sources, advertise) => {
                 config.agent.membership.advertise = advertise;
-                let agent = new_agent(&config, saved).map_err(not_started)?;
-                let reader =
-                    Reader { reload: reloader(config_path.into(), config), path: config_path.into() };
-                break (Driver::new(*sources, agent, state, reader).run(), lock);
+                break (drive(config_path, config, saved, state, *sources).map_err(not_started)?, lock);
             }
         }
     };
@@ -185,6 +184,20 @@ fn read_state(state: &mut StateFile) -> Result<Option<Saved>, Failure> {
 fn known_peers(config: &Config, saved: Option<&Saved>) -> Vec<Target> {
     let private = saved.iter().flat_map(|saved| saved.membership.addrs()).find(|addr| is_private(addr.ip()));
     config.agent.membership.join.iter().cloned().chain(private.map(Target::Addr)).collect()
+}
+
+/// Runs the daemon. Inlined, its large frame would lie under the parser's, and a page of the stack is never given back.
+#[inline(never)]
+fn drive(
+    path: &Path,
+    config: Config,
+    saved: Option<Saved>,
+    state: StateFile,
+    sources: Sources,
+) -> Result<Ended, Failure> {
+    let agent = new_agent(&config, saved)?;
+    let reader = Reader { reload: reloader(path.into(), config), path: path.into() };
+    Ok(Driver::new(sources, agent, state, reader).run())
 }
 
 fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {

@@ -89,6 +89,17 @@ impl Wanted {
         }
     }
 
+    /// Drops the own copy of each list that `other` has too. The sites on one port mostly have the same.
+    fn share_lists(&mut self, other: &Self) {
+        for (own, its) in
+            [(&mut self.targets, &other.targets), (&mut self.healthy_peers, &other.healthy_peers)]
+        {
+            if own == its {
+                *own = its.clone();
+            }
+        }
+    }
+
     fn has_port_of(&self, other: &Self) -> bool {
         let (Key::Node { node, purpose, .. }, Key::Node { node: its_node, purpose: its_purpose, .. }) =
             (&self.key, &other.key)
@@ -286,6 +297,9 @@ impl EndpointProbes {
             let first = groups.iter().copied().find(is_alike);
             groups.extend(first.is_none().then_some(index));
             self.entries[index].group = first.unwrap_or(index);
+            if let Ok([first, entry]) = self.entries.get_disjoint_mut([first.unwrap_or(index), index]) {
+                entry.wanted.share_lists(&first.wanted);
+            }
         }
         before.into_iter().for_each(|gone| self.steps.queue.extend(gone.phase.aborts()));
         self.start_due(now);

@@ -420,6 +420,22 @@ fn twenty_sites() -> (EndpointProbes, Vec<Key>, Vec<ProbeId>) {
 }
 
 #[test]
+fn the_sites_on_a_port_share_the_lists_that_are_equal() {
+    let purpose = crate::safety::verify::Purpose::Failed;
+    let site = |name, peer| Wanted {
+        key: Key::node(name, &"b".into(), purpose),
+        healthy_peers: [Verify::Tcp { port: 443 }.target(ip(peer))].into(),
+        ..wanted("b", 0, 1)
+    };
+    let sites = [site("blog", 8), site("shop", 8), site("wiki", 9)];
+    let mut probes = EndpointProbes::default();
+    probes.want(at(0), sites.to_vec());
+    let users = |list| std::rc::Rc::strong_count(list) - 1;
+    assert_eq!(sites.each_ref().map(|site| users(&site.targets)), [3, 0, 0]);
+    assert_eq!(sites.each_ref().map(|site| users(&site.healthy_peers)), [2, 0, 1]);
+}
+
+#[test]
 fn four_timeouts_on_a_port_speak_for_all_its_sites() {
     let (mut probes, keys, started) = twenty_sites();
     assert_eq!(started.len(), 4);
