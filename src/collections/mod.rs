@@ -15,3 +15,9 @@ pub fn sorted_set<T: Ord>(mut items: Vec<T>) -> Vec<T> {
 pub fn long_buffer<T>() -> Vec<T> {
     Vec::with_capacity(128 * 1024 / size_of::<T>() + 1)
 }
+
+/// An empty buffer for about `len` bytes that are dropped soon. musl would keep a freed block of a few KiB resident, as
+/// long as another one of its size is in use.
+pub fn passing_buffer(len: usize) -> Vec<u8> {
+    if len > 2 * 1024 { long_buffer() } else { Vec::new() }
+}

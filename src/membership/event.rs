@@ -65,7 +65,7 @@ pub enum Event {
     /// A peer asks for records, or with a `request` for the history. Answer with [`super::Membership::answer_records`].
     RecordsRequested { id: StreamId, request: Box<[u8]> },
     /// The result of [`super::Membership::request_records`]. `answer` is `None` if the request failed or timed out.
-    RecordsReceived { node: Rc<str>, is_history: bool, answer: Option<Box<[u8]>> },
+    RecordsReceived { node: Rc<str>, is_history: bool, answer: Option<Vec<u8>> },
     /// [`super::Membership::leave`] is complete, and the process may exit.
     LeaveDone,
 }

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use super::target::{JoinError, RETRY_MIN};
 use super::transmit::source;
 use super::{Action, Event, Membership, Refusal, StreamEvent, StreamId, TryId};
+use crate::collections::passing_buffer;
 use crate::limits;
 use crate::time::Instant;
 use crate::wire::packet::Envelope;
@@ -340,7 +341,9 @@ impl Membership {
                 self.tcp_ping_answered(now, ack.seq);
             }
             (Purpose::Records { node, is_history }, StreamMessage::Records(answer)) => {
-                let (node, answer) = (node.clone(), Some(answer.into()));
+                let mut copy = passing_buffer(answer.len());
+                copy.extend_from_slice(answer);
+                let (node, answer) = (node.clone(), Some(copy));
                 self.events.push_back(Event::RecordsReceived { node, is_history: *is_history, answer });
                 self.close_stream(at);
             }
@@ -430,7 +433,7 @@ impl Membership {
 }
 
 fn records_message(payload: &[u8]) -> Vec<u8> {
-    let mut message = Vec::new();
+    let mut message = passing_buffer(payload.len());
     stream::encode_records(payload, &mut message);
     message
 }

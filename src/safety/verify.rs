@@ -259,13 +259,15 @@ pub struct EndpointProbes {
 }
 
 impl EndpointProbes {
-    /// Replaces the list of endpoints. Unchanged ones keep their results.
-    pub fn want(&mut self, now: Instant, mut wanted: Vec<Wanted>) {
-        wanted.sort_by(|a, b| a.key.cmp(&b.key));
-        wanted.dedup_by(|a, b| a.key == b.key);
+    /// Replaces the list of endpoints. Unchanged ones keep their results. Of two with one key, the first counts.
+    pub fn want(&mut self, now: Instant, wanted: Vec<Wanted>) {
         let entries = if wanted.len() > VERIFY_TRIES_MAX { long_buffer() } else { Vec::new() };
         let mut before = VecDeque::from(core::mem::replace(&mut self.entries, entries));
         for mut new in wanted {
+            // A stable sort would take a second buffer.
+            let Err(place) = self.entries.binary_search_by(|it| it.wanted.key.cmp(&new.key)) else {
+                continue;
+            };
             // A name in `join` may stand for a whole cluster.
             if new.targets.len() > VERIFY_TRIES_MAX {
                 new.targets = new.targets[..VERIFY_TRIES_MAX].to_vec().into();
@@ -275,9 +277,9 @@ impl EndpointProbes {
                 (&old.key, old.since, &old.request) == (&new.key, new.since, &new.request)
                     && old.targets == new.targets
             };
-            match before.iter().position(same).and_then(|at| before.remove(at)) {
-                Some(entry) => self.entries.push(entry.renewed(new)),
-                None => self.entries.push(Entry {
+            let entry = match before.iter().position(same).and_then(|at| before.remove(at)) {
+                Some(entry) => entry.renewed(new),
+                None => Entry {
                     wanted: new,
                     last: None,
                     answered_at: None,
@@ -287,8 +289,9 @@ impl EndpointProbes {
                     was_silent: false,
                     group: 0,
                     phase: Phase::Waiting { at: now },
-                }),
-            }
+                },
+            };
+            self.entries.insert(place, entry);
         }
         let mut groups: Vec<usize> = Vec::new();
         for index in 0..self.entries.len() {

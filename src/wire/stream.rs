@@ -8,7 +8,7 @@ use super::msgpack::Reader as Msgpack;
 use super::packet::Envelope;
 use super::structs::Value;
 use super::{ACK, Ack, COMPRESSED, ENCRYPTED, ERROR, Error, PING, PUSH_PULL, Ping, RECORDS, USER};
-use crate::collections::long_buffer;
+use crate::collections::passing_buffer;
 use crate::limits::{STREAM_MAX, STREAM_VALUES_MAX};
 pub use message::{
     NodeState, PushPull, PushPullHead, Received, StreamMessage, WireState, encode_error, encode_push_pull,
@@ -180,7 +180,7 @@ impl Reader {
         let mut reader = Msgpack::with_limit(body, STREAM_VALUES_MAX);
         let buf = lzw::read_map(&mut reader).map_err(|error| answered(error, COMPRESSION_REPLY))?;
         self.stage = Stage::Done;
-        let mut inflated = if buf.len() > 1_024 { long_buffer() } else { Vec::new() };
+        let mut inflated = passing_buffer(2 * buf.len());
         lzw::inflate(Input::Apart(buf), &mut inflated, STREAM_MAX)
             .map_err(|error| answered(error, COMPRESSION_REPLY))?;
         complete(inflated)
@@ -262,7 +262,7 @@ pub fn seal(envelope: &Envelope, opener: bool, nonce: [u8; 12], body: &[u8]) -> 
     if body.is_empty() {
         return out;
     }
-    let mut compressed = Vec::new();
+    let mut compressed = passing_buffer(body.len() / 2);
     let mut body = body;
     if envelope.compress_streams {
         lzw::write(body, &mut compressed);

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use crate::agent::logging::events::Event;
 use crate::agent::{Action, Agent, LogEvent};
-use crate::encoding::json;
+use crate::collections::long_buffer;
 use crate::history::Pending;
 use crate::history::clock::{self, Clock, Reading};
 use crate::history::page::Page;
@@ -107,12 +107,12 @@ impl Agent {
     /// The input of a last [`HistoryJob::Write`] before the process ends.
     pub fn last_history(&self, now: Instant) -> Option<String> {
         let pending = self.pending_history(now);
-        (!pending.spans.is_empty()).then(|| json::text(&pending) + "\n")
+        (!pending.spans.is_empty()).then(|| child_input(&pending, ""))
     }
 
     pub(crate) fn pending_history(&self, now: Instant) -> Pending {
         let Keeper { file, page, clock, journal, writing, .. } = &self.history;
-        let mut spans = [&**writing, journal].concat();
+        let mut spans = String::from_utf8(long_buffer()).unwrap_or_default() + writing + journal;
         let (time, now) = (self.history.time(now), self.history_time(now));
         for own in &self.apps {
             spans.extend(own.history.iter().map(|open| open.line(own.name(), time)));
@@ -154,7 +154,7 @@ impl Agent {
         match hashes.filter(|_| self.history.answering.is_none() && !self.history.file.is_empty()) {
             Some(hashes) => {
                 self.history.answering = Some(id);
-                let input = [&json::text(&self.pending_history(now)), "\n", hashes].concat();
+                let input = child_input(&self.pending_history(now), hashes);
                 self.actions.push_back(Action::History { job: HistoryJob::Answer, input });
             }
             None => self.membership.answer_records(now, id, &[]),
@@ -188,7 +188,7 @@ impl Agent {
         }
         self.history.is_current_until = now + IDLE_PAUSE;
         let pending = self.pending_history(now);
-        let input = [&json::text(&pending), "\n", rows].concat();
+        let input = child_input(&pending, rows);
         self.actions.push_back(Action::History { job: HistoryJob::Write, input });
         (self.history.writing, self.history.journal) = (pending.spans, String::new());
         self.apps.iter_mut().flat_map(|own| &mut own.history).for_each(|open| open.since = time as u32);
@@ -246,6 +246,13 @@ impl Agent {
             peers.filter(|it| it.state.is_running() && it.tags().get(Name::Version).is_some_and(is_new));
         peers.map(|it| it.name.clone()).collect()
     }
+}
+
+/// See [`HistoryJob`].
+fn child_input(pending: &Pending, text: &str) -> String {
+    let mut line = long_buffer();
+    let _ = serde_json::to_writer(&mut line, pending);
+    String::from_utf8(line).unwrap_or_default() + "\n" + text
 }
 
 /// The first line has the peer's own time, the seconds since its clock was set, and the cluster's time. Rows follow.

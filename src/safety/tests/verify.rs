@@ -420,6 +420,14 @@ fn twenty_sites() -> (EndpointProbes, Vec<Key>, Vec<ProbeId>) {
 }
 
 #[test]
+fn endpoints_may_come_in_any_order_and_the_first_of_a_key_counts() {
+    let mut probes = EndpointProbes::default();
+    probes.want(at(0), vec![wanted("c", 0, 1), wanted("a", 0, 1), wanted("c", 0, 3), wanted("b", 0, 1)]);
+    assert!(["a", "b", "c"].iter().all(|node| probes.is_wanted(&key(node))));
+    assert_eq!(steps(&mut probes).0.len(), 3);
+}
+
+#[test]
 fn the_sites_on_a_port_share_the_lists_that_are_equal() {
     let purpose = crate::safety::verify::Purpose::Failed;
     let site = |name, peer| Wanted {
