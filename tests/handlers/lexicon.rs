@@ -141,6 +141,22 @@ fn each_name_finds_its_zone_and_a_failing_name_does_not_block_the_others() {
     });
 }
 
+/// Writes at the same time would find its SQLite database locked.
+#[test]
+fn several_domains_at_powerdns_change_in_one_run() {
+    with_pdns(&[DEBIAN], |pdns, run| {
+        let zones = ["a.test.", "b.test.", "c.test.", "d.test."];
+        for zone in zones {
+            let new = json!({"name": zone, "kind": "Native", "nameservers": ["ns.test."]});
+            pdns.call("POST", "zones", Some(new));
+        }
+        for address in ["192.0.2.1", "192.0.2.2"] {
+            run(address).env("DNS_NAME", &zones.join(" ")).ends_with(0);
+            assert_eq!(zones.map(|zone| pdns.dig(zone, "A", "+short")), [[address]; 4]);
+        }
+    });
+}
+
 #[test]
 fn private_addresses_an_empty_set_and_other_types_need_a_setting() {
     with_pdns(&[DEBIAN], |pdns, run| {
