@@ -13,10 +13,9 @@ mod word;
 use serde::Serialize;
 
 use crate::check::AppState;
-use crate::collections::long_buffer;
 use crate::collections::sorted_map::SortedMap;
 use crate::delivery::{Door, Mode, Phase, Where};
-use crate::encoding::json::objects;
+use crate::encoding::json::{self, objects};
 use crate::encoding::names::names;
 use crate::limits::REPLY_MAX;
 use crate::membership::State;
@@ -27,10 +26,7 @@ pub use word::Word;
 
 /// Serialises the struct `body` with `"ok":true` before its fields.
 pub fn reply_line(body: &impl Serialize) -> String {
-    // Serialising cannot fail, because all map keys are strings.
-    let mut json = long_buffer();
-    let _ = serde_json::to_writer(&mut json, body);
-    match core::str::from_utf8(&json).unwrap_or_default().strip_prefix('{') {
+    match json::long_text(body).strip_prefix('{') {
         Some("}") | None => "{\"ok\":true}".into(),
         Some(fields) => ["{\"ok\":true,", fields].concat(),
     }
@@ -47,7 +43,7 @@ pub fn reply_within_limit<T: Serialize>(body: &mut T, shorten: fn(&mut T)) -> St
 }
 
 pub fn error_line(error: &str) -> String {
-    serde_json::to_string(&Refused { error: error.into() }).unwrap_or_default()
+    json::text(&Refused { error: error.into() })
 }
 
 /// Declares structs that the daemon writes and the command line reads.

@@ -8,6 +8,8 @@ use core::fmt;
 use serde::de::{Deserialize, Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Serialize, Serializer};
 
+use crate::collections::long_buffer;
+
 /// Use this for all JSON. Each other entry point of serde_json links a second copy of its parser.
 pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> serde_json::Result<T> {
     serde_json::from_slice(text.as_ref())
@@ -16,6 +18,13 @@ pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> se
 /// This cannot fail, because all our map keys are strings.
 pub fn text(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
+}
+
+/// Like [`text`], in a [`long_buffer`].
+pub fn long_text(value: &impl Serialize) -> String {
+    let mut bytes = long_buffer();
+    let _ = serde_json::to_writer(&mut bytes, value);
+    String::from_utf8(bytes).unwrap_or_default()
 }
 
 /// Serializes an iterator as a list, without holding all its items at once.

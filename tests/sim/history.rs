@@ -8,6 +8,7 @@ use picored::delivery::{Config, Mode, Place};
 use picored::history::page::{self, Page};
 use picored::history::report::{Figures, Report};
 use picored::history::{History, Pending};
+use serde_json::Value;
 
 use crate::disk::Memory;
 use crate::failover::at_rest;
@@ -47,6 +48,15 @@ impl World {
         let mut history = self.nodes[index].disk.history.clone();
         history.record(&pending, &mut |_| 0);
         (history, pending.now)
+    }
+
+    /// The states of the rows on the page that this node has last written.
+    fn page_states(&self, index: usize) -> Vec<String> {
+        let (history, mut text) = (&self.nodes[index].disk.history, b"{".to_vec());
+        page::write(&mut text, history, history.until).expect("a buffer");
+        let page: Value = serde_json::from_slice(&text).expect("JSON");
+        let rows = page["rows"].as_array().expect("a list");
+        rows.iter().map(|row| row["state"].as_str().expect("a word").into()).collect()
     }
 
     fn told(&mut self, index: usize) -> Told {
@@ -228,6 +238,32 @@ fn one_servers_account_reaches_a_large_cluster_within_ten_minutes() {
     world.set_health("n2", "web", Health::Up);
     world.run_for(mins(8));
     world.agreed().has(&[("n2", "down", secs(125))]);
+}
+
+/// The last quick round can fall into the second of a change, or ask a peer that has only just learned of it.
+#[test]
+fn the_page_shows_the_last_change_without_waiting_for_the_idle_round() {
+    for_seeds(12, |seed| {
+        for nodes in [2, 3, 5] {
+            let mut world = cluster(seed, nodes);
+            for state in ["down", "up", "failed", "up"].repeat(2) {
+                match state {
+                    "down" => world.set_health("n2", "web", Health::Wrong),
+                    "failed" => world.crash("n2", Down::Machine),
+                    _ => world.set_health("n2", "web", Health::Up),
+                }
+                if state == "up" {
+                    world.start_all_within(Duration::ZERO);
+                }
+                let pause = mins(3) + world.rng.duration_below(secs(10));
+                world.run_for(pause);
+                for index in (0..nodes).filter(|&index| world.nodes[index].is_awake()) {
+                    let wanted = &["up", "up", state, "up", "up", "up"][..=nodes];
+                    assert_eq!(world.page_states(index), wanted, "n{} of {nodes}", index + 1);
+                }
+            }
+        }
+    });
 }
 
 #[test]

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use crate::agent::logging::events::Event;
 use crate::agent::{Action, Agent, LogEvent};
 use crate::collections::long_buffer;
+use crate::encoding::json;
 use crate::history::Pending;
 use crate::history::clock::{self, Clock, Reading};
 use crate::history::page::Page;
@@ -21,6 +22,8 @@ use crate::time::{Date, Instant};
 const IDLE_PAUSE: Duration = Duration::from_secs(600);
 /// The pause between quick rounds grows with the cluster. All servers together then make about three rounds a second.
 const PAUSE_PER_MEMBER: Duration = Duration::from_millis(400);
+/// An earlier write may not show a change: its span has no length yet, or a peer that learned of it later overrules it.
+const SETTLE: Duration = Duration::from_secs(5);
 /// The start of a request. The hashes of the rows follow.
 const ASK: &str = "history ";
 
@@ -55,6 +58,7 @@ pub(crate) struct Keeper {
     due: Option<Instant>,
     rounds: usize,
     quick_rounds: usize,
+    changed_at: Instant,
     /// Until then, a round writes only if the peer has sent rows. A change resets it.
     is_current_until: Instant,
     hashes: Box<str>,
@@ -130,7 +134,7 @@ impl Agent {
         let rounds = (2 * count.next_power_of_two().ilog2() as usize).min(count - 1).max(1);
         // The answer in a round that has begun may be older than the change.
         self.history.quick_rounds = rounds + usize::from(self.history.due.is_none());
-        self.history.is_current_until = now;
+        (self.history.changed_at, self.history.is_current_until) = (now, now);
         if self.history.due.is_some_and(|due| due > now + self.longest_quick_pause()) {
             self.history.due = Some(now + self.quick_pause());
         }
@@ -186,7 +190,8 @@ impl Agent {
         if rows.is_empty() && now < self.history.is_current_until {
             return self.plan_round(now);
         }
-        self.history.is_current_until = now + IDLE_PAUSE;
+        let settled = self.history.changed_at + SETTLE;
+        self.history.is_current_until = if now < settled { settled } else { now + IDLE_PAUSE };
         let pending = self.pending_history(now);
         let input = child_input(&pending, rows);
         self.actions.push_back(Action::History { job: HistoryJob::Write, input });
@@ -250,9 +255,7 @@ impl Agent {
 
 /// See [`HistoryJob`].
 fn child_input(pending: &Pending, text: &str) -> String {
-    let mut line = long_buffer();
-    let _ = serde_json::to_writer(&mut line, pending);
-    String::from_utf8(line).unwrap_or_default() + "\n" + text
+    json::long_text(pending) + "\n" + text
 }
 
 /// The first line has the peer's own time, the seconds since its clock was set, and the cluster's time. Rows follow.

@@ -12,7 +12,6 @@ use crate::agent::logging::event_text;
 use crate::agent::operator::overrides;
 use crate::agent::{Action, Agent, ClientId, OwnApp, VERSION};
 use crate::check::AppState;
-use crate::collections::long_buffer;
 use crate::control::{Done, reply_line};
 use crate::encoding::json::{self, objects};
 use crate::limits::APPS_MAX;
@@ -242,9 +241,7 @@ impl Agent {
             started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };
-        let mut text = long_buffer();
-        let _ = serde_json::to_writer(&mut text, &saving);
-        String::from_utf8(text).unwrap_or_default()
+        json::long_text(&saving)
     }
 
     /// Runs after every input.
