@@ -57,7 +57,7 @@ def hot(output: str) -> str:
 
 
 def sim(_output: str) -> str:
-    passed = f"All {int(os.environ['SEEDS']):,} clusters passed in each of the four searches."
+    passed = f"All {int(os.environ['SEEDS']):,} clusters passed in each of the six searches."
     return record.caption("make sim", "FIRST", "SEEDS") + passed
 
 
