@@ -13,6 +13,7 @@ mod word;
 use serde::Serialize;
 
 use crate::check::AppState;
+use crate::collections::long_buffer;
 use crate::collections::sorted_map::SortedMap;
 use crate::delivery::{Door, Mode, Phase, Where};
 use crate::encoding::json::{self, objects};
@@ -26,7 +27,7 @@ pub use word::Word;
 
 /// Serialises the struct `body` with `"ok":true` before its fields.
 pub fn reply_line(body: &impl Serialize) -> String {
-    match json::long_text(body).strip_prefix('{') {
+    match json::text_in(long_buffer(), body).strip_prefix('{') {
         Some("}") | None => "{\"ok\":true}".into(),
         Some(fields) => ["{\"ok\":true,", fields].concat(),
     }

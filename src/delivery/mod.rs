@@ -25,7 +25,7 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 use serde_json::value::RawValue;
 
 use crate::check::attempt::Exit;
-use crate::collections::queue;
+use crate::collections::{long_buffer, queue};
 use crate::encoding::json;
 use crate::membership::Member;
 use crate::rng::Rng;
@@ -296,7 +296,7 @@ impl Delivery {
     pub fn shared_records(&self) -> Vec<u8> {
         let records =
             || self.handlers.iter().filter(|it| it.config.place.is_one()).flat_map(Handler::records);
-        json::long_text(&json::Each(records)).into_bytes()
+        json::text_in(long_buffer(), &json::Each(records)).into_bytes()
     }
 
     /// Whether the cluster is still before its first run. Until then no expected server loses its vote.

@@ -8,8 +8,6 @@ use core::fmt;
 use serde::de::{Deserialize, Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Serialize, Serializer};
 
-use crate::collections::long_buffer;
-
 /// Use this for all JSON. Each other entry point of serde_json links a second copy of its parser.
 pub fn read<'a, T: Deserialize<'a>>(text: &'a (impl AsRef<[u8]> + ?Sized)) -> serde_json::Result<T> {
     serde_json::from_slice(text.as_ref())
@@ -20,11 +18,10 @@ pub fn text(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// Like [`text`], in a [`long_buffer`].
-pub fn long_text(value: &impl Serialize) -> String {
-    let mut bytes = long_buffer();
-    let _ = serde_json::to_writer(&mut bytes, value);
-    String::from_utf8(bytes).unwrap_or_default()
+/// Like [`text`], in an empty buffer of the caller's choice.
+pub fn text_in(mut buffer: Vec<u8>, value: &impl Serialize) -> String {
+    let _ = serde_json::to_writer(&mut buffer, value);
+    String::from_utf8(buffer).unwrap_or_default()
 }
 
 /// Serializes an iterator as a list, without holding all its items at once.

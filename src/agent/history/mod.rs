@@ -255,7 +255,7 @@ impl Agent {
 
 /// See [`HistoryJob`].
 fn child_input(pending: &Pending, text: &str) -> String {
-    json::long_text(pending) + "\n" + text
+    json::text_in(long_buffer(), pending) + "\n" + text
 }
 
 /// The first line has the peer's own time, the seconds since its clock was set, and the cluster's time. Rows follow.

@@ -12,6 +12,7 @@ use crate::agent::logging::event_text;
 use crate::agent::operator::overrides;
 use crate::agent::{Action, Agent, ClientId, OwnApp, VERSION};
 use crate::check::AppState;
+use crate::collections::long_buffer;
 use crate::control::{Done, reply_line};
 use crate::encoding::json::{self, objects};
 use crate::limits::APPS_MAX;
@@ -241,7 +242,7 @@ impl Agent {
             started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };
-        json::long_text(&saving)
+        json::text_in(long_buffer(), &saving)
     }
 
     /// Runs after every input.
