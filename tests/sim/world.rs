@@ -432,9 +432,14 @@ impl World {
         self.node_mut(name).script.extend(runs);
     }
 
-    /// Clears the recorded log lines, runs and writes.
+    /// Frees the recorded log lines, unread replies, runs and writes, and the spare room of the queues.
     pub fn forget_history(&mut self) {
-        self.nodes.iter_mut().for_each(|node| node.notes = Vec::new());
+        for node in &mut self.nodes {
+            (node.notes, node.replies) = Default::default();
+            node.inbox.shrink_to_fit();
+        }
+        self.queue.shrink_to_fit();
+        self.timers.shrink_to_fit();
         self.outside.mails = Vec::new();
         // The rules judge a run by the runs before it, so the last ones stay.
         let (starts, writes) = (&mut self.outside.starts, &mut self.outside.writes);
