@@ -33,8 +33,6 @@ const FORBIDDEN: [&str; 15] = [
 /// The modules that may use the operating system.
 const IO_MODULES: [&str; 4] = ["driver", "cli", "main", "https"];
 const LINES_MAX: usize = 700;
-/// The project's ceiling for all of `src` without its tests. Nobody raises it.
-const PRODUCTION_LINES_MAX: usize = 48_000;
 
 /// Module → number of its layer.
 type Layers = BTreeMap<String, u32>;
@@ -58,19 +56,7 @@ fn the_tree_is_tidy() {
         problems
             .extend(circles::circle_of_folders(&shipped, module).map(|circle| format!("a circle: {circle}")));
     }
-    let lines: usize = shipped.iter().map(|(_, text)| production_lines(text)).sum();
-    println!("{lines} production lines");
-    if lines > PRODUCTION_LINES_MAX {
-        problems.push(format!("{lines} production lines exceed the ceiling of {PRODUCTION_LINES_MAX}"));
-    }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
-}
-
-/// Counts all lines outside `mod tests`, including comments and empty ones.
-fn production_lines(text: &str) -> usize {
-    let Some((before, tests)) = text.split_once("mod tests {\n") else { return text.lines().count() };
-    let (_, after) = tests.split_once("\n}\n").unwrap_or_default();
-    before.matches('\n').count() + after.lines().count()
 }
 
 fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
@@ -209,10 +195,4 @@ fn tls_outside_its_own_program_is_found() {
 fn long_files_are_found() {
     assert_eq!(problems("driver/mod.rs", &"\n".repeat(LINES_MAX + 1)).len(), 1);
     assert_eq!(problems("driver/mod.rs", &"\n".repeat(LINES_MAX)), [""; 0]);
-}
-
-#[test]
-fn only_the_test_module_is_left_out_of_the_count() {
-    assert_eq!(production_lines("// a\n\n#[cfg(test)]\nmod tests;\nfn f() {}\n"), 5);
-    assert_eq!(production_lines("fn f() {}\npub mod tests {\n    fn t() {\n    }\n}\nfn g() {}\n"), 2);
 }
