@@ -32,4 +32,8 @@ pub mod config;
 // layer 11
 pub mod driver;
 // layer 12
+pub mod daemon;
+// layer 13
+pub mod tools;
+// layer 14
 pub mod cli;

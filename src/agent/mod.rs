@@ -21,7 +21,7 @@ use std::rc::Rc;
 use crate::check::attempt::{Exit, Outcome, Target};
 use crate::collections::queue;
 use crate::delivery::{AppDecision, Delivery, HandlerStatus, MemberEvent, Run, RunId, Signal, World};
-use crate::history::page::Page;
+use crate::history::Page;
 use crate::membership::{Member, Membership, QueryId, ResolveId, SendError, StreamEvent, StreamId, stamp};
 use crate::rng::{Rng, Seed};
 use crate::text::escape_controls;

@@ -37,7 +37,7 @@ use core::net::{IpAddr, SocketAddr};
 use serde_json::Value;
 
 use crate::agent;
-use crate::history::page::Page;
+use crate::history::Page;
 use file::Spot;
 use nodes::{Node, Nodes};
 use report::Report;

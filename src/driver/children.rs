@@ -1,6 +1,6 @@
 //! Starts, feeds, reads, signals and reaps a child process: a handler, a check, a DNS look-up or file I/O.
 //!
-//! Every child starts as picored itself (the trampoline, `cli/child.rs`). Handlers and checks get their own session
+//! Every child starts as picored itself (`tools/workers/`). Handlers and checks get their own session
 //! there, so a signal also reaches their descendants. The driver waits for the process to exit, not for the end of its
 //! output, which a grandchild may hold open.
 

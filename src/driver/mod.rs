@@ -44,7 +44,7 @@ use os::clock;
 use os::notify::Notify;
 use os::slots::{self, CONTROL, LISTENER, SIGNALS, Slots, UDP};
 use program::Program;
-pub use sources::{ALREADY_RUNNING, Failure, Opened, Poller, SYSTEM_ERROR, Sources};
+pub use sources::{Failure, Opened, Poller, Sources};
 use tasks::attempts::Attempt;
 use tasks::control::{Client, Control};
 use tasks::loading::{Loading, ReadRequest};

@@ -14,6 +14,7 @@ use super::disk::files;
 use super::log::{self, Level};
 use super::net::{BindError, Sockets, advertise};
 use super::os::clock;
+use super::os::exit;
 use super::os::notify::Notify;
 use super::os::slots::{CONTROL, LISTENER, SIGNALS, UDP};
 use super::program::Program;
@@ -27,10 +28,6 @@ use crate::membership::Target;
 
 /// The pause between attempts while the network is coming up.
 const RETRY: Duration = Duration::from_secs(5);
-/// `EX_OSERR`: a system call failed.
-pub const SYSTEM_ERROR: u8 = 71;
-/// `EX_TEMPFAIL`: another picored is running.
-pub const ALREADY_RUNNING: u8 = 75;
 
 /// Sockets, signals, control socket, all registered.
 pub struct Sources {
@@ -52,7 +49,7 @@ pub struct Failure {
 
 impl Failure {
     fn system(what: &str, error: &io::Error) -> Self {
-        Self { code: SYSTEM_ERROR, text: format!("{what}: {error}") }
+        Self { code: exit::SYSTEM, text: format!("{what}: {error}") }
     }
 }
 
@@ -136,7 +133,7 @@ fn bind_once(bind: &[SocketAddr]) -> Result<Result<Sockets, String>, Failure> {
     match Sockets::bind(bind) {
         Ok(sockets) => Ok(Ok(sockets)),
         Err(error @ BindError::NotYet(_)) => Ok(Err(error.to_string())),
-        Err(error) => Err(Failure { code: SYSTEM_ERROR, text: error.to_string() }),
+        Err(error) => Err(Failure { code: exit::SYSTEM, text: error.to_string() }),
     }
 }
 
@@ -329,9 +326,9 @@ fn check_config(path: &Path) -> Result<(), String> {
 
 fn control_failure(path: &Path, error: &io::Error) -> Failure {
     let (code, why) = match error.kind() {
-        io::ErrorKind::AddrInUse => (ALREADY_RUNNING, "another picored answers there".into()),
-        io::ErrorKind::AlreadyExists => (SYSTEM_ERROR, "the file exists and is not a socket".into()),
-        _ => (SYSTEM_ERROR, error.to_string()),
+        io::ErrorKind::AddrInUse => (exit::ALREADY_RUNNING, "another picored answers there".into()),
+        io::ErrorKind::AlreadyExists => (exit::SYSTEM, "the file exists and is not a socket".into()),
+        _ => (exit::SYSTEM, error.to_string()),
     };
     Failure { code, text: format!("control socket {}: {why}", path.display()) }
 }

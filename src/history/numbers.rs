@@ -5,12 +5,12 @@ use crate::limits::HISTORY_SUMS_MAX;
 /// Holds six numbers and their separators.
 pub(super) type Buffer = [u8; 66];
 
-/// Writes up to six numbers, each followed by `separator`.
-pub(super) fn join<'a>(buffer: &'a mut Buffer, numbers: &[u32], separator: u8) -> &'a str {
+/// Writes up to six numbers, each followed by a space.
+pub(super) fn join<'a>(buffer: &'a mut Buffer, numbers: &[u32]) -> &'a str {
     let mut at = buffer.len();
     for mut number in numbers.iter().rev().copied() {
         at -= 1;
-        buffer[at] = separator;
+        buffer[at] = b' ';
         loop {
             at -= 1;
             (buffer[at], number) = (b'0' + (number % 10) as u8, number / 10);
@@ -58,7 +58,7 @@ mod tests {
         fn numbers_are_written_as_usual_and_read_back(numbers: [u32; 6], shift in 0..33_u32) {
             let numbers = numbers.map(|number| number.checked_shr(shift).unwrap_or(0));
             let usual: String = numbers.iter().map(|number| format!("{number} ")).collect();
-            prop_assert_eq!(&join(&mut [0; 66], &numbers, b' ').to_owned(), &usual);
+            prop_assert_eq!(&join(&mut [0; 66], &numbers).to_owned(), &usual);
             prop_assert_eq!(sextets(&usual.repeat(2), Some), Some(vec![numbers; 2]));
         }
     }

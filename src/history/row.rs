@@ -149,9 +149,9 @@ impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut buffer = [0; size_of::<Buffer>()];
         write!(f, "{}\t{}\t{}\t", self.app, self.node, self.summed)?;
-        self.sums.iter().try_for_each(|sum| f.write_str(join(&mut buffer, &sum.numbers(), b' ')))?;
+        self.sums.iter().try_for_each(|sum| f.write_str(join(&mut buffer, &sum.numbers())))?;
         f.write_str("\t")?;
-        self.spans.iter().try_for_each(|span| f.write_str(join(&mut buffer, &span.numbers(), b' ')))?;
+        self.spans.iter().try_for_each(|span| f.write_str(join(&mut buffer, &span.numbers())))?;
         f.write_str("\n")
     }
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use picored::cli::exit;
 use picored::cli::usage::commands;
 use picored::config::profile;
 use picored::config::schema::FILE;
 use picored::config::units::show_duration;
+use picored::driver::os::exit;
 use picored::limits::*;
 
 use crate::facts::{code, exit_codes, numbers, options, program, quoted, read, root, variables};
@@ -163,14 +163,6 @@ fn every_command_has_its_synopsis_options_and_exit_codes_and_there_is_no_other()
 
 #[test]
 fn every_exit_code_is_explained_and_no_other() {
-    let module = read("src/cli/mod.rs");
-    let module = module.split("pub mod exit {").nth(1).expect("the codes").split("\n}").next().unwrap_or("");
-    let names = module.lines().filter(|line| line.contains("pub const ")).count();
-    // Two of the exit codes are defined in the driver.
-    assert!(
-        names == 6 && module.contains("{ALREADY_RUNNING, SYSTEM_ERROR as SYSTEM}"),
-        "a code is new: {module}"
-    );
     let mut codes: BTreeSet<u8> = BTreeSet::from([
         exit::DONE,
         exit::REFUSED,
@@ -181,6 +173,7 @@ fn every_exit_code_is_explained_and_no_other() {
         exit::ALREADY_RUNNING,
         exit::SYSTEM,
     ]);
+    assert_eq!(read("src/driver/os/exit.rs").matches("pub const ").count(), codes.len(), "a code is new");
     codes.extend(commands().flat_map(|help| exit_codes(help.text)));
     let found = headers(&part(PAGES[0], "EXIT STATUS").entries);
     assert_same("exit codes", &found, &set(codes.iter().map(u8::to_string)));

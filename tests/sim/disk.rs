@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use picored::agent::state::Saved;
-use picored::history::History;
+use picored::history::archive::History;
 
 /// How many old state files are kept as backups.
 const OLDER_MAX: usize = 8;

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use picored::agent::HistoryJob;
 use picored::delivery::{Config, Mode, Place};
-use picored::history::page::{self, Page};
-use picored::history::report::{Figures, Report};
-use picored::history::{History, Pending};
+use picored::history::archive::History;
+use picored::history::archive::page::{PageData, conceal};
+use picored::history::archive::report::{Figures, Report};
+use picored::history::{Page, Pending};
 use serde_json::Value;
 
 use crate::disk::Memory;
@@ -21,7 +22,7 @@ use crate::{for_seeds, hours, mins, number_from_environment, readme, say, secs, 
 const TTL: u32 = 60;
 
 impl World {
-    /// Like `src/cli/history.rs`.
+    /// Like `src/tools/workers/history.rs`.
     pub fn run_history_job(&mut self, index: usize, job: HistoryJob, input: &str) {
         let (first, rest) = input.split_once('\n').expect("two parts");
         let pending: Pending = serde_json::from_str(first).expect("JSON");
@@ -52,9 +53,8 @@ impl World {
 
     /// The states of the rows on the page that this node has last written.
     fn page_states(&self, index: usize) -> Vec<String> {
-        let (history, mut text) = (&self.nodes[index].disk.history, b"{".to_vec());
-        page::write(&mut text, history, history.until).expect("a buffer");
-        let page: Value = serde_json::from_slice(&text).expect("JSON");
+        let history = &self.nodes[index].disk.history;
+        let page: Value = serde_json::to_value(PageData::new(history, history.until, 0)).expect("JSON");
         let rows = page["rows"].as_array().expect("a list");
         rows.iter().map(|row| row["state"].as_str().expect("a word").into()).collect()
     }
@@ -391,9 +391,8 @@ fn a_month_for_the_picture() {
     world.run_for(hours(9));
     world.agreed();
     let (mut history, now) = world.history(0);
-    Page::default().conceal(&mut history, now);
-    let mut text = format!("{{\"written\":{now},").into_bytes();
-    page::write(&mut text, &history, now).expect("a buffer");
+    conceal(&Page::default(), &mut history, now);
+    let text = serde_json::to_string(&PageData::new(&history, now, now.into())).expect("JSON");
     std::fs::write(concat!(env!("CARGO_TARGET_TMPDIR"), "/status.json"), text).expect("cargo's folder");
 }
 

@@ -1,5 +1,5 @@
-//! Enforces the structure that `src/lib.rs` describes. Modules use only lower layers, only `driver`, `cli` and
-//! `https` use the operating system, files stay short, and none use each other in a circle. The scan ignores comments
+//! Enforces the structure that `src/lib.rs` describes. Modules use only lower layers, only `driver` and those
+//! above it use the operating system, files stay short, and none use each other in a circle. The scan ignores comments
 //! and strings.
 
 mod circles;
@@ -31,7 +31,7 @@ const FORBIDDEN: [&str; 15] = [
     "getrandom",
 ];
 /// The modules that may use the operating system.
-const IO_MODULES: [&str; 4] = ["driver", "cli", "main", "https"];
+const IO_MODULES: [&str; 6] = ["driver", "daemon", "tools", "cli", "main", "https"];
 const LINES_MAX: usize = 700;
 
 /// Module → number of its layer.
@@ -52,7 +52,7 @@ fn the_tree_is_tidy() {
         shipped.extend(Some((module_of(name), text)).filter(|(module, _)| !module.contains(&"tests".into())));
     }
     problems.extend(circles::circle(&shipped).map(|circle| format!("a circle: {circle}")));
-    for module in ["delivery", "driver"] {
+    for module in ["delivery", "driver", "tools"] {
         problems
             .extend(circles::circle_of_folders(&shipped, module).map(|circle| format!("a circle: {circle}")));
     }

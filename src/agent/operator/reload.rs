@@ -8,7 +8,7 @@ use crate::agent::operator::keys::KeySource;
 use crate::agent::{Action, Agent, AppConfig, ClientId, OwnApp};
 use crate::control::{Reloaded, error_line, reply_line};
 use crate::delivery::inputs::env_file::Variables;
-use crate::history::page::Page;
+use crate::history::Page;
 use crate::membership::Changeable;
 use crate::text::duration;
 use crate::time::Instant;

@@ -14,6 +14,7 @@ use crate::agent::state::Saved;
 use crate::check::https;
 use crate::config::{Config, Problem, Server, fold};
 use crate::driver::net::advertise;
+use crate::driver::os::console::without_number;
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
 use crate::membership::Target;
 
@@ -238,10 +239,16 @@ fn private(metadata: &Metadata) -> Result<(), String> {
 
 /// An error in words, without Rust's "(os error 2)".
 pub fn reason(error: &io::Error) -> String {
-    let said = error.to_string();
-    let said = said.split(" (os error").next().unwrap_or("cannot be read");
+    let said = without_number(error);
     let mut letters = said.chars();
     letters.next().map_or(String::new(), |first| first.to_lowercase().chain(letters).collect())
+}
+
+/// Reads at most `max` bytes of a file.
+pub fn head_of(path: &Path, max: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?.take(max as u64).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// The advice for a missing shipped script. `cargo install` installs only the binary.

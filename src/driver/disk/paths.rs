@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
+pub const CONFIG_DEFAULT: &str = "/etc/picored.json";
 /// The history of uptime is [`beside`] the state file, with this suffix.
 pub const HISTORY: &str = "history";
 

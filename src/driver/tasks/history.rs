@@ -1,4 +1,4 @@
-//! Starts the children that read and write the history of uptime (`cli/history.rs`).
+//! Starts the children that read and write the history of uptime (`tools/workers/history.rs`).
 
 use core::time::Duration;
 

@@ -2,9 +2,10 @@
 
 use std::fs;
 
+use picored::history::archive::History;
+use picored::history::archive::page::PageData;
 use picored::history::row::{DAY, HOUR, Row};
 use picored::history::span::{Account, Span, Standing, State};
-use picored::history::{History, page};
 use serde_json::json;
 
 use super::site::{Site, make_page_folder, row};
@@ -30,8 +31,7 @@ fn add(history: &mut History, app: &str, node: &str, changes: &[(u32, Option<Acc
 /// Opens the page as the daemon would have written it at `now`.
 pub fn show(folder: &Folder, history: &mut History, now: u32) -> Option<Site> {
     history.merge("", now);
-    let mut text = format!("{{\"written\":{now},").into_bytes();
-    page::write(&mut text, history, now).expect("a buffer");
+    let text = serde_json::to_string(&PageData::new(history, now, now.into())).expect("JSON");
     fs::write(folder.file("picored/status.json"), text).expect("own folder");
     let mut site = Site::start(folder)?;
     site.set_clock(now.into());

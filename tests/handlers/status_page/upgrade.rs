@@ -5,10 +5,11 @@
 
 use std::fs;
 
-use picored::history::report::Report;
+use picored::history::archive::History;
+use picored::history::archive::page::PageData;
+use picored::history::archive::report::Report;
 use picored::history::row::Row;
 use picored::history::span::State;
-use picored::history::{History, page};
 use serde_json::{Value, json};
 
 use super::past::{NOW, page_folder, show};
@@ -48,9 +49,7 @@ fn totals(file: &Value) -> Value {
 }
 
 fn as_page(history: &History, now: u32) -> Value {
-    let mut text = b"{".to_vec();
-    page::write(&mut text, history, now).expect("a buffer");
-    serde_json::from_slice(&text).expect("JSON")
+    json!(PageData::new(history, now, now.into()))
 }
 
 #[test]

@@ -1,0 +1,323 @@
+//! Parses the command line. `commands.md` declares the commands and their options.
+
+use core::time::Duration;
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use lexopt::prelude::*;
+
+use super::syntax::{OPTIONS, USAGES, WITH_JSON};
+use super::usage;
+use crate::config::address::{join_target, unclear_port};
+use crate::config::units;
+use crate::control::{self, FOR_MAX_SECS, ForceTo, Request, Switch, target_text};
+use crate::driver::disk::paths::CONFIG_DEFAULT;
+use crate::driver::os::console::complain;
+use crate::limits::{JOIN_ONCE_MAX, REASON_MAX};
+use crate::text::{parse_duration, shortened, typed};
+use crate::tools::commands::{Command, CommonOptions, doctor, init, maint_run};
+
+/// RFC 1035, 2.3.4.
+const HOST_MAX: usize = 253;
+
+#[derive(Debug, PartialEq)]
+pub struct Invocation {
+    pub action: Action,
+    pub options: CommonOptions,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Action {
+    /// The help for one command, or for the whole program.
+    Help(Option<&'static str>),
+    Version,
+    /// `run` without `--cron`: this process becomes the daemon.
+    Daemon,
+    Command(Box<Command>),
+}
+
+/// The arguments before validation.
+#[derive(Default)]
+struct RawArgs {
+    config: Option<PathBuf>,
+    socket: Option<PathBuf>,
+    json: bool,
+    help: bool,
+    version: bool,
+    words: Vec<String>,
+    /// Options of single commands, by their long names, with their values.
+    options: Vec<(&'static str, String)>,
+}
+
+impl RawArgs {
+    fn has(&self, option: &str) -> bool {
+        self.value(option).is_some()
+    }
+
+    /// The comma-separated values of an option that may be repeated.
+    fn list(&self, option: &str) -> Vec<String> {
+        let lists = self.options.iter().filter(|(long, _)| *long == option);
+        let items = lists.flat_map(|(_, list)| list.split(','));
+        items.map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
+    }
+
+    /// The last value wins if an option is repeated.
+    fn value(&self, option: &str) -> Option<String> {
+        self.options.iter().rfind(|(long, _)| *long == option).map(|(_, value)| value.clone())
+    }
+}
+
+pub fn parse(mut parser: lexopt::Parser) -> Result<Invocation, String> {
+    let mut args = RawArgs::default();
+    let wrong = |error: lexopt::Error| format!("{error}; see `picored --help`");
+    while let Some(arg) = parser.next().map_err(wrong)? {
+        match arg {
+            Short('c') | Long("config") => args.config = Some(parser.value().map_err(wrong)?.into()),
+            Long("socket") => args.socket = Some(parser.value().map_err(wrong)?.into()),
+            Long("json") => args.json = true,
+            Short('h') | Long("help") => args.help = true,
+            Short('V') | Long("version") => args.version = true,
+            Value(word) => args.words.push(text(word)?),
+            Short(_) | Long(_) => {
+                let found = OPTIONS.iter().find(|option| {
+                    args.words.first().is_none_or(|word| word == option.command)
+                        && (arg == Long(option.long) || option.short.is_some_and(|short| arg == Short(short)))
+                });
+                let Some(option) = found else { return Err(wrong(arg.unexpected())) };
+                let value = if option.has_value { parser.value().map_err(wrong)? } else { OsString::new() };
+                args.options.push((option.long, text(value)?));
+            }
+        }
+    }
+    validate(args)
+}
+
+fn text(word: OsString) -> Result<String, String> {
+    word.into_string().map_err(|word| format!("not UTF-8: {}", typed(&word.to_string_lossy())))
+}
+
+fn validate(args: RawArgs) -> Result<Invocation, String> {
+    let name = args.words.first().map(String::as_str);
+    let action = match name {
+        _ if args.version => Action::Version,
+        None if args.help => Action::Help(None),
+        None => return Err("no command; see `picored --help`".into()),
+        Some("help") => Action::Help(args.words.get(1).map(|word| known(word)).transpose()?),
+        Some(name) if args.help => Action::Help(Some(known(name)?)),
+        Some(name) => action(known(name)?, &args)?,
+    };
+    let has_json = matches!(action, Action::Help(_) | Action::Version)
+        || name.is_some_and(|name| WITH_JSON.contains(&name));
+    if args.json && !has_json {
+        return Err(format!("--json is for {}", WITH_JSON.join(", ")));
+    }
+
+    let options = CommonOptions {
+        is_named: args.config.is_some(),
+        config: args.config.unwrap_or_else(|| CONFIG_DEFAULT.into()),
+        socket: args.socket,
+        json: args.json,
+    };
+    Ok(Invocation { action, options })
+}
+
+fn known(name: &str) -> Result<&'static str, String> {
+    match units::nearest(name, usage::commands().map(|help| help.name)) {
+        Some(same) if same == name => Ok(same),
+        Some(near) => Err(format!("unknown command {}; did you mean {near}?", typed(name))),
+        None => Err(format!("unknown command {}; see `picored --help`", typed(name))),
+    }
+}
+
+fn action(name: &'static str, args: &RawArgs) -> Result<Action, String> {
+    let is_own = |long| OPTIONS.iter().any(|option| option.command == name && option.long == long);
+    if let Some((long, _)) = args.options.iter().find(|(long, _)| !is_own(*long)) {
+        return Err(format!("{name} has no option --{long}; see `picored {name} --help`"));
+    }
+
+    let words = args.words.get(1..).unwrap_or_default();
+    if name == "run" && words.is_empty() && !args.has("cron") {
+        return Ok(Action::Daemon);
+    }
+    Ok(Action::Command(Box::new(command(name, words, args)?)))
+}
+
+fn command(name: &str, words: &[String], args: &RawArgs) -> Result<Command, String> {
+    Ok(match (name, words) {
+        ("run", []) => Command::Cron,
+        ("init", _) => Command::Init(init_options(words, args)?),
+        ("check-config", []) => Command::CheckConfig { show: args.has("show") },
+        ("doctor", []) if args.has("listen") && args.json => {
+            return Err("use either --json or --listen".into());
+        }
+        ("doctor", []) => Command::Doctor(doctor::Options {
+            user: args.value("user"),
+            is_staged: args.has("staged"),
+            listens: args.has("listen"),
+        }),
+        ("keygen", []) => Command::Keygen { from_raw: args.value("from-raw") },
+        ("status", []) if args.has("prometheus") && args.json => {
+            return Err("use either --json or --prometheus".into());
+        }
+        ("status", []) if args.has("prometheus") => Command::Prometheus,
+        ("uptime", []) => Command::Uptime { page: args.value("page") },
+        ("holds", [app]) => Command::Holds { app: app.clone() },
+        ("maint", _) => maint(words, args)?,
+        _ => Command::Ask(request(name, words, args)?),
+    })
+}
+
+fn request(name: &str, words: &[String], args: &RawArgs) -> Result<Request, String> {
+    let first = words.first().cloned();
+    Ok(match (name, words) {
+        ("status", []) => Request::Status { verbose: args.has("verbose") },
+        ("members", []) => Request::Members,
+        ("leave", []) => Request::Leave,
+        ("stop", []) => Request::Stop,
+        ("restart", []) => Request::Restart,
+        ("reload", []) => Request::Reload,
+        ("events", []) => {
+            let number = |n: String| n.parse().map_err(|_| format!("-n {}: not a number", typed(&n)));
+            Request::Events { n: args.value("lines").map(number).transpose()?, follow: args.has("follow") }
+        }
+        ("app", [app, to]) => force(app, to, args.value("for"))?,
+        ("why", [] | [_]) => Request::Why { app: first },
+        ("sync", [] | [_]) => {
+            Request::Sync { handler: first, dry_run: args.has("dry-run"), force: args.has("force") }
+        }
+        ("log-level", [level]) => {
+            Request::LogLevel { level: control::level(level)?.as_str().to_ascii_lowercase() }
+        }
+        ("test-handler", [handler]) => Request::TestHandler {
+            handler: handler.clone(),
+            program: None,
+            event: args.value("event").map(|word| control::event(&word).and(Ok(word))).transpose()?,
+            app: args.value("app"),
+            node: args.value("node"),
+            send: args.has("send"),
+        },
+        ("ping", [] | [_]) => Request::PingMembers { node: first },
+        ("forget", [node]) => Request::Forget { node: node.clone() },
+        ("join", [_, ..]) => Request::Join { targets: join_targets(words)? },
+        _ => return Err(wrong_words(name, &first.unwrap_or_default())),
+    })
+}
+
+/// The message for a command with too many or too few words.
+fn wrong_words(name: &str, first: &str) -> String {
+    match USAGES.iter().find(|(command, _)| *command == name) {
+        Some((_, arguments)) => format!("usage: picored {name} {arguments}"),
+        None => format!("{name} takes no {}; see `picored {name} --help`", typed(first)),
+    }
+}
+
+fn init_options(words: &[String], args: &RawArgs) -> Result<init::Options, String> {
+    let has_any = |options: &[&str]| options.iter().any(|option| args.has(option));
+    let needs_site =
+        !words.is_empty() || has_any(&["dns", "dns-server", "zone", "mail", "refuse", "each", "status-page"]);
+    if needs_site && (words.is_empty() || has_any(&["node", "join"])) {
+        return Err(wrong_words("init", ""));
+    }
+    if args.value("node").is_some_and(|name| name.contains('=')) {
+        return Err("--node takes one name; did you mean --nodes?".into());
+    }
+    if args.has("nodes") && args.has("join") {
+        return Err("use either --nodes or --join".into());
+    }
+    let mut names = Vec::new();
+    for word in words {
+        // A comma in a URL's path is no separator.
+        let parts = word.split(|c| !word.contains('/') && matches!(c, ',' | ' '));
+        names.extend(parts.filter(|part| !part.is_empty() || word.is_empty()).map(String::from));
+    }
+    Ok(init::Options {
+        names,
+        output: args.value("output"),
+        dns: args.value("dns"),
+        dns_server: args.value("dns-server"),
+        zone: args.value("zone"),
+        mail: args.list("mail"),
+        each: args.has("each"),
+        status_page: args.value("status-page"),
+        refuse: args.has("refuse"),
+        nodes: init::nodes::parse(&args.list("nodes"))?,
+        node: args.value("node"),
+        join: args.list("join"),
+    })
+}
+
+fn force(app: &str, to: &str, time: Option<String>) -> Result<Request, String> {
+    let to = ForceTo::parse(to).ok_or_else(|| format!("{}: must be up, down or auto", typed(to)))?;
+    if time.is_some() && to == ForceTo::Auto {
+        return Err("--for cannot be used with auto".into());
+    }
+    Ok(Request::App { app: app.into(), to, for_secs: seconds("for", time)?, by: None })
+}
+
+/// Parses the value of an option that takes a duration.
+fn seconds(option: &str, value: Option<String>) -> Result<Option<u64>, String> {
+    let Some(text) = &value else { return Ok(None) };
+    match parse_duration(text).map(|time| time.as_secs()) {
+        Some(secs) if (1..=FOR_MAX_SECS).contains(&secs) => Ok(Some(secs)),
+        Some(_) => Err(format!("--{option}: must be from 1 s to a year")),
+        None => Err(format!("--{option} {}: expected a duration such as 90s, 15m, 2h or 1d", typed(text))),
+    }
+}
+
+fn maint(words: &[String], args: &RawArgs) -> Result<Command, String> {
+    let (to, command) = match words {
+        [first, command @ ..] if first == "run" && !command.is_empty() => (Switch::On, command),
+        _ => (Switch::parse(&words.join(" ")).ok_or_else(|| wrong_words("maint", ""))?, &[][..]),
+    };
+    let (for_secs, wait) = (seconds("for", args.value("for"))?, seconds("wait", args.value("wait"))?);
+    let (app, node, mut reason) = (args.value("app"), args.value("node"), args.value("reason"));
+    if to == Switch::Off && (for_secs.is_some() || reason.is_some() || wait.is_some()) {
+        return Err("--for, --reason and --wait cannot be used with off".into());
+    }
+    if let Some(reason) = reason.as_mut().filter(|reason| reason.len() > REASON_MAX) {
+        *reason = shortened(reason, REASON_MAX).into();
+        complain(&format!("the reason was shortened to {REASON_MAX} bytes"));
+    }
+    let wait = wait.map(Duration::from_secs);
+    if !command.is_empty() {
+        if node.is_some() {
+            return Err("run cannot be used with --node; run the command on that server".into());
+        }
+        let options = maint_run::Options {
+            command: command.into(),
+            app: app.clone(),
+            wait: wait.unwrap_or(maint_run::WAIT_DEFAULT),
+            drain: seconds("drain", args.value("drain"))?.map(Duration::from_secs),
+            reboots: args.has("reboot") || maint_run::is_reboot(command),
+        };
+        let reason = reason.or((!options.reboots).then(|| "its turn to run a command".into()));
+        let turn = Request::TakeTurn { app, for_secs, reason, by: None };
+        return Ok(Command::MaintRun { turn, options });
+    }
+    if args.has("drain") || args.has("reboot") {
+        return Err("--drain and --reboot are for `picored maint run -- COMMAND`".into());
+    }
+    let Some(wait) = wait else {
+        return Ok(Command::Ask(Request::Maint { to, exact: false, app, node, for_secs, reason, by: None }));
+    };
+    if node.is_some() {
+        return Err("--wait cannot be used with --node; run the command on that server".into());
+    }
+    Ok(Command::TakeTurn { request: Request::TakeTurn { app, for_secs, reason, by: None }, wait })
+}
+
+fn join_targets(words: &[String]) -> Result<Vec<String>, String> {
+    if words.len() > JOIN_ONCE_MAX {
+        return Err(format!("at most {JOIN_ONCE_MAX} addresses at once"));
+    }
+    if let Some(long) = words.iter().find(|word| word.len() > 2 * HOST_MAX) {
+        return Err(format!("{}: a host name has at most {HOST_MAX} characters", typed(long)));
+    }
+    for (word, how) in words.iter().filter_map(|word| Some((word, unclear_port(word)?))) {
+        complain(&format!("{word} {how}"));
+    }
+    words.iter().map(|word| join_target(word).map(|target| target_text(&target))).collect()
+}
+
+#[cfg(test)]
+mod tests;

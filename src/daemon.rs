@@ -1,0 +1,256 @@
+//! Starts the daemon: loads the configuration, opens its files and sockets, and hands over to the driver's loop.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use rustix::process::Signal;
+use signal_hook_mio::v1_0::Signals;
+
+use crate::agent::state::Saved;
+use crate::agent::{Agent, LogEvent};
+use crate::check::attempt;
+use crate::config::address::is_private;
+use crate::config::{self, Config};
+use crate::driver::disk::lock::{self, Lock, StateLock};
+use crate::driver::disk::statefile::{Found, StateFile};
+use crate::driver::disk::{files, keyfile};
+use crate::driver::log::{self, Level, logwriter};
+use crate::driver::os::console::{complain, fail};
+use crate::driver::os::{clock, exit};
+use crate::driver::{
+    Driver, End, Ended, Failure, Opened, Poller, Reader, Reloader, Sources, children, program,
+};
+use crate::membership::Target;
+use crate::rng::Seed;
+
+/// The internal command that runs the detached daemon: `__daemon CONFIG`.
+pub const DETACHED: &str = "__daemon";
+
+/// Runs the daemon and returns the exit code. `socket` is the value of `--socket`.
+pub fn run(config_path: &Path, socket: Option<&Path>) -> u8 {
+    let (Ok(code) | Err(code)) = serve(config_path, socket);
+    code
+}
+
+/// On failure, prints the problems and returns the exit code.
+pub fn load_config(config_path: &Path, socket: Option<&Path>) -> Result<Config, u8> {
+    let config = files::load(config_path)
+        .map_err(|failure| fail(exit::CONFIGURATION, &failure.text(", not started")))?;
+    // Only a start warns, or cron would send a mail every minute.
+    if socket.is_some_and(|socket| socket != Path::new(&*config.control)) {
+        complain(&format!(
+            "run ignores --socket, and listens at {}; to change that, set \"control\" in {}",
+            config.control,
+            config_path.display()
+        ));
+    }
+    Ok(config)
+}
+
+/// Detaches from cron's session and runs the daemon.
+pub fn run_detached(config_path: &Path) -> u8 {
+    // Fails only if we lead a session already.
+    let _ = rustix::process::setsid();
+    let _ = rustix::process::chdir("/");
+    run(config_path, None)
+}
+
+/// Starts the daemon and runs it. Both variants hold the exit code; `Err` means that it did not start.
+fn serve(config_path: &Path, socket: Option<&Path>) -> Result<u8, u8> {
+    // Exceeding a file size limit should fail the write, not kill the process. The handler outlives `Signals`.
+    drop(Signals::new([Signal::XFSZ.as_raw()]));
+    let program = program::path();
+    program::name_process(&program);
+    children::reap_inherited();
+    let mut poller = None;
+    let (ended, lock) = loop {
+        let host_name = files::host_name();
+        let mut config = load_config(config_path, socket)?;
+        let logs_to_file = config.log.file.is_some();
+        let not_started = |Failure { code, text }| {
+            log::error(LogEvent::NotStarted, &text);
+            // The operator who started the daemon is watching stderr.
+            if logs_to_file { fail(code, &text) } else { code }
+        };
+        let (lock, mut state) = open_files(&mut config)?;
+        let saved = read_state(&mut state).map_err(not_started)?;
+        let join = known_peers(&config, saved.as_ref());
+        let current = poller.map_or_else(Poller::new, Ok).map_err(not_started)?;
+        match Sources::open(current, config_path, &config, host_name, &join).map_err(not_started)? {
+            Opened::StartOver(kept) => poller = Some(kept),
+            Opened::Ended(ended) => break (ended, lock),
+            Opened::Ready(sources, advertise) => {
+                config.agent.membership.advertise = advertise;
+                break (drive(config_path, config, saved, state, *sources).map_err(not_started)?, lock);
+            }
+        }
+    };
+    let code = finish(ended.how, &program);
+    // The lock goes first, because a client that waits for the exit may start the next daemon at once.
+    drop(lock);
+    drop(ended.clients);
+    Ok(code)
+}
+
+/// Opens the log and locks the state. A file whose disk hangs is skipped.
+fn open_files(config: &mut Config) -> Result<(StateLock, StateFile), u8> {
+    let logs_to_file = config.log.file.is_some();
+    let log_file = Path::new(config.log.file.as_deref().unwrap_or("/dev/null"));
+    let path = PathBuf::from(&*config.state);
+    let [log_hangs, state_hangs] = children::find_hung_disks([(logwriter::LOG, log_file), ("state", &path)]);
+    open_log(config, log_hangs);
+    let (lock, state) = match state_hangs {
+        true => (StateLock::none(&path), StateFile::hanging(path)),
+        false => (lock_state(&path)?, StateFile::new(path)),
+    };
+    if let Some(warning) = &lock.warning {
+        log::warn(LogEvent::Lock, &warning);
+        if logs_to_file {
+            complain(warning); // the log is usually on the same disk
+        }
+    }
+    for note in &config.notes {
+        log::event(Level::Warn, LogEvent::Config, &[("path", &note.path)], &note.text);
+    }
+    if let Some(path) = &config.agent.keys_file {
+        keyfile::remove_temp_file(Path::new(&**path));
+    }
+    Ok((lock, state))
+}
+
+fn open_log(config: &mut Config, log_hangs: bool) {
+    if log_hangs {
+        log::switch_to(&config.log);
+        let file = config.log.file.as_deref().unwrap_or_default();
+        complain(&format!("log.file {file}: the disk hangs; logging resumes when it responds"));
+    } else if let Err(error) = log::init(&config.log) {
+        log::init_unopened(&config.log);
+        // No valid configuration has these values, so the next reload sees a change and tries the file again.
+        let file = config.log.file.take().unwrap_or_default();
+        config.log.max_size = 0;
+        let text = format!("{error}; logging to standard error");
+        log::event(Level::Warn, LogEvent::LogFailed, &[("file", &file)], &text);
+        complain(&format!("log.file {file}: {error}; nothing is logged there until you fix this"));
+    }
+    if std::process::id() == 1 {
+        let text = "picored is process 1 and does not reap orphaned processes; run it under an init, for \
+             example with docker run --init";
+        log::warn(LogEvent::NoInit, &text);
+    }
+}
+
+fn lock_state(path: &Path) -> Result<StateLock, u8> {
+    match lock::lock_state(path).map_err(|text| fail(exit::SYSTEM, &text))? {
+        Lock::Locked(lock) => Ok(lock),
+        Lock::Held { pid } => {
+            let process = pid.map_or(String::new(), |pid| format!(" (process {pid})"));
+            let text = format!("another picored{process} runs with the state {}", path.display());
+            Err(fail(exit::ALREADY_RUNNING, &text))
+        }
+    }
+}
+
+fn read_state(state: &mut StateFile) -> Result<Option<Saved>, Failure> {
+    if let Some(text) = state.problem() {
+        return Err(Failure { code: exit::CONFIGURATION, text });
+    }
+    let Found { saved, warnings } = state.read();
+    let event = if state.is_unread() { LogEvent::StateUnread } else { LogEvent::StateDamaged };
+    for warning in warnings {
+        log::warn(event, &warning);
+    }
+    Ok(saved)
+}
+
+/// Returns the peers that decide which address to advertise. A saved peer with a private address counts too, so that a
+/// cluster that formed on a private network stays there.
+fn known_peers(config: &Config, saved: Option<&Saved>) -> Vec<Target> {
+    let private = saved.iter().flat_map(|saved| saved.membership.addrs()).find(|addr| is_private(addr.ip()));
+    config.agent.membership.join.iter().cloned().chain(private.map(Target::Addr)).collect()
+}
+
+/// Runs the daemon. Inlined, its large frame would lie under the parser's, and a page of the stack is never given back.
+#[inline(never)]
+fn drive(
+    path: &Path,
+    config: Config,
+    saved: Option<Saved>,
+    state: StateFile,
+    sources: Sources,
+) -> Result<Ended, Failure> {
+    let agent = new_agent(&config, saved)?;
+    let reader = Reader { reload: reloader(path.into(), config), path: path.into() };
+    Ok(Driver::new(sources, agent, state, reader).run())
+}
+
+fn new_agent(config: &Config, saved: Option<Saved>) -> Result<Agent, Failure> {
+    // For a configured address, this warning is already among the configuration's notes.
+    if config.advertise.is_none()
+        && let Some(text) = config::private_default(&config.agent, config.agent.membership.advertise.ip())
+    {
+        log::event(Level::Warn, LogEvent::Config, &[("path", "publish")], &text);
+    }
+    let seed = seed()
+        .map_err(|error| Failure { code: exit::SYSTEM, text: format!("no random numbers: {error}") })?;
+    let mut copy = config.agent.clone();
+    // `make_mut` copies the shared parts too, which would otherwise keep the parser's pages resident.
+    for app in &mut copy.apps {
+        if let Some(verify) = &mut app.policy.verify {
+            Rc::make_mut(verify);
+        }
+        for check in &mut app.check.checks {
+            if let attempt::Target::Http(http) = &mut check.target {
+                Rc::make_mut(http);
+            }
+        }
+    }
+    Ok(Agent::with_state(copy, seed, clock::now(), clock::unix_now(), saved))
+}
+
+/// Returns the function that compares a reloaded file with the running configuration. Only the agent keeps the apps
+/// and handlers between two reloads, to save their memory.
+fn reloader(config_path: PathBuf, mut running: Config) -> Reloader {
+    (running.agent.apps, running.agent.handlers) = Default::default();
+    Box::new(move |mut disk, agent| {
+        let new = files::load_from(&config_path, &mut disk)
+            .map_err(|failure| failure.text(", nothing was changed"))?;
+        // Check everything first, so that a failed reload changes nothing.
+        log::try_file(new.log.file.as_deref(), "", &mut disk)
+            .map_err(|why| format!("{}: log.file: {why}; nothing was changed", config_path.display()))?;
+        let log = (new.log != running.log).then(|| new.log.clone());
+        running.agent.apps = agent.app_configs();
+        running.agent.handlers = agent.delivery().configs().cloned().collect();
+        let reload = running.reload(new);
+        (running.agent.apps, running.agent.handlers) = Default::default();
+        if let Some(log) = log {
+            log::switch_to(&log);
+        }
+        Ok(Box::new(reload))
+    })
+}
+
+/// Returns the exit code. After a successful restart it does not return.
+fn finish(ended: io::Result<End>, program: &Path) -> u8 {
+    let code = match ended {
+        Ok(End::Exit(code)) => code,
+        Ok(End::Restart(which)) => {
+            log::finish();
+            let error = program::replace(which, program);
+            log::error(LogEvent::Ended, &format_args!("the program cannot be started again: {error}"));
+            exit::SYSTEM
+        }
+        Err(error) => {
+            log::error(LogEvent::Ended, &error);
+            exit::SYSTEM
+        }
+    };
+    log::finish();
+    code
+}
+
+fn seed() -> Result<Seed, getrandom::Error> {
+    let mut nonce = [0; 12];
+    getrandom::fill(&mut nonce)?;
+    Ok(Seed { rng: getrandom::u64()?, nonce })
+}

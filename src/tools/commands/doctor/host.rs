@@ -1,0 +1,84 @@
+//! What starts picored on this machine, as which user, and whether that user may write its files.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::Command;
+
+use rustix::fs::{Access, access};
+use rustix::process::geteuid;
+
+use super::report::{Report, Test};
+use crate::config::Config;
+use crate::tools::commands::client;
+use crate::tools::users;
+
+/// Reports the supervisor, and goes on as the daemon's user. Returns that user's name, or `None` if that has failed.
+pub fn become_user(report: &mut Report, config: &Path, named: Option<&str>) -> Option<String> {
+    let supervised = supervisor(report);
+    report.begin(Test::User, "");
+    let running = client::named(config).control.metadata().ok().and_then(|it| users::user_name(it.uid()));
+    let own = users::user_name(geteuid().as_raw()).unwrap_or_default();
+    let user = named.map(str::to_owned).or(running).or(supervised).unwrap_or(own.clone());
+    if user == own {
+        return Some(user);
+    }
+    match users::switch_user(Some(OsStr::new(&user))) {
+        Ok(_) => Some(user),
+        Err(_) if named.is_none() && !geteuid().is_root() => {
+            report.note(&format!("picored runs as {user}, but these tests run as {own}; use sudo"));
+            Some(own)
+        }
+        Err(failure) => {
+            report.fail(&failure.text, "");
+            None
+        }
+    }
+}
+
+/// Returns the user that the supervisor starts picored as, if it names one.
+fn supervisor(report: &mut Report) -> Option<String> {
+    if let Some((user, file)) = ask("crontabs '^[*].*picored.*--cron'").split_once(' ') {
+        let advice = "Install and start cron, or picored will not come back after a reboot.";
+        match ask("cron_runs && echo yes") == "yes" {
+            true => report.ok(&format!("cron starts picored as {user} ({file})")),
+            false => report.fail(&format!("{file} has picored's line, but cron is not running"), advice),
+        }
+        return Some(user.into());
+    }
+    let enabled = ask("enabled_service");
+    let Some((_kind, service)) = enabled.split_once(' ') else {
+        report.note("no cron line or enabled service starts picored, so it may not come back after a reboot");
+        return None;
+    };
+    report.ok(&format!("{service} is enabled"));
+    let unit = fs::read_to_string(service).unwrap_or_default();
+    unit.lines().find_map(|line| line.strip_prefix("User=")).map(str::to_owned)
+}
+
+/// Runs `command` with the functions that the installers detect supervisors with. Returns its first line.
+fn ask(command: &str) -> String {
+    let script = [include_str!("../../../../scripts/lib/supervisor.sh"), command].concat();
+    let done = Command::new("/bin/sh").args(["-c", &script]).output();
+    let printed = done.map(|done| done.stdout).unwrap_or_default();
+    String::from_utf8_lossy(&printed).lines().next().unwrap_or_default().into()
+}
+
+/// The daemon creates what is missing, so the nearest path that exists must be writable.
+pub fn rights(report: &mut Report, config: &Config, user: &str) {
+    report.begin(Test::User, "");
+    let folder = |file: &str| Path::new(file).parent().unwrap_or(Path::new("/")).to_owned();
+    let mut paths = vec![("state", folder(&config.state)), ("control", folder(&config.control))];
+    paths.extend(config.log.file.as_deref().map(|file| ("log.file", file.into())));
+    paths.retain(|(_, path)| {
+        path.ancestors().find(|it| it.exists()).is_none_or(|it| access(it, Access::WRITE_OK).is_err())
+    });
+    for (key, path) in &paths {
+        let advice = format!("Change its owner, or set \"{key}\" to a path below /var/lib/picored.");
+        report.fail(&format!("{user} cannot write {}", path.display()), &advice);
+    }
+    if paths.is_empty() {
+        report.ok(&format!("{user} can write the state, the log and the control socket"));
+    }
+}

@@ -1,0 +1,107 @@
+//! Tests the gossip port of the other servers, over TCP and UDP.
+
+use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use core::time::Duration;
+use std::io::{self, ErrorKind};
+use std::net::{TcpListener, TcpStream, ToSocketAddrs, UdpSocket};
+use std::path::Path;
+use std::time::Instant;
+
+use super::report::{Report, Test};
+use crate::config::Config;
+use crate::control::target_text;
+use crate::driver::blocking;
+use crate::driver::disk::files;
+use crate::driver::net::advertise;
+use crate::driver::os::console::{fail, print};
+use crate::driver::os::exit;
+use crate::limits::PING_TIME_MAX;
+use crate::membership::Target;
+use crate::wire::packet::{Builder, Envelope};
+use crate::wire::{Message, Ping};
+
+/// A datagram may be lost.
+const UDP_TRIES: u32 = 3;
+/// `doctor --listen` ends by itself after this long, in case the program that started it was killed.
+const LISTEN_MAX: Duration = Duration::from_secs(900);
+
+/// `must_listen`: a refused connection is a firewall's, because a daemon or [`listen`] is known to be there.
+pub fn peers(report: &mut Report, config: &Config, must_listen: bool) {
+    for target in &config.agent.membership.join {
+        let found = match target {
+            Target::Addr(addr) => Ok(Some(*addr)),
+            Target::Name { host, port } => (&**host, *port).to_socket_addrs().map(|mut all| all.next()),
+        };
+        let Ok(Some(addr)) = found else {
+            report.begin(Test::Port, "");
+            let text = format!("{}: the name has no address", target_text(target));
+            report.fail(&text, "Correct it in \"join\".");
+            continue;
+        };
+        let is_own_port = config.bind.iter().any(|it| it.port() == addr.port());
+        if config.advertise.map_or(is_own_port && advertise::is_own(addr.ip()), |own| own == addr) {
+            continue;
+        }
+        let server = config.servers.iter().find(|it| it.gossip == Some(addr));
+        report.begin(Test::Port, server.map_or("", |it| &it.name));
+        let port = addr.port();
+        let open = format!(
+            "Open TCP and UDP port {port} between the two servers, in their firewalls and the providers'."
+        );
+        match TcpStream::connect_timeout(&addr, PING_TIME_MAX) {
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused && !must_listen => {
+                let why = "picored is not running there, or a firewall rejects them";
+                report.note(&format!("{addr} refuses connections: {why}"));
+            }
+            Err(error) => {
+                report.fail(&format!("{addr} over TCP: {}", blocking::why(&error, PING_TIME_MAX)), &open)
+            }
+            Ok(_) if answers_ping(config, addr).is_err() => {
+                let advice = format!("{open} If it is open, compare \"keys\" and \"label\" on both.");
+                report.fail(&format!("{addr} answers over TCP, but not over UDP"), &advice);
+            }
+            Ok(_) => report.ok(&format!("{addr} answers over TCP and UDP")),
+        }
+    }
+}
+
+/// Sends a ping that a daemon with the same key answers.
+fn answers_ping(config: &Config, addr: SocketAddr) -> io::Result<()> {
+    let any = if addr.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let own = config.bind.first().map(SocketAddr::ip).filter(|ip| ip.is_ipv4() == addr.is_ipv4());
+    let socket = UdpSocket::bind((own.unwrap_or(any), 0))?;
+    socket.set_read_timeout(Some(PING_TIME_MAX / UDP_TRIES))?;
+    let membership = &config.agent.membership;
+    let envelope =
+        Envelope { label: membership.label.clone(), keys: membership.keys.clone(), ..Envelope::default() };
+    let (mut builder, mut packet, mut nonce) = (Builder::default(), Vec::new(), [0; 12]);
+    builder.push_message(&Message::Ping(Ping::default()));
+    getrandom::fill(&mut nonce).map_err(|_| ErrorKind::Other)?;
+    builder.finish(&envelope, nonce, false, &mut packet);
+    let answers = |_| socket.send_to(&packet, addr).and_then(|_| socket.recv_from(&mut [0; 1])).is_ok();
+    (0..UDP_TRIES).any(answers).then_some(()).ok_or(ErrorKind::TimedOut.into())
+}
+
+/// `doctor --listen`: stands in for a daemon that is not running yet, so that the others can test this server's port.
+pub fn listen(path: &Path, is_staged: bool) -> u8 {
+    let loaded = if is_staged { files::load_staged(path) } else { files::load_parts(path) };
+    let failed = |error| format!("cannot listen at the gossip port: {}", blocking::why(&error, LISTEN_MAX));
+    let bind = |config: Config| {
+        let udp = UdpSocket::bind(&config.bind[..]).map_err(failed)?;
+        Ok((udp.local_addr().and_then(TcpListener::bind).map_err(failed)?, udp))
+    };
+    let (tcp, udp) = match loaded.map_err(|error| error.text("")).and_then(|(config, _)| bind(config)) {
+        Ok(sockets) => sockets,
+        Err(why) => return fail(exit::REFUSED, &why),
+    };
+    print("listening\n");
+    let (start, _) = (Instant::now(), (tcp.set_nonblocking(true), udp.set_read_timeout(Some(PING_TIME_MAX))));
+    while start.elapsed() < LISTEN_MAX {
+        // The answer is shorter than any ping, so it is of no use for a flood.
+        if let Ok((2.., from)) = udp.recv_from(&mut [0; 2]) {
+            let _ = udp.send_to(b"!", from);
+        }
+        tcp.incoming().take(64).map_while(Result::ok).for_each(drop);
+    }
+    exit::DONE
+}

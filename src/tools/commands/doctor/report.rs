@@ -1,0 +1,124 @@
+//! The lines that `doctor` prints. Each goes out at once, because a test may take seconds.
+
+use serde::Serialize;
+
+use crate::driver::os::console::{has_colour, print};
+use crate::driver::os::exit;
+use crate::encoding::json;
+use crate::encoding::names::names;
+use crate::text::{passwords, visible};
+use crate::tools::commands::screen::padded;
+use crate::tools::commands::table::Tone;
+
+/// Checks and dry runs end after this many failures, because each of many sites could cost a timeout.
+pub const FAILURES_MAX: usize = 8;
+
+pub struct Report {
+    pub json: bool,
+    pub failures: usize,
+    /// What the next lines are about.
+    pub test: Test,
+    pub name: String,
+}
+
+names! {
+    pub enum Test {
+        Supervisor = "supervisor",
+        User = "user",
+        File = "file",
+        Check = "check",
+        Handler = "handler",
+        Witness = "witness",
+        Port = "port",
+        Verify = "verify",
+    }
+}
+
+names! {
+    enum Verdict {
+        Ok = "ok",
+        Note = "note",
+        Fail = "fail",
+    }
+}
+
+/// One line of `--json`, which `scripts/deploy` reads. picored(8) explains the fields.
+#[derive(Serialize)]
+struct Line<'a> {
+    verdict: Verdict,
+    test: Test,
+    name: &'a str,
+    app: &'a str,
+    text: &'a str,
+    advice: &'a str,
+}
+
+/// The last line of `--json`.
+#[derive(Serialize)]
+struct Summary {
+    failed: usize,
+    text: String,
+}
+
+impl Report {
+    /// `name` is that of the app, handler or server, or empty.
+    pub fn begin(&mut self, test: Test, name: &str) {
+        self.test = test;
+        self.name = visible(name).into();
+    }
+
+    pub fn ok(&self, text: &str) {
+        self.print(Verdict::Ok, "", text, "");
+    }
+
+    /// A handler has said what it would change for `app`.
+    pub fn plan(&self, app: &str, said: &str) {
+        self.print(Verdict::Ok, app, &format!("for {app}: {said}"), "");
+    }
+
+    /// Something that could not be tested, or that may be a mistake.
+    pub fn note(&self, text: &str) {
+        self.print(Verdict::Note, "", text, "");
+    }
+
+    /// `advice` is empty if `text` already says what to do.
+    pub fn fail(&mut self, text: &str, advice: &str) {
+        self.failures += 1;
+        self.print(Verdict::Fail, "", text, advice);
+    }
+
+    /// Prints the last line, and returns the exit code.
+    pub fn finish(self) -> u8 {
+        let failed = self.failures;
+        let text = match failed {
+            0 => "no test failed".into(),
+            1 => "1 test failed".into(),
+            FAILURES_MAX.. => format!("{failed} tests failed; any further checks and handlers were left out"),
+            _ => format!("{failed} tests failed"),
+        };
+        let line = if self.json { json::text(&Summary { failed, text }) } else { text };
+        print(&(line + "\n"));
+        exit::done_if(failed == 0)
+    }
+
+    fn print(&self, verdict: Verdict, app: &str, text: &str, advice: &str) {
+        let [text, advice] = &[text, advice].map(|text| visible(&passwords::hidden(text)).into_owned());
+        if self.json {
+            let line = Line { verdict, test: self.test, name: &self.name, app, text, advice };
+            print(&(json::text(&line) + "\n"));
+            return;
+        }
+        let (tone, word) = match verdict {
+            Verdict::Ok => (Tone::Good, "ok"),
+            Verdict::Note => (Tone::Warning, "note"),
+            Verdict::Fail => (Tone::Bad, "FAIL"),
+        };
+        let row = |word, what: &str, text| {
+            print(&format!("{}  {}  {text}\n", tone.paint(&padded(word, 4), has_colour()), padded(what, 12)))
+        };
+        row(word, &format!("{} {}", self.test, self.name), text);
+        if !advice.is_empty() {
+            row("", "", advice);
+        }
+    }
+}

@@ -1,0 +1,412 @@
+//! `init`: prints a configuration with a new gossip key. With a site it needs no edit. Without one it is a commented
+//! file to edit.
+
+pub mod nodes;
+mod site;
+
+use core::net::IpAddr;
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use rustix::fs::{FileType, Mode, fchmod, fstat};
+
+use crate::config::Config;
+use crate::driver::disk::files::{self, INSTALL_HANDLERS};
+use crate::driver::os::console::{fail, print};
+use crate::driver::os::exit;
+use crate::encoding::json;
+use crate::text::{cut, typed};
+use crate::wire::base64;
+use nodes::Node;
+use site::Site;
+
+/// The shipped DNS handlers, each with its line for `dns.env` and the words that say what to fill in.
+const PROVIDERS: [(&str, &str, &str); 7] = [
+    ("cloudflare", "CLOUDFLARE_API_TOKEN=TOKEN", "a token with the permissions DNS Edit and Zone Read"),
+    ("desec", "DESEC_API_TOKEN=TOKEN", "a token that may write the name's records"),
+    ("digitalocean", "DIGITALOCEAN_API_TOKEN=TOKEN", "a token with the scopes domain:read and domain:update"),
+    (
+        "gandi",
+        "GANDI_API_TOKEN=TOKEN",
+        "a personal access token that may manage the domain's technical configuration",
+    ),
+    ("hetzner", "HETZNER_API_TOKEN=TOKEN", "a read and write token of the project that has the zone"),
+    ("nsupdate", "DNS_TSIG=hmac-sha256:picored:SECRET", "the secret of a key from `tsig-keygen picored`"),
+    ("powerdns", "POWERDNS_API_KEY=KEY", "the api-key from pdns.conf"),
+];
+/// The credentials of the most common providers of dns-lexicon. For any other, the handler's dry run lists them.
+const LEXICON: [(&str, &str); 6] = [
+    ("inwx", "USERNAME PASSWORD"),
+    ("netcup", "CUSTOMER_ID API_KEY API_PASSWORD"),
+    ("ovh", "ENTRYPOINT APPLICATION_KEY APPLICATION_SECRET CONSUMER_KEY"),
+    ("porkbun", "KEY SECRET"),
+    ("route53", "ACCESS_KEY ACCESS_SECRET"),
+    ("vultr", "TOKEN"),
+];
+
+#[derive(Debug, Default, PartialEq)]
+pub struct Options {
+    /// The site's names. The first may be the URL of the page to check.
+    pub names: Vec<String>,
+    /// Replaces standard output. A file that exists passes its gossip key on.
+    pub output: Option<String>,
+    pub dns: Option<String>,
+    /// The primary name server for `nsupdate`, or the API's URL for `powerdns`.
+    pub dns_server: Option<String>,
+    pub zone: Option<String>,
+    pub mail: Vec<String>,
+    pub refuse: bool,
+    pub each: bool,
+    /// The folder for the page.
+    pub status_page: Option<String>,
+    /// The servers, with their addresses.
+    pub nodes: Vec<Node>,
+    /// Only without a site, like `join`. The default is the host name.
+    pub node: Option<String>,
+    pub join: Vec<String>,
+}
+
+/// Returns the exit code.
+pub fn init(options: &Options) -> u8 {
+    let (text, mut next) = match file(options) {
+        Ok(made) => made,
+        Err(error) => return fail(exit::USAGE, &error),
+    };
+    let mut code = exit::DONE;
+    if let Some(path) = &options.output {
+        match replace(path, &text) {
+            Ok(true) => next += &format!("The gossip key was kept. Your earlier file is now {path}.old.\n"),
+            Ok(false) => {}
+            Err(error) => return fail(exit::SYSTEM, &format!("{}: {}", typed(path), files::reason(&error))),
+        }
+    } else {
+        if !options.names.is_empty() {
+            protect_output();
+        }
+        code = print(&text);
+    }
+    let _ = io::stderr().write_all(next.as_bytes());
+    code
+}
+
+/// Returns whether there was an earlier file. That is kept, because it may have edits.
+fn replace(path: &str, text: &str) -> io::Result<bool> {
+    let (new, existed) = (format!("{path}.new"), has_content(path));
+    let _ = fs::remove_file(&new);
+    OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?.write_all(text.as_bytes())?;
+    if existed {
+        fs::rename(path, format!("{path}.old"))?;
+    }
+    fs::rename(new, path).map(|()| existed)
+}
+
+fn has_content(path: &str) -> bool {
+    Path::new(path).metadata().is_ok_and(|file| file.len() > 0 || !file.is_file())
+}
+
+/// The list for `"keys"`: that of the file which will be replaced, or a new key.
+fn keys(options: &Options) -> Result<String, String> {
+    let Some(path) = options.output.as_deref().filter(|path| has_content(path)) else {
+        return Ok(format!("[\"{}\"]", keygen(None)?));
+    };
+    let wrong = |why: &str| format!("--output {}: {why}; it was not replaced", typed(path));
+    let (text, _) = files::read_config(Path::new(path)).map_err(|why| wrong(&why))?;
+    let old: serde_json::Value = json::read(&text).map_err(|error| wrong(&error.to_string()))?;
+    let keys = old.get("keys").ok_or_else(|| wrong("this file has no \"keys\" to keep"))?;
+    Ok(serde_json::to_string(keys).unwrap_or_default())
+}
+
+/// Returns a valid file, and the text that says what is left to do.
+fn file(options: &Options) -> Result<(String, String), String> {
+    let (text, next) = match options.names.is_empty() {
+        false => finished(options)?,
+        true => (commented(options)?, String::new()),
+    };
+    let Err(problems) = Config::parse(&text, "fra1", Ok(()), &mut |_| Ok(String::new())) else {
+        return Ok((text, next));
+    };
+    let lines: String = problems.iter().map(|it| format!("\n  {}: {}", it.path, it.text)).collect();
+    Err(format!("these options would make an invalid file:{lines}"))
+}
+
+/// A key in base64: 32 random bytes, or the bytes of `from_raw`, as the original PicoRed's
+/// configuration had them (16, 24 or 32 characters).
+pub fn keygen(from_raw: Option<&str>) -> Result<String, String> {
+    if let Some(raw) = from_raw {
+        return match raw.len() {
+            16 | 24 | 32 => Ok(base64::encode(raw.as_bytes())),
+            n => Err(format!("the raw key is {n} bytes long; keys have 16, 24 or 32")),
+        };
+    }
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).map_err(|error| format!("the kernel gave no random bytes: {error}"))?;
+    Ok(base64::encode(&bytes))
+}
+
+/// What `--dns` names.
+struct Provider<'a> {
+    handler: &'a str,
+    /// The name that dns-lexicon has for it.
+    lexicon: Option<&'a str>,
+    /// The lines for `dns.env`.
+    secrets: String,
+    source: String,
+}
+
+impl<'a> Provider<'a> {
+    fn named(dns: &'a str) -> Result<Self, String> {
+        let dns = if ["bind", "knot"].contains(&dns) { "nsupdate" } else { dns };
+        let lexicon =
+            dns.strip_prefix("lexicon:").or(LEXICON.iter().any(|(name, _)| *name == dns).then_some(dns));
+        let own = PROVIDERS.into_iter().find(|(name, ..)| *name == lexicon.unwrap_or(dns));
+        let is_of_name = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+        let is_name = |name: &&str| !name.is_empty() && name.bytes().all(is_of_name);
+        match (own, lexicon.filter(is_name)) {
+            (Some((handler, secret, source)), None) => {
+                Ok(Self { handler, lexicon: None, secrets: secret.into(), source: source.into() })
+            }
+            // The library reaches PowerDNS too, but needs more settings for that.
+            (Some((own, ..)), Some(_)) => {
+                Err(format!("picored has its own handler for that: write --dns {own}"))
+            }
+            (None, Some(name)) => Ok(Self::of_lexicon(name)),
+            (None, None) => Err(format!(
+                "--dns must be one of {} (for BIND and Knot: nsupdate), or lexicon:NAME for another provider, such as \
+                 lexicon:route53",
+                PROVIDERS.map(|(name, ..)| name).join(", ")
+            )),
+        }
+    }
+
+    fn of_lexicon(name: &'a str) -> Self {
+        let known = LEXICON.into_iter().find(|(known, _)| *known == name).map(|(_, words)| words);
+        let line = |word| format!("LEXICON_{}_AUTH_{word}=…", name.to_ascii_uppercase());
+        let lines: Vec<_> = known.unwrap_or("…").split(' ').map(line).collect();
+        let more = if name == "route53" { " and python3-boto3" } else { "" };
+        let hint = if known.is_none() { "; the test before the install lists their names" } else { "" };
+        let source = format!("your credentials (each server needs python3-lexicon{more}{hint})");
+        Self { handler: "lexicon", lexicon: Some(name), secrets: lines.join("\n  "), source }
+    }
+}
+
+fn finished(options: &Options) -> Result<(String, String), String> {
+    let dns = options.dns.as_deref().unwrap_or_default().to_ascii_lowercase();
+    let provider = Provider::named(dns.trim())?;
+    let Provider { handler, secrets, source, .. } = &provider;
+    if options.nodes.is_empty() {
+        return Err("--nodes must list the servers, as in --nodes fra1=203.0.113.10,par1=198.51.100.7".into());
+    }
+    let sites = options.names.iter().map(|name| Site::parse(name)).collect::<Result<Vec<_>, _>>()?;
+    let ((list, checked), web, dns) = match (options.each, options.refuse) {
+        (true, true) => return Err("with --each, --refuse would close the port for all sites".into()),
+        (true, false) => (each(&sites)?, "{site}", "dns-{site}"),
+        (false, _) => ((String::new(), checked(&sites)?.clone()), "web", "dns"),
+    };
+    let mut handlers = vec![format!(
+        r#""{dns}": {{
+      "run": ["/etc/picored/handlers/{handler}"], "apps": ["{web}"], "retest": "1d", "env_file": "/etc/picored/dns.env",
+      "env": {{ {} }}
+    }}"#,
+        env(options, &provider, &sites)?
+    )];
+    handlers.extend(options.refuse.then(|| {
+        let port = checked.port;
+        format!(
+            r#""door": {{ "run": ["/etc/picored/handlers/refuse", "{port}"], "mode": "fence", "apps": ["web"], "retest": "1d" }}"#
+        )
+    }));
+    let is_of_address = |c: char| c.is_ascii_alphanumeric() || "@._+=-".contains(c);
+    if let Some(wrong) = options.mail.iter().find(|it| it.starts_with('-') || !it.chars().all(is_of_address))
+    {
+        return Err(format!("--mail {}: not a mail address", typed(wrong)));
+    }
+    handlers.extend((!options.mail.is_empty()).then(|| {
+        format!(
+            r#""mail": {{
+      "run": ["/etc/picored/handlers/mail", "{}"],
+      "mode": "event", "quorum": "off", "group": "20s", "remind": "1d", "retest": "1d"
+    }}"#,
+            options.mail.join("\", \"")
+        )
+    }));
+    let folder = options.status_page.as_ref().map(|folder| quote(folder.trim_end_matches('/')));
+    let page = folder
+        .map_or(String::new(), |it| format!("\n  \"status_page\": {{ \"folder\": {it}, \"show\": [] }},"));
+    let text = format!(
+        r#"{{
+  "nodes": {{
+    {}
+  }},
+  "keys": {},{list}
+  "apps": {{
+    "{web}": {{ {} }}
+  }},
+  "handlers": {{
+    {}
+  }},
+  "safety": {{ "witness": [{}"tcp://1.1.1.1:53", "tcp://9.9.9.9:53"] }},{page}
+  "log": {{ "file": "/var/log/picored.log" }}
+}}
+"#,
+        entries(&options.nodes),
+        keys(options)?,
+        app(&checked),
+        handlers.join(",\n    "),
+        own_witness(options, handler).map(|addr| format!("\"tcp://{addr}\", ")).unwrap_or_default(),
+    );
+    let (servers, name) = (options.nodes.len(), if options.each { "each site" } else { &checked.name });
+    let servers = if servers == 1 { "only one server".into() } else { format!("{servers} servers") };
+    let save = if options.output.is_none() { " Save it as picored.json." } else { "" };
+    let is_mixed = !options.each && sites.iter().any(|site| site.bare != checked.bare);
+    let hint = if is_mixed { " If the other names are separate sites, add --each." } else { "" };
+    let next = format!(
+        "The file has {servers}, and checks {name}.{hint}{save}\nBeside it, write the file dns.env with {source}:\n  \
+         {secrets}\nThen run: scripts/deploy {}\nIt copies dns.env to /etc/picored/dns.env on each server.\n",
+        options.output.as_deref().unwrap_or("picored.json")
+    );
+    Ok((text, next))
+}
+
+/// Returns the key `sites`, and the page to check at each `{host}`.
+fn each(all: &[Site]) -> Result<(String, Site), String> {
+    let (mut rest, mut lines, mut common) = (all.to_vec(), String::new(), None);
+    while let Some(Site { bare, .. }) = rest.first().cloned() {
+        let group: Vec<Site> = rest.iter().filter(|site| site.bare == bare).cloned().collect();
+        rest.retain(|site| site.bare != bare);
+        let mut page = checked(&group)?.clone();
+        let mut names = core::mem::replace(&mut page.name, "{host}".into());
+        if app(&page) != app(common.get_or_insert(page)) {
+            return Err(format!("{names}: with --each, give all sites the same scheme, port and path"));
+        }
+        for Site { name, .. } in &group {
+            names.extend(names.split(' ').all(|known| known != name).then(|| format!(" {name}")));
+        }
+        let key = cut(&bare, 56).replace('.', "-"); // leaves room for `dns-` and a number
+        let number = if lines.contains(&quote(&key)) { format!("_{}", rest.len()) } else { String::new() };
+        lines += &format!(",\n    \"{key}{number}\": \"{names}\"");
+    }
+    let page = common.ok_or("--each needs the names of the sites")?;
+    Ok((format!("\n  \"sites\": {{{}\n  }},", &lines[1..]), page))
+}
+
+/// One name is checked, because the others usually redirect to it: the one with a path, or else the first.
+fn checked(sites: &[Site]) -> Result<&Site, &'static str> {
+    let mut plain = sites.iter().filter(|site| !site.name.starts_with('*'));
+    let mut pages = plain.clone().filter(|site| site.path != "/");
+    let page = pages.next();
+    if pages.next().is_some() {
+        return Err("give only one URL with a path; you can add further checks to the file");
+    }
+    page.or(plain.next()).ok_or("a wildcard cannot be checked; add a name that it covers")
+}
+
+/// The settings of the site's app.
+fn app(site: &Site) -> String {
+    let (name, port, path) = (&site.name, site.port_suffix(), &site.path);
+    let origin = if site.is_https { &format!("https://{name}") } else { "http://{addr}" };
+    let url = quote(&format!("{origin}{port}{path}"));
+    let check = match site.is_https {
+        true => format!(r#""https": {url}, "address": "{{addr}}""#),
+        false => format!(r#""http": {url}, "host": "{name}{port}""#),
+    };
+    let verify = if port.is_empty() { port } else { format!(r#", "verify": "tcp://{{addr}}{port}""#) };
+    format!(r#""checks": [{{ {check} }}]{verify}"#)
+}
+
+fn env(options: &Options, provider: &Provider<'_>, sites: &[Site]) -> Result<String, String> {
+    let mut names: Vec<&str> = Vec::new();
+    for site in sites {
+        names.extend((!names.contains(&&*site.name)).then_some(&*site.name));
+    }
+    // Without --zone, the handler asks the provider for each name's zone.
+    let mut zone = String::new();
+    if let Some(given) = options.zone.as_ref().map(|zone| zone.trim_end_matches('.').to_ascii_lowercase()) {
+        if let Some(name) = names.iter().find(|name| **name != given && !name.ends_with(&format!(".{given}")))
+        {
+            return Err(format!("--zone {}: {name} is not in this zone", typed(&given)));
+        }
+        zone = format!("\"DNS_ZONE\": \"{given}\", ");
+    }
+    let lexicon = provider.lexicon.map(|name| format!("\"LEXICON_PROVIDER\": \"{name}\", "));
+    let server = match (provider.handler, options.dns_server.as_deref()) {
+        ("nsupdate", None) => {
+            return Err("--dns nsupdate needs --dns-server, the address of the primary name server".into());
+        }
+        ("powerdns", None) => return Err("--dns powerdns needs --dns-server, the URL of its API".into()),
+        ("nsupdate", Some(server)) => format!("\"DNS_SERVER\": {}, ", quote(server)),
+        ("powerdns", Some(url)) => format!("\"POWERDNS_URL\": {}, ", quote(url)),
+        (_, Some(_)) => return Err(format!("--dns {} takes no --dns-server", provider.handler)),
+        (_, None) => lexicon.unwrap_or_default(),
+    };
+    // A type for which no server has an address is left alone. Otherwise its records would be deleted.
+    let addrs = || options.nodes.iter().flat_map(|node| &node.addrs);
+    let has = |is_ipv4: bool| addrs().any(|addr| addr.is_ipv4() == is_ipv4);
+    let types = match (has(true), has(false)) {
+        (true, true) => "A AAAA",
+        (true, false) => "A",
+        (false, _) => "AAAA",
+    };
+    let names = if options.each { "{names}".into() } else { names.join(" ") };
+    Ok(format!(r#"{server}{zone}"DNS_NAME": "{names}", "DNS_TYPES": "{types}""#))
+}
+
+/// The name server makes a good witness, unless it is one of the servers.
+fn own_witness(options: &Options, provider: &str) -> Option<core::net::SocketAddr> {
+    let addr: IpAddr = options.dns_server.as_ref().filter(|_| provider == "nsupdate")?.parse().ok()?;
+    let is_outside = !addr.is_loopback() && options.nodes.iter().all(|node| !node.addrs.contains(&addr));
+    is_outside.then(|| (addr, 53).into())
+}
+
+/// The configuration has a key, so a file that it is written to becomes private.
+fn protect_output() {
+    let out = io::stdout();
+    if fstat(&out).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile) {
+        let _ = fchmod(&out, Mode::from_raw_mode(0o600));
+    }
+}
+
+fn quote(text: &str) -> String {
+    serde_json::to_string(&serde_json::Value::from(text)).unwrap_or_default()
+}
+
+/// The lines inside `"nodes": { }`.
+fn entries(nodes: &[Node]) -> String {
+    let entry = |Node { name, addrs, ssh }: &Node| {
+        let ssh = ssh.as_ref().map(|login| format!(", \"ssh\": {}", quote(login))).unwrap_or_default();
+        let addrs: Vec<String> = addrs.iter().map(|addr| format!("\"{addr}\"")).collect();
+        format!("\"{name}\": {{ \"publish\": [{}]{ssh} }}", addrs.join(", "))
+    };
+    nodes.iter().map(entry).collect::<Vec<_>>().join(",\n    ")
+}
+
+fn commented(options: &Options) -> Result<String, String> {
+    let node = match &options.node {
+        Some(node) => format!("\"node\": {},", quote(node)),
+        None => "\"//node\": \"fra1\",".into(),
+    };
+    let join: Vec<String> = options.join.iter().map(|peer| quote(peer)).collect();
+    let servers = match options.nodes.is_empty() {
+        true => JOIN.replace("@JOIN@", &join.join(", ")),
+        false => NODES.replace("@NODES@", &entries(&options.nodes)),
+    };
+    let text = TEMPLATE.replace("@INSTALL@", INSTALL_HANDLERS).replace("@KEY@", &keys(options)?);
+    Ok(text.replace("@NODE@", &node).replace("@SERVERS@", &servers))
+}
+
+const JOIN: &str = r#""// join": "The addresses or host names of all servers, including this one. A server missing from this list can lose its DNS record.",
+  "join": [@JOIN@],
+
+  "// publish": "This server's addresses in DNS. Default: the address at which the other servers reach it. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
+  "//publish": ["203.0.113.10", "2001:db8::10"],"#;
+
+const NODES: &str = r#""// nodes": "All servers by host name, with their addresses in DNS. The others reach a server at its first one. If no server lists an IPv6 address, the DNS handlers delete the name's AAAA records; set \"DNS_TYPES\": \"A\" in their env to keep them.",
+  "nodes": {
+    @NODES@
+  },"#;
+
+const TEMPLATE: &str = include_str!("template.txt");
+
+#[cfg(test)]
+mod tests;

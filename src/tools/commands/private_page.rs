@@ -1,0 +1,81 @@
+//! `picored uptime --page`, for `etc/status/write-status`. This page has all names, and the replies to `status` and `why`.
+
+use core::time::Duration;
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+
+use serde::Serialize;
+use serde_json::value::RawValue;
+
+use super::client::{Failure, reply_to};
+use super::uptime;
+use crate::control::{Request, Status};
+use crate::driver::disk::paths::beside;
+use crate::driver::os::{clock, exit};
+use crate::encoding::hash::Fnv;
+use crate::encoding::json;
+use crate::history::archive::page::PageData;
+use crate::tools::history_files::{self, Access, IMPORT};
+
+/// An unchanged page is written again after this time, to show that it is current.
+const PAGE_AGE_MAX: Duration = Duration::from_secs(600);
+
+#[derive(Serialize)]
+struct PrivatePage<'a> {
+    /// Of all that the page shows. It must be the first field, because `write-status` and [`is_current`] look there.
+    hash: u32,
+    #[serde(flatten)]
+    daemon: Daemon,
+    #[serde(flatten)]
+    shared: PageData<'a>,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "daemon", rename_all = "lowercase")]
+enum Daemon {
+    Running { node: String, code: u8, problems: Vec<String>, why: Box<RawValue> },
+    Stopped,
+}
+
+pub fn write(socket: &Path, config: &Path, folder: &Path) -> Result<u8, Failure> {
+    let pending = uptime::pending(socket, config)?;
+    import_old_rows(folder, Path::new(&pending.file)).map_err(Failure::system)?;
+    let history = history_files::read(&pending).map_err(Failure::system)?;
+    let daemon = ask_daemon(socket).unwrap_or(Daemon::Stopped);
+
+    let hash = Fnv::start()
+        .write(json::text(&daemon).as_bytes())
+        .write(history.hashes(pending.now).as_bytes())
+        .hash();
+    let path = folder.join("status.json");
+    if !is_current(&path, hash) {
+        let shared = PageData::new(&history, pending.now, clock::unix_now().as_secs());
+        history_files::write_page_data(&path, &PrivatePage { hash, daemon, shared })
+            .map_err(Failure::system)?;
+    }
+    Ok(exit::DONE)
+}
+
+/// Hands the daemon the rows that `write-status` has converted from a page of version 0.2 or 0.3.
+fn import_old_rows(folder: &Path, history_file: &Path) -> Result<(), String> {
+    let converted = folder.join(".status.import");
+    if let Ok(rows) = fs::read(&converted) {
+        history_files::replace(&beside(history_file, IMPORT), Access::Private, |out| out.write_all(&rows))?;
+        let _ = fs::remove_file(converted);
+    }
+    Ok(())
+}
+
+fn ask_daemon(socket: &Path) -> Result<Daemon, Failure> {
+    let Status { node, code, problems, .. } =
+        reply_to(socket, &Request::Status { verbose: false })?.parse()?;
+    let why = reply_to(socket, &Request::Why { app: None })?.parse()?;
+    Ok(Daemon::Running { node, code, problems, why })
+}
+
+fn is_current(path: &Path, hash: u32) -> bool {
+    let Ok(modified) = path.metadata().and_then(|metadata| metadata.modified()) else { return false };
+    modified.elapsed().is_ok_and(|age| age < PAGE_AGE_MAX)
+        && history_files::head(path).starts_with(&format!("{{\"hash\":{hash},"))
+}

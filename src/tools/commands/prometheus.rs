@@ -1,0 +1,128 @@
+//! `status --prometheus`: this node's figures in Prometheus's text format.
+//!
+//! Every node reports itself, so a sum over all nodes counts nothing twice. Only its runner reports a handler's last run.
+//! The figures of uptime are the exception: all nodes report the same.
+
+use serde_json::Value;
+
+use crate::check::AppState;
+use crate::control::{App, Handler, NOT_SERVED, Status};
+use crate::delivery::Where;
+use crate::encoding::json;
+use crate::history::archive::report::{Figures, Report};
+
+/// The values of a metric's labels, and the number. `None` leaves the line out.
+type Sample<'a> = (Vec<&'a str>, Option<Value>);
+
+/// Without a status, the daemon has not answered.
+pub fn text(status: Option<(&Status, &Report<'_>)>) -> String {
+    let mut out = Metrics::default();
+    out.one("up", "Whether the daemon answers.", Some(status.is_some().into()));
+    if let Some((status, report)) = status {
+        out.node(status);
+        out.apps(status);
+        out.handlers(status);
+        out.uptime(report);
+    }
+    out.0
+}
+
+#[derive(Default)]
+struct Metrics(String);
+
+impl Metrics {
+    fn node(&mut self, status: &Status) {
+        let info = vec![(vec![&*status.node, &status.cluster, &status.version], Some(1.into()))];
+        self.add("info", "The names and the version.", &["node", "cluster", "version"], info);
+        self.one("status", "0 is OK, 1 is degraded, 2 is critical.", Some(status.code.into()));
+        self.one("may_act", "Whether this node may make changes.", Some(status.waiting.is_none().into()));
+        self.one("quorum", "Whether this node has quorum.", status.quorum.as_ref().map(|it| it.has.into()));
+        // A daemon of version 0.3 or earlier has the number only in `witness`.
+        let of_old_daemon = || status.witness.as_ref()?.split('/').next()?.parse().ok();
+        let witnesses = status.witnesses_answering.or_else(of_old_daemon);
+        self.one("witnesses_answering", "Witnesses that answer this node.", witnesses);
+        let members =
+            status.members.by_state().map(|(state, count)| (vec![state.as_str()], Some(count.into()))).into();
+        self.add("members", "Members as this node sees them.", &["state"], members);
+        self.one("uptime_seconds", "The time since the daemon started.", Some(status.uptime_secs));
+        self.one("resident_memory_bytes", "The daemon's memory.", Some(status.rss_kib * 1024));
+        self.one("stalls_total", "Stalls of more than 2 s.", Some(status.loop_late.count));
+        let bad = status.counters.as_ref().map(|it| it.bad.values().sum());
+        self.one("bad_messages_total", "Invalid gossip messages, as with a wrong key.", bad);
+    }
+
+    fn apps(&mut self, status: &Status) {
+        let mut add = |name, help, value: &dyn Fn(&App) -> u64| {
+            let served = status.apps.iter().filter(|app| app.state != NOT_SERVED);
+            self.add(
+                name,
+                help,
+                &["app"],
+                served.map(|app| (vec![&*app.name], Some(value(app).into()))).collect(),
+            );
+        };
+        let own =
+            |app: &App| app.instances.iter().find(|it| it.node == status.node).cloned().unwrap_or_default();
+        add("app_up", "Whether the app is up here.", &|app| (app.state == AppState::Up).into());
+        add("app_maintenance", "Whether the app is in maintenance here.", &|app| {
+            (app.state == AppState::Maint || own(app).withdrawn_by.is_some()).into()
+        });
+        add("app_wanted", "Whether this server should be published.", &|app| own(app).published.into());
+        let days =
+            status.apps.iter().map(|app| (vec![&*app.name], app.certificate_days.map(Into::into))).collect();
+        self.add("app_certificate_days", "Days until the certificate here expires.", &["app"], days);
+    }
+
+    fn handlers(&mut self, status: &Status) {
+        let mut add = |name, help, value: &dyn Fn(&Handler) -> Option<u64>| {
+            let all = status.handlers.iter();
+            let samples = all.map(|it| {
+                (vec![&*it.name, it.app.as_deref().unwrap_or_default()], value(it).map(Into::into))
+            });
+            self.add(name, help, &["handler", "app"], samples.collect());
+        };
+        let is_runner = |it: &Handler| it.place != Where::One || it.runner.as_ref() == Some(&status.node);
+        let last = |it: &Handler| it.last_run.clone().filter(|run| is_runner(it) && run.exit.is_some());
+        add("handler_runner", "Whether this node runs the handler.", &|it| Some(is_runner(it).into()));
+        add("handler_failures", "Failed runs in a row here.", &|it| Some(it.failures_in_a_row.into()));
+        add("handler_gave_up", "Whether the handler gave up here.", &|it| Some(it.gave_up.into()));
+        add("handler_last_run_ok", "Whether the last run succeeded.", &|it| Some(last(it)?.ok.into()));
+        add("handler_last_run_timestamp_seconds", "When the last run began.", &|it| Some(last(it)?.started));
+    }
+
+    fn uptime(&mut self, report: &Report<'_>) {
+        let mut add = |name, help, value: &dyn Fn(&Figures) -> Option<f64>| {
+            let mut samples = Vec::new();
+            for app in &report.apps {
+                let periods = app.periods.iter().zip(["1d", "30d", "90d"]);
+                samples
+                    .extend(periods.map(|(it, period)| (vec![app.name, period], value(it).map(Into::into))));
+            }
+            self.add(name, help, &["app", "period"], samples);
+        };
+        add("site_uptime_ratio", "The uptime that visitors had.", &|it| it.site);
+        add("average_server_uptime_ratio", "The uptime of the average server.", &|it| it.average_server);
+        add("site_lost_seconds", "The downtime that visitors had.", &|it| {
+            it.site.and(Some(it.lost_ms as f64 / 1e3))
+        });
+        add("unseen_seconds", "The time that no server has seen.", &|it| Some(it.unseen_secs as f64));
+    }
+
+    fn one(&mut self, name: &str, help: &str, value: Option<u64>) {
+        self.add(name, help, &[], vec![(Vec::new(), value.map(Into::into))]);
+    }
+
+    fn add(&mut self, name: &str, help: &str, labels: &[&str], samples: Vec<Sample<'_>>) {
+        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+        let mut head = format!("# HELP picored_{name} {help}\n# TYPE picored_{name} {kind}\n");
+        for (values, number) in samples {
+            let Some(number) = number else { continue };
+            // Names cannot contain a quote, a backslash or a newline, so nothing needs an escape.
+            let pairs: Vec<String> =
+                labels.iter().zip(values).map(|(key, it)| format!("{key}=\"{it}\"")).collect();
+            let pairs = if pairs.is_empty() { String::new() } else { format!("{{{}}}", pairs.join(",")) };
+            self.0 +=
+                &format!("{}picored_{name}{pairs} {}\n", core::mem::take(&mut head), json::text(&number));
+        }
+    }
+}

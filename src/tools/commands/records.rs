@@ -1,0 +1,65 @@
+//! `picored __records FILE`: tells `scripts/deploy` what DNS answers for the configured names.
+
+use std::path::Path;
+
+use serde::Serialize;
+
+use crate::driver::disk::files;
+use crate::encoding::json;
+use crate::tools::dns::{self, Answer, Client, Managed};
+
+pub const RECORDS: &str = "__records";
+
+/// One line of `__records`.
+#[derive(Serialize)]
+struct Line<'a> {
+    name: &'a str,
+    /// False for a bare domain or a `www` that no handler has.
+    managed: bool,
+    handler: &'a str,
+    types: &'a str,
+    new_ttl: &'a str,
+    /// `null` if no server has answered.
+    answer: Option<Answer>,
+}
+
+/// Returns a line of JSON for each managed name, and for the names that visitors would try instead.
+#[inline(never)]
+pub fn list(path: &Path) -> Result<String, String> {
+    let (config, _) = files::load_staged(path).map_err(|error| error.text(""))?;
+    let managed = dns::managed(&config);
+    let related = related_names(&managed);
+
+    let mut client = Client::default();
+    let mut lines = String::new();
+    for (index, name) in managed.iter().chain(&related).enumerate() {
+        lines += &json::text(&Line {
+            name: &name.name,
+            managed: index < managed.len(),
+            handler: &name.handler.name,
+            types: dns::variable(name.handler, "DNS_TYPES"),
+            new_ttl: dns::variable(name.handler, "DNS_TTL"),
+            answer: client.look_up(name),
+        });
+        lines.push('\n');
+    }
+    Ok(lines)
+}
+
+/// The domains above the managed names, with and without `www`, that no handler has.
+fn related_names<'a>(managed: &[Managed<'a>]) -> Vec<Managed<'a>> {
+    let mut related = Vec::new();
+    for Managed { handler, name } in managed {
+        for domain in dns::parents(name) {
+            if domain.starts_with("www.") || domain.starts_with('*') {
+                continue;
+            }
+            for name in [domain.into(), format!("www.{domain}")] {
+                if managed.iter().chain(&related).all(|known| known.name != name) {
+                    related.push(Managed { handler, name });
+                }
+            }
+        }
+    }
+    related
+}

@@ -1,0 +1,157 @@
+//! Detects and ends a daemon that does not respond.
+//!
+//! The lock on the state file identifies the process, so another picored is never signalled.
+
+use std::fs;
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal};
+
+use super::client::DaemonPaths;
+use crate::driver::disk::lock::{self, Lock};
+use crate::driver::os::console::{fail, print};
+use crate::driver::os::exit;
+use crate::driver::tasks::control::connect;
+
+/// A daemon is stuck if it misses this timeout `ANSWER_TRIES` times in a row.
+pub const ANSWER_MAX: Duration = Duration::from_secs(10);
+const ANSWER_TRIES: u32 = 2;
+/// A healthy daemon responds within this time.
+pub const PROMPT_MAX: Duration = Duration::from_secs(2);
+/// How long to wait for the exit after KILL.
+const KILL_MAX: Duration = Duration::from_secs(3);
+/// How long to wait for the exit after TERM. The daemon may be waiting for a handler.
+const END_MAX: Duration = Duration::from_secs(60);
+const END_POLL: Duration = Duration::from_millis(20);
+
+/// Stops the daemon with signals after `stop` got no reply. Returns the exit code.
+pub fn stop(named: &DaemonPaths) -> u8 {
+    // The state path may be only a guess, so do not create a lock file.
+    let held = lock::lock_path(&named.state).exists().then(|| lock::lock_state(&named.state));
+    let Some(Ok(Lock::Held { pid: Some(holder) })) = held else { return exit::NO_DAEMON };
+    if let Some(pid) = hanging(named, Some(holder)) {
+        return match end_hanging(named, pid) {
+            true => print(&format!("{}; it was killed\n", silent(pid))),
+            false => fail(exit::SYSTEM, &format!("{}, and it cannot be killed", silent(pid))),
+        };
+    }
+    let Some(pid) = process(Some(holder)).filter(|_| has_lost_socket(holder, &named.control)) else {
+        return exit::NO_DAEMON;
+    };
+    let secs = END_MAX.as_secs();
+    if end(named, pid, Signal::TERM, END_MAX) {
+        return print(&format!("process {holder} had lost its control socket; stopped it with SIGTERM\n"));
+    }
+    if end_hanging(named, pid) {
+        return print(&format!("process {holder} ignored SIGTERM for {secs} s; it was killed\n"));
+    }
+    fail(exit::SYSTEM, &format!("process {holder} ignored SIGTERM for {secs} s, and it cannot be killed"))
+}
+
+/// Whether the process listens at `control`, even if the socket file was deleted. This excludes daemons that
+/// share the state but have another configuration or PID namespace.
+fn has_lost_socket(pid: u32, control: &Path) -> bool {
+    let namespace = |who: &str| fs::read_link(format!("/proc/{who}/ns/pid")).ok();
+    namespace(&pid.to_string()) == namespace("self")
+        && listens_at(pid).is_some_and(|place| Path::new(&place) == control)
+}
+
+/// Returns the daemon's pid and socket path if that path differs from the configured one.
+pub fn elsewhere(named: &DaemonPaths) -> Option<(u32, String)> {
+    let pid = lock::holder_of(&named.state)?;
+    let place = listens_at(pid).filter(|place| Path::new(place) != named.control)?;
+    Some((pid, place))
+}
+
+/// Returns the path of the process's listening socket, even if the file was deleted.
+fn listens_at(pid: u32) -> Option<String> {
+    let entries = fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
+    let links = entries.flatten().filter_map(|entry| fs::read_link(entry.path()).ok());
+    let inodes: Vec<String> = links
+        .filter_map(|link| Some(link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned()))
+        .collect();
+    let sockets = fs::read(format!("/proc/{pid}/net/unix")).ok()?;
+    // The columns are "Num RefCount Protocol Flags Type St Inode Path". Flag 00010000 marks a listener.
+    String::from_utf8_lossy(&sockets).lines().find_map(|line| {
+        let mut fields = line.split_ascii_whitespace();
+        let listens = fields.nth(3)? == "00010000";
+        let inode = fields.nth(2).filter(|inode| listens && inodes.iter().any(|own| own == inode))?;
+        Some(line.split_once(&format!(" {inode} "))?.1.to_owned())
+    })
+}
+
+/// Returns the daemon's pid if it is stuck and still holds the lock.
+pub fn hanging(named: &DaemonPaths, pid: Option<u32>) -> Option<Pid> {
+    for _ in 0..ANSWER_TRIES {
+        let asked = Instant::now();
+        match ping(named, ANSWER_MAX) {
+            Err(error) if is_silence(&error) => {
+                // A full backlog or an interruption fails early. Give the daemon its full time anyway.
+                thread::sleep(ANSWER_MAX.saturating_sub(asked.elapsed()));
+            }
+            // A daemon without a listener may be starting or stopping. Only silence counts as stuck.
+            _ => return None,
+        }
+    }
+    // The pid is missing if the lock file is damaged.
+    process(pid).filter(|&pid| still_holds(named, pid))
+}
+
+fn process(pid: Option<u32>) -> Option<Pid> {
+    pid.and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw)
+}
+
+/// A timed read fails with EINTR after this process was suspended (see signal(7)), so that is not a reply
+/// either.
+fn is_silence(error: &io::Error) -> bool {
+    use io::ErrorKind as Kind;
+    matches!(error.kind(), Kind::WouldBlock | Kind::TimedOut | Kind::Interrupted)
+}
+
+/// Whether `pid` holds the lock. Call this just before sending a signal, because pids are reused.
+pub fn still_holds(named: &DaemonPaths, pid: Pid) -> bool {
+    let pid = u32::try_from(pid.as_raw_pid()).ok();
+    matches!(lock::lock_state(&named.state), Ok(Lock::Held { pid: now }) if now == pid)
+}
+
+/// Kills the daemon and returns whether it is gone.
+pub fn end_hanging(named: &DaemonPaths, pid: Pid) -> bool {
+    end(named, pid, Signal::KILL, KILL_MAX)
+}
+
+fn end(named: &DaemonPaths, pid: Pid, signal: Signal, timeout: Duration) -> bool {
+    if still_holds(named, pid) {
+        let _ = rustix::process::kill_process(pid, signal);
+    }
+    let start = Instant::now();
+    while start.elapsed() < timeout {
+        // A new daemon may hold the lock by now.
+        if !still_holds(named, pid) {
+            return true;
+        }
+        thread::sleep(END_POLL);
+    }
+    false
+}
+
+pub fn silent(pid: Pid) -> String {
+    let (secs, pid) = (ANSWER_MAX.as_secs(), pid.as_raw_pid());
+    format!("the daemon (process {pid}) did not answer for {secs} s, {ANSWER_TRIES} times")
+}
+
+/// Whether a daemon responds in time.
+pub fn answers(named: &DaemonPaths, timeout: Duration) -> bool {
+    ping(named, timeout).is_ok_and(|answered| answered)
+}
+
+/// Returns false if the daemon closes the connection without replying.
+fn ping(named: &DaemonPaths, timeout: Duration) -> io::Result<bool> {
+    let mut socket = connect(&named.control)?;
+    socket.set_read_timeout(Some(timeout))?;
+    socket.set_write_timeout(Some(timeout))?;
+    socket.write_all(b"{\"cmd\":\"ping\"}\n")?;
+    socket.read(&mut [0]).map(|read| read > 0)
+}

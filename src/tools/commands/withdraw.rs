@@ -1,0 +1,218 @@
+//! `maint on`: starts maintenance and waits until the addresses are no longer published.
+//!
+//! The command cancels the maintenance if too few other servers would remain. When several servers enter
+//! maintenance at once, only the needed ones cancel. Among those still published, the last by name cancels
+//! first. All nodes agree on this because they see the same tags.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use super::client::{Failure, reply_to};
+use super::render;
+use crate::check::AppState;
+use crate::control::{Instance, Members, Request, Status, Switch, Why, WhyAddress, WhyJob};
+use crate::delivery::inputs::tag::{self, Hash, Tag};
+use crate::driver::os::console::print;
+use crate::driver::os::exit;
+use crate::membership::State;
+use crate::tags::Name;
+use crate::text::{duration, visible};
+
+/// Allows for gossip, the handler's debounce and one run. A write at Hetzner can take 17 s.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+/// The time for a simultaneous command on another node to become known here.
+const GOSSIP_DELAY: Duration = Duration::from_secs(1);
+const POLL: Duration = Duration::from_millis(50);
+/// For waits that may take an hour.
+const SLOW_POLL: Duration = Duration::from_millis(300);
+const CANCELLED: &str = ". The maintenance was cancelled; try again later";
+
+/// The scope of the maintenance. The defaults are all apps and this node.
+#[derive(Clone, Copy)]
+pub struct Withdrawn<'a> {
+    pub app: Option<&'a str>,
+    pub node: Option<&'a str>,
+}
+
+/// An address that is still published.
+struct Kept {
+    text: String,
+    /// Waiting longer would not help, and the maintenance would do harm.
+    should_cancel: bool,
+}
+
+/// Succeeds once the addresses are removed, so that `picored maint on && poweroff` is safe.
+pub fn withdraw(socket: &Path, request: &Request, what: Withdrawn<'_>) -> Result<u8, Failure> {
+    print(&render::done(&reply_to(socket, request)?.parse()?));
+    let Some(Kept { mut text, should_cancel }) = await_removal(socket, what, &[], WAIT_MAX)? else {
+        return Ok(exit::DONE);
+    };
+    if should_cancel {
+        cancel(socket, what)?;
+        text.push_str(CANCELLED);
+    }
+    Err(Failure::new(exit::REFUSED, text))
+}
+
+/// `maint on --wait`. If it fails, no reboot follows, so it leaves no maintenance behind.
+pub fn in_turn(socket: &Path, request: &Request, wait: Duration) -> Result<u8, Failure> {
+    let (start, mut printed) = (Instant::now(), String::new());
+    loop {
+        let reply = reply_to(socket, request)?;
+        let Some(waiting) = reply.value["waiting"].as_str().map(visible) else {
+            print(&render::done(&reply.parse()?));
+            break;
+        };
+        if start.elapsed() >= wait {
+            let text = format!("gave up after {}: {waiting}", duration(wait));
+            return Err(Failure::new(exit::REFUSED, text));
+        }
+        if waiting != printed {
+            printed = waiting.into_owned();
+            print(&format!("waiting: {printed}\n"));
+        }
+        std::thread::sleep(SLOW_POLL);
+    }
+    let app = if let Request::TakeTurn { app, .. } = request { app.clone() } else { None };
+    let patience = wait.saturating_sub(start.elapsed()).max(WAIT_MAX);
+    // A reboot takes nothing from an app that is down, even if min_up keeps its address.
+    let status: Status = reply_to(socket, &Request::Status { verbose: false })?.parse()?;
+    let down: Vec<String> =
+        status.overrides.into_iter().filter(|it| it.was_down).filter_map(|it| it.app).collect();
+    let failure = match await_removal(socket, Withdrawn { app: app.as_deref(), node: None }, &down, patience)
+    {
+        Ok(None) => return Ok(exit::DONE),
+        Ok(Some(kept)) => Failure::new(exit::REFUSED, kept.text),
+        Err(failure) => failure,
+    };
+    reply_to(socket, &Request::CancelTurn { app })?;
+    Err(Failure::new(failure.code, failure.text + CANCELLED))
+}
+
+fn await_removal(
+    socket: &Path,
+    what: Withdrawn<'_>,
+    except: &[String],
+    patience: Duration,
+) -> Result<Option<Kept>, Failure> {
+    let (start, mut waited, mut needed_since) = (Instant::now(), false, None);
+    loop {
+        let mut why: Why = reply_to(socket, &Request::Why { app: None })?.require("apps")?.parse()?;
+        why.apps.retain(|app| !except.contains(&app.name));
+        let node = what.node.unwrap_or(&why.node);
+        let Some((app, remaining)) = still_published(socket, &why, what.app, node)? else {
+            if waited {
+                print("no longer published\n");
+            }
+            return Ok(None);
+        };
+        let instances = instances(socket, app)?;
+        let another_cancels = instances.iter().any(|other| is_kept_in_maint(other) && *other.node > *node);
+        let is_needed = is_desired(remaining) && !another_cancels;
+        needed_since = is_needed.then(|| needed_since.unwrap_or_else(Instant::now));
+        if start.elapsed() >= patience || needed_since.is_some_and(|since| since.elapsed() >= GOSSIP_DELAY) {
+            let (address, reason) = (&remaining.address, why.waiting.as_ref().unwrap_or(&remaining.why));
+            let state = if remaining.shown == Some(true) { "is still" } else { "may still be" };
+            let text = format!("{address} {state} published: {reason} (see `picored why`)");
+            // The maintenance stays in force if the removal only waits for a handler, if the node has
+            // failed anyway, or if it is the app's only server.
+            let runs = instances.iter().any(|instance| instance.node == node && is_running(instance));
+            let is_blocked = is_desired(remaining) || (why.waiting.is_some() && runs);
+            let should_cancel = is_blocked && instances.iter().any(|other| other.node != node);
+            return Ok(Some(Kept { text: visible(&text).into_owned(), should_cancel }));
+        }
+        waited = true;
+        std::thread::sleep(if start.elapsed() < WAIT_MAX { POLL } else { SLOW_POLL });
+    }
+}
+
+/// Finds an app and an address of `node` that may still be published. Prefers one in the desired set.
+fn still_published<'a>(
+    socket: &Path,
+    why: &'a Why,
+    only_app: Option<&str>,
+    node: &str,
+) -> Result<Option<(&'a str, &'a WhyAddress)>, Failure> {
+    let mut found = None;
+    for app in why.apps.iter().filter(|app| only_app.is_none_or(|name| app.name == name)) {
+        let in_doubt = app.jobs.iter().any(is_in_doubt);
+        let mut own = app.addresses.iter().filter(|address| address.node == node);
+        let Some(address) = own.find(|address| address.shown != Some(false) || in_doubt) else { continue };
+        if app.jobs.is_empty() && !has_handler_elsewhere(socket, &app.name)? {
+            continue;
+        }
+        if app.jobs.is_empty() && !is_desired(address) {
+            let text = "this node has no handler for the app, so it cannot confirm that the address was \
+                 removed: run `picored why` on a node that has the handler";
+            return Err(Failure::new(exit::REFUSED, text.into()));
+        }
+        if found.is_none_or(|(_, earlier)| !is_desired(earlier)) {
+            found = Some((app.name.as_str(), address));
+        }
+    }
+    Ok(found)
+}
+
+/// Returns a warning if this node's address stays published although its app is forced down.
+/// Watches for [`GOSSIP_DELAY`], because another server may be forced down at the same moment.
+pub fn stays_published(socket: &Path, app: &str) -> Option<String> {
+    let start = Instant::now();
+    loop {
+        let why: Why = reply_to(socket, &Request::Why { app: Some(app.into()) }).ok()?.parse().ok()?;
+        let addresses = &why.apps.iter().find(|app| !app.jobs.is_empty())?.addresses;
+        if let Some(kept) = addresses.iter().find(|address| address.node == why.node && is_desired(address)) {
+            return Some(format!("{} stays published: {}", kept.address, visible(&kept.why)));
+        }
+        if start.elapsed() >= GOSSIP_DELAY {
+            return None;
+        }
+        std::thread::sleep(POLL);
+    }
+}
+
+/// Ends this maintenance and leaves the node's other overrides in place.
+fn cancel(socket: &Path, what: Withdrawn<'_>) -> Result<(), Failure> {
+    let [app, node] = [what.app, what.node].map(|name| name.map(str::to_owned));
+    let (by, reason, for_secs) = (None, None, None);
+    let request = Request::Maint { to: Switch::Off, exact: true, app, node, for_secs, reason, by };
+    match reply_to(socket, &request) {
+        // A refusal means that the maintenance has already ended.
+        Err(failure) if failure.code != exit::REFUSED => Err(failure),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the latest run is unfinished or failed, so that its effect is unknown.
+fn is_in_doubt(job: &WhyJob) -> bool {
+    let tags = job.records.iter().filter_map(|(node, record)| Some((Tag::parse(record)?, node)));
+    tags.max_by_key(|(tag, node)| (tag.number, *node)).is_some_and(|(tag, _)| tag.hash == Hash::Unknown)
+}
+
+/// Whether another node has a handler for the app: its record is among the tags.
+fn has_handler_elsewhere(socket: &Path, app: &str) -> Result<bool, Failure> {
+    let Members { members } = reply_to(socket, &Request::Members)?.require("members")?.parse()?;
+    let is_of_app = |name: &str| match Name::parse(name) {
+        Some(Name::Handler(key)) => tag::split_key(key).1 == Some(app),
+        _ => false,
+    };
+    Ok(members.iter().any(|member| member.tags.keys().any(|name| is_of_app(name))))
+}
+
+fn instances(socket: &Path, name: &str) -> Result<Vec<Instance>, Failure> {
+    let status: Status = reply_to(socket, &Request::Status { verbose: false })?.require("apps")?.parse()?;
+    Ok(status.apps.into_iter().find(|app| app.name == name).map(|app| app.instances).unwrap_or_default())
+}
+
+fn is_desired(address: &WhyAddress) -> bool {
+    address.publish == Some(true)
+}
+
+fn is_running(instance: &Instance) -> bool {
+    instance.member.known().is_some_and(State::is_running)
+}
+
+/// Whether a safety rule keeps a running instance published although it is in maintenance.
+fn is_kept_in_maint(instance: &Instance) -> bool {
+    let is_in_maint = instance.state == AppState::Maint || instance.withdrawn_by.is_some();
+    is_running(instance) && instance.published && is_in_maint
+}

@@ -1,0 +1,11 @@
+//! The code of all short-lived processes. The daemon runs none of it, so it may block, and need not be small.
+//!
+//! `scripts/dev/commands.ld` keeps it out of the daemon's resident memory. The functions that `cli` calls are
+//! `#[inline(never)]`, or the compiler would move them into `main`.
+
+pub mod commands;
+mod dns;
+mod exec_failure;
+mod history_files;
+mod users;
+pub mod workers;

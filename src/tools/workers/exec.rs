@@ -1,0 +1,168 @@
+//! `picored __exec [--check] [--user NAME] -- PROGRAM [ARGUMENT…]` is the trampoline. It does the setup that
+//! other daemons do between fork and exec, and then executes the program.
+//!
+//! All descriptors that picored opens are close-on-exec. Inherited ones, such as a shell's `3>file`, reach
+//! the child, because safe Rust cannot close them.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use rustix::fs::Mode;
+use rustix::process::{Signal, getuid};
+
+use crate::check::attempt::EXIT_NO_RESOURCES;
+use crate::check::https;
+use crate::driver::Failure;
+use crate::driver::children::EXEC;
+use crate::driver::disk::files;
+use crate::driver::net::lacks_resources;
+use crate::driver::os::console::fail;
+use crate::tools::exec_failure::{CANNOT_RUN, NOT_FOUND, TEMPORARY_FAILURE, cannot_run, is_temporary};
+use crate::tools::users::switch_user;
+
+/// Runs [`EXEC`]. Returns an exit code only if the program could not be executed.
+#[inline(never)]
+pub fn run(args: impl Iterator<Item = OsString>) -> u8 {
+    let (Ok(failure) | Err(failure)) = parse(args).map(|job| exec_program(&job));
+    fail(failure.code, &failure.text)
+}
+
+struct Job {
+    /// A check is killed when the daemon dies.
+    is_check: bool,
+    user: Option<OsString>,
+    argv: Vec<OsString>,
+}
+
+fn parse(mut args: impl Iterator<Item = OsString>) -> Result<Job, Failure> {
+    let (mut is_check, mut user) = (false, None);
+    loop {
+        match args.next() {
+            Some(arg) if arg == "--check" => is_check = true,
+            Some(arg) if arg == "--user" => user = args.next(),
+            Some(arg) if arg == "--" => break,
+            other => return Err(cannot_run(format!("{EXEC}: unexpected argument {other:?}"))),
+        }
+    }
+    Ok(Job { is_check, user, argv: args.collect() })
+}
+
+/// Executes the program. Returns only on failure.
+fn exec_program(job: &Job) -> Failure {
+    let Some((name, args)) = job.argv.split_first() else {
+        return cannot_run(format!("{EXEC}: no program given"));
+    };
+    // Fails only if we lead a session already, which is what we want.
+    let _ = rustix::process::setsid();
+    rustix::process::umask(Mode::from_raw_mode(0o077));
+    if let Err(error) = rustix::process::chdir("/") {
+        return cannot_run(format!("cannot change to /: {error}"));
+    }
+    reset_signals();
+    let program = match (name == https::PROGRAM).then(files::https_program) {
+        Some(Ok(program)) => program,
+        Some(Err(text)) => return Failure { code: NOT_FOUND, text },
+        None => find(Path::new(name)),
+    };
+    if getuid().is_root()
+        && program.exists()
+        && let Err(text) = files::check_program(&program)
+    {
+        return cannot_run(text);
+    }
+    let mut command = Command::new(&program);
+    command.args(args).arg0(name);
+    match switch_user(job.user.as_deref()) {
+        // A configured HOME takes precedence.
+        Ok(home) if std::env::var_os("HOME").is_none() => command.env("HOME", home),
+        Ok(_) => &mut command,
+        Err(failure) => return failure,
+    };
+    // Nothing would time out the check once the daemon is dead. This comes last, because changing the user
+    // clears the setting.
+    if job.is_check {
+        let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
+    }
+    let error = command.exec();
+    let failure = explain(&program, &error);
+    let code = if job.is_check && lacks_resources(&error) { EXIT_NO_RESOURCES } else { failure.code };
+    Failure { code, ..failure }
+}
+
+/// Whether the program's nearest existing directory is empty, like an unused mount point. Such a failure is
+/// retried, because the disk may be mounted later.
+fn may_be_unmounted(program: &Path) -> bool {
+    let mut folders = program.ancestors().skip(1).filter_map(|folder| std::fs::read_dir(folder).ok());
+    folders.next().is_some_and(|mut entries| entries.next().is_none())
+}
+
+fn explain(program: &Path, error: &io::Error) -> Failure {
+    let (code, why) = match error.kind() {
+        io::ErrorKind::NotFound if may_be_unmounted(program) => {
+            (TEMPORARY_FAILURE, "its directory is empty; is its disk mounted?")
+        }
+        io::ErrorKind::NotFound => (NOT_FOUND, "no such file, or its interpreter is missing"),
+        io::ErrorKind::PermissionDenied => (CANNOT_RUN, "not executable for this user"),
+        _ => (if is_temporary(error) { TEMPORARY_FAILURE } else { CANNOT_RUN }, &*error.to_string()),
+    };
+    let when = if code == TEMPORARY_FAILURE { " now" } else { "" };
+    Failure { code, text: format!("cannot run {}{when}: {why}", program.display()) }
+}
+
+/// Keeps the program from inheriting ignored signals, as under `nohup`.
+///
+/// Exec resets every signal that has a handler, so this installs handlers. [`Command::exec`] resets SIGPIPE.
+/// TERM is left out because a handler could swallow it before the exec, and the parent never ignores it.
+fn reset_signals() {
+    let fatal = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::ALARM];
+    let job_control = [Signal::CHILD, Signal::TSTP, Signal::TTIN, Signal::TTOU];
+    let signals = fatal.iter().chain(&job_control).map(|signal| signal.as_raw());
+    // The handlers must stay installed until the exec.
+    core::mem::forget(signal_hook_mio::v1_0::Signals::new(signals));
+}
+
+/// Searches PATH for a name without a slash.
+fn find(name: &Path) -> PathBuf {
+    if name.as_os_str().as_encoded_bytes().contains(&b'/') {
+        return name.to_owned();
+    }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let found =
+        std::env::split_paths(&path).map(|folder| folder.join(name)).find(|program| program.is_file());
+    found.unwrap_or_else(|| name.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A handler on a disk that is mounted late is retried. A handler that is not installed is left to other
+    /// nodes.
+    #[test]
+    fn a_program_under_an_empty_directory_is_a_temporary_failure() {
+        let disk = std::env::temp_dir().join(format!("picored-child-{}", std::process::id()));
+        let code = |program: &str| {
+            let program = disk.join(program);
+            // Not `exec`: even when it fails, it resets SIGPIPE for all tests in this process.
+            explain(&program, &Command::new(&program).status().unwrap_err()).code
+        };
+        assert_eq!(code("dns"), NOT_FOUND);
+        std::fs::create_dir(&disk).unwrap();
+        assert_eq!([code("dns"), code("handlers/dns")], [TEMPORARY_FAILURE; 2]);
+        std::fs::write(disk.join("mail"), "").unwrap();
+        assert_eq!([code("dns"), code("handlers/dns")], [NOT_FOUND; 2]);
+        std::fs::remove_dir_all(&disk).unwrap();
+    }
+
+    #[test]
+    fn options_end_at_two_dashes() {
+        let args = ["--user", "web", "--", "/bin/x", "--user", "y"].map(OsString::from);
+        let job = parse(args.into_iter()).expect("well-formed");
+        assert_eq!((job.is_check, job.user), (false, Some("web".into())));
+        assert_eq!(job.argv, ["/bin/x", "--user", "y"]);
+        assert!(parse(["x"].map(OsString::from).into_iter()).is_err());
+    }
+}

@@ -1,0 +1,119 @@
+//! `picored __store …`: reads and writes files for the daemon.
+
+use std::ffi::OsString;
+use std::io::{self, Read, Write};
+use std::os::unix::process::parent_id;
+use std::path::PathBuf;
+
+use rustix::process::Signal;
+
+use super::history;
+use crate::config::keys;
+use crate::driver::children::{KEYS, READ, SECRETS, TRY};
+use crate::driver::disk::paths::HISTORY;
+use crate::driver::disk::statefile::StateFile;
+use crate::driver::disk::{Disk, files, keyfile, lock};
+use crate::driver::log;
+use crate::driver::log::logfile::{LogFile, is_pipe};
+use crate::driver::log::logwriter::{self, LOG};
+use crate::driver::os::console::print;
+use crate::driver::tasks::control::{SOCKET, remove_file};
+use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
+
+/// Performs a file operation for the daemon, whose event loop must not block on a disk.
+#[inline(never)]
+pub fn run(mut args: impl Iterator<Item = OsString>) -> u8 {
+    // Do not receive the terminal's signals.
+    let _ = rustix::process::setsid();
+    // Finish the write even if a shutdown signals all processes at once. Catching XFSZ turns a file size
+    // limit into an ordinary write error.
+    let ends = [Signal::TERM, Signal::INT, Signal::HUP, Signal::XFSZ].map(Signal::as_raw);
+    core::mem::forget(signal_hook_mio::v1_0::Signals::new(ends));
+    let first = args.next().unwrap_or_default();
+    match first.to_str() {
+        Some(LOG) => logwriter::run(args),
+        Some(SOCKET) => remove_file(args),
+        Some(TRY) => try_file(args),
+        Some(READ) => return read(args),
+        Some(SECRETS) => {
+            let path = args.next().unwrap_or_default();
+            let mut disk = Disk::Noted(Vec::new());
+            let _ = disk.ask(|| files::read_secret(&path.to_string_lossy()));
+            return print_notes(disk);
+        }
+        Some(HISTORY) => return history::run(args),
+        Some(KEYS) => return write_keys(args),
+        _ => return store_state([first].into_iter().chain(args)),
+    }
+    0
+}
+
+/// Opens `log FILE` or `state FILE` as the daemon will, to find out whether that blocks.
+fn try_file(mut args: impl Iterator<Item = OsString>) {
+    let (what, path) = (args.next(), PathBuf::from(args.next().unwrap_or_default()));
+    match what {
+        Some(what) if what == LOG && is_pipe(&path) => {} // closing it would end its reader
+        Some(what) if what == LOG => drop(LogFile::open(&path, u64::MAX)),
+        _ => lock::try_file(&path),
+    }
+}
+
+/// Loads the configuration and prints the result of each disk access. The arguments are `FILE LOG`.
+fn read(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let mut disk = Disk::Noted(Vec::new());
+    let path = PathBuf::from(args.next().unwrap_or_default());
+    if let Ok(config) = files::load_from(&path, &mut disk) {
+        let opened = args.next().unwrap_or_default();
+        let _ = log::try_file(config.log.file.as_deref(), &opened.to_string_lossy(), &mut disk);
+    }
+    print_notes(disk)
+}
+
+fn print_notes(disk: Disk) -> u8 {
+    match disk {
+        Disk::Noted(notes) if io::stdout().write_all(&notes).is_ok() => 0,
+        _ => 1,
+    }
+}
+
+/// Writes the key file `FILE`. Standard input holds the new keys, a NUL and the expected old keys.
+fn write_keys(mut args: impl Iterator<Item = OsString>) -> u8 {
+    let mut text = String::new();
+    let _ = io::stdin().take(CONFIG_FILE_MAX as u64).read_to_string(&mut text);
+    let Some((keys, known)) = text.split_once('\0') else { return 1 };
+    // `parse_file` rejects an empty list.
+    let ring = |text| keys::parse_file(text).unwrap_or_default();
+    let path = PathBuf::from(args.next().unwrap_or_default());
+    report_write(keyfile::write(&path, &ring(keys), &ring(known)))
+}
+
+/// Prints the warning or error of a write and returns the exit code.
+fn report_write(written: Result<Option<String>, String>) -> u8 {
+    let (message, code) = match written {
+        Ok(warning) => (warning.unwrap_or_default(), 0),
+        Err(why) => (why, 1),
+    };
+    if !message.is_empty() {
+        print(&(message + "\n"));
+    }
+    code
+}
+
+/// Writes the state file: `DAEMON LENGTH UNREAD PATH`, and the state on standard input.
+fn store_state(mut args: impl Iterator<Item = OsString>) -> u8 {
+    // Die with the daemon, so that this process cannot overwrite its successor's state.
+    let _ = rustix::process::set_parent_process_death_signal(Some(Signal::KILL));
+    let mut word = || args.next().unwrap_or_default();
+    // The daemon may have died before the call above.
+    if *parent_id().to_string() != *word() {
+        return 1;
+    }
+    let (length, unread, path) = (word(), word() == "true", word());
+    let mut text = String::new();
+    let _ = io::stdin().take(STATE_FILE_MAX as u64 + 1).read_to_string(&mut text);
+    // Keep the old state if the input is incomplete.
+    if *text.len().to_string() != *length.to_string_lossy() {
+        return 1;
+    }
+    report_write(StateFile::found(path.into(), unread).write(&text))
+}
