@@ -154,7 +154,7 @@ impl Cluster {
         self.watch(&format!("upgrading n{n}"));
     }
 
-    /// Follows "Go back" in `etc/docs/running.md`.
+    /// Follows "Go back" in `etc/docs/upgrading.md`.
     fn downgrade(&mut self, n: u8) {
         let (was_runner, needs_format1) = (n == self.world.runner(), self.version == "0.1");
         self.command(n, &["stop"]);
