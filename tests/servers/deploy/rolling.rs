@@ -30,12 +30,7 @@ fn a_release_in_turn_fails_no_request_and_a_failure_stops_it() {
 
     desk.run("cd; python3 /srv/picored/tests/servers/deploy/visitors.py >requests 2>&1 &");
     deploy(desk, &format!("--run '{RELEASE}'"));
-    let requests = desk.run("pkill python3 && cat ~/requests");
-    println!("{} requests", requests.lines().count());
-    assert!(
-        requests.lines().count() > 300 && requests.lines().all(|line| line.ends_with(" OK")),
-        "{requests}"
-    );
+    no_request_has_failed(&net);
     assert!(have("released") == [true; 3] && dns(desk) == ADDRESSES);
 
     for (command, why) in [("touch /run/tried; exit 3", "exit 3"), ("nginx -s stop", "connection refused")] {
@@ -49,6 +44,20 @@ fn a_release_in_turn_fails_no_request_and_a_failure_stops_it() {
     net.at("fra1").run("chmod 755 /usr/local/sbin/reboot");
     deploy(desk, "--skip nyc1,par1 --drain 1s --run 'nginx && /usr/local/sbin/reboot'");
     assert!(have("rebooted") == [true, false, false] && dns(desk) == ADDRESSES);
+}
+
+fn no_request_has_failed(net: &Net) {
+    let desk = net.at("desk");
+    let was_running = desk.try_run("pkill python3");
+    let requests = desk.run("cat ~/requests");
+    let count = requests.lines().count();
+    let failures: Vec<_> = requests.lines().filter(|line| !line.ends_with(" OK")).collect();
+    println!("{count} requests");
+
+    let logs = SERVERS.map(|name| format!("{name}:\n{}", net.at(name).run("cat /var/log/picored.log")));
+    assert!(failures.is_empty(), "the client reports:\n{}\n{}", failures.join("\n"), logs.concat());
+    assert!(was_running, "the client was killed after {:?}", requests.lines().last());
+    assert!(count > 300, "only {count} requests");
 }
 
 /// The handlers for providers have no `DNS_SERVER`. A hundred addresses do not fit into a datagram.
