@@ -37,3 +37,7 @@ pub mod daemon;
 pub mod tools;
 // layer 14
 pub mod cli;
+
+#[cfg(test)]
+#[path = "../tests/support/skip.rs"]
+mod skip;

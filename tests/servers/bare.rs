@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::machines::{Machine, Net, wait_for};
-use crate::support::skip;
+use crate::support::{skip, skip_even_in_ci};
 
 /// What PICORED_STATIC names, or what `make static` built.
 pub fn program() -> Option<PathBuf> {
@@ -79,7 +79,7 @@ fn the_aarch64_build_runs_or_reports_what_is_missing() {
     if !built.status.success() {
         let said = String::from_utf8_lossy(&built.stderr);
         assert!(said.contains("rustup target add aarch64-unknown-linux-musl"), "{said}");
-        return;
+        return skip_even_in_ci("the build for ARM needs: rustup target add aarch64-unknown-linux-musl");
     }
     let program = root.join("target/static/picored-aarch64");
     let bytes = fs::read(&program).expect("it was just built");

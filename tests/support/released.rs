@@ -1,8 +1,9 @@
 //! The programs of the released versions.
 
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use super::skip::skip_even_in_ci;
 
 /// Returns the released program, or `None` if this tree lacks its commit. That is no failure even in CI, which may
 /// use a shallow clone.
@@ -11,9 +12,7 @@ pub fn released(version: &str) -> Option<PathBuf> {
     let output = Command::new(script).arg(version).output().expect("the script exists");
     let error = String::from_utf8_lossy(&output.stderr);
     if output.status.code() == Some(3) {
-        // Unlike `eprintln!`, this bypasses the test harness, which hides the output of passing tests.
-        let notice = format!("\n*** SKIPPED: no upgrade scenarios: {} ***\n\n", error.trim());
-        drop(io::stderr().write_all(notice.as_bytes()));
+        skip_even_in_ci(error.trim());
         return None;
     }
     assert!(output.status.success(), "scripts/dev/released failed:\n{error}");

@@ -510,7 +510,7 @@ mod tests {
     #[test]
     fn root_refuses_a_script_that_sources_a_writable_file() {
         if !rustix::process::geteuid().is_root() {
-            return; // the test needs files that root owns
+            return crate::skip::skip("only root can make files that root owns");
         }
         let folder = Folder::new();
         let script = "#!/bin/sh\nlib=${0%/*}/dns-api-2.sh\n. \"$lib\"\n. /none/there.sh\n";

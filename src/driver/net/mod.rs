@@ -338,7 +338,9 @@ pub mod tests {
 
     #[test]
     fn a_dual_stack_socket_speaks_with_ipv4_peers() {
-        let Ok(mut sockets) = Sockets::bind(&[addr("[::]:0")]) else { return }; // a machine without IPv6
+        let Ok(mut sockets) = Sockets::bind(&[addr("[::]:0")]) else {
+            return crate::skip::skip("this machine has no IPv6");
+        };
         let peer = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         sockets.send(b"hello", peer.local_addr().unwrap()).unwrap();
         let mut buf = [0; 8];

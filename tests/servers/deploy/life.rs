@@ -1,13 +1,12 @@
 //! A cluster's life, in which the operator uses only the file and `scripts/deploy`.
 
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::machines::{Machine, Net, wait_for, wait_up_to};
 use crate::site::{ADDRESSES, DEPLOY, NODES, THREE, deploy, dns, edit, init, new_dns_key, with_bind};
+use crate::support;
 
 /// The released version is built without picored-https.
 const SITE: &str = "http://www.example.com:8080/";
@@ -67,13 +66,8 @@ fn retiring_a_dead_majority_gives_the_last_server_its_quorum_back() {
 
 /// Returns the option that installs version 0.3. A shallow clone does not have that, and begins with this version.
 fn released(desk: &Machine) -> &'static str {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/dev/released");
-    let built = Command::new(script).arg("0.3").output().expect("it starts");
-    if built.status.code() == Some(3) {
-        println!("*** SKIPPED: the upgrade by deploy, because this tree does not have version 0.3");
-        return "";
-    }
-    desk.show(Path::new(String::from_utf8_lossy(&built.stdout).trim()), "/srv/released");
+    let Some(program) = support::released("0.3") else { return "" };
+    desk.show(&program, "/srv/released");
     "--program /srv/released"
 }
 
