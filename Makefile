@@ -44,7 +44,7 @@ soak: ## run twenty servers under random faults (MINUTES=60)
 
 supervision: ## test picored under cron, systemd, runit, s6 and OpenRC
 	@scripts/dev/setup test
-	@cargo test --locked --test supervision -- --test-threads=24
+	@cargo test --locked --test supervision -- --test-threads=$$((12 * $$(nproc)))
 
 check: ## check formatting and lint Rust, shell and Python; run it before every commit
 	@scripts/dev/setup check

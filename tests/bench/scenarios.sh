@@ -16,8 +16,11 @@ run_tests() { # TARGET VARIABLE ARGUMENTS
     shift 2
     : >"$results"
     export "$variable=$results"
-    # The tests mostly wait, so run many more of them than there are cores.
-    cargo test --locked --test "$target" -- --test-threads="${THREADS:-8}" "$@"
+    # The tests mostly wait, so each core runs several. Many more than four cores' worth would fill the kernel's table of
+    # neighbours, which all network namespaces share.
+    cores=$(nproc)
+    threads=$((${TESTS_PER_CORE:-4} * (cores < 4 ? cores : 4)))
+    cargo test --locked --test "$target" -- --test-threads="${THREADS:-$threads}" "$@"
     code=$?
     # Every test that started has a row.
     cargo test --quiet --locked --test "$target" -- --list --format terse "$@" 2>/dev/null |

@@ -37,23 +37,14 @@ pub fn events(log: &str) -> Vec<Value> {
         .collect()
 }
 
-/// Builds the program, once per test run. An error is what `go` said.
+/// Builds the program, once per test run. An error is what the build said.
 pub fn program() -> Result<&'static Path, &'static str> {
     static PROGRAM: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     let built = PROGRAM.get_or_init(|| {
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
-        let program = folder.join("interop-peer");
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/namespaces/memberlist/main.go");
-        let output = Command::new("go")
-            .args(["build", "-o"])
-            .arg(&program)
-            .arg(source)
-            .envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode"), ("GOFLAGS", "")])
-            .env("GOCACHE", folder.join("go-cache"))
-            .output()
-            .map_err(|e| format!("go: {e}"))?;
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/namespaces/memberlist/build");
+        let output = Command::new(script).output().expect("the script exists");
         match output.status.success() {
-            true => Ok(program),
+            true => Ok(String::from_utf8_lossy(&output.stdout).trim().into()),
             false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
         }
     });
