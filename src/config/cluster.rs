@@ -2,10 +2,13 @@
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use super::field::Field;
 use super::file::{Kind, Spot};
 use super::lists::node_names;
 use super::report::{Report, quoted};
+use super::schema::top::{self, Peers, Top};
 use super::section::Section;
+use super::setting::Text;
 use super::{Reader, address, keys, profile};
 use crate::collections::sorted_map::SortedMap;
 use crate::membership::{Cidr, Config, Target};
@@ -13,29 +16,32 @@ use crate::membership::{Cidr, Config, Target};
 /// `bind` and `advertise`.
 type Addresses = (Vec<SocketAddr>, Option<SocketAddr>);
 
-pub fn addresses(report: &mut Report, root: &Section<'_>) -> Addresses {
+pub fn addresses(report: &mut Report, root: &Section<'_, Top>) -> Addresses {
     let any = |ip: IpAddr| SocketAddr::new(ip, address::GOSSIP_PORT);
     let dual_stack = vec![any(Ipv6Addr::UNSPECIFIED.into()), any(Ipv4Addr::UNSPECIFIED.into())];
-    let bind = socket(report, root, "bind", address::GOSSIP_PORT).map_or(dual_stack, |addr| vec![addr]);
+    let bind =
+        socket(report, root.field(&top::BIND), address::GOSSIP_PORT).map_or(dual_stack, |addr| vec![addr]);
     let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
-    let Some(advertise) = socket(report, root, "advertise", port) else {
+    let Some(advertise) = socket(report, root.field(&top::ADVERTISE), port) else {
         // A specific `bind` address is the default for `advertise`.
         let specific = bind.first().copied().filter(|addr| !addr.ip().is_unspecified());
         return (bind, specific);
     };
     if advertise.ip().is_unspecified() || advertise.ip().is_multicast() {
-        root.reject(report, "advertise", &format!("{} is not the address of a host", advertise.ip()));
+        root.field(&top::ADVERTISE)
+            .reject(report, &format!("{} is not the address of a host", advertise.ip()));
     } else if advertise.is_ipv6() && bind.iter().all(SocketAddr::is_ipv4) {
-        root.reject(report, "advertise", "is an IPv6 address, but \"bind\" listens on IPv4 only");
+        root.field(&top::ADVERTISE).reject(report, "is an IPv6 address, but \"bind\" listens on IPv4 only");
     }
     (bind, Some(advertise))
 }
 
-fn socket(report: &mut Report, root: &Section<'_>, name: &str, default_port: u16) -> Option<SocketAddr> {
-    let text = root.text(report, name)?;
-    note_unclear(report, &root.spot(name)?, text);
-    root.parsed(report, name, address::socket(text, default_port))
-        .inspect(|addr| report.show(name, address::show_addr(addr)))
+fn socket(report: &mut Report, field: Field<'_, '_, Option<Text>>, default_port: u16) -> Option<SocketAddr> {
+    let text = field.get(report)?;
+    note_unclear(report, field.spot()?, text);
+    field
+        .parsed(report, address::socket(text, default_port))
+        .inspect(|addr| report.show(field.key, address::show_addr(addr)))
 }
 
 fn note_unclear(report: &mut Report, spot: &Spot<'_>, text: &str) {
@@ -45,47 +51,55 @@ fn note_unclear(report: &mut Report, spot: &Spot<'_>, text: &str) {
 }
 
 /// Reads the settings of the membership layer. [`own`] adds the address.
-pub fn read(report: &mut Report, root: &Section<'_>, reader: &mut Reader<'_>) -> Config {
+pub fn read(report: &mut Report, root: &Section<'_, Top>, reader: &mut Reader<'_>) -> Config {
     let keys = keys::read(report, root, reader);
-    root.flag(report, "insecure");
-    match root.is_set("keys") || root.is_set("keys_file") {
-        true => report.hide("insecure"),
-        false => report.show("insecure", true),
+    root.get(&top::INSECURE, report);
+    match root.is_set(&top::KEYS) || root.is_set(&top::KEYS_FILE) {
+        true => report.hide(&top::INSECURE),
+        false => report.show(&top::INSECURE, true),
     }
     let allow = allow(report, root);
-    let join = if root.is_set("join") { join(report, root, &allow) } else { reader.nodes.join() };
-    if let Some(spot) = root.spot("allow").filter(|_| !root.is_set("join")) {
-        join.iter().for_each(|target| check_allowed(report, &spot, target, &allow));
+    let join = if root.is_set(&top::JOIN) { join(report, root, &allow) } else { reader.nodes.join() };
+    if let Some(spot) = root.spot(&top::ALLOW).filter(|_| !root.is_set(&top::JOIN)) {
+        join.iter().for_each(|target| check_allowed(report, spot, target, &allow));
     }
-    report.show_list("join", join.iter().map(address::show_target));
-    report.show("node", reader.name);
+    report.show_list(&top::JOIN, join.iter().map(address::show_target));
+    report.show(&top::NODE, reader.name);
     Config {
-        cluster: name(report, root, "cluster"),
+        cluster: name(report, root),
         advertise: (Ipv6Addr::UNSPECIFIED, 0).into(),
         label: label(report, root),
         keys,
-        delegate_versions: if root.word(report, "peers") == "memberlist" { [0, 0, 0] } else { [2, 5, 5] },
+        delegate_versions: match root.get(&top::PEERS, report) {
+            Peers::Serf => [2, 5, 5],
+            Peers::Memberlist => [0, 0, 0],
+        },
         timing: profile::read(report, root),
         join,
         members: members(report, root, reader),
         node: reader.name.into(),
         allow,
-        forget_after: root.duration(report, "forget_after"),
+        forget_after: root.get(&top::FORGET_AFTER, report),
     }
 }
 
 /// Reads one node's `bind` and `advertise`, for which `nodes` may supply a default.
-pub fn own(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>, config: &mut Config) -> Addresses {
+pub fn own(
+    report: &mut Report,
+    root: &Section<'_, Top>,
+    reader: &Reader<'_>,
+    config: &mut Config,
+) -> Addresses {
     let (bind, mut advertise) = addresses(report, root);
-    let keys_given = root.is_set("keys") || root.is_set("keys_file");
-    let insecure = root.flag(&mut Report::default(), "insecure");
+    let keys_given = root.is_set(&top::KEYS) || root.is_set(&top::KEYS_FILE);
+    let insecure = root.get(&top::INSECURE, &mut Report::default());
     // Avoid a follow-up error if `bind` or `insecure` is itself invalid.
-    let readable = (!root.is_set("bind") || bind.len() == 1)
-        && root.spot("insecure").is_none_or(|spot| matches!(spot.value.kind, Kind::Bool(_)));
+    let readable = (!root.is_set(&top::BIND) || bind.len() == 1)
+        && root.spot(&top::INSECURE).is_none_or(|spot| matches!(spot.value.kind, Kind::Bool(_)));
     if readable && !keys_given && !insecure && bind.iter().any(|addr| !addr.ip().is_loopback()) {
-        match root.spot("bind") {
-            Some(spot) => report.at(&spot, NO_KEYS),
-            None => report.problem(root.at, "keys_file", NO_KEYS),
+        match root.spot(&top::BIND) {
+            Some(spot) => report.at(spot, NO_KEYS),
+            None => report.problem(root.at, top::KEYS_FILE.name(), NO_KEYS),
         }
     }
     let port = bind.first().map_or(address::GOSSIP_PORT, SocketAddr::port);
@@ -97,13 +111,14 @@ pub fn own(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>, config:
         let is_heard = |addr: &SocketAddr| addr.is_ipv4() || unspecified.is_ipv6();
         advertise = reader.entry.and_then(|entry| entry.joined_at(&config.join, port)).filter(is_heard);
     }
-    advertise.iter().for_each(|addr| report.show("advertise", address::show_addr(addr)));
+    advertise.iter().for_each(|addr| report.show(&top::ADVERTISE, address::show_addr(addr)));
     let is_own = |target: &Target| match target {
         Target::Addr(addr) => advertise == Some(*addr),
         Target::Name { host, .. } => host.eq_ignore_ascii_case(reader.name),
     };
     if !config.join.is_empty() && config.join.iter().all(is_own) {
-        root.warn(report, "join", "lists only this server, so it cannot find the others; list all servers");
+        root.field(&top::JOIN)
+            .warn(report, "lists only this server, so it cannot find the others; list all servers");
     }
     config.advertise = advertise.unwrap_or(SocketAddr::new(unspecified, port));
     (bind, advertise)
@@ -113,40 +128,39 @@ const NO_KEYS: &str = "the address is not loopback and there are no keys, so any
      \"keys\" (`picored keygen` makes one), or \"insecure\": true";
 
 /// The value of `node`, or else the host name.
-pub fn node<'a>(report: &mut Report, root: &Section<'a>, host_name: &'a str) -> &'a str {
-    let node = root.text(report, "node");
+pub fn node<'a>(report: &mut Report, root: &Section<'a, Top>, host_name: &'a str) -> &'a str {
+    let node = root.get(&top::NODE, report);
     match address::node_name(node.unwrap_or(host_name)) {
-        Err(why) if node.is_some() => root.reject(report, "node", &why),
-        Err(why) if !root.is_set("node") => {
-            report.problem(root.at, "node", format!("the host name {why}; set \"node\""))
+        Err(why) if node.is_some() => root.field(&top::NODE).reject(report, &why),
+        Err(why) if !root.is_set(&top::NODE) => {
+            report.problem(root.at, top::NODE.name(), format!("the host name {why}; set \"node\""))
         }
         _ => {}
     }
     node.unwrap_or(host_name)
 }
 
-/// Reads a name that becomes a tag's value. It may contain the characters of node names and `_`.
-fn name(report: &mut Report, root: &Section<'_>, key: &str) -> Box<str> {
-    let name = root.text_or_default(report, key);
+/// Reads the cluster's name, which becomes a tag's value. It may contain the characters of node names and `_`.
+fn name(report: &mut Report, root: &Section<'_, Top>) -> Box<str> {
+    let name = root.get(&top::CLUSTER, report);
     if address::plain_name(&name.replace('.', "-")).is_err() {
-        root.reject(report, key, "may contain letters, digits, -, _ and . only, at most 64");
+        root.field(&top::CLUSTER).reject(report, "may contain letters, digits, -, _ and . only, at most 64");
     }
     name
 }
 
-fn label(report: &mut Report, root: &Section<'_>) -> Box<[u8]> {
-    let spot = root.spot("label").filter(|spot| spot.value.text() != Some(""));
-    let label =
-        spot.and_then(|spot| spot.text(report, root.key("label").of.length_max())).unwrap_or_default();
-    report.show("label", label);
+fn label(report: &mut Report, root: &Section<'_, Top>) -> Box<[u8]> {
+    let spot = root.spot(&top::LABEL).filter(|spot| spot.value.text() != Some(""));
+    let label = spot.and_then(|spot| spot.text(report, top::LABEL.of.length_max())).unwrap_or_default();
+    report.show(&top::LABEL, label);
     label.as_bytes().into()
 }
 
-fn join(report: &mut Report, root: &Section<'_>, allow: &[Cidr]) -> Vec<Target> {
+fn join(report: &mut Report, root: &Section<'_, Top>, allow: &[Cidr]) -> Vec<Target> {
     let mut targets = Vec::new();
     let mut seen = SortedMap::default();
     let mut hosts: SortedMap<(String, u16), Box<str>> = SortedMap::default();
-    for (text, spot) in root.texts(report, "join", "entries") {
+    for (text, spot) in root.field(&top::JOIN).texts(report, "entries") {
         note_unclear(report, &spot, text);
         let Some(target) = report.ok(&spot, address::join_target(text)) else { continue };
         if seen.get(&target).is_some() {
@@ -181,8 +195,8 @@ fn check_allowed(report: &mut Report, spot: &Spot<'_>, target: &Target, allow: &
     }
 }
 
-fn members(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec<Box<str>> {
-    let mut names = node_names(report, root, "members");
+fn members(report: &mut Report, root: &Section<'_, Top>, reader: &Reader<'_>) -> Vec<Box<str>> {
+    let mut names = node_names(report, root.field(&top::MEMBERS));
     names.retain(|name| reader.nodes.find(name).is_none());
     names.extend(reader.nodes.names().map(Into::into));
     let node = reader.name;
@@ -194,15 +208,16 @@ fn members(report: &mut Report, root: &Section<'_>, reader: &Reader<'_>) -> Vec<
                 quoted(name)
             )
         });
-        root.warn(report, "members", &format!("this node, {}, is not in the list{meant}", quoted(node)));
+        root.field(&top::MEMBERS)
+            .warn(report, &format!("this node, {}, is not in the list{meant}", quoted(node)));
     }
-    report.show_list("members", &names);
+    report.show_list(&top::MEMBERS, &names);
     names
 }
 
-fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
+fn allow(report: &mut Report, root: &Section<'_, Top>) -> Vec<Cidr> {
     let mut networks = Vec::new();
-    for (text, spot) in root.texts(report, "allow", "entries") {
+    for (text, spot) in root.field(&top::ALLOW).texts(report, "entries") {
         note_unclear(report, &spot, text);
         let Some(network) = report.ok(&spot, address::cidr(text)) else { continue };
         if network.addr.is_unspecified() && network.prefix != 0 && !text.contains('/') {
@@ -210,12 +225,12 @@ fn allow(report: &mut Report, root: &Section<'_>) -> Vec<Cidr> {
         }
         networks.push(network);
     }
-    if root.is_empty_list("allow") {
-        root.reject(report, "allow", "is an empty list; leave it out to allow all sources");
+    if root.field(&top::ALLOW).is_empty_list() {
+        root.field(&top::ALLOW).reject(report, "is an empty list; leave it out to allow all sources");
     }
     if !networks.is_empty() {
         let shown = networks.iter().map(|network| format!("{}/{}", network.addr, network.prefix));
-        report.show_list("allow", shown);
+        report.show_list(&top::ALLOW, shown);
     }
     networks
 }

@@ -2,13 +2,14 @@
 
 use super::ReadSecret;
 use super::report::Report;
+use super::schema::handler::{self, Handler};
 use super::section::Section;
 use crate::delivery::inputs::env_file::{self, Variables, check_name};
 
 /// Reads `env`.
-pub fn variables(report: &mut Report, section: &Section<'_>) -> Variables {
+pub fn variables(report: &mut Report, section: &Section<'_, Handler>) -> Variables {
     let mut variables = Variables::new();
-    for (name, at, spot) in section.map(report, "env") {
+    for (name, at, spot) in section.field(&handler::ENV).members(report) {
         if let Err(why) = check_name(name) {
             report.problem(at, &spot.path, why);
         }
@@ -18,12 +19,18 @@ pub fn variables(report: &mut Report, section: &Section<'_>) -> Variables {
 }
 
 /// Reads the file that `env_file` names.
-pub fn secrets(report: &mut Report, section: &Section<'_>, read_secret: ReadSecret<'_>) -> Variables {
-    let (Some(path), Some(spot)) = (section.text(report, "env_file"), section.spot("env_file")) else {
+pub fn secrets(
+    report: &mut Report,
+    section: &Section<'_, Handler>,
+    read_secret: ReadSecret<'_>,
+) -> Variables {
+    let (Some(path), Some(spot)) =
+        (section.get(&handler::ENV_FILE, report), section.spot(&handler::ENV_FILE))
+    else {
         return Variables::new();
     };
-    let found = env_file::read(&report.ok(&spot, read_secret(path)).unwrap_or_default());
-    found.wrong.into_iter().for_each(|why| report.at(&spot, why));
-    found.notes.into_iter().for_each(|why| report.warn(&spot, why));
+    let found = env_file::read(&report.ok(spot, read_secret(path)).unwrap_or_default());
+    found.wrong.into_iter().for_each(|why| report.at(spot, why));
+    found.notes.into_iter().for_each(|why| report.warn(spot, why));
     found.variables
 }

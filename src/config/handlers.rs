@@ -4,9 +4,12 @@ use core::time::Duration;
 
 use super::apps::argv;
 use super::file::{Kind, Spot};
+use super::key::Variant;
 use super::report::{Report, quoted};
-use super::schema::HANDLER;
-use super::section::{Section, word};
+use super::schema::handler::{self, Handler};
+use super::schema::safety::Quorum;
+use super::schema::top::{self, Top};
+use super::section::Section;
 use super::{ReadSecret, address, environment};
 use crate::agent::AppConfig;
 use crate::delivery::{Config, EventKind, MemberEvent, Mode, Place, Where};
@@ -15,17 +18,17 @@ use crate::encoding::names::Named;
 /// All handlers, sorted by name.
 pub fn read(
     report: &mut Report,
-    root: &Section<'_>,
+    root: &Section<'_, Top>,
     apps: &[AppConfig],
     read_secret: ReadSecret<'_>,
 ) -> Vec<Config> {
     let mut read = Vec::new();
-    for (name, at, spot) in &root.map(report, "handlers") {
+    for (name, at, spot) in &root.field(&top::HANDLERS).members(report) {
         if let Err(why) = address::plain_name(name) {
             report.problem(*at, &spot.path, why);
         }
-        let mut section = Section::open(report, spot, HANDLER);
-        if !section.is_set("run") && matches!(spot.value.kind, Kind::Object(_)) {
+        let mut section = Section::<Handler>::open(report, spot);
+        if !section.is_set(&handler::RUN) && matches!(spot.value.kind, Kind::Object(_)) {
             report.at(spot, "has no \"run\": the program and its arguments as a list");
         }
         read.push(report.nested(name, |report| handler(report, name, &mut section, apps, read_secret)));
@@ -37,52 +40,53 @@ pub fn read(
 fn handler(
     report: &mut Report,
     name: &str,
-    section: &mut Section<'_>,
+    section: &mut Section<'_, Handler>,
     apps: &[AppConfig],
     read_secret: ReadSecret<'_>,
 ) -> Config {
-    section.variant = section.word(report, "mode");
-    let mode = Mode::parse(section.variant).unwrap_or(Mode::Sync);
+    let mode = section.get(&handler::MODE, report);
+    section.use_defaults_of(mode);
     let (events, member_events) = events(report, section, mode);
     let place = place(report, section, mode);
-    if place == Place::One && !section.is_set("quorum") && is_silent_alone(&events) {
+    if place == Place::One && !section.is_set(&handler::QUORUM) && is_silent_alone(&events) {
         let text = "is not set, so if one of two servers dies, the other sends no alert; set \"off\" if this \
              handler only notifies people, or \"auto\" if it changes something, such as a floating IP";
-        report.note(section.at, &section.path_of("quorum"), text);
+        report.note(section.at, &section.field(&handler::QUORUM).path(), text);
     }
     let env = environment::variables(report, section);
     let secrets = environment::secrets(report, section, read_secret);
-    let debounce = section.duration(report, "debounce");
-    let resync = section.duration(report, "resync");
+    let debounce = section.get(&handler::DEBOUNCE, report);
+    let resync = section.get(&handler::RESYNC, report);
     let mut config = Config {
         name: name.into(),
-        run: argv(report, section, "run").unwrap_or_default(),
+        run: argv(report, section.field(&handler::RUN)).unwrap_or_default(),
         mode,
         apps: app_names(report, section, apps, mode),
         place,
         events,
         member_events,
         // The default of a fence is short, because a slower run would leave the door open between renewals.
-        timeout: section.duration(report, "timeout"),
+        timeout: section.get(&handler::TIMEOUT, report),
         debounce,
-        removal_debounce: if section.is_set("debounce") { debounce } else { Duration::ZERO },
-        spacing: section.duration(report, "spacing"),
-        min_interval: section.duration(report, "min_interval"),
+        removal_debounce: if section.is_set(&handler::DEBOUNCE) { debounce } else { Duration::ZERO },
+        spacing: section.get(&handler::SPACING, report),
+        min_interval: section.get(&handler::MIN_INTERVAL, report),
         resync,
-        later_half_resync: if section.is_set("resync") { resync } else { resync * 3 / 2 },
-        remind: section.configured_duration(report, "remind"),
-        group: section.configured_duration(report, "group"),
-        after: section.duration(report, "after"),
-        retest: (section.is_set("retest") && mode != Mode::Serf).then(|| section.duration(report, "retest")),
+        later_half_resync: if section.is_set(&handler::RESYNC) { resync } else { resync * 3 / 2 },
+        remind: section.get(&handler::REMIND, report),
+        group: section.get(&handler::GROUP, report),
+        after: section.get(&handler::AFTER, report),
+        retest: (section.is_set(&handler::RETEST) && mode != Mode::Serf)
+            .then(|| section.get(&handler::RETEST, report).unwrap_or_default()),
         env: Vec::new(),
-        env_file: section.text(&mut Report::default(), "env_file").map(Into::into), // any error is already reported
+        env_file: section.get(&handler::ENV_FILE, &mut Report::default()).map(Into::into), // any error is already reported
         own_env: env,
         secrets: Vec::new(),
         user: user(report, section),
     };
     if mode == Mode::Fence && config.apps.len() != 1 {
         let text = "must name exactly one app for mode \"fence\"; give each app a handler with its own ports";
-        report.problem(section.at, &section.path_of("apps"), text);
+        report.problem(section.at, &section.field(&handler::APPS).path(), text);
     }
     config.set_secrets(&secrets);
     show(report, &config);
@@ -93,34 +97,34 @@ fn handler(
 /// Records the effective values that the getters of `Section` cannot know.
 fn show(report: &mut Report, config: &Config) {
     // The values may be secrets.
-    report.show_list("// env", config.env.iter().map(|(name, _)| name));
-    report.hide("env_file");
+    report.show_as("// env", config.env.iter().map(|(name, _)| name.to_string()).collect::<Vec<_>>());
+    report.hide(&handler::ENV_FILE);
     if !config.apps.is_empty() {
-        report.show_list("apps", &config.apps);
+        report.show_list(&handler::APPS, &config.apps);
     }
     if !config.place.is_one() || config.mode.publishes() {
-        report.hide("quorum");
+        report.hide(&handler::QUORUM);
     }
 }
 
 /// Warns about the keys that have no effect in this mode, and hides them.
-fn ignore_unused_keys(report: &mut Report, section: &Section<'_>, mode: Mode) {
-    for key in HANDLER.iter().filter(|key| !key.is_for(mode.as_str())) {
-        section.warn(report, key.name, &format!("has no effect for mode \"{mode}\""));
-        report.hide(key.name);
+fn ignore_unused_keys(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) {
+    for field in section.all_fields().filter(|field| !field.key.is_for(mode as Variant)) {
+        field.warn(report, &format!("has no effect for mode \"{mode}\""));
+        report.hide(field.key);
     }
 }
 
 /// Which node runs it, and whether that takes a quorum.
-fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
+fn place(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Place {
     let place = read_where(report, section, mode);
-    let is_off = section.word(report, "quorum") == "off";
+    let is_off = section.get(&handler::QUORUM, report) == Quorum::Off;
     if !matches!(mode, Mode::Event | Mode::Serf) {
         let text = "applies only to \"mode\": \"event\" or \"serf\"; other handlers follow \"safety.quorum\"";
-        section.reject(report, "quorum", text);
+        section.field(&handler::QUORUM).reject(report, text);
     } else if place != Place::One {
         let text = "has no effect: each node runs this handler itself, with or without a quorum";
-        section.warn(report, "quorum", text);
+        section.field(&handler::QUORUM).warn(report, text);
     } else if is_off {
         return Place::OnePerSide;
     }
@@ -128,32 +132,37 @@ fn place(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
 }
 
 /// The default depends on the mode.
-fn read_where(report: &mut Report, section: &Section<'_>, mode: Mode) -> Place {
-    match (Where::parse(section.word(report, "where")), mode) {
-        (Some(Where::One | Where::All), Mode::Fence) => {
+fn read_where(report: &mut Report, section: &Section<'_, Handler>, mode: Mode) -> Place {
+    match (section.get(&handler::WHERE, report), mode) {
+        (Where::One | Where::All, Mode::Fence) => {
             let text =
                 "must be \"self\" for mode \"fence\", because each server closes its own door; remove it";
-            section.reject(report, "where", text);
+            section.field(&handler::WHERE).reject(report, text);
             Place::SelfOnly
         }
-        (Some(Where::SelfOnly), Mode::Sync) => {
+        (Where::SelfOnly, Mode::Sync) => {
             let text = "\"self\" is not possible for mode \"sync\", which covers the addresses of all nodes; \
                  use \"one\" or \"all\"";
-            section.reject(report, "where", text);
+            section.field(&handler::WHERE).reject(report, text);
             Place::One
         }
-        (Some(Where::SelfOnly), _) => Place::SelfOnly,
-        (Some(Where::All), _) => Place::All,
-        (Some(Where::One) | None, _) => Place::One,
+        (Where::SelfOnly, _) => Place::SelfOnly,
+        (Where::All, _) => Place::All,
+        (Where::One, _) => Place::One,
     }
 }
 
-fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mode: Mode) -> Vec<Box<str>> {
+fn app_names(
+    report: &mut Report,
+    section: &Section<'_, Handler>,
+    apps: &[AppConfig],
+    mode: Mode,
+) -> Vec<Box<str>> {
     let all: Vec<&str> = apps.iter().map(|app| &*app.check.name).collect();
     if mode == Mode::Serf {
         return Vec::new();
     }
-    if !section.is_set("apps") {
+    if !section.is_set(&handler::APPS) {
         if apps.is_empty() && mode.publishes() {
             report.note(section.at, &section.path, "never runs: there are no apps in this file");
         }
@@ -165,12 +174,12 @@ fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mod
                 apps.len(),
                 quoted(&site.check.name)
             );
-            report.note(section.at, &section.path_of("apps"), text);
+            report.note(section.at, &section.field(&handler::APPS).path(), text);
         }
         return all.iter().map(|&name| name.into()).collect();
     }
     let mut names: Vec<Box<str>> = Vec::new();
-    for (name, spot) in section.texts(report, "apps", "apps") {
+    for (name, spot) in section.field(&handler::APPS).texts(report, "apps") {
         if names.iter().any(|known| known.as_ref() == name) {
             report.at(&spot, "is the same app again; remove it");
         } else if all.contains(&name) {
@@ -180,8 +189,10 @@ fn app_names(report: &mut Report, section: &Section<'_>, apps: &[AppConfig], mod
             report.unknown(spot.value.at, &spot.path, &what, name, &all);
         }
     }
-    if mode.publishes() && section.is_empty_list("apps") {
-        section.reject(report, "apps", "names no app, so it would never run; leave it out for all apps");
+    if mode.publishes() && section.field(&handler::APPS).is_empty_list() {
+        section
+            .field(&handler::APPS)
+            .reject(report, "names no app, so it would never run; leave it out for all apps");
     }
     names.sort_unstable();
     names
@@ -194,25 +205,29 @@ fn is_silent_alone(events: &[EventKind]) -> bool {
 }
 
 /// Reads the event filter of an `event` or `serf` handler. An empty filter selects all events.
-fn events(report: &mut Report, section: &Section<'_>, mode: Mode) -> (Vec<EventKind>, Vec<MemberEvent>) {
+fn events(
+    report: &mut Report,
+    section: &Section<'_, Handler>,
+    mode: Mode,
+) -> (Vec<EventKind>, Vec<MemberEvent>) {
     let none = (Vec::new(), Vec::new());
-    let Some(spot) = section.spot("events") else { return none };
+    let Some(spot) = section.spot(&handler::EVENTS) else { return none };
     match mode {
-        Mode::Serf => (Vec::new(), chosen(report, &spot, MemberEvent::NAMES)),
-        Mode::Event => (chosen(report, &spot, EventKind::NAMES), Vec::new()),
+        Mode::Serf => (Vec::new(), chosen(report, spot)),
+        Mode::Event => (chosen(report, spot), Vec::new()),
         Mode::Sync | Mode::Picored1 | Mode::Fence => {
-            report.at(&spot, "applies only to handlers with \"mode\": \"event\" or \"serf\"");
+            report.at(spot, "applies only to handlers with \"mode\": \"event\" or \"serf\"");
             none
         }
     }
 }
 
 /// The events that the list at `spot` names.
-fn chosen<E: Named + PartialEq>(report: &mut Report, spot: &Spot<'_>, words: &[&'static str]) -> Vec<E> {
+fn chosen<E: Named + PartialEq>(report: &mut Report, spot: &Spot<'_>) -> Vec<E> {
     let mut events = Vec::new();
     let items = spot.list(report);
     for spot in items.iter().flatten() {
-        match word(report, spot, words).and_then(E::named) {
+        match spot.word(report, E::NAMES).map(E::at) {
             Some(event) if events.contains(&event) => report.at(spot, "is the same event again; remove it"),
             event => events.extend(event),
         }
@@ -220,14 +235,14 @@ fn chosen<E: Named + PartialEq>(report: &mut Report, spot: &Spot<'_>, words: &[&
     if items.is_some_and(|items| items.is_empty()) {
         report.at(spot, "names no event, so it would never run; leave it out for all events");
     }
-    report.show_list("events", events.iter().copied().map(E::name));
+    report.show_list(&handler::EVENTS, events.iter().copied().map(E::name));
     events
 }
 
-fn user(report: &mut Report, section: &Section<'_>) -> Option<Box<str>> {
-    let user = section.text(report, "user")?;
+fn user(report: &mut Report, section: &Section<'_, Handler>) -> Option<Box<str>> {
+    let user = section.get(&handler::USER, report)?;
     if user.starts_with('-') || !user.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b)) {
-        section.reject(report, "user", &format!("{} is not the name of a user", quoted(user)));
+        section.field(&handler::USER).reject(report, &format!("{} is not the name of a user", quoted(user)));
     }
     Some(user.into())
 }

@@ -2,6 +2,7 @@
 
 use super::file::Kind;
 use super::report::Report;
+use super::schema::check::{self, Check};
 use super::section::Section;
 
 /// In bytes. Many web servers refuse more.
@@ -10,18 +11,21 @@ const HEADERS_MAX: usize = 8 * 1024;
 const RESERVED: [&str; 5] = ["host", "connection", "content-length", "transfer-encoding", "accept-encoding"];
 
 /// Returns the lines of the request, each with its CRLF. For `secrets_allowed`, see [`super::Config::parse`].
-pub fn read(report: &mut Report, section: &Section<'_>, secrets_allowed: &Result<(), String>) -> Box<str> {
-    let Some(spot) = section.spot("headers") else { return "".into() };
+pub fn read(
+    report: &mut Report,
+    section: &Section<'_, Check>,
+    secrets_allowed: &Result<(), String>,
+) -> Box<str> {
+    let Some(spot) = section.spot(&check::HEADERS) else { return "".into() };
     if !matches!(spot.value.kind, Kind::Object(_)) {
-        report.at(&spot, "must be an object, such as { \"X-Token\": \"secret\" }");
+        report.at(spot, "must be an object, such as { \"X-Token\": \"secret\" }");
         return "".into();
     }
     if let Err(why) = secrets_allowed {
-        report
-            .at(&spot, format!("{why}; a file with headers must be readable by its owner only (chmod 600)"));
+        report.at(spot, format!("{why}; a file with headers must be readable by its owner only (chmod 600)"));
     }
     let (mut lines, mut names) = (String::new(), String::new());
-    for (name, at, header) in section.map(report, "headers") {
+    for (name, at, header) in section.field(&check::HEADERS).members(report) {
         // RFC 9110, 5.6.2.
         let is_token = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
         if name.is_empty() || !name.bytes().all(is_token) {
@@ -40,8 +44,8 @@ pub fn read(report: &mut Report, section: &Section<'_>, secrets_allowed: &Result
         }
     }
     if lines.len() > HEADERS_MAX {
-        report.at(&spot, format!("may have {HEADERS_MAX} bytes in all"));
+        report.at(spot, format!("may have {HEADERS_MAX} bytes in all"));
     }
-    report.show("// headers", names + "(values not shown)");
+    report.show_as("// headers", names + "(values not shown)");
     lines.into()
 }

@@ -1,70 +1,237 @@
-//! What the parser knows about a key. `settings.md` declares the keys, and `schema` is generated from it.
+//! What the parser and the manual know about a key. `setting` gives it a Rust type, and `schema` declares the keys.
+
+use core::time::Duration;
+
+use super::units;
+use crate::encoding::names::names;
 
 /// One key that an object may have.
-#[derive(Debug)]
+///
+/// Each pointer in a static costs a relocation and private memory in every daemon. So the name and the defaults
+/// are stored in place, and most keys have no pointer at all.
+#[derive(Clone, Copy)]
 pub struct Key {
-    pub name: &'static str,
+    name: [u8; NAME_LENGTH_MAX],
+    name_length: u8,
     pub of: Type,
-    /// The default, then those of profiles or modes: `3s;lan=1s;wan=5s`. Empty if there is no fixed default.
-    defaults: &'static str,
-    /// The modes or kinds of check that use the key. Empty means all.
-    pub only: &'static [&'static str],
+    /// The choices of [`Type::Word`]. Beside another type they are alternatives to it, such as `off`.
+    pub words: &'static [&'static str],
+    pub unset: Unset,
+    /// One bit for each [`Variant`] that uses the key. 0 means that all do.
+    pub(super) only: u8,
 }
 
-/// What a key's value must be. Ranges include both ends.
-#[derive(Debug)]
+/// The position of a profile, a handler's mode or a kind of check in its enum.
+pub type Variant = usize;
+
+/// What a key's value must be. Ranges include both ends, and strings are measured in bytes.
+#[derive(Clone, Copy)]
 pub enum Type {
     Flag,
-    /// A string of at most this many bytes.
-    Text(usize),
-    /// An absolute path of at most this many bytes.
-    Path(usize),
-    /// In milliseconds.
-    Duration(u64, u64),
-    Whole(u64, u64),
+    Percentage,
+    Duration {
+        min_millis: u32,
+        max_millis: u64,
+    },
+    Number {
+        min: u32,
+        max: u32,
+    },
+    NumberOrPercentage {
+        min: u32,
+        max: u32,
+    },
     /// In bytes.
-    Size(u64, u64),
-    /// One of these.
-    Word(&'static [&'static str]),
-    /// At most this many elements of a type.
-    List(usize, &'static Type),
-    /// An object with at most this many keys, which the operator chooses.
-    Map(usize),
-    /// A value with its own parser.
-    Other,
+    Size {
+        min: u32,
+        max: u32,
+    },
+    Text {
+        min: u32,
+        max: u32,
+        format: Format,
+    },
+    /// An absolute path.
+    Path {
+        max: u32,
+    },
+    /// One of [`Key::words`].
+    Word,
+    /// The name of an event. The handler's mode decides which there are.
+    Event,
+    /// A set has no duplicates.
+    List {
+        min: u8,
+        max: u32,
+        is_set: bool,
+        of: &'static Type,
+    },
+    /// An object whose keys the operator chooses.
+    Map {
+        max: u32,
+        names: Format,
+        of: &'static Type,
+    },
+    Object(ObjectKind),
+    /// A program and its arguments.
+    Command,
 }
 
-pub const fn key(name: &'static str, of: Type, defaults: &'static str) -> Key {
-    Key { name, of, defaults, only: &[] }
+/// What applies if the file does not set a key.
+#[derive(Clone, Copy)]
+pub enum Unset {
+    /// The key's reader decides.
+    NoDefault,
+    Required,
+    False,
+    Text(&'static str),
+    /// A number, milliseconds or bytes for each [`Variant`].
+    Number([u32; VARIANTS_MAX]),
+    /// A position in [`Key::words`] for each [`Variant`].
+    Word([u8; VARIANTS_MAX]),
+}
+
+/// What a string must look like. The key's reader checks that, and the JSON schema has a pattern for it.
+#[derive(Clone, Copy)]
+pub enum Format {
+    Anything,
+    Printable,
+    WithoutNul,
+    Name,
+    SiteName,
+    DnsNames,
+    NodeName,
+    ClusterName,
+    TagName,
+    Variable,
+    User,
+    HeaderName,
+    HostHeader,
+    HttpUrl,
+    HttpsUrl,
+    Ip,
+    Socket,
+    JoinTarget,
+    Network,
+    Tcp,
+    CheckAddress,
+    Witness,
+    Verify,
+    GossipKey,
+}
+
+names! {
+    /// The objects that have fixed keys.
+    pub enum ObjectKind {
+        Top = "file",
+        Node = "node",
+        App = "app",
+        Check = "check",
+        Handler = "handler",
+        Safety = "safety",
+        StatusPage = "status_page",
+        Log = "log",
+    }
+}
+
+/// Both ends are included.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Range {
+    pub min: u64,
+    pub max: u64,
 }
 
 impl Key {
-    pub const fn only(self, only: &'static [&'static str]) -> Self {
-        Self { only, ..self }
+    pub(super) const fn new(name: &str, of: Type) -> Self {
+        assert!(name.len() <= NAME_LENGTH_MAX, "raise NAME_LENGTH_MAX");
+        let mut bytes = [0; NAME_LENGTH_MAX];
+        bytes.split_at_mut(name.len()).0.copy_from_slice(name.as_bytes());
+
+        Self { name: bytes, name_length: name.len() as u8, of, words: &[], unset: Unset::NoDefault, only: 0 }
     }
 
-    /// In the notation of the file, without quotes.
-    pub fn default(&self, variant: &str) -> &'static str {
-        let (common, others) = self.defaults.split_once(';').unwrap_or((self.defaults, ""));
-        others.split(';').find_map(|other| other.strip_prefix(variant)?.strip_prefix('=')).unwrap_or(common)
+    pub fn name(&self) -> &str {
+        str::from_utf8(&self.name[..self.name_length.into()]).unwrap_or_default()
     }
 
-    pub fn is_for(&self, variant: &str) -> bool {
-        self.only.is_empty() || self.only.contains(&variant)
+    pub fn is_for(&self, variant: Variant) -> bool {
+        self.only == 0 || self.only & (1 << variant) != 0
+    }
+
+    /// Picks the variants that the key is limited to from the names of all. Empty if it is not limited.
+    pub fn only(&self, variants: &[&'static str]) -> Vec<&'static str> {
+        let mut names = Vec::new();
+        for (variant, name) in variants.iter().enumerate() {
+            if self.only & (1 << variant) != 0 {
+                names.push(*name);
+            }
+        }
+        names
+    }
+
+    /// The default in the notation of the file, without quotes.
+    pub fn written_default(&self, variant: Variant) -> Option<String> {
+        match self.unset {
+            Unset::NoDefault | Unset::Required => None,
+            Unset::False => Some("false".into()),
+            Unset::Text(text) => Some(text.into()),
+            Unset::Number(numbers) => Some(self.of.written(numbers[variant].into())),
+            Unset::Word(positions) => Some(self.words[usize::from(positions[variant])].into()),
+        }
     }
 }
 
 impl Type {
-    /// The most bytes of a string, or elements of a list or map.
-    pub fn length_max(&self) -> usize {
+    /// The range of a value, or of its length. It is 0 to 0 for a type that has none.
+    pub const fn range(&self) -> Range {
         match *self {
-            Self::Text(max) | Self::Path(max) | Self::List(max, _) | Self::Map(max) => max,
-            _ => 0,
+            Self::Duration { min_millis, max_millis } => Range { min: min_millis as u64, max: max_millis },
+            Self::Number { min, max }
+            | Self::NumberOrPercentage { min, max }
+            | Self::Size { min, max }
+            | Self::Text { min, max, .. } => Range { min: min as u64, max: max as u64 },
+            Self::List { min, max, .. } => Range { min: min as u64, max: max as u64 },
+            Self::Path { max } | Self::Map { max, .. } => Range { min: 0, max: max as u64 },
+            Self::Flag | Self::Percentage | Self::Word | Self::Event | Self::Object(_) | Self::Command => {
+                Range { min: 0, max: 0 }
+            }
         }
     }
 
-    /// The type of a list's elements.
+    /// The most bytes of a string, or elements of a list or map.
+    pub fn length_max(&self) -> usize {
+        self.range().max as usize
+    }
+
+    /// The type of the values in a list or map. Any other type is returned as it is.
     pub fn element(&self) -> &Self {
-        if let Self::List(_, of) = self { of } else { self }
+        match self {
+            Self::List { of, .. } | Self::Map { of, .. } => of,
+            other => other,
+        }
+    }
+
+    /// A number of this type's range in the notation of the file.
+    pub fn written(&self, number: u64) -> String {
+        match self {
+            Self::Duration { .. } => units::show_duration(Duration::from_millis(number)),
+            Self::Size { .. } => units::show_size(number),
+            _ => number.to_string(),
+        }
     }
 }
+
+impl Range {
+    pub const fn contains(self, number: u64) -> bool {
+        self.min <= number && number <= self.max
+    }
+}
+
+/// The end of a range without a limit.
+pub const UNLIMITED: usize = u32::MAX as usize;
+/// Linux's length limits for paths of files and of Unix sockets.
+pub const PATH_MAX: u32 = 4_095;
+pub(super) const SOCKET_PATH_MAX: u32 = 107;
+/// The most profiles or modes.
+pub(super) const VARIANTS_MAX: usize = 5;
+const NAME_LENGTH_MAX: usize = 22;

@@ -3,34 +3,35 @@
 use super::Reader;
 use super::file::{self, Spot, Value};
 use super::report::Report;
+use super::schema::top::{self, Top};
 use super::section::Section;
 use crate::limits::KEYS_MAX;
 use crate::wire::base64;
 use crate::wire::crypt::{Key, KeyRing};
 
 /// Reads `keys` or `keys_file`.
-pub(super) fn read(report: &mut Report, config: &Section<'_>, reader: &mut Reader<'_>) -> KeyRing {
-    let path = config.text(report, "keys_file");
+pub(super) fn read(report: &mut Report, config: &Section<'_, Top>, reader: &mut Reader<'_>) -> KeyRing {
+    let path = config.get(&top::KEYS_FILE, report);
     let mut ring = KeyRing::default();
-    if let Some(spot) = config.spot("keys") {
-        if config.is_set("keys_file") {
-            report.at(&spot, "cannot be combined with keys_file; use only one of them");
+    if let Some(spot) = config.spot(&top::KEYS) {
+        if config.is_set(&top::KEYS_FILE) {
+            report.at(spot, "cannot be combined with keys_file; use only one of them");
         }
         if let Err(why) = reader.secrets_allowed {
             report
-                .at(&spot, format!("{why}; a file with keys must be readable by its owner only (chmod 600)"));
+                .at(spot, format!("{why}; a file with keys must be readable by its owner only (chmod 600)"));
         }
         let items = spot.list(report).unwrap_or_default();
         ring = decode(&items, &mut |spot, text| report.at(spot, text));
         if items.is_empty() {
-            report.at(&spot, "holds no key; `picored keygen` makes one, or leave it out");
+            report.at(spot, "holds no key; `picored keygen` makes one, or leave it out");
         }
-    } else if let (Some(path), Some(spot)) = (path, config.spot("keys_file")) {
+    } else if let (Some(path), Some(spot)) = (path, config.spot(&top::KEYS_FILE)) {
         let parsed = (reader.read_secret)(path).and_then(|text| parse_file(&text));
-        ring = report.ok(&spot, parsed).unwrap_or_default();
+        ring = report.ok(spot, parsed).unwrap_or_default();
     }
-    report.hide("keys_file");
-    report.show("// keys", format!("{} (not shown)", ring.keys.len()));
+    report.hide(&top::KEYS_FILE);
+    report.show_as("// keys", format!("{} (not shown)", ring.keys.len()));
     ring
 }
 

@@ -1,17 +1,18 @@
 //! Lists with one entry for each server.
 
 use super::address;
+use super::field::Field;
 use super::report::{Report, quoted};
-use super::section::Section;
+use super::setting::List;
 use crate::collections::sorted_map::SortedMap;
 use crate::membership::Target;
 
 /// Reads a list of node names.
-pub fn node_names(report: &mut Report, section: &Section<'_>, key: &str) -> Vec<Box<str>> {
+pub fn node_names(report: &mut Report, field: Field<'_, '_, List>) -> Vec<Box<str>> {
     let mut names: Vec<Box<str>> = Vec::new();
     // Grouped by the lowercase first label, which similar names share.
     let mut known: SortedMap<String, Vec<&str>> = SortedMap::default();
-    for (text, spot) in section.texts(report, key, "entries") {
+    for (text, spot) in field.texts(report, "entries") {
         let Some(()) = report.ok(&spot, address::node_name(text)) else { continue };
         let label = text.split('.').next().unwrap_or_default().to_ascii_lowercase();
         let similar = known.get(&label).map_or(&[][..], Vec::as_slice);
@@ -30,6 +31,6 @@ pub fn node_names(report: &mut Report, section: &Section<'_>, key: &str) -> Vec<
         known.insert(label, [similar, &[text]].concat());
         names.push(text.into());
     }
-    report.show_list(key, &names);
+    report.show_list(field.key, &names);
     names
 }

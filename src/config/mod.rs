@@ -1,6 +1,6 @@
 //! Parses and validates the configuration. This module does no I/O.
 //!
-//! `settings.md` declares the keys, `file` parses the JSON, and `section` reads an object according to its keys.
+//! `schema` declares the keys, `file` parses the JSON, and `section` reads an object according to its keys.
 //! The other files build the settings of each layer. `report` collects problems and effective values.
 
 pub mod address;
@@ -8,6 +8,7 @@ mod apps;
 mod cluster;
 mod environment;
 mod examples;
+mod field;
 mod file;
 mod handlers;
 mod headers;
@@ -22,7 +23,9 @@ mod report;
 mod safety;
 pub mod schema;
 mod section;
+pub mod setting;
 mod sites;
+mod spot;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -42,7 +45,9 @@ use file::Spot;
 use nodes::{Node, Nodes};
 use report::Report;
 pub use report::fold;
-use schema::{FILE, LOG, STATUS_PAGE};
+use schema::log::Level;
+use schema::status_page::{self, Shown};
+use schema::top::{self, Profile, Top};
 use section::Section;
 
 /// An error or a warning about the file.
@@ -92,8 +97,7 @@ pub struct Config {
     pub control: Box<str>,
     pub state: Box<str>,
     pub log: Log,
-    /// The name of the timing profile.
-    pub profile: &'static str,
+    pub profile: Profile,
     /// Its `membership.advertise` is the unspecified address until one is configured or detected.
     pub agent: agent::Config,
     /// Warnings, such as a cluster of two without a witness.
@@ -186,8 +190,8 @@ fn read(
     secrets_allowed: &Result<(), String>,
     read_secret: ReadSecret<'_>,
 ) -> Config {
-    let mut root = Section::open(report, &Spot { path: String::new(), value: file }, FILE);
-    root.variant = root.word(report, "profile");
+    let mut root = Section::<Top>::open(report, &Spot { path: String::new(), value: file });
+    root.use_defaults_of(root.get(&top::PROFILE, report));
     let nodes = Nodes::read(report, &root);
     let name = cluster::node(report, &root, host_name);
     let mut secrets: Vec<(String, Result<String, String>)> = Vec::new();
@@ -219,7 +223,7 @@ fn read(
         config.servers.push(Server::new(entry, &agent));
         report.merge(other);
     }
-    config.unlisted = nodes.unlisted(name).map(|text| Problem::unplaced("nodes", text));
+    config.unlisted = nodes.unlisted(name).map(|text| Problem::unplaced(top::NODES.name(), text));
     config
 }
 
@@ -235,32 +239,33 @@ struct Reader<'a> {
     is_first: bool,
 }
 
-fn read_node(report: &mut Report, common: &Section<'_>, reader: &mut Reader<'_>) -> Config {
-    let root = &common.overlaid(reader.entry.map_or(common, |entry| &entry.section));
+fn read_node(report: &mut Report, common: &Section<'_, Top>, reader: &mut Reader<'_>) -> Config {
+    let overlaid = reader.entry.map(|entry| common.overlaid(&entry.section));
+    let root = overlaid.as_ref().unwrap_or(common);
     let mut membership = cluster::read(report, root, reader);
     let (bind, advertise) = cluster::own(report, root, reader, &mut membership);
     let gossip = advertise.map(|addr| addr.ip());
-    let apps = report.nested("apps", |report| apps::read(report, root, reader, gossip));
+    let apps = report.nested(top::APPS.name(), |report| apps::read(report, root, reader, gossip));
     let handlers =
-        report.nested("handlers", |report| handlers::read(report, root, &apps, reader.read_secret));
-    let safety = report.nested("safety", |report| safety::read(report, root));
-    let keys_file = root.text(&mut Report::default(), "keys_file").map(Into::into); // any error is already reported
-    let status_page = report.nested("status_page", |report| read_status_page(report, root));
+        report.nested(top::HANDLERS.name(), |report| handlers::read(report, root, &apps, reader.read_secret));
+    let safety = report.nested(top::SAFETY.name(), |report| safety::read(report, root));
+    let keys_file = root.get(&top::KEYS_FILE, &mut Report::default()).map(Into::into); // any error is already reported
+    let status_page = report.nested(top::STATUS_PAGE.name(), |report| read_status_page(report, root));
     let (publish, tags) = Default::default();
     let mut agent =
         agent::Config { membership, apps, handlers, safety, publish, tags, keys_file, status_page };
     let peers = agent.membership.members.iter().filter(|name| ***name != *agent.membership.node).count();
     safety::note_no_witness(report, root, &agent.safety, peers.max(agent.membership.join.len()));
     read_tags(report, root, reader.entry, &mut agent);
-    root.text(report, "$schema"); // only editors use it
-    report.hide("$schema");
+    root.get(&top::SCHEMA, report); // only editors use it
+    report.hide(&top::SCHEMA);
     Config {
         bind,
         advertise,
-        control: root.text_or_default(report, "control"),
-        state: root.text_or_default(report, "state"),
-        log: report.nested("log", |report| read_log(report, root)),
-        profile: root.variant,
+        control: root.get(&top::CONTROL, report),
+        state: root.get(&top::STATE, report),
+        log: report.nested(top::LOG.name(), |report| read_log(report, root)),
+        profile: root.profile(),
         agent,
         notes: Vec::new(),
         programs: Vec::new(),
@@ -284,37 +289,56 @@ pub fn private_default(agent: &agent::Config, advertise: IpAddr) -> Option<Strin
 }
 
 /// Reads `publish` and `tags`, and checks that all of the node's tags fit.
-fn read_tags(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>, agent: &mut agent::Config) {
-    agent.publish = apps::publish(report, root);
-    agent.tags = report.nested("tags", |report| tags::read(report, root, entry, &agent.apps));
+fn read_tags(
+    report: &mut Report,
+    root: &Section<'_, Top>,
+    entry: Option<&Node<'_>>,
+    agent: &mut agent::Config,
+) {
+    agent.publish = apps::addresses(report, root.field(&top::PUBLISH));
+    apps::note_others(report, root, &agent.publish);
+    agent.tags = report.nested(top::TAGS.name(), |report| tags::read(report, root, entry, &agent.apps));
     if let Some(text) = private_default(agent, agent.membership.advertise.ip()) {
-        report.note(root.at, "publish", text);
+        report.note(root.at, top::PUBLISH.name(), text);
     }
     let Some((text, is_own)) = metadata::problem(agent) else { return };
-    let keys = if is_own { ["tags", "publish", "cluster"] } else { ["sites", "apps", "handlers"] };
-    match (entry, keys.into_iter().find_map(|name| root.spot(name))) {
+    let blamed = if is_own {
+        root.spot(&top::TAGS).or(root.spot(&top::PUBLISH)).or(root.spot(&top::CLUSTER))
+    } else {
+        root.spot(&top::SITES).or(root.spot(&top::APPS)).or(root.spot(&top::HANDLERS))
+    };
+    match (entry, blamed) {
         (_, Some(spot)) if !is_own => report.refuse(spot.value.at, &spot.path, text),
         (Some(entry), _) => report.problem(entry.section.at, &entry.section.path, text),
-        (None, Some(spot)) => report.at(&spot, text),
+        (None, Some(spot)) => report.at(spot, text),
         (None, None) => report.problem(root.at, "", text),
     }
 }
 
-fn read_status_page(report: &mut Report, root: &Section<'_>) -> Option<Page> {
-    let section = root.child(report, "status_page", STATUS_PAGE);
-    let words = section.limited(report, "show", "words");
-    let shown: Vec<_> =
-        words.iter().filter_map(|spot| section::word(report, spot, &["apps", "servers"])).collect();
-    report.show_list("show", &shown);
-    let folder = section.text(report, "folder")?.into();
-    Some(Page { folder, names_apps: shown.contains(&"apps"), names_servers: shown.contains(&"servers") })
+fn read_status_page(report: &mut Report, root: &Section<'_, Top>) -> Option<Page> {
+    let section = root.child(&top::STATUS_PAGE, report);
+    let shown = section.get(&status_page::SHOW, report);
+    let folder = section.get(&status_page::FOLDER, report)?.into();
+    Some(Page {
+        folder,
+        names_apps: shown.contains(&Shown::Apps),
+        names_servers: shown.contains(&Shown::Servers),
+    })
 }
 
-fn read_log(report: &mut Report, root: &Section<'_>) -> Log {
-    let section = root.child(report, "log", LOG);
+fn read_log(report: &mut Report, root: &Section<'_, Top>) -> Log {
+    let section = root.child(&top::LOG, report);
+    let level = match section.get(&schema::log::LEVEL, report) {
+        Level::Off => log::LevelFilter::Off,
+        Level::Error => log::LevelFilter::Error,
+        Level::Warn => log::LevelFilter::Warn,
+        Level::Info => log::LevelFilter::Info,
+        Level::Debug => log::LevelFilter::Debug,
+        Level::Trace => log::LevelFilter::Trace,
+    };
     Log {
-        level: section.word(report, "level").parse().unwrap_or(log::LevelFilter::Info),
-        file: section.text(report, "file").map(Into::into),
-        max_size: section.size(report, "max_size"),
+        level,
+        file: section.get(&schema::log::FILE, report).map(Into::into),
+        max_size: section.get(&schema::log::MAX_SIZE, report),
     }
 }

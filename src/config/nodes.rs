@@ -2,9 +2,12 @@
 
 use core::net::{IpAddr, SocketAddr};
 
+use super::field::{AnyField, Field};
 use super::report::{Report, quoted};
-use super::schema::NODE;
+use super::schema::node::{self, NodeEntry};
+use super::schema::top::{self, Top};
 use super::section::Section;
+use super::setting::List;
 use super::{address, apps, cluster};
 use crate::membership::Target;
 
@@ -13,30 +16,30 @@ pub struct Nodes<'v>(Vec<Node<'v>>);
 
 pub struct Node<'v> {
     pub name: &'v str,
-    pub section: Section<'v>,
+    pub section: Section<'v, NodeEntry>,
     /// Where the other nodes reach it, if its entry tells.
     pub gossip: Option<SocketAddr>,
     publish: Vec<IpAddr>,
 }
 
 impl<'v> Nodes<'v> {
-    pub fn read(report: &mut Report, root: &Section<'v>) -> Self {
+    pub fn read(report: &mut Report, root: &Section<'v, Top>) -> Self {
         let mut nodes: Vec<Node<'v>> = Vec::new();
-        for (name, at, spot) in root.map(report, "nodes") {
+        for (name, at, spot) in root.field(&top::NODES).members(report) {
             if let Err(why) = address::node_name(name) {
                 report.problem(at, &spot.path, why);
                 continue;
             }
-            let node = Node::new(name, Section::open(report, &spot, NODE), root);
+            let node = Node::new(name, Section::open(report, &spot), root);
             // Only scripts/deploy uses it.
-            node.section.text(report, "ssh");
-            report.hide("ssh");
+            node.section.get(&node::SSH, report);
+            report.hide(&node::SSH);
             let shares = |other: &&Node<'_>| other.publish.iter().any(|addr| node.publish.contains(addr));
             if let Some(other) = nodes.iter().find(shares) {
                 let text = format!("shares an address with {}; list only each server's own", other.name);
-                report.note(at, &node.section.path_of("publish"), text);
+                report.note(at, &node.section.field(&node::PUBLISH).path(), text);
             }
-            if node.gossip.is_none() && !root.is_set("join") {
+            if node.gossip.is_none() && !root.is_set(&top::JOIN) {
                 let text = "has no address, so the others cannot join it; set its \"publish\", or \"join\"";
                 report.note(at, &spot.path, text);
             }
@@ -44,10 +47,11 @@ impl<'v> Nodes<'v> {
         }
         let nodes = Self(nodes);
         // A file with `node` is one server's own copy.
-        if !root.is_set("node") {
+        if !root.is_set(&top::NODE) {
             let has_address = cluster::addresses(&mut Report::default(), root).1.is_some();
-            let key = if root.is_set("advertise") || !has_address { "advertise" } else { "bind" };
-            [key, "publish"].iter().for_each(|key| nodes.note_common(report, root, key));
+            let key = if root.is_set(&top::ADVERTISE) || !has_address { &top::ADVERTISE } else { &top::BIND };
+            nodes.note_common(report, &root.field(key));
+            nodes.note_common(report, &root.field(&top::PUBLISH));
         }
         nodes
     }
@@ -80,9 +84,9 @@ impl<'v> Nodes<'v> {
     }
 
     /// Warns of an address outside the entries, which all servers would take for their own.
-    pub fn note_common(&self, report: &mut Report, section: &Section<'_>, key: &str) {
+    pub fn note_common(&self, report: &mut Report, field: &AnyField<'_, '_>) {
         if self.0.len() > 1 {
-            section.warn(report, key, "is one server's address, but applies to all in \"nodes\"");
+            field.warn(report, "is one server's address, but applies to all in \"nodes\"");
         }
     }
 
@@ -97,9 +101,9 @@ impl<'v> Nodes<'v> {
         targets
     }
 
-    /// Reports the names in the list `key` that have no entry.
-    pub fn check_names(&self, report: &mut Report, section: &Section<'_>, key: &str) {
-        for spot in section.list(&mut Report::default(), key).iter().filter(|_| !self.0.is_empty()) {
+    /// Reports the names in a list that have no entry.
+    pub fn check_names(&self, report: &mut Report, field: Field<'_, '_, List>) {
+        for spot in field.list(&mut Report::default()).iter().filter(|_| !self.0.is_empty()) {
             if let Some(name) = spot.value.text().filter(|name| self.find(name).is_none()) {
                 let text = format!("there is no node {} in \"nodes\"", quoted(name));
                 report.unknown(spot.value.at, &spot.path, &text, name, &Vec::from_iter(self.names()));
@@ -110,11 +114,11 @@ impl<'v> Nodes<'v> {
 
 impl<'v> Node<'v> {
     /// Errors in the values are reported later, when the file is read for this node.
-    fn new(name: &'v str, section: Section<'v>, root: &Section<'v>) -> Self {
+    fn new(name: &'v str, section: Section<'v, NodeEntry>, root: &Section<'v, Top>) -> Self {
         let quiet = &mut Report::default();
-        let publish = apps::publish(quiet, &section);
+        let publish = apps::addresses(quiet, section.field(&node::PUBLISH));
         let (bind, advertise) = cluster::addresses(quiet, &root.overlaid(&section));
-        let advertise = advertise.filter(|_| section.is_set("advertise") || section.is_set("bind"));
+        let advertise = advertise.filter(|_| section.is_set(&node::ADVERTISE) || section.is_set(&node::BIND));
         let is_heard = |ip: &&IpAddr| ip.is_ipv4() || bind.iter().any(SocketAddr::is_ipv6);
         let published = || Some(SocketAddr::new(*publish.iter().find(is_heard)?, bind.first()?.port()));
         Self { name, gossip: advertise.or_else(published), publish, section }
@@ -129,8 +133,8 @@ impl<'v> Node<'v> {
 
     /// The apps that this node serves; `None` means all. Reports names that are not among `known`.
     pub fn apps(&self, report: &mut Report, known: &[&str]) -> Option<Vec<&'v str>> {
-        let (mut names, name_max) = (Vec::new(), self.section.key("apps").of.element().length_max());
-        for spot in self.section.spot("apps")?.list(report)? {
+        let (mut names, name_max) = (Vec::new(), node::APPS.of.element().length_max());
+        for spot in self.section.spot(&node::APPS)?.list(report)? {
             let Some(name) = spot.text(report, name_max) else { continue };
             if !known.contains(&name) {
                 let text = format!("there is no app {}", quoted(name));

@@ -3,49 +3,49 @@
 use core::time::Duration;
 
 use super::report::Report;
-use super::schema::FILE;
+use super::schema::top::{self, Profile, Top};
 use super::section::Section;
 use crate::membership::Timing;
 
-/// Returns a profile without overrides.
-pub fn timing(name: &'static str) -> Timing {
-    let mut file = Section::empty("", 0, FILE);
-    file.variant = name;
+/// Returns a profile without overrides, for tests.
+pub fn timing(name: &str) -> Timing {
+    let mut file = Section::<Top>::empty();
+    file.use_defaults_of(Profile::parse(name).expect("the test names a profile"));
     read(&mut Report::default(), &file)
 }
 
-/// Reads the timing of the file's profile. `settings.md` has the values that a key can override.
+/// Reads the timing of the file's profile. `schema::top` has the values that a key can override.
 ///
 /// `lan`, `wan` and `local` come from memberlist's config.go. `picored` is for distant servers. It is based on `wan`,
 /// but detects a dead server sooner.
 ///
 /// A `reclaim_after` of 0 lets a failed member return at a new address immediately. In memberlist, 0 means
 /// never.
-pub(super) fn read(report: &mut Report, file: &Section<'_>) -> Timing {
-    let (retransmit_mult, to_the_dead_secs, tcp_timeout_secs) = match file.variant {
-        "lan" => (4, 30, 10),
-        "wan" => (4, 60, 30),
-        "local" => (2, 15, 1),
-        _ => (4, 60, 10),
+pub(super) fn read(report: &mut Report, file: &Section<'_, Top>) -> Timing {
+    let (retransmit_mult, to_the_dead_secs, tcp_timeout_secs) = match file.profile() {
+        Profile::Lan => (4, 30, 10),
+        Profile::Wan => (4, 60, 30),
+        Profile::Local => (2, 15, 1),
+        Profile::Picored => (4, 60, 10),
     };
     let timing = Timing {
-        probe_interval: file.duration(report, "probe_interval"),
-        probe_timeout: file.duration(report, "probe_timeout"),
-        gossip_interval: file.duration(report, "gossip_interval"),
-        push_pull_interval: file.duration(report, "push_pull_interval"),
-        reclaim_after: file.duration(report, "reclaim_after"),
-        gossip_nodes: file.whole(report, "gossip_nodes") as usize,
-        suspicion_mult: file.whole(report, "suspicion_mult") as u32,
-        indirect_checks: file.whole(report, "indirect_checks") as usize,
+        probe_interval: file.get(&top::PROBE_INTERVAL, report),
+        probe_timeout: file.get(&top::PROBE_TIMEOUT, report),
+        gossip_interval: file.get(&top::GOSSIP_INTERVAL, report),
+        push_pull_interval: file.get(&top::PUSH_PULL_INTERVAL, report),
+        reclaim_after: file.get(&top::RECLAIM_AFTER, report),
+        gossip_nodes: file.get(&top::GOSSIP_NODES, report) as usize,
+        suspicion_mult: file.get(&top::SUSPICION_MULT, report) as u32,
+        indirect_checks: file.get(&top::INDIRECT_CHECKS, report) as usize,
         retransmit_mult,
         gossip_to_the_dead: Duration::from_secs(to_the_dead_secs),
         tcp_timeout: Duration::from_secs(tcp_timeout_secs),
     };
     // Indirect pings need what is left of the interval after the timeout (SWIM 3.1).
     if timing.probe_timeout >= timing.probe_interval
-        && let Some(spot) = file.spot("probe_timeout").or_else(|| file.spot("probe_interval"))
+        && let Some(spot) = file.spot(&top::PROBE_TIMEOUT).or_else(|| file.spot(&top::PROBE_INTERVAL))
     {
-        report.at(&spot, "probe_timeout must be shorter than probe_interval");
+        report.at(spot, "probe_timeout must be shorter than probe_interval");
     }
     timing
 }

@@ -1,5 +1,7 @@
 //! Compares the running configuration with a reloaded one.
 
+use super::key::Key;
+use super::schema::top;
 use super::{Config, Problem, metadata};
 use crate::agent::reload::Reload;
 use crate::membership::{Changeable, Timing};
@@ -15,13 +17,13 @@ impl Config {
         let membership = Changeable::of(&theirs.membership);
         let before = &mut ours.membership;
         let looked_at = [
-            ("join", before.join != membership.join),
-            ("members", before.members != membership.members),
-            ("allow", before.allow != membership.allow),
-            ("forget_after", before.forget_after != membership.forget_after),
-            ("safety", ours.safety != theirs.safety),
-            ("status_page", ours.status_page != theirs.status_page),
-            ("log", self.log != new.log),
+            (&top::JOIN.key, before.join != membership.join),
+            (&top::MEMBERS.key, before.members != membership.members),
+            (&top::ALLOW.key, before.allow != membership.allow),
+            (&top::FORGET_AFTER.key, before.forget_after != membership.forget_after),
+            (&top::SAFETY.key, ours.safety != theirs.safety),
+            (&top::STATUS_PAGE.key, ours.status_page != theirs.status_page),
+            (&top::LOG.key, self.log != new.log),
         ];
         let mut changed = differing(&looked_at);
         if fits {
@@ -71,10 +73,11 @@ impl Config {
 /// Returns the changed keys that affect the metadata.
 fn parts(ours: &Config, theirs: &Config) -> Vec<String> {
     let (agent, new) = (&ours.agent, &theirs.agent);
-    let looked_at = [("tags", agent.tags != new.tags), ("publish", agent.publish != new.publish)];
+    let looked_at =
+        [(&top::TAGS.key, agent.tags != new.tags), (&top::PUBLISH.key, agent.publish != new.publish)];
     let mut names = differing(&looked_at);
-    names.extend(each("apps", &agent.apps, &new.apps, |app| &app.check.name));
-    names.extend(each("handlers", &agent.handlers, &new.handlers, |handler| &handler.name));
+    names.extend(each(top::APPS.name(), &agent.apps, &new.apps, |app| &app.check.name));
+    names.extend(each(top::HANDLERS.name(), &agent.handlers, &new.handlers, |handler| &handler.name));
     names
 }
 
@@ -84,16 +87,16 @@ fn differences(ours: &Config, theirs: &Config) -> Vec<String> {
     let (member, new_member) = (&agent.membership, &new.membership);
     let bind = ours.bind != theirs.bind;
     let looked_at = [
-        ("node", member.node != new_member.node),
-        ("cluster", member.cluster != new_member.cluster),
-        ("bind", bind),
+        (&top::NODE.key, member.node != new_member.node),
+        (&top::CLUSTER.key, member.cluster != new_member.cluster),
+        (&top::BIND.key, bind),
         // By default it follows `bind`.
-        ("advertise", !bind && ours.advertise != theirs.advertise),
-        ("profile", ours.profile != theirs.profile),
-        ("label", member.label != new_member.label),
-        ("peers", member.delegate_versions != new_member.delegate_versions),
-        ("state", ours.state != theirs.state),
-        ("control", ours.control != theirs.control),
+        (&top::ADVERTISE.key, !bind && ours.advertise != theirs.advertise),
+        (&top::PROFILE.key, ours.profile != theirs.profile),
+        (&top::LABEL.key, member.label != new_member.label),
+        (&top::PEERS.key, member.delegate_versions != new_member.delegate_versions),
+        (&top::STATE.key, ours.state != theirs.state),
+        (&top::CONTROL.key, ours.control != theirs.control),
     ];
     let mut names = differing(&looked_at);
     if ours.profile == theirs.profile {
@@ -105,19 +108,19 @@ fn differences(ours: &Config, theirs: &Config) -> Vec<String> {
 /// The single values of the profile that can be set.
 fn timing(ours: &Timing, theirs: &Timing) -> Vec<String> {
     differing(&[
-        ("probe_interval", ours.probe_interval != theirs.probe_interval),
-        ("probe_timeout", ours.probe_timeout != theirs.probe_timeout),
-        ("gossip_interval", ours.gossip_interval != theirs.gossip_interval),
-        ("gossip_nodes", ours.gossip_nodes != theirs.gossip_nodes),
-        ("suspicion_mult", ours.suspicion_mult != theirs.suspicion_mult),
-        ("indirect_checks", ours.indirect_checks != theirs.indirect_checks),
-        ("push_pull_interval", ours.push_pull_interval != theirs.push_pull_interval),
-        ("reclaim_after", ours.reclaim_after != theirs.reclaim_after),
+        (&top::PROBE_INTERVAL.key, ours.probe_interval != theirs.probe_interval),
+        (&top::PROBE_TIMEOUT.key, ours.probe_timeout != theirs.probe_timeout),
+        (&top::GOSSIP_INTERVAL.key, ours.gossip_interval != theirs.gossip_interval),
+        (&top::GOSSIP_NODES.key, ours.gossip_nodes != theirs.gossip_nodes),
+        (&top::SUSPICION_MULT.key, ours.suspicion_mult != theirs.suspicion_mult),
+        (&top::INDIRECT_CHECKS.key, ours.indirect_checks != theirs.indirect_checks),
+        (&top::PUSH_PULL_INTERVAL.key, ours.push_pull_interval != theirs.push_pull_interval),
+        (&top::RECLAIM_AFTER.key, ours.reclaim_after != theirs.reclaim_after),
     ])
 }
 
-fn differing(keys: &[(&str, bool)]) -> Vec<String> {
-    keys.iter().filter(|(_, differs)| *differs).map(|(name, _)| (*name).to_owned()).collect()
+fn differing(keys: &[(&Key, bool)]) -> Vec<String> {
+    keys.iter().filter(|(_, differs)| *differs).map(|(key, _)| key.name().to_owned()).collect()
 }
 
 /// Returns a path such as `apps.web` for each added, removed or changed entry.

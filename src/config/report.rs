@@ -3,6 +3,8 @@
 use serde_json::{Map, Value};
 
 use super::file::{self, Kind, Spot};
+use super::key::Key;
+use super::schema::top;
 use super::{Config, Problem, units};
 use crate::encoding::hash::gist;
 use crate::text::passwords;
@@ -110,27 +112,32 @@ impl Report {
 
     /// Records the effective value of a key, replacing any earlier one. The getters of `Section` call this.
     /// Other code calls it for lists and for values that it computes or normalises.
-    pub fn show(&mut self, key: &str, value: impl Into<Value>) {
+    pub fn show(&mut self, key: &Key, value: impl Into<Value>) {
+        self.show_as(key.name(), value);
+    }
+
+    /// Like [`Report::show`], for a comment or a name that the operator chose.
+    pub fn show_as(&mut self, name: &str, value: impl Into<Value>) {
         if let Some(shown) = &mut self.shown {
-            shown.insert(key.into(), value.into());
+            shown.insert(name.into(), value.into());
         }
     }
 
-    pub fn show_list(&mut self, key: &str, items: impl IntoIterator<Item: ToString>) {
+    pub fn show_list(&mut self, key: &Key, items: impl IntoIterator<Item: ToString>) {
         self.show(key, items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>());
     }
 
     /// Removes a key from the effective values.
-    pub fn hide(&mut self, key: &str) {
+    pub fn hide(&mut self, key: &Key) {
         if let Some(shown) = &mut self.shown {
-            shown.remove(key);
+            shown.remove(key.name());
         }
     }
 
     /// Runs `read` and records the values that it shows as an object under `key`.
     pub fn nested<T>(&mut self, key: &str, read: impl FnOnce(&mut Self) -> T) -> T {
         let (result, object) = self.capture(read);
-        self.show(key, object);
+        self.show_as(key, object);
         result
     }
 
@@ -192,17 +199,18 @@ pub fn fold(found: &mut Vec<Problem>) {
     let kind = |it: &Problem| {
         let (part, rest) = it.path.split_once('.')?;
         let words = [gist(part), gist(&it.text), gist(rest.rsplit_once('.').map_or("", |(_, key)| key))];
-        match part {
-            "apps" | "handlers" if it.line > 0 => Some([0, it.line as u32, it.column as u32]),
-            _ => ["nodes", "apps", "handlers"].contains(&part).then_some(words),
+        let is_repeatable = part == top::APPS.name() || part == top::HANDLERS.name();
+        if is_repeatable && it.line > 0 {
+            return Some([0, it.line as u32, it.column as u32]);
         }
+        (is_repeatable || part == top::NODES.name()).then_some(words)
     };
     for index in 0..PROBLEMS_MAX {
         let Some(first) = found.get(index).and_then(kind) else { continue };
         let path = found[index].path.clone();
         let part = path.split('.').next().unwrap_or_default();
         let is_other = |it: &Problem| !it.path.split('.').take(2).eq(path.split('.').take(2));
-        let is_alike = |it: &Problem| kind(it) == Some(first) && (part == "nodes" || is_other(it));
+        let is_alike = |it: &Problem| kind(it) == Some(first) && (part == top::NODES.name() || is_other(it));
         let mut rest = found.split_off(index + 1);
         let others = rest.iter().filter(|other| is_alike(other)).count();
         if others >= ALIKE_MAX {

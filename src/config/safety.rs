@@ -3,115 +3,135 @@
 use core::time::Duration;
 
 use super::file::Kind;
-use super::report::Report;
-use super::schema::SAFETY;
+use super::report::{Report, join};
+use super::schema::app::{self, App, OutsideWord};
+use super::schema::safety::{self, Never, Off, Quorum, Safety};
+use super::schema::top::{self, Top};
 use super::section::Section;
 use super::{lists, units, url};
 use crate::check::attempt::Target;
+use crate::safety::Config;
 use crate::safety::backup::Backup;
 use crate::safety::outside::Outside;
-use crate::safety::{Config, OnNoQuorum};
 
 /// The interval of `"outside": "warn"`.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
-pub fn read(report: &mut Report, file: &Section<'_>) -> Config {
-    let section = file.child(report, "safety", SAFETY);
+pub fn read(report: &mut Report, file: &Section<'_, Top>) -> Config {
+    let section = file.child(&top::SAFETY, report);
     let (witness, witness_min) = witness(report, &section);
-    let on_no_quorum = match section.word(report, "on_no_quorum") {
-        "withdraw_self" => OnNoQuorum::WithdrawSelf,
-        _ => OnNoQuorum::Freeze,
-    };
     Config {
-        quorum: section.word(report, "quorum") != "off",
+        quorum: section.get(&safety::QUORUM, report) != Quorum::Off,
         witness,
         witness_min,
-        half_delay: section.duration(report, "half_delay"),
-        pair_deadtime: !section.is_set("half_delay"),
-        minority_delay: section.duration_unless(report, "minority_delay", "never"),
-        on_no_quorum,
-        node_down_after: section.duration(report, "node_down_after"),
+        half_delay: section.get(&safety::HALF_DELAY, report),
+        pair_deadtime: !section.is_set(&safety::HALF_DELAY),
+        minority_delay: minority_delay(report, &section),
+        on_no_quorum: section.get(&safety::ON_NO_QUORUM, report),
+        node_down_after: section.get(&safety::NODE_DOWN_AFTER, report),
         deadtime: deadtime(report, &section),
-        settle: section.duration(report, "settle"),
+        settle: section.get(&safety::SETTLE, report),
         max_remove: max_remove(report, &section),
-        retired: lists::node_names(report, &section, "retired"),
+        retired: lists::node_names(report, section.field(&safety::RETIRED)),
     }
 }
 
 /// Warns that the last node of a small cluster cannot act without a witness. `peers` is an upper bound,
 /// because `join` may list this node too.
-pub fn note_no_witness(report: &mut Report, file: &Section<'_>, config: &Config, peers: usize) {
+pub fn note_no_witness(report: &mut Report, file: &Section<'_, Top>, config: &Config, peers: usize) {
     if config.quorum && config.witness.is_empty() && (1..=3).contains(&peers) {
         let text = "is not set: the last running node of two or three changes nothing, because it cannot tell \
              whether it is cut off itself; list one or two endpoints outside the cluster, such as \
              \"tcp://1.1.1.1:53\"";
-        let at = file.spot("safety").map_or(file.at, |spot| spot.value.at);
-        report.note(at, "safety.witness", text);
+        let at = file.spot(&top::SAFETY).map_or(file.at, |spot| spot.value.at);
+        report.note(at, &join(top::SAFETY.name(), safety::WITNESS.name()), text);
+    }
+}
+
+fn minority_delay(report: &mut Report, section: &Section<'_, Safety>) -> Option<Duration> {
+    let field = section.field(&safety::MINORITY_DELAY);
+    match field.word(report) {
+        Some(Never::Never) => None,
+        None => field.otherwise().get(report),
     }
 }
 
 /// The default is off if the file sets `node_down_after`, because it would shorten that tolerance.
-fn deadtime(report: &mut Report, section: &Section<'_>) -> Option<Duration> {
-    report.show("deadtime", "off");
-    let is_off = section.is_set("node_down_after") && !section.is_set("deadtime");
-    if is_off { None } else { section.duration_unless(report, "deadtime", "off") }
+fn deadtime(report: &mut Report, section: &Section<'_, Safety>) -> Option<Duration> {
+    let field = section.field(&safety::DEADTIME);
+    if section.is_set(&safety::NODE_DOWN_AFTER) && !field.is_set() {
+        report.show(&safety::DEADTIME, Off::Off.as_str());
+        return None;
+    }
+    match field.word(report) {
+        Some(Off::Off) => None,
+        None => Some(field.otherwise().get(report)),
+    }
 }
 
 /// Reads an app's `outside`: `"off"`, `"warn"` or an interval.
-pub fn outside(report: &mut Report, app: &Section<'_>, has_verify: bool) -> Option<Outside> {
-    let written = app.written("outside");
-    report.show("outside", written);
-    if !has_verify && written != "off" {
+pub fn outside(report: &mut Report, app: &Section<'_, App>, has_verify: bool) -> Option<Outside> {
+    let field = app.field(&app::OUTSIDE);
+    let word = field.word(report);
+    if !has_verify && word != Some(OutsideWord::Off) {
         let text = "needs an endpoint to try; set \"verify\" to something like \"tcp://{addr}:443\"";
-        app.reject(report, "outside", text);
+        field.reject(report, text);
     }
-    let has_digit = written.starts_with(|c: char| c.is_ascii_digit());
-    match (written, app.spot("outside")) {
-        ("off", _) => None,
-        ("warn", _) => Some(Outside { interval: WARN_INTERVAL, removes: false }),
-        (_, Some(spot)) if !has_digit && !matches!(spot.value.kind, Kind::Number(_)) => {
-            report.wrong_type(&spot, "\"off\", \"warn\" or an interval such as \"60s\"");
+    let has_digit = field.written().starts_with(|c: char| c.is_ascii_digit());
+    match (word, field.spot()) {
+        (Some(OutsideWord::Off), _) => None,
+        (Some(OutsideWord::Warn), _) => Some(Outside { interval: WARN_INTERVAL, removes: false }),
+        (None, Some(spot)) if !has_digit && !matches!(spot.value.kind, Kind::Number(_)) => {
+            report.wrong_type(spot, "\"off\", \"warn\" or an interval such as \"60s\"");
             None
         }
-        _ => Some(Outside { interval: app.duration(report, "outside"), removes: true }),
+        (None, _) => {
+            Some(Outside { interval: field.otherwise().get(report).unwrap_or_default(), removes: true })
+        }
     }
 }
 
 /// Reads an app's `publish_max` and `prefer`.
-pub fn backup(report: &mut Report, app: &Section<'_>) -> Option<Backup> {
-    if !app.is_set("publish_max") {
+pub fn backup(report: &mut Report, app: &Section<'_, App>) -> Option<Backup> {
+    if !app.is_set(&app::PUBLISH_MAX) {
         let text = "has no effect, because all healthy servers are published; add \"publish_max\": 1";
-        app.reject(report, "prefer", text);
+        app.field(&app::PREFER).reject(report, text);
         return None;
     }
-    let publish_max = usize::try_from(app.whole(report, "publish_max")).unwrap_or(usize::MAX);
-    Some(Backup { publish_max, prefer: lists::node_names(report, app, "prefer") })
+    let publish_max = usize::try_from(app.field(&app::PUBLISH_MAX).get_or(report, 0)).unwrap_or(usize::MAX);
+    Some(Backup { publish_max, prefer: lists::node_names(report, app.field(&app::PREFER)) })
 }
 
-fn max_remove(report: &mut Report, section: &Section<'_>) -> Option<u8> {
-    let written = section.written("max_remove");
-    let share = units::percent(written);
-    if share.is_none() && written != "off" {
-        report.wrong_type(&section.spot("max_remove")?, "\"off\" or a share such as \"50%\"");
+fn max_remove(report: &mut Report, section: &Section<'_, Safety>) -> Option<u8> {
+    let field = section.field(&safety::MAX_REMOVE);
+    if field.word(report) == Some(Off::Off) {
+        return None;
     }
-    report.show("max_remove", share.map_or("off".into(), |percent| format!("{percent}%")));
+
+    let share = units::percent(field.written());
+    match share {
+        Some(percent) => report.show(&safety::MAX_REMOVE, format!("{percent}%")),
+        None => report.wrong_type(field.spot()?, "\"off\" or a share such as \"50%\""),
+    }
     share
 }
 
 /// The endpoints, and how many must answer.
-fn witness(report: &mut Report, section: &Section<'_>) -> (Vec<Target>, usize) {
+fn witness(report: &mut Report, section: &Section<'_, Safety>) -> (Vec<Target>, usize) {
     let mut witnesses = Vec::new();
-    for (text, spot) in section.texts(report, "witness", "witnesses") {
+    for (text, spot) in section.field(&safety::WITNESS).texts(report, "witnesses") {
         witnesses.extend(report.ok(&spot, url::witness(text)));
     }
-    let needed = section.whole(report, "witness_min") as usize;
-    let listed = section.list(&mut Report::default(), "witness").len();
+    let needed = section.get(&safety::WITNESS_MIN, report) as usize;
+    let listed = section.field(&safety::WITNESS).list(&mut Report::default()).len();
     if needed > listed {
-        section.reject(report, "witness_min", &format!("is {needed}, but \"witness\" lists only {listed}"));
+        section
+            .field(&safety::WITNESS_MIN)
+            .reject(report, &format!("is {needed}, but \"witness\" lists only {listed}"));
     }
-    report.show_list("witness", witnesses.iter().map(show_endpoint));
+    report.show_list(&safety::WITNESS, witnesses.iter().map(show_endpoint));
     if witnesses.is_empty() {
-        report.hide("witness_min");
+        report.hide(&safety::WITNESS_MIN);
     }
     (witnesses, needed)
 }

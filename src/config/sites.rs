@@ -4,15 +4,15 @@ use std::{borrow::Cow, collections::BTreeSet};
 
 use super::file::{Entry, Kind, Spot, Value};
 use super::report::{Report, quoted};
-use super::{address, schema::FILE, section::Section};
-
-/// The longest list of names, as in `settings.md`.
-const NAMES_MAX: usize = 1024;
+use super::schema::top::{self, Top};
+use super::{address, section::Section};
 
 pub fn expand(report: &mut Report, file: &mut Value<'_>) {
     let (Some(sites), Kind::Object(parts)) = (read(report, file), &mut file.kind) else { return };
     let mut room = crate::limits::CONFIG_FILE_MAX;
-    for part in parts.iter_mut().filter(|part| part.key == "apps" || part.key == "handlers") {
+    for part in
+        parts.iter_mut().filter(|part| part.key == top::APPS.name() || part.key == top::HANDLERS.name())
+    {
         let Kind::Object(entries) = &mut part.value.kind else { continue };
         for entry in core::mem::take(entries) {
             let is_template = entry.key.contains("{site}");
@@ -51,12 +51,12 @@ fn visit(value: &mut Value<'_>, fill: &mut dyn FnMut(&mut Cow<'_, str>) -> Optio
 
 /// The valid sites with their DNS names, if the file has the key.
 fn read(report: &mut Report, file: &Value<'_>) -> Option<Vec<(String, String)>> {
-    let root = Section::open(&mut Report::default(), &Spot { path: String::new(), value: file }, FILE);
+    let root = Section::<Top>::open(&mut Report::default(), &Spot { path: String::new(), value: file });
     let (mut sites, mut seen) = (Vec::new(), BTreeSet::new());
     let mut is_known = |host: &&str| !seen.insert(host.trim_end_matches('.').to_ascii_lowercase());
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b" .-_*".contains(&byte);
-    for (name, at, spot) in root.map(report, "sites") {
-        let Some(names) = spot.text(report, NAMES_MAX) else { continue };
+    for (name, at, spot) in root.field(&top::SITES).members(report) {
+        let Some(names) = spot.text(report, top::SITES.of.element().length_max()) else { continue };
         if address::plain_name(name).is_err() {
             report.problem(at, &spot.path, "names of sites are letters, digits, - and _ only, at most 64");
         } else if names.starts_with(' ') || !names.bytes().all(is_allowed) {
@@ -67,7 +67,7 @@ fn read(report: &mut Report, file: &Value<'_>) -> Option<Vec<(String, String)>> 
             sites.push((name.into(), names.into()));
         }
     }
-    root.is_set("sites").then_some(sites)
+    root.is_set(&top::SITES).then_some(sites)
 }
 
 #[cfg(test)]

@@ -1,25 +1,34 @@
 //! The operator's own tags.
 
+use super::field::Field;
 use super::nodes::Node;
 use super::report::Report;
+use super::schema::node;
+use super::schema::top::{self, Top};
 use super::section::Section;
+use super::setting::Map;
 use crate::agent::AppConfig;
 use crate::tags::Name;
 
 type Tags = Vec<(Box<str>, Box<str>)>;
 
 /// The common tags and the node's own, which win.
-pub fn read(report: &mut Report, root: &Section<'_>, entry: Option<&Node<'_>>, apps: &[AppConfig]) -> Tags {
-    let mut all = of_section(report, root, apps);
-    let own = entry.map(|entry| of_section(report, &entry.section, apps)).unwrap_or_default();
+pub fn read(
+    report: &mut Report,
+    root: &Section<'_, Top>,
+    entry: Option<&Node<'_>>,
+    apps: &[AppConfig],
+) -> Tags {
+    let mut all = of_field(report, root.field(&top::TAGS), apps);
+    let own = entry.map(|entry| of_field(report, entry.section.field(&node::TAGS), apps)).unwrap_or_default();
     all.retain(|(name, _)| own.iter().all(|(other, _)| other != name));
     all.extend(own);
     all
 }
 
-fn of_section(report: &mut Report, section: &Section<'_>, apps: &[AppConfig]) -> Tags {
+fn of_field(report: &mut Report, field: Field<'_, '_, Map>, apps: &[AppConfig]) -> Tags {
     let mut tags = Vec::new();
-    for (name, at, spot) in section.map(report, "tags") {
+    for (name, at, spot) in field.members(report) {
         let usage = usage(name, apps);
         match usage {
             Usage::Reserved(what) => {
@@ -38,7 +47,7 @@ fn of_section(report: &mut Report, section: &Section<'_>, apps: &[AppConfig]) ->
         if text.chars().any(char::is_control) {
             report.at(&spot, "must not contain control characters");
         } else if usage != Usage::Collides {
-            report.show(name, text);
+            report.show_as(name, text);
             tags.push((name.into(), text.into()));
         }
     }

@@ -58,9 +58,8 @@ fn one(inside: &str, mark: &str, want: &str) {
 #[test]
 fn the_shipped_example_is_good_and_sets_every_key() {
     let config = good(&EXAMPLE.replace("example.com", "tiny.test"));
-    let all = [FILE, schema::APP, schema::CHECK, schema::HANDLER, schema::SAFETY, LOG].into_iter().flatten();
-    for key in all {
-        assert!(EXAMPLE.contains(&format!("{}\":", key.name)), "{} is not in the example", key.name);
+    for key in key::ObjectKind::ALL.into_iter().flat_map(schema::keys) {
+        assert!(EXAMPLE.contains(&format!("{}\":", key.name())), "{} is not in the example", key.name());
     }
     assert_eq!(config.notes, []);
 }

@@ -1,7 +1,18 @@
 //! Parses and formats durations, sizes and percentages.
 
-const SIZE_UNITS: [(&str, u64); 6] =
-    [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("kB", 1_000), ("MB", 1_000_000), ("B", 1)];
+use core::time::Duration;
+
+pub(super) const KIB: usize = 1 << 10;
+pub(super) const MIB: usize = 1 << 20;
+pub(super) const GIB: usize = 1 << 30;
+const SIZE_UNITS: [(&str, u64); 6] = [
+    ("KiB", KIB as u64),
+    ("MiB", MIB as u64),
+    ("GiB", GIB as u64),
+    ("kB", 1_000),
+    ("MB", 1_000_000),
+    ("B", 1),
+];
 
 pub use crate::text::{nearest, parse_duration as duration};
 pub use crate::time::duration::exact as show_duration;
@@ -29,10 +40,28 @@ pub fn show_size(bytes: u64) -> String {
     exact.map_or_else(|| bytes.to_string(), |(unit, factor)| format!("{}{unit}", bytes / factor))
 }
 
+pub(super) const fn millis(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+pub(super) const fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+pub(super) const fn mins(count: u64) -> Duration {
+    secs(count * 60)
+}
+
+pub(super) const fn hours(count: u64) -> Duration {
+    mins(count * 60)
+}
+
+pub(super) const fn days(count: u64) -> Duration {
+    hours(count * 24)
+}
+
 #[cfg(test)]
 mod tests {
-    use core::time::Duration;
-
     use super::*;
 
     #[test]

@@ -1,6 +1,7 @@
 //! An app's `verify` setting, and what it takes from the app's checks.
 
 use super::report::Report;
+use super::schema::app::{self, App};
 use super::section::Section;
 use super::{address, url};
 use crate::check::CheckConfig;
@@ -11,26 +12,26 @@ const NO_SITE: &str = "https takes the site's name from an \"https\" check, and 
     connection instead: \"tcp://{addr}:443\"";
 
 /// `off`, an endpoint, or by default the port of the first check that has one.
-pub fn read(report: &mut Report, section: &Section<'_>, checks: &[CheckConfig]) -> Option<Verify> {
-    match section.text(report, "verify") {
+pub fn read(report: &mut Report, section: &Section<'_, App>, checks: &[CheckConfig]) -> Option<Verify> {
+    match section.get(&app::VERIFY, report) {
         Some("off") => None,
         Some(text) => {
             let verify = url::verify(text).and_then(|verify| match as_checked(verify, checks) {
                 Verify::Http { host: None, tls: Some(_), .. } => Err(NO_SITE.into()),
                 verify => Ok(verify),
             });
-            section.parsed(report, "verify", verify)
+            section.field(&app::VERIFY).parsed(report, verify)
         }
         None => default_verify(report, section, checks),
     }
 }
 
-fn default_verify(report: &mut Report, section: &Section<'_>, checks: &[CheckConfig]) -> Option<Verify> {
+fn default_verify(report: &mut Report, section: &Section<'_, App>, checks: &[CheckConfig]) -> Option<Verify> {
     let port = checks.iter().find_map(|check| public_port(&check.target));
     if port.is_none() {
         let text = "is not set and no check here has a port, so a failed node is removed without testing whether \
              it still serves; set it to something like \"tcp://{addr}:443\", or to \"off\"";
-        report.note(section.at, &section.path_of("verify"), text);
+        report.note(section.at, &section.field(&app::VERIFY).path(), text);
     }
     // Behind a proxy, the app's own port is not reachable from other servers.
     let is_loopback = |check: &CheckConfig| check.target.addr().is_some_and(|addr| addr.ip().is_loopback());
@@ -40,7 +41,7 @@ fn default_verify(report: &mut Report, section: &Section<'_>, checks: &[CheckCon
              its public address answers; if visitors use another port, set it, for example \
              \"tcp://{{addr}}:443\""
         );
-        report.note(section.at, &section.path_of("verify"), text);
+        report.note(section.at, &section.field(&app::VERIFY).path(), text);
     }
     port.map(|port| as_checked(Verify::Tcp { port }, checks))
 }

@@ -2,9 +2,12 @@
 
 use core::net::IpAddr;
 
-use super::key::Type;
+use super::field::Field;
+use super::key::Range;
 use super::report::{Report, quoted};
+use super::schema::check::{self, Check};
 use super::section::Section;
+use super::setting::{Setting, Text};
 use super::{address, headers, url};
 use crate::check::attempt::{Body, Extras, HttpTarget, Target};
 use crate::text::passwords::hidden;
@@ -32,50 +35,55 @@ impl Server<'_> {
     }
 }
 
-pub fn http(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> Option<Target> {
-    let host = section.text(report, "host");
+pub fn http(report: &mut Report, section: &Section<'_, Check>, server: Server<'_>) -> Option<Target> {
+    let host = section.get(&check::HOST, report);
     if let Some(text) = host.filter(|text| text.bytes().any(|b| !b.is_ascii_graphic() || b == b'/')) {
         let text = format!("{} is not a Host header, as in \"www.example.com\"", quoted(text));
-        section.reject(report, "host", &text);
+        section.field(&check::HOST).reject(report, &text);
     }
-    let mut target = request(report, section, server, "http")?;
+    let mut target = request(report, section, server, &check::HTTP, url::http)?;
     target.host = host.map_or(target.host, Into::into);
-    report.show("http", format!("http://{}{}", place(&target), target.path));
-    report.show("host", &*target.host);
+    report.show(&check::HTTP, format!("http://{}{}", place(&target), target.path));
+    report.show(&check::HOST, &*target.host);
     Some(Target::Http(target.into()))
 }
 
-pub fn https(report: &mut Report, section: &Section<'_>, server: Server<'_>) -> Option<Target> {
-    let [ca_file, client_cert] =
-        ["ca_file", "client_cert"].map(|key| section.text(report, key).map(Into::into));
-    let any_certificate = section.flag(report, "any_certificate");
+pub fn https(report: &mut Report, section: &Section<'_, Check>, server: Server<'_>) -> Option<Target> {
+    let ca_file = section.get(&check::CA_FILE, report).map(Into::into);
+    let client_cert = section.get(&check::CLIENT_CERT, report).map(Into::into);
+    let any_certificate = section.get(&check::ANY_CERTIFICATE, report);
     if any_certificate {
         let text = "cannot be combined with \"any_certificate\"; use only one of them";
-        section.reject(report, "ca_file", text);
+        section.field(&check::CA_FILE).reject(report, text);
     }
-    let mut target = request(report, section, server, "https")?;
-    if let Some(text) = section.text(report, "address") {
+    let mut target = request(report, section, server, &check::HTTPS, url::https)?;
+    if let Some(text) = section.get(&check::ADDRESS, report) {
         let at = server.fill(text).and_then(|text| address::literal(&text, Some(target.addr.port())));
-        let at = section.parsed(report, "address", at)?;
+        let at = section.field(&check::ADDRESS).parsed(report, at)?;
         target.addr = at.addr;
         target.is_localhost = at.is_localhost;
         target.is_published = text.contains(ADDR);
     }
-    report.show("https", hidden(section.written("https")));
-    report.show("address", place(&target));
+    report.show(&check::HTTPS, hidden(section.field(&check::HTTPS).written()));
+    report.show(&check::ADDRESS, place(&target));
     let tls = target.tls.as_mut()?;
     (tls.ca_file, tls.client_cert, tls.any_certificate) = (ca_file, client_cert, any_certificate);
     Some(Target::Http(target.into()))
 }
 
 /// Reads the URL at `key`, and the expected answer.
-fn request(report: &mut Report, section: &Section<'_>, server: Server<'_>, key: &str) -> Option<HttpTarget> {
-    let parse = if key == "https" { url::https } else { url::http };
+fn request(
+    report: &mut Report,
+    section: &Section<'_, Check>,
+    server: Server<'_>,
+    key: &'static Setting<Check, Option<Text>>,
+    parse: fn(&str) -> Result<HttpTarget, String>,
+) -> Option<HttpTarget> {
     let (status, body) = (status(report, section), body(report, section));
-    let url = section.text(report, key)?;
+    let url = section.get(key, report)?;
     let headers = headers::read(report, section, server.secrets_allowed);
-    let extras = Extras { headers, proxy_protocol: section.flag(report, "proxy_protocol") };
-    let plain = section.parsed(report, key, server.fill(url).and_then(|url| parse(&url)))?;
+    let extras = Extras { headers, proxy_protocol: section.get(&check::PROXY_PROTOCOL, report) };
+    let plain = section.field(key).parsed(report, server.fill(url).and_then(|url| parse(&url)))?;
     Some(HttpTarget { status, body, extras, is_published: url.contains("//{addr}"), ..plain })
 }
 
@@ -83,42 +91,44 @@ fn place(target: &HttpTarget) -> String {
     if target.is_published { format!("{ADDR}:{}", target.addr.port()) } else { target.place() }
 }
 
-fn status(report: &mut Report, section: &Section<'_>) -> Vec<u16> {
-    let &Type::Whole(from, to) = section.key("status").of.element() else { return Vec::new() };
+fn status(report: &mut Report, section: &Section<'_, Check>) -> Vec<u16> {
+    let Range { min: from, max: to } = check::STATUS.of.element().range();
     let mut codes = Vec::new();
-    for spot in section.list(report, "status") {
+    for spot in section.field(&check::STATUS).list(report) {
         match spot.value.whole().filter(|code| (from..=to).contains(code)) {
             Some(code) => codes.push(code as u16),
             None => report.wrong_bare_type(&spot, &format!("a status code from {from} to {to}")),
         }
     }
-    if section.is_empty_list("status") {
-        section.reject(report, "status", "no status would pass; leave it out for 200 to 299");
+    if section.field(&check::STATUS).is_empty_list() {
+        section.field(&check::STATUS).reject(report, "no status would pass; leave it out for 200 to 299");
     }
     codes.sort_unstable();
     codes.dedup();
     if !codes.is_empty() {
-        report.show("status", codes.as_slice());
+        report.show(&check::STATUS, codes.as_slice());
     }
     codes
 }
 
-fn body(report: &mut Report, section: &Section<'_>) -> Body {
-    let mut text = |name| -> Option<Box<str>> {
-        let spot = section.spot(name)?;
-        let (text, max) = (spot.string(report)?, section.key(name).of.length_max());
-        if text.len() > max {
-            report.at(&spot, format!("is too long: only the first {max} bytes of a body are read"));
-        }
-        report.show(name, text);
-        Some(text.into())
-    };
-    let (contains, equals) = (text("body_contains"), text("body_equals"));
-    if let (true, Some(spot)) = (section.is_set("body_contains"), section.spot("body_equals")) {
-        report.at(&spot, "cannot be combined with \"body_contains\"; use only one of them");
+fn body_text(report: &mut Report, field: Field<'_, '_, Option<Text>>) -> Option<Box<str>> {
+    let spot = field.spot()?;
+    let (text, max) = (spot.string(report)?, field.key.of.length_max());
+    if text.len() > max {
+        report.at(spot, format!("is too long: only the first {max} bytes of a body are read"));
+    }
+    report.show(field.key, text);
+    Some(text.into())
+}
+
+fn body(report: &mut Report, section: &Section<'_, Check>) -> Body {
+    let contains = body_text(report, section.field(&check::BODY_CONTAINS));
+    let equals = body_text(report, section.field(&check::BODY_EQUALS));
+    if let (true, Some(spot)) = (section.is_set(&check::BODY_CONTAINS), section.spot(&check::BODY_EQUALS)) {
+        report.at(spot, "cannot be combined with \"body_contains\"; use only one of them");
     }
     if contains.as_deref() == Some("") {
-        section.reject(report, "body_contains", "must not be empty: every body contains that");
+        section.field(&check::BODY_CONTAINS).reject(report, "must not be empty: every body contains that");
     }
     contains.map(Body::Contains).or(equals.map(Body::Equals)).unwrap_or(Body::Any)
 }

@@ -22,6 +22,12 @@ macro_rules! names {
         }
 
         impl $crate::encoding::names::Named for $enum {
+            const NAMES: &'static [&'static str] = $enum::NAMES;
+
+            fn at(position: usize) -> Self {
+                Self::ALL[position]
+            }
+
             fn name(self) -> &'static str {
                 self.as_str()
             }
@@ -55,6 +61,10 @@ pub(crate) use names;
 
 /// An enum that `names!` has declared.
 pub trait Named: Copy {
+    const NAMES: &'static [&'static str];
+
+    /// The variant whose name has this position in `NAMES`.
+    fn at(position: usize) -> Self;
     fn name(self) -> &'static str;
     fn named(name: &str) -> Option<Self>;
 }

@@ -30,6 +30,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use crate::check::attempt::{Body, Extras, HttpTarget, Target, Tls, host_of};
+use crate::encoding::names::names;
 use crate::time::Instant;
 pub use addresses::{Address, Addresses};
 pub use reason::{Reason, advise};
@@ -60,12 +61,13 @@ pub struct Config {
     pub retired: Vec<Box<str>>,
 }
 
-/// What a node without quorum does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnNoQuorum {
-    Freeze,
-    /// Removes only its own addresses.
-    WithdrawSelf,
+names! {
+    /// What a node without quorum does.
+    pub enum OnNoQuorum {
+        Freeze = "freeze",
+        /// Removes only its own addresses.
+        WithdrawSelf = "withdraw_self",
+    }
 }
 
 /// An app's settings for the safety rules.

@@ -5,7 +5,8 @@ use std::process::Command;
 
 use picored::cli::usage::commands;
 use picored::config::profile;
-use picored::config::schema::FILE;
+use picored::config::schema::top::Top;
+use picored::config::setting::Object;
 use picored::config::units::show_duration;
 use picored::driver::os::exit;
 use picored::limits::*;
@@ -197,9 +198,7 @@ fn the_defaults_of_each_profile_are_those_of_the_code() {
             _ => panic!("{key} is not a profile's"),
         }
     };
-    let timing = read("src/config/reload.rs");
-    let timing = timing.split("\nfn timing(").nth(1).expect("the values of a profile");
-    let keys: Vec<&str> = timing.split("\n}").next().unwrap_or("").lines().flat_map(quoted).collect();
+    let keys = compared_by("timing");
     assert_eq!(keys.len(), 8, "{keys:?}");
     for key in keys {
         let entry = page.entries.iter().find(|entry| entry.headers[0].starts_with(&format!("{key} ")));
@@ -216,17 +215,22 @@ fn the_defaults_of_each_profile_are_those_of_the_code() {
     }
 }
 
+/// The top-level keys that a function in `reload.rs` names.
+fn compared_by(function: &str) -> Vec<&'static str> {
+    let code = read("src/config/reload.rs");
+    let rest = code.split(&format!("\nfn {function}(")).nth(1).expect("it is there");
+    let body = rest.split("\n}").next().unwrap_or("");
+
+    let names = Top::KEYS.iter().map(|key| key.name());
+    names.filter(|name| body.contains(&format!("top::{}.key", name.to_uppercase()))).collect()
+}
+
 /// A reload applies all keys except those that need a restart and two that have no effect at run time.
 #[test]
 fn the_reloadable_keys_are_documented() {
-    let code = read("src/config/reload.rs");
-    let function = |name: &str| {
-        let body = code.split(&format!("\nfn {name}(")).nth(1).expect("it is there");
-        body.split("\n}").next().unwrap_or("").to_owned()
-    };
-    let at_restart = function("differences") + &function("timing");
-    let at_restart: Vec<&str> = at_restart.lines().flat_map(quoted).chain(["insecure", "$schema"]).collect();
-    let keys = FILE.iter().map(|key| key.name).filter(|name| !at_restart.contains(name));
+    let at_restart =
+        [compared_by("differences"), compared_by("timing"), vec!["insecure", "$schema"]].concat();
+    let keys = Top::KEYS.iter().map(|key| key.name()).filter(|name| !at_restart.contains(name));
     let text = part(PAGES[1], "RELOAD").text;
     let names =
         text.split("take effect at once:").nth(1).and_then(|rest| rest.split('.').next()).expect("a list");
@@ -345,7 +349,7 @@ fn every_file_is_there() {
 }
 
 /// The limits that operators can reach, with the manual's wording. `{}` stands for the value.
-pub fn limits() -> Vec<(&'static str, u64, &'static str)> {
+fn limits() -> Vec<(&'static str, u64, &'static str)> {
     let n = |n: usize| n as u64;
     vec![
         ("MEMBERS_MAX", n(MEMBERS_MAX), "{} members"),

@@ -5,12 +5,12 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use picored::config::Config;
+use picored::config::key::{Range, Type};
 use picored::rng::{Rng, Seed};
 use serde_json::{Value, json};
 
 use crate::facts::{quoted, read, root};
-use crate::generated::settings::{self, OBJECTS, Range, Type};
-use crate::generated::table::Row;
+use crate::generated::settings::{Entry, OBJECTS, Object};
 use crate::support::{Folder, skip};
 
 /// Reads one configuration per line and prints 1 if it is valid, otherwise 0.
@@ -223,14 +223,14 @@ fn schema_and_program_agree_on_the_unit_test_fragments() {
 }
 
 /// Returns an otherwise valid configuration with this value for the key.
-fn with(table: &Row, key: &str, value: &str) -> String {
-    let kind = table.rows.iter().find(|row| row.name == key).and_then(|row| row.value("only"));
-    let rest = match (&*table.name, key) {
+fn with(table: &Object, key: &str, value: &str) -> String {
+    let kinds = table.entries.iter().find(|entry| entry.name() == key).map(Entry::only).unwrap_or_default();
+    let rest = match (table.kind.as_str(), key) {
         ("app", "checks") => "",
         ("app", _) => r#""checks": [{"tcp": "127.0.0.1:1", "interval": "1d", "timeout": "1s"}], "#,
         ("check", "http" | "https" | "tcp" | "unix" | "exec") => "",
-        ("check", _) if kind == Some("https") => r#""https": "https://a.test/", "#,
-        ("check", _) if kind == Some("exec") => r#""exec": ["/x"], "#,
+        ("check", _) if kinds == ["https"] => r#""https": "https://a.test/", "#,
+        ("check", _) if kinds == ["exec"] => r#""exec": ["/x"], "#,
         ("check", "interval") => r#""timeout": "10ms", "http": "http://127.0.0.1/", "#,
         ("check", "timeout") => r#""interval": "1d", "http": "http://127.0.0.1/", "#,
         ("check", _) => r#""http": "http://127.0.0.1/", "#,
@@ -245,7 +245,7 @@ fn with(table: &Row, key: &str, value: &str) -> String {
         _ => "",
     };
     let object = format!("{{{rest}{}: {value}}}", json!(key));
-    match &*table.name {
+    match table.kind.as_str() {
         "file" => object,
         "app" => format!(r#"{{"insecure": true, "apps": {{"web": {object}}}}}"#),
         "node" => format!(
@@ -262,9 +262,9 @@ fn with(table: &Row, key: &str, value: &str) -> String {
 }
 
 /// Returns valid values to mutate.
-fn good_values(table: &Row, key: &Row) -> Vec<Value> {
+fn good_values(table: &Object, key: &Entry) -> Vec<Value> {
     let example: Value = serde_json::from_str(&read("etc/picored.json")).expect("JSON");
-    let places = match &*table.name {
+    let places = match table.kind.as_str() {
         "file" => vec![&example],
         "node" => vec![&example, &example["//nodes"]["fra1"], &example["//nodes"]["par1"]],
         "app" => vec![&example["apps"]["web"]],
@@ -272,10 +272,10 @@ fn good_values(table: &Row, key: &Row) -> Vec<Value> {
         "handler" => vec![&example["handlers"]["dns"], &example["handlers"]["mail"]],
         name => vec![&example[name]],
     };
-    let names = [key.name.clone(), format!("//{}", key.name)];
+    let names = [key.name().to_owned(), format!("//{}", key.name())];
     let found = places.iter().flat_map(|object| names.iter().filter_map(|name| object.get(name)));
     let mut values: Vec<Value> = found.cloned().map(without_comments).collect();
-    values.extend(match &*key.name {
+    values.extend(match key.name() {
         "keys" => vec![json!(["AAECAwQFBgcICQoLDA0ODw==", "AAECAwQFBgcICQoLDA0ODxAREhMUFRYX"])],
         "allow" => vec![json!(["203.0.113.0/24", "2001:db8::/32", "::1"])],
         "body_equals" => vec![json!("OK"), json!("")],
@@ -301,7 +301,7 @@ fn good_values(table: &Row, key: &Row) -> Vec<Value> {
         "quorum" => vec![json!("off")],
         _ => Vec::new(),
     });
-    assert!(!values.is_empty(), "{} needs a value", key.name);
+    assert!(!values.is_empty(), "{} needs a value", key.name());
     values
 }
 
@@ -313,7 +313,7 @@ fn without_comments(value: Value) -> Value {
 }
 
 /// Returns boundary values and values of other types.
-fn edges(key: &Row) -> Vec<Value> {
+fn edges(key: &Entry) -> Vec<Value> {
     let mut values: Vec<Value> = [
         "null",
         "true",
@@ -343,9 +343,10 @@ fn edges(key: &Row) -> Vec<Value> {
     .iter()
     .map(|text| serde_json::from_str(text).expect("JSON"))
     .collect();
-    match &settings::main_type(key) {
-        Type::Duration(Range { min: from, max: to }) => {
-            for millis in [from.saturating_sub(1), *from, *to, to + 1] {
+    let Range { min: from, max: to } = key.of.range();
+    match key.of {
+        Type::Duration { .. } => {
+            for millis in [from.saturating_sub(1), from, to, to + 1] {
                 values.push(json!(format!("{millis}ms")));
             }
             for (unit, millis) in
@@ -363,24 +364,24 @@ fn edges(key: &Row) -> Vec<Value> {
                 json!("1h30m"),
             ]);
         }
-        Type::Number(Range { min: from, max: to }) => {
-            values.extend([from.saturating_sub(1), *from, *to, to + 1].map(|n| json!(n)))
+        Type::Number { .. } | Type::NumberOrPercentage { .. } => {
+            values.extend([from.saturating_sub(1), from, to, to + 1].map(|n| json!(n)))
         }
-        Type::Size(Range { min: from, max: to }) => {
-            values.extend([from - 1, *from, *to, to + 1].map(|n| json!(n)));
+        Type::Size { .. } => {
+            values.extend([from - 1, from, to, to + 1].map(|n| json!(n)));
             values.extend(
                 ["4KiB", "3KiB", "1GiB", "2GiB", "5kB", "4kB", "1073MB", "1074MB", "4096B", "4095B"]
                     .map(|n| json!(n)),
             );
         }
-        Type::Word(words) => {
-            values.extend(words.iter().flat_map(|word| [json!(word), json!(word.to_uppercase())]));
+        Type::Word => {
+            values.extend(key.words.iter().flat_map(|word| [json!(word), json!(word.to_uppercase())]));
         }
-        Type::Text { length: Range { max, .. }, .. } => {
-            values.extend([*max, max + 1].map(|length| json!("a".repeat(length as usize))))
+        Type::Text { max, .. } => {
+            values.extend([max, max + 1].map(|length| json!("a".repeat(length as usize))))
         }
         Type::Path { max } => {
-            values.extend([max - 1, *max].map(|length| json!(format!("/{}", "a".repeat(length as usize)))))
+            values.extend([max - 1, max].map(|length| json!(format!("/{}", "a".repeat(length as usize)))))
         }
         _ => {}
     }
@@ -435,11 +436,11 @@ fn schema_and_program_agree_on_each_single_key() {
     let mut rng = Rng::new(Seed { rng: seed, nonce: [0; 12] }.rng);
     let mut texts = Vec::new();
     for table in OBJECTS.iter() {
-        for key in &table.rows {
+        for key in &table.entries {
             let good = good_values(table, key);
             // Nested objects are covered by their own tables.
             let is_table = matches!(
-                (&*table.name, &*key.name),
+                (table.kind.as_str(), key.name()),
                 ("file", "apps" | "handlers" | "safety" | "status_page" | "log") | ("app", "checks")
             );
             let mut values = if is_table { Vec::new() } else { good.clone() };
@@ -447,7 +448,7 @@ fn schema_and_program_agree_on_each_single_key() {
             for value in good.iter().filter(|_| !is_table) {
                 values.extend((0..40).map(|_| changed(&mut rng, value)));
             }
-            texts.extend(values.iter().map(|value| with(table, &key.name, &value.to_string())));
+            texts.extend(values.iter().map(|value| with(table, key.name(), &value.to_string())));
         }
         texts.extend(["strange", "//strange"].map(|key| with(table, key, "1")));
     }

@@ -189,11 +189,12 @@ fn summary(path: &Path, config: &Config) -> String {
 
 /// Says what the default `fastinter` would bring to a check that has none.
 fn fastinter_hint(check: &CheckConfig) -> Option<String> {
-    let fast = units::duration(FASTINTER_DEFAULT)?;
+    let fast = FASTINTER_DEFAULT;
     let gaps = u32::from(check.fall.saturating_sub(1));
     let [now, then] = [check.interval, fast].map(|gap| units::show_duration(gap * gaps));
     (check.fastinter == check.interval && fast < check.interval && gaps > 0).then(|| {
-        format!("down {now} after the first failed check; \"fastinter\": \"{FASTINTER_DEFAULT}\" would make it {then}")
+        let fast = units::show_duration(fast);
+        format!("down {now} after the first failed check; \"fastinter\": \"{fast}\" would make it {then}")
     })
 }
 
@@ -231,8 +232,9 @@ mod tests {
     use serde_json::{Map, Value, json};
 
     use super::*;
-    use crate::config::key::{Key, Type};
-    use crate::config::schema::{APP, CHECK, FILE, HANDLER, LOG, SAFETY, STATUS_PAGE};
+    use crate::config::key::{Key, ObjectKind, Type};
+    use crate::config::schema::{self, check::CheckKind};
+    use crate::delivery::Mode;
 
     /// Removed on drop.
     struct File(PathBuf);
@@ -290,15 +292,19 @@ mod tests {
         let mut missing = Vec::new();
         let places =
             ["", "/apps/db", "/apps/web/checks/0", "/handlers/dns", "/safety", "/status_page", "/log"];
-        for ((table, hidden, objects), place) in objects(&root).into_iter().zip(places) {
-            let is_missing = |key: &&Key| objects.iter().all(|object| object.get(key.name).is_none());
-            for key in table.iter().filter(is_missing).filter(|key| !hidden.contains(&key.name)) {
-                let place = match key.only {
-                    ["event", ..] => "/handlers/mail",
-                    ["https", ..] => "/apps/web/checks/6",
+        for ((kind, hidden, objects), place) in objects(&root).into_iter().zip(places) {
+            let is_missing = |key: &&&Key| objects.iter().all(|object| object.get(key.name()).is_none());
+            for key in
+                schema::keys(kind).iter().filter(is_missing).filter(|key| !hidden.contains(&key.name()))
+            {
+                let place = match kind {
+                    ObjectKind::Handler if key.only(Mode::NAMES).starts_with(&["event"]) => "/handlers/mail",
+                    ObjectKind::Check if key.only(CheckKind::NAMES).starts_with(&["https"]) => {
+                        "/apps/web/checks/6"
+                    }
                     _ => place,
                 };
-                missing.push((place, key.name, other_value(key)));
+                missing.push((place, key.name(), other_value(key)));
             }
         }
         for (place, name, value) in missing {
@@ -308,28 +314,30 @@ mod tests {
     }
 
     fn other_value(key: &Key) -> Value {
+        let default = key.written_default(0).unwrap_or_default();
+        let most = key.of.range().max;
         match key.of {
-            Type::Flag => json!(key.default("") != "true"),
-            Type::Text(_) | Type::Path(_) => json!("/x"),
-            Type::Duration(_, most) => json!(format!("{}ms", most - 1)),
-            Type::Whole(_, most) | Type::Size(_, most) => json!(most - 1),
-            Type::Word(words) => json!(words.iter().find(|word| **word != key.default(""))),
-            _ => panic!("add {} to ALL", key.name),
+            Type::Flag => json!(default != "true"),
+            Type::Text { .. } | Type::Path { .. } => json!("/x"),
+            Type::Duration { .. } => json!(format!("{}ms", most - 1)),
+            Type::Number { .. } | Type::Size { .. } => json!(most - 1),
+            Type::Word => json!(key.words.iter().find(|word| **word != default)),
+            _ => panic!("add {} to ALL", key.name()),
         }
     }
 
-    /// Returns, for each kind of object, its schema, its hidden keys and its occurrences in `root`.
-    fn objects(root: &Value) -> [(&[Key], &[&str], Vec<&Value>); 7] {
+    /// Returns, for each kind of object, its hidden keys and its occurrences in `root`.
+    fn objects(root: &Value) -> [(ObjectKind, &[&str], Vec<&Value>); 7] {
         let all = |key: &str| root[key].as_object().into_iter().flat_map(Map::values).collect::<Vec<_>>();
         let checks = all("apps").into_iter().filter_map(|app| app["checks"].as_array()).flatten().collect();
         [
-            (FILE, &["keys", "keys_file", "nodes", "sites", "$schema"], vec![root]), // two show in other keys
-            (APP, &["interval", "fastinter", "timeout", "rise", "fall"], all("apps")), // shown with each check
-            (CHECK, &["headers"], checks),
-            (HANDLER, &["env", "env_file"], all("handlers")),
-            (SAFETY, &[], vec![&root["safety"]]),
-            (STATUS_PAGE, &[], vec![&root["status_page"]]),
-            (LOG, &[], vec![&root["log"]]),
+            (ObjectKind::Top, &["keys", "keys_file", "nodes", "sites", "$schema"], vec![root]), // two show in other keys
+            (ObjectKind::App, &["interval", "fastinter", "timeout", "rise", "fall"], all("apps")), // shown with each check
+            (ObjectKind::Check, &["headers"], checks),
+            (ObjectKind::Handler, &["env", "env_file"], all("handlers")),
+            (ObjectKind::Safety, &[], vec![&root["safety"]]),
+            (ObjectKind::StatusPage, &[], vec![&root["status_page"]]),
+            (ObjectKind::Log, &[], vec![&root["log"]]),
         ]
     }
 
@@ -338,12 +346,13 @@ mod tests {
         let shown = show("whole", &all());
         for text in [&all(), &shown] {
             let root: Value = serde_json::from_str(text).unwrap();
-            for (table, hidden, objects) in objects(&root) {
-                for key in table.iter().filter(|key| !hidden.contains(&key.name)) {
-                    let number = serde_json::from_str(key.default("")).unwrap_or_default();
-                    let default = [json!(key.default("")), number, json!([]), json!({})];
-                    let mut values = objects.iter().filter_map(|object| object.get(key.name));
-                    assert!(values.any(|value| !default.contains(value)), "{} is not in {text}", key.name);
+            for (kind, hidden, objects) in objects(&root) {
+                for key in schema::keys(kind).iter().filter(|key| !hidden.contains(&key.name())) {
+                    let default = key.written_default(0).unwrap_or_default();
+                    let number = serde_json::from_str(&default).unwrap_or_default();
+                    let default = [json!(default), number, json!([]), json!({})];
+                    let mut values = objects.iter().filter_map(|object| object.get(key.name()));
+                    assert!(values.any(|value| !default.contains(value)), "{} is not in {text}", key.name());
                 }
             }
         }

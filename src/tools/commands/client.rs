@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::config::schema::{CONTROL_DEFAULT, STATE_DEFAULT};
+use crate::config::schema::{CONTROL_DEFAULT, STATE_DEFAULT, top};
 use crate::control::Request;
 use crate::driver::disk::files::head_of;
 use crate::driver::os::console::without_number;
@@ -48,7 +48,10 @@ pub fn named(config: &Path) -> DaemonPaths {
         };
         PathBuf::from(value.as_deref().unwrap_or(default))
     };
-    DaemonPaths { control: path("control", CONTROL_DEFAULT), state: path("state", STATE_DEFAULT) }
+    DaemonPaths {
+        control: path(top::CONTROL.name(), CONTROL_DEFAULT),
+        state: path(top::STATE.name(), STATE_DEFAULT),
+    }
 }
 
 /// Checks that the file given with `--config` looks like a configuration. Otherwise a mistyped path would

@@ -6,7 +6,7 @@ use picored::delivery::EventKind;
 
 use super::commands::{TABLE, long_name, spellings, value_name};
 use super::table::{Field, Row};
-use super::{UPDATE, is_up_to_date, settings};
+use super::{UPDATE, is_up_to_date};
 
 /// The kind of value that an argument takes.
 #[derive(Clone, Copy, PartialEq)]
@@ -90,7 +90,7 @@ fn in_bash(what: What) -> String {
         What::Handlers => "$(_picored_names handlers)".into(),
         What::Events => events(),
         What::Words(words) => words.replace('|', " "),
-        What::Levels => settings::words(settings::key("log", "level")).join(" "),
+        What::Levels => picored::config::schema::log::LEVEL.words.join(" "),
         What::Files | What::Anything => String::new(),
     }
 }

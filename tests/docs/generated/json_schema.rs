@@ -1,13 +1,14 @@
 //! etc/picored.schema.json. Only the rules that connect several keys are written here.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use picored::config::key::{Format, ObjectKind, PATH_MAX, Range, Type};
+use picored::config::schema::check::CheckKind;
 use picored::delivery::{EventKind, MemberEvent};
 use serde_json::{Value, json};
 
-use super::settings::{self, OBJECTS, OPEN, PATH_MAX, Range, Type};
-use super::table::Row;
+use super::settings::{self, Entry, OBJECTS, OPEN, Object};
 use super::{UPDATE, is_up_to_date, patterns};
 
 /// JSON whose members stay in their order.
@@ -26,41 +27,43 @@ fn string(pattern: &str) -> Value {
     json!({ "type": "string", "pattern": pattern })
 }
 
-/// The ranges of the durations. Their patterns are long, so each is defined once.
-type Durations = BTreeSet<Range>;
+/// The ranges of the durations, with their ends as text. Their patterns are long, so each is defined once.
+type Durations = BTreeMap<Range, [String; 2]>;
 
-fn of_type(of: &Type<'_>, durations: &mut Durations) -> Value {
-    let integer = |range: &Range| json!({ "type": "integer", "minimum": range.min, "maximum": range.max });
-    match of {
+fn of_type(key: &Entry, of: &Type, durations: &mut Durations) -> Value {
+    let range = of.range();
+    let integer = json!({ "type": "integer", "minimum": range.min, "maximum": range.max });
+    match *of {
         Type::Flag => json!({ "type": "boolean" }),
-        Type::Percentage => string(&patterns::of("percent")),
-        Type::Path { max } => limited(string(&patterns::of("path")), "Length", &Range { min: 0, max: *max }),
-        Type::Duration(range) => {
-            durations.insert(*range);
-            json!({ "$ref": format!("#/$defs/duration_{}", of.ends().unwrap_or_default().join("_")) })
+        Type::Percentage => string(&patterns::percent()),
+        Type::Path { .. } => limited(string(patterns::FILE_PATH), "Length", &range),
+        Type::Duration { .. } => {
+            durations.insert(range, settings::ends(of));
+            json!({ "$ref": format!("#/$defs/duration_{}", settings::ends(of).join("_")) })
         }
-        Type::Number(range) => integer(range),
-        Type::Size(range) => {
-            json!({ "anyOf": [integer(range), string(&patterns::size(range.min, range.max))] })
-        }
-        Type::Text { length, format } => limited(string(&patterns::of(format)), "Length", length),
-        Type::Word(words) => json!({ "enum": words }),
-        Type::List { length, is_set, of } => {
-            let list = json!({ "type": "array", "uniqueItems": is_set, "items": of_type(of, durations) });
-            limited(list, "Items", length)
+        Type::Number { .. } => integer,
+        Type::NumberOrPercentage { .. } => json!({ "anyOf": [integer, string(&patterns::percent())] }),
+        Type::Size { .. } => json!({ "anyOf": [integer, string(&patterns::size(range.min, range.max))] }),
+        Type::Text { format, .. } => limited(string(&patterns::of(format)), "Length", &range),
+        Type::Word => json!({ "enum": key.words }),
+        Type::Event => json!({ "enum": ([EventKind::NAMES, MemberEvent::NAMES].concat()) }),
+        Type::List { is_set, of, .. } => {
+            let list =
+                json!({ "type": "array", "uniqueItems": is_set, "items": of_type(key, of, durations) });
+            limited(list, "Items", &range)
         }
         // `maxProperties` would count the comments.
         Type::Map { names, of, .. } => json!({
             "type": "object",
-            "patternProperties": { "^//": true, patterns::of(names): of_type(of, durations) },
+            "patternProperties": { "^//": true, patterns::of(names): of_type(key, of, durations) },
             "additionalProperties": false,
         }),
         Type::Object(name) => json!({ "$ref": format!("#/$defs/{name}") }),
         Type::Command => json!({
             "type": "array",
             "minItems": 1,
-            "prefixItems": [of_type(&Type::Path { max: PATH_MAX }, durations)],
-            "items": string(&patterns::of("without_nul")),
+            "prefixItems": [of_type(key, &Type::Path { max: PATH_MAX }, durations)],
+            "items": string(&patterns::of(Format::WithoutNul)),
         }),
     }
 }
@@ -76,50 +79,50 @@ fn limited(mut schema: Value, what: &str, length: &Range) -> Value {
     schema
 }
 
-fn property(key: &Row, durations: &mut Durations) -> (String, Json) {
-    let mut schema = members([("description", json!(settings::first_sentence(key)))]);
-    schema.extend(settings::default(key).map(|default| ("default".to_owned(), Json::Value(default))));
-    let types: Vec<Value> = settings::types(key).iter().map(|of| of_type(of, durations)).collect();
+fn property(key: &Entry, durations: &mut Durations) -> (String, Json) {
+    let mut schema = members([("description", json!(key.first_sentence()))]);
+    schema.extend(key.default().map(|default| ("default".to_owned(), Json::Value(default))));
+    let types: Vec<Value> = key.types().iter().map(|of| of_type(key, of, durations)).collect();
     match &types[..] {
         [Value::Object(one)] => {
             schema.extend(one.clone().into_iter().map(|(name, value)| (name, Json::Value(value))))
         }
         several => schema.extend(members([("anyOf", json!(several))])),
     }
-    (key.name.clone(), Json::Object(schema))
+    (key.name().into(), Json::Object(schema))
 }
 
-fn object(object: &Row, durations: &mut Durations) -> Members {
+fn object(object: &Object, durations: &mut Durations) -> Members {
     let mut all = members([("type", json!("object"))]);
-    let properties = object.rows.iter().map(|key| property(key, durations));
+    let properties = object.entries.iter().map(|key| property(key, durations));
     all.push(("properties".into(), Json::Object(properties.collect())));
-    let required = object.rows.iter().filter(|key| key.value("unset") == Some("required"));
+    let required = object.entries.iter().filter(|key| key.is_required());
     all.extend(members([
         ("patternProperties", json!({ "^//": true })),
         ("additionalProperties", json!(false)),
-        ("required", required.map(|key| &*key.name).collect()),
+        ("required", required.map(|key| key.name()).collect()),
     ]));
     all.extend(together(object));
     all
 }
 
 /// Returns the constraints between the keys of one object.
-fn together(object: &Row) -> Members {
-    match &*object.name {
-        "file" => members([("not", json!({ "required": ["keys", "keys_file"] }))]),
-        "app" => members([("dependentRequired", json!({ "prefer": ["publish_max"] }))]),
-        "check" => {
+fn together(object: &Object) -> Members {
+    match object.kind {
+        ObjectKind::Top => members([("not", json!({ "required": ["keys", "keys_file"] }))]),
+        ObjectKind::App => members([("dependentRequired", json!({ "prefer": ["publish_max"] }))]),
+        ObjectKind::Check => {
             let each =
                 |kinds: Vec<&str>| Value::from_iter(kinds.iter().map(|kind| json!({ "required": [kind] })));
-            let options = object.rows.iter().filter(|key| key.value("only").is_some());
-            let options = options.map(|key| (&key.name, json!({ "anyOf": each(key.words("only")) })));
+            let options = object.entries.iter().filter(|key| !key.only().is_empty());
+            let options = options.map(|key| (key.name(), json!({ "anyOf": each(key.only()) })));
             members([
-                ("oneOf", each(settings::kinds_of_check())),
+                ("oneOf", each(CheckKind::NAMES.to_vec())),
                 ("dependentSchemas", options.collect()),
                 ("not", json!({ "required": ["body_contains", "body_equals"] })),
             ])
         }
-        "handler" => {
+        ObjectKind::Handler => {
             let mode = |of: Value| json!({ "properties": { "mode": of }, "required": ["mode"] });
             let or_none = |of: Value| json!({ "properties": { "mode": of } });
             let events = |of: &[&str]| json!({ "properties": { "events": { "items": { "enum": of } } } });
@@ -138,8 +141,7 @@ fn together(object: &Row) -> Members {
     }
 }
 
-fn duration(range: Range) -> (String, Json) {
-    let [from, to] = Type::Duration(range).ends().unwrap_or_default();
+fn duration((range, [from, to]): (Range, [String; 2])) -> (String, Json) {
     let seconds =
         json!({ "type": "integer", "minimum": range.min.div_ceil(1_000), "maximum": range.max / 1_000 });
     let message = format!(
@@ -157,10 +159,10 @@ fn generated() -> String {
     let mut all = members([
         ("$schema", json!("https://json-schema.org/draft/2020-12/schema")),
         ("title", json!("picored.json, the configuration of picored")),
-        ("$comment", json!(format!("Generated from src/config/settings.md by: {UPDATE}"))),
+        ("$comment", json!(format!("Generated from src/config/schema by: {UPDATE}"))),
     ]);
     let mut objects: Vec<_> =
-        OBJECTS.iter().map(|table| (table.name.to_owned(), object(table, &mut durations))).collect();
+        OBJECTS.iter().map(|table| (table.kind.to_string(), object(table, &mut durations))).collect();
     all.extend(objects.remove(0).1);
     let mut defs: Members = objects.into_iter().map(|(name, schema)| (name, Json::Object(schema))).collect();
     defs.extend(durations.into_iter().map(duration));

@@ -1,8 +1,11 @@
 //! etc/man: the parts between the lines BEGIN GENERATED and END GENERATED.
 
+use picored::config::key::ObjectKind;
+use picored::delivery::Mode;
+
 use super::commands::{self, TABLE};
 use super::is_up_to_date;
-use super::settings::{self, OBJECTS};
+use super::settings::{self, Entry, OBJECTS};
 use super::table::Row;
 use crate::facts::{exit_codes, read};
 
@@ -11,27 +14,26 @@ fn the_keys_in_the_manual_are_up_to_date() {
     let path = "etc/man/picored.json.5";
     let mut page = read(path);
     for object in OBJECTS.iter() {
-        fill(
-            &mut page,
-            &object.name,
-            &object.rows.iter().map(|key| key_entry(object, key)).collect::<String>(),
-        );
+        fill(&mut page, object.kind.as_str(), &object.entries.iter().map(key_entry).collect::<String>());
     }
-    let reloaded = settings::object("file").rows.iter().filter(|key| key.value("reload") == Some("yes"));
-    fill(&mut page, "reload", &roff(&format!("{}.", listed(reloaded.map(|key| &*key.name).collect()))));
+    let reloaded = settings::object(ObjectKind::Top)
+        .entries
+        .iter()
+        .filter(|key| key.prose.value("reload") == Some("yes"));
+    fill(&mut page, "reload", &roff(&format!("{}.", listed(reloaded.map(|key| key.name()).collect()))));
     is_up_to_date(path, &page);
 }
 
-fn key_entry(object: &Row, key: &Row) -> String {
-    let mut text = settings::description(key);
-    if object.name == "handler" {
-        text += &about_modes(&key.words("only"));
+fn key_entry(key: &Entry) -> String {
+    let mut text = key.description();
+    if key.object == ObjectKind::Handler {
+        text += &about_modes(&key.only());
     }
-    format!(".TP\n\\fB{}\\fR ({})\n{}", key.name, settings::type_and_default(key), roff(&text))
+    format!(".TP\n\\fB{}\\fR ({})\n{}", key.name(), key.type_and_default(), roff(&text))
 }
 
 fn about_modes(only: &[&str]) -> String {
-    let mut others = settings::words(settings::key("handler", "mode"));
+    let mut others = Mode::NAMES.to_vec();
     others.retain(|mode| !only.contains(mode));
     match (only, &others[..]) {
         ([], _) => String::new(),

@@ -1,11 +1,10 @@
-//! Generates files from `src/config/settings.md` and `src/cli/commands.md`, and tests that the committed copies
+//! Generates files from `src/config/schema` and `src/cli/commands.md`, and tests that the committed copies
 //! are current.
 
 mod commands;
 mod completions;
 mod example;
 mod json_schema;
-mod keys;
 mod manual;
 mod patterns;
 pub mod settings;

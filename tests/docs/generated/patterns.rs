@@ -1,38 +1,37 @@
 //! Regular expressions of the schema, in what JavaScript and Python have in common.
 
+use picored::config::key::Format;
+
+pub const FILE_PATH: &str = r"^/[^\u0000-\u001f\u007f-\u009f]*[^/\u0000-\u001f\u007f-\u009f]$";
 /// Checks only the characters of an IPv6 address.
 const V6: &str = r"[0-9A-Fa-f]*:[0-9A-Fa-f:.]*";
 
-/// The pattern of a format that `settings.md` names.
-pub fn of(format: &str) -> String {
+pub fn of(format: Format) -> String {
     match format {
-        "anything" => String::new(),
-        "printable" => r"^[^\u0000-\u001f\u007f-\u009f]*$".into(),
-        "without_nul" => r"^[^\u0000]*$".into(),
-        "path" => r"^/[^\u0000-\u001f\u007f-\u009f]*[^/\u0000-\u001f\u007f-\u009f]$".into(),
-        "name" => r"^(?:[A-Za-z0-9_-]|\{site\}){1,64}$".into(),
-        "site_name" => "^[A-Za-z0-9_-]{1,64}$".into(),
-        "dns_names" => "^(?! )[A-Za-z0-9 ._*-]+$".into(),
-        "node_name" => format!("^[A-Za-z0-9.-]{{1,{}}}$", picored::limits::NAME_MAX),
-        "cluster_name" => "^[A-Za-z0-9._-]+$".into(),
-        "tag_name" => r"^(?!(?:cluster|v|p)$|[aphm]\.|//)[^\u0000-\u001f\u007f-\u009f]+$".into(),
-        "variable" => "^(?!PICORED_)[A-Za-z_][A-Za-z0-9_]*$".into(),
-        "user" => r"^(?!-)(?:[A-Za-z0-9._-]|\{site\})+$".into(),
-        "header_name" => r"^[A-Za-z0-9!#$%&'*+.^_`|~-]+$".into(),
-        "host_header" => "^[!-.0-~]+$".into(),
-        "http_url" => url(),
-        "https_url" => https_url() + r"|^https://\S*\{(?:site|host)\}\S*$",
-        "ip" => ip(),
-        "socket" => socket(),
-        "join_target" => join_target(),
-        "network" => network(),
-        "tcp" => tcp(),
-        "check_address" => check_address(),
-        "witness" => witness(),
-        "verify" => verify(),
-        "gossip_key" => gossip_key(),
-        "percent" => percent(),
-        _ => panic!("add the format {format} here"),
+        Format::Anything => String::new(),
+        Format::Printable => r"^[^\u0000-\u001f\u007f-\u009f]*$".into(),
+        Format::WithoutNul => r"^[^\u0000]*$".into(),
+        Format::Name => r"^(?:[A-Za-z0-9_-]|\{site\}){1,64}$".into(),
+        Format::SiteName => "^[A-Za-z0-9_-]{1,64}$".into(),
+        Format::DnsNames => "^(?! )[A-Za-z0-9 ._*-]+$".into(),
+        Format::NodeName => format!("^[A-Za-z0-9.-]{{1,{}}}$", picored::limits::NAME_MAX),
+        Format::ClusterName => "^[A-Za-z0-9._-]+$".into(),
+        Format::TagName => r"^(?!(?:cluster|v|p)$|[aphm]\.|//)[^\u0000-\u001f\u007f-\u009f]+$".into(),
+        Format::Variable => "^(?!PICORED_)[A-Za-z_][A-Za-z0-9_]*$".into(),
+        Format::User => r"^(?!-)(?:[A-Za-z0-9._-]|\{site\})+$".into(),
+        Format::HeaderName => r"^[A-Za-z0-9!#$%&'*+.^_`|~-]+$".into(),
+        Format::HostHeader => "^[!-.0-~]+$".into(),
+        Format::HttpUrl => url(),
+        Format::HttpsUrl => https_url() + r"|^https://\S*\{(?:site|host)\}\S*$",
+        Format::Ip => ip(),
+        Format::Socket => socket(),
+        Format::JoinTarget => join_target(),
+        Format::Network => network(),
+        Format::Tcp => tcp(),
+        Format::CheckAddress => check_address(),
+        Format::Witness => witness(),
+        Format::Verify => verify(),
+        Format::GossipKey => gossip_key(),
     }
 }
 
@@ -151,7 +150,7 @@ fn gossip_key() -> String {
     format!("^(?:{letter}{{21}}[AQgw]==|{letter}{{32}}|{letter}{{42}}[AEIMQUYcgkosw048]=)$")
 }
 
-fn percent() -> String {
+pub fn percent() -> String {
     format!("^{}%$", range(1, 100))
 }
 

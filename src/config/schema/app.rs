@@ -1,0 +1,94 @@
+//! The keys of an app. `app.md` describes them.
+
+use core::time::Duration;
+
+use super::top;
+use crate::config::key::{Format, Key, ObjectKind, Type, UNLIMITED};
+use crate::config::setting::{
+    List, Object, Setting, Text, WordOr, duration, list, number, number_or_percentage, set, text, texts,
+};
+use crate::config::units::{hours, millis, secs};
+use crate::encoding::names::names;
+use crate::limits::{CHECKS_MAX, MEMBERS_MAX};
+
+pub static INTERVAL: Setting<App, Duration> = duration("interval", millis(100)..=hours(24)).default(secs(10));
+
+pub const FASTINTER_DEFAULT: Duration = secs(3);
+pub static FASTINTER: Setting<App, Duration> =
+    duration("fastinter", millis(100)..=hours(24)).default(FASTINTER_DEFAULT);
+
+pub static TIMEOUT: Setting<App, Duration> = duration("timeout", millis(10)..=hours(1)).default(secs(5));
+
+pub static RISE: Setting<App, u64> = number("rise", 1..=1000).default(2);
+
+pub static FALL: Setting<App, u64> = number("fall", 1..=1000).default(3);
+
+pub static GRACE: Setting<App, Duration> = duration("grace", secs(0)..=hours(24)).default(secs(30));
+
+pub static CHECKS: Setting<App, WordOr<ChecksWord, List>> =
+    list("checks", 0..=CHECKS_MAX, &Type::Object(ObjectKind::Check)).or_word().required();
+
+pub static VERIFY: Setting<App, Option<Text>> = text("verify", 1..=512, Format::Verify);
+
+pub static OUTSIDE: Setting<App, WordOr<OutsideWord, Option<Duration>>> =
+    duration("outside", secs(1)..=hours(24)).or_word().default(OutsideWord::Off.as_str());
+
+pub static HOLD_UP: Setting<App, Duration> = duration("hold_up", secs(0)..=hours(24)).default(secs(15));
+
+pub static MIN_UP: Setting<App, u64> = number_or_percentage("min_up", 0..=MEMBERS_MAX).default(1);
+
+pub static ALL_DOWN: Setting<App, WordOr<AllDownWord, List>> =
+    set("all_down", 1..=UNLIMITED, &texts(1..=64, Format::Ip)).or_word().default(AllDownWord::Keep.as_str());
+
+pub static PUBLISH_MAX: Setting<App, Option<u64>> = number("publish_max", 1..=MEMBERS_MAX);
+
+pub static PREFER: Setting<App, List> = set("prefer", 0..=MEMBERS_MAX, &texts(1..=300, Format::NodeName));
+
+pub static PUBLISH: Setting<App, List> = top::PUBLISH.repeated();
+
+pub struct App;
+
+impl Object for App {
+    const KIND: ObjectKind = ObjectKind::App;
+    const KEYS: &'static [&'static Key] = &[
+        &INTERVAL.key,
+        &FASTINTER.key,
+        &TIMEOUT.key,
+        &RISE.key,
+        &FALL.key,
+        &GRACE.key,
+        &CHECKS.key,
+        &VERIFY.key,
+        &OUTSIDE.key,
+        &HOLD_UP.key,
+        &MIN_UP.key,
+        &ALL_DOWN.key,
+        &PUBLISH_MAX.key,
+        &PREFER.key,
+        &PUBLISH.key,
+    ];
+}
+
+names! {
+    /// What `checks` takes instead of a list.
+    pub enum ChecksWord {
+        AlwaysUp = "always_up",
+    }
+}
+
+names! {
+    /// What `outside` takes instead of an interval.
+    pub enum OutsideWord {
+        Off = "off",
+        Warn = "warn",
+    }
+}
+
+names! {
+    /// What `all_down` takes instead of a list.
+    pub enum AllDownWord {
+        Keep = "keep",
+        All = "all",
+        Empty = "empty",
+    }
+}

@@ -1,0 +1,24 @@
+//! The keys of `status_page`. `status_page.md` describes them.
+
+use crate::config::key::{Key, ObjectKind};
+use crate::config::setting::{Object, Setting, Text, Words, path, words};
+use crate::encoding::names::names;
+
+pub static FOLDER: Setting<StatusPage, Option<Text>> = path("folder");
+
+pub static SHOW: Setting<StatusPage, Words<Shown>> = words("show");
+
+pub struct StatusPage;
+
+impl Object for StatusPage {
+    const KIND: ObjectKind = ObjectKind::StatusPage;
+    const KEYS: &'static [&'static Key] = &[&FOLDER.key, &SHOW.key];
+}
+
+names! {
+    /// The names that the page may show.
+    pub enum Shown {
+        Apps = "apps",
+        Servers = "servers",
+    }
+}
