@@ -6,8 +6,9 @@
  */
 SECTIONS {
     .text.commands : {
+        /* The compiler merges equal functions, so the daemon may run library code that is named after a tool's type.
+         * That comes first, next to the daemon's own. The digit is the length of the crate's name. */
+        *(.text.*4core*tools* .text.*5alloc*tools*)
         *(.text.*picored*tools* .text.*history*archive*)
-        /* Only the commands read replies, but that code is generated beside their types. */
-        *(.text.*control*read_field* .text.*Fields*control*)
     }
 } INSERT AFTER .text;
