@@ -99,8 +99,7 @@ impl Told {
 }
 
 fn new(seed: u64, nodes: usize) -> World {
-    let world = World::new(seed).nodes(nodes).with(|settings| *settings = readme::settings(false));
-    world.with(|settings| settings.keeps_history = true)
+    World::new(seed).nodes(nodes).with(|settings| *settings = readme::settings(false))
 }
 
 fn cluster(seed: u64, nodes: usize) -> World {

@@ -355,9 +355,7 @@ impl Node {
         agent.handle_wall_clock(now, self.date(now));
         self.boots += u32::from(!self.powered);
         agent.handle_boot(now, &self.boots.to_string());
-        if settings.keeps_history {
-            agent.keep_history(now, "history");
-        }
+        agent.keep_history(now, "history");
         self.agent = Some(agent);
         self.life += 1;
         self.started = now;

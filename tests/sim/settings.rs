@@ -92,8 +92,6 @@ pub struct Settings {
     /// In percent.
     pub max_remove: Option<u8>,
     pub key: Option<[u8; 16]>,
-    /// The nodes keep a history of uptime, as the real daemon always does.
-    pub keeps_history: bool,
 }
 
 /// The timing of the default profile, `picored`.
@@ -141,7 +139,6 @@ impl Default for Settings {
             witness_min: 1,
             max_remove: None,
             key: None,
-            keeps_history: false,
         }
     }
 }
