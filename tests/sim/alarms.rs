@@ -6,7 +6,7 @@ use crate::failover::at_rest;
 use crate::node::Health;
 use crate::told::Told;
 use crate::world::{Down, World};
-use crate::{for_seeds, hours, mins, secs};
+use crate::{first_seed, for_seeds, hours, mins, secs};
 
 const REFUSED: &str = "3/3 failed: connection refused";
 
@@ -75,7 +75,7 @@ fn the_schedule_survives_a_restart_of_all_nodes_and_the_death_of_the_runner() {
 
 #[test]
 fn a_server_that_stays_published_although_it_is_down_is_marked() {
-    let mut world = cluster(1);
+    let mut world = cluster(first_seed());
     let mut published = Vec::new();
     for name in world.names() {
         world.set_health(&name, "web", Health::Down);
@@ -89,7 +89,7 @@ fn a_server_that_stays_published_although_it_is_down_is_marked() {
 
 #[test]
 fn forgotten_maintenance_is_recalled_with_its_reason() {
-    let mut world = cluster(1);
+    let mut world = cluster(first_seed());
     world.ever_withdrawn.insert(("n2".into(), "web".into()));
     world.command(1, &serde_json::json!({"cmd": "maint", "to": "on", "reason": "new\0disk"}));
     world.run_for(secs(10));
@@ -98,7 +98,7 @@ fn forgotten_maintenance_is_recalled_with_its_reason() {
 
 #[test]
 fn a_lost_quorum_is_repeated_until_it_is_back() {
-    let mut world = cluster(1);
+    let mut world = cluster(first_seed());
     world.partition(&["n1"]);
     let all = mails(&mut world, 90);
     let lost: Vec<_> = about(&all, "n1").into_iter().filter(|mail| mail.0 == "no-quorum").collect();
@@ -111,7 +111,7 @@ fn a_lost_quorum_is_repeated_until_it_is_back() {
 
 #[test]
 fn a_failing_is_repeated_until_it_works() {
-    let mut world = cluster(1);
+    let mut world = cluster(first_seed());
     world.names().iter().for_each(|name| world.node_mut(name).failing = Some("dns"));
     world.set_health("n2", "web", Health::Down);
     let reminders = |mails: Vec<Told>| {

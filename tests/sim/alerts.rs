@@ -7,7 +7,7 @@ use crate::failover::at_rest;
 use crate::mailbox::{self, Mail};
 use crate::node::{Behaviour, Health};
 use crate::world::{Down, World};
-use crate::{for_seeds, hours, mins, say, secs};
+use crate::{first_seed, for_seeds, hours, mins, say, secs};
 
 /// The handler `mail`, as the README sets it up or without `group`.
 fn with_mail(mut world: World, change: impl FnOnce(&mut Config)) -> World {
@@ -135,7 +135,7 @@ fn a_message_says_that_dns_has_not_followed_and_later_that_it_has() {
 #[test]
 fn a_healthy_first_start_makes_no_message() {
     for (nodes, within) in [(2, secs(90)), (3, secs(120)), (64, secs(180))] {
-        let mut world = with_mail(World::new(1).nodes(nodes).app("web"), grouped);
+        let mut world = with_mail(World::new(first_seed()).nodes(nodes).app("web"), grouped);
         world.inspect_every = mins(1);
         world.start_all_within(within);
         world.run_for(mins(12));
@@ -260,7 +260,7 @@ fn maintenance_for_a_dead_server_stops_its_reminders_and_keeps_its_cause() {
 
 #[test]
 fn maintenance_during_an_outage_keeps_its_cause_and_length() {
-    let mut world = cluster(1, 3, single);
+    let mut world = cluster(first_seed(), 3, single);
     world.set_health("n2", "web", Health::Down);
     world.run_for(mins(10));
     maint(&mut world, "n2", json!({"to": "on", "reason": "repair"}));
@@ -319,7 +319,7 @@ fn after_hides_short_outages_and_delays_only_the_alarm() {
 /// Prints the messages with `--nocapture`.
 #[test]
 fn a_bad_week_takes_few_messages() {
-    let mut world = cluster(1, 3, grouped);
+    let mut world = cluster(first_seed(), 3, grouped);
     let pause = |world: &mut World| world.run_for(hours(2));
     world.set_health("n2", "web", Health::Down);
     world.run_for(mins(14));

@@ -6,7 +6,7 @@ use picored::safety::backup::Backup;
 use crate::failover::{at_rest, runner, time_until};
 use crate::node::Health;
 use crate::world::{Down, World};
-use crate::{for_seeds, mins, secs};
+use crate::{first_seed, for_seeds, mins, secs};
 
 pub fn one_of(world: World, prefer: &[&str]) -> World {
     let prefer = prefer.iter().map(|&name| name.into()).collect();
@@ -193,7 +193,7 @@ fn a_backup_that_publishes_itself_keeps_still_while_the_primary_restarts() {
 
 #[test]
 fn max_remove_does_not_hold_up_the_switch() {
-    let world = World::new(1).nodes(3).with(|settings| settings.max_remove = Some(50));
+    let world = World::new(first_seed()).nodes(3).with(|settings| settings.max_remove = Some(50));
     let mut world = at_rest(one_of(world, &[]));
     world.always("exactly one server is published", |world| world.records("web").len() == 1);
     world.set_health("n1", "web", Health::Down);

@@ -79,7 +79,7 @@ fn failover_times(table: &mut String) {
     table.push_str("Until the handler starts, with the defaults | with the timing of version 0.1:\n");
     for ((what, measure), nodes) in cases.iter().flat_map(|case| [3, 5, 20].map(|nodes| (case, nodes))) {
         let [now, before] = [false, true].map(|patient| {
-            let times = failover::times(nodes, patient, *measure);
+            let times = failover::times(1..21, nodes, patient, *measure);
             [0.0, 0.5, 1.0].map(|part| format!("{:>7}", tenths(quantile(&times, part)))).concat()
         });
         let _ = writeln!(table, "{what:<12} {nodes:>2} nodes, s:{now} |{before}");
@@ -87,8 +87,8 @@ fn failover_times(table: &mut String) {
     let troubles: [(&str, _, failover::Trouble); 2] =
         [("restarts", [5, 20], failover::restart), ("pauses", [8, 30], failover::stall)];
     for (what, [from, to], trouble) in troubles {
-        let [now, before] =
-            [false, true].map(|patient| failover::troubles(3, [secs(from), secs(to)], patient, trouble));
+        let [now, before] = [false, true]
+            .map(|patient| failover::troubles(1..201, 3, [secs(from), secs(to)], patient, trouble));
         let _ = writeln!(table, "200 {what} of {from} to {to} s, 3 nodes, removals: {now} | {before}");
     }
 }

@@ -1,5 +1,6 @@
 //! How soon an address leaves DNS with the default settings, and which troubles must not remove one.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use picored::membership::Timing;
@@ -7,7 +8,7 @@ use picored::membership::Timing;
 use crate::node::{Behaviour, Health};
 use crate::table::quantile;
 use crate::world::{Down, World};
-use crate::{for_seeds, hours, millis, mins, say, secs};
+use crate::{first_seed, for_seeds, hours, millis, mins, sample, say, secs};
 
 /// The failures behind each median.
 const FAILURES: u64 = 20;
@@ -57,8 +58,13 @@ pub fn assert_no_removal(world: &World) {
     assert_eq!(removals(world), 0, "{}", world.blame(&world.outside.history("web").join("\n")));
 }
 
-/// The sorted times of [`FAILURES`] new clusters. In every third, the runner is the victim.
-pub fn times(nodes: usize, patient: bool, measure: fn(&mut World, &str) -> Duration) -> Vec<Duration> {
+/// The sorted times of one new cluster for each seed. In every third, the runner is the victim.
+pub fn times(
+    seeds: Range<u64>,
+    nodes: usize,
+    patient: bool,
+    measure: fn(&mut World, &str) -> Duration,
+) -> Vec<Duration> {
     let of_seed = |seed| {
         let mut world = cluster_with(seed, nodes, patient);
         let runner = runner(&world);
@@ -67,7 +73,7 @@ pub fn times(nodes: usize, patient: bool, measure: fn(&mut World, &str) -> Durat
         let victim = names[world.rng.below(names.len())].clone();
         measure(&mut world, &victim)
     };
-    let mut times: Vec<Duration> = (1..=FAILURES).map(of_seed).collect();
+    let mut times: Vec<Duration> = seeds.map(of_seed).collect();
     times.sort_unstable();
     times
 }
@@ -103,7 +109,7 @@ pub fn server_dies(world: &mut World, node: &str) -> Duration {
 #[test]
 fn the_medians_meet_their_goals() {
     for nodes in [3, 5] {
-        let median = |measure| quantile(&times(nodes, false, measure), 0.5);
+        let median = |measure| quantile(&times(sample(FAILURES), nodes, false, measure), 0.5);
         let (stopped, dead, back) = (median(app_stops), median(server_dies), median(app_returns));
         assert!(stopped <= secs(8) && dead <= secs(11) && back <= secs(25), "{stopped:?} {dead:?} {back:?}");
     }
@@ -140,7 +146,7 @@ fn a_silent_runner_is_replaced_before_it_is_declared_failed() {
 
 #[test]
 fn every_node_removes_a_silent_server_from_its_own_table() {
-    let mut world = World::new(1).nodes(3).app("web").with(|settings| settings.handler = false);
+    let mut world = World::new(first_seed()).nodes(3).app("web").with(|settings| settings.handler = false);
     let hosts =
         picored::delivery::Config { place: picored::delivery::Place::All, ..world.settings.handler() };
     world.settings.handlers.push(hosts);
@@ -183,12 +189,13 @@ fn a_server_that_paused_returns_after_hold_up_and_is_given_more_time_for_an_hour
 
 #[test]
 fn an_app_without_verify_waits_for_the_failure() {
-    let mut world = at_rest(World::new(1).nodes(3).with(|settings| settings.verify = false).app("web"));
+    let mut world =
+        at_rest(World::new(first_seed()).nodes(3).with(|settings| settings.verify = false).app("web"));
     assert!(server_dies(&mut world, "n2") >= secs(20));
 }
 
 fn median(nodes: usize, mut measure: impl FnMut(&mut World) -> Duration) -> Duration {
-    let mut times: Vec<Duration> = (1..=FAILURES).map(|seed| measure(&mut cluster(seed, nodes))).collect();
+    let mut times: Vec<Duration> = sample(FAILURES).map(|seed| measure(&mut cluster(seed, nodes))).collect();
     times.sort_unstable();
     quantile(&times, 0.5)
 }
@@ -207,14 +214,15 @@ fn one_of_two_servers_is_removed_sooner_by_the_first_than_by_the_later_one() {
 
 #[test]
 fn a_pair_without_a_witness_that_answers_or_with_its_own_half_delay_is_not_quick() {
-    let mut world = cluster(1, 2);
+    let mut world = cluster(first_seed(), 2);
     world.witness_off.insert(0);
     world.crash("n2", Down::Machine);
     world.run_for(mins(5));
     assert_no_removal(&world);
 
-    let world =
-        World::new(1).nodes(2).with(|settings| (settings.witnesses, settings.half_delay_is_set) = (1, true));
+    let world = World::new(first_seed())
+        .nodes(2)
+        .with(|settings| (settings.witnesses, settings.half_delay_is_set) = (1, true));
     assert!(server_dies(&mut at_rest(world.app("web")), "n2") >= secs(30));
 }
 
@@ -226,7 +234,7 @@ fn one_of_two_that_was_offline_itself_removes_nobody() {
         let since = world.now;
         world.partition(&["n1"]);
         world.cut_from_internet("n1");
-        world.run_for(secs(10 + seed));
+        world.run_for(secs(11 + seed % 30));
         world.heal();
         world.run_for(mins(2));
         let removes = |start: &crate::outside::Start| start.by == "n1" && !start.told.remove.is_empty();
@@ -245,7 +253,7 @@ pub fn server_dies_again(world: &mut World, node: &str) -> Duration {
 
 #[test]
 fn a_server_that_was_off_gets_no_more_time_when_it_dies_again() {
-    let time = quantile(&times(3, false, server_dies_again), 0.5);
+    let time = quantile(&times(sample(FAILURES), 3, false, server_dies_again), 0.5);
     assert!(time <= secs(11), "{time:?}");
 }
 
@@ -261,7 +269,7 @@ pub fn server_shuts_down(world: &mut World, node: &str) -> Duration {
 
 #[test]
 fn a_server_is_removed_soon_after_the_end_of_a_shutdown() {
-    let times = times(3, false, server_shuts_down);
+    let times = times(sample(FAILURES), 3, false, server_shuts_down);
     assert!(quantile(&times, 1.0) <= secs(12), "{times:?}");
     let of_pair = median(2, |world| server_shuts_down(world, "n2"));
     assert!(of_pair <= secs(12), "{of_pair:?}");
@@ -269,8 +277,8 @@ fn a_server_is_removed_soon_after_the_end_of_a_shutdown() {
 
 #[test]
 fn a_web_server_may_restart_while_its_picored_is_stopped() {
-    for step in 1..=20 {
-        let mut world = cluster(step, 3);
+    for (step, seed) in (1..).zip(sample(20)) {
+        let mut world = cluster(seed, 3);
         world.stop("n2");
         world.run_for(secs(4 * step));
         restart(&mut world, "n2", secs(5));
@@ -299,7 +307,7 @@ fn nobody_waits_for_a_runner_that_stops_during_a_run_or_right_after_it() {
 
 #[test]
 fn one_of_64_servers_is_removed_before_it_is_declared_failed() {
-    let mut world = cluster(1, 64);
+    let mut world = cluster(first_seed(), 64);
     world.inspect_every = mins(10);
     let mut times = ["n7", "n21", "n33", "n48", "n60"].map(|victim| {
         world.crash(victim, Down::Machine);
@@ -337,7 +345,7 @@ fn a_server_that_flaps_is_held_out() {
 /// The last by name flaps here, because a server that becomes the runner knows nothing of its own outages.
 #[test]
 fn a_restart_does_not_forget_that_a_server_flaps() {
-    let mut world = cluster(1, 3);
+    let mut world = cluster(first_seed(), 3);
     for _ in 0..6 {
         world.crash("n3", Down::Machine);
         world.run_for(secs(20));
@@ -353,7 +361,7 @@ fn a_restart_does_not_forget_that_a_server_flaps() {
 
 #[test]
 fn a_server_that_flaps_is_published_when_no_other_is_up() {
-    let mut world = cluster(1, 3);
+    let mut world = cluster(first_seed(), 3);
     for _ in 0..5 {
         world.crash("n2", Down::Machine);
         world.run_for(secs(20));
@@ -366,9 +374,15 @@ fn a_server_that_flaps_is_published_when_no_other_is_up() {
 
 pub type Trouble = fn(&mut World, &str, Duration);
 
-/// Applies 200 troubles that last from `shortest` to `longest`. Each hits a new cluster, because the caution after
-/// one would protect against the next. Returns how many removed an address.
-pub fn troubles(nodes: usize, [shortest, longest]: [Duration; 2], patient: bool, trouble: Trouble) -> usize {
+/// Applies one trouble for each seed, which lasts from `shortest` to `longest`. Each hits a new cluster, because the
+/// caution after one would protect against the next. Returns how many removed an address.
+pub fn troubles(
+    seeds: Range<u64>,
+    nodes: usize,
+    [shortest, longest]: [Duration; 2],
+    patient: bool,
+    trouble: Trouble,
+) -> usize {
     let removes = |seed: &u64| {
         let mut world = cluster_with(*seed, nodes, patient);
         let (victim, time) =
@@ -377,7 +391,7 @@ pub fn troubles(nodes: usize, [shortest, longest]: [Duration; 2], patient: bool,
         world.run_for(mins(1));
         removals(&world) > 0
     };
-    (1..=200).filter(removes).count()
+    seeds.filter(removes).count()
 }
 
 pub fn restart(world: &mut World, node: &str, time: Duration) {
@@ -401,17 +415,20 @@ fn cut(world: &mut World, node: &str, time: Duration) {
 
 #[test]
 fn short_restarts_remove_nothing() {
-    assert_eq!([2, 3].map(|nodes| troubles(nodes, [secs(1), secs(5)], false, restart)), [0, 0]);
+    assert_eq!([2, 3].map(|nodes| troubles(sample(200), nodes, [secs(1), secs(5)], false, restart)), [0, 0]);
 }
 
 #[test]
 fn short_stalls_remove_nothing() {
-    assert_eq!([2, 3].map(|nodes| troubles(nodes, [millis(500), secs(8)], false, stall)), [0, 0]);
+    assert_eq!(
+        [2, 3].map(|nodes| troubles(sample(200), nodes, [millis(500), secs(8)], false, stall)),
+        [0, 0]
+    );
 }
 
 #[test]
 fn short_cuts_remove_nothing() {
-    assert_eq!([2, 3].map(|nodes| troubles(nodes, [secs(7), secs(8)], false, cut)), [0, 0]);
+    assert_eq!([2, 3].map(|nodes| troubles(sample(200), nodes, [secs(7), secs(8)], false, cut)), [0, 0]);
 }
 
 #[test]
@@ -420,7 +437,10 @@ fn the_last_ping_of_deadtime_gets_time_for_its_answer() {
         world.net.link.delay = millis(100);
         cut(world, node, time);
     };
-    assert_eq!([2, 3].map(|nodes| troubles(nodes, [millis(7_900), secs(8)], false, far_cut)), [0, 0]);
+    assert_eq!(
+        [2, 3].map(|nodes| troubles(sample(200), nodes, [millis(7_900), secs(8)], false, far_cut)),
+        [0, 0]
+    );
 }
 
 #[test]
@@ -439,9 +459,9 @@ fn a_day_of_packet_loss_removes_nothing() {
 #[test]
 fn a_link_that_is_cut_one_way_causes_no_run() {
     for nodes in [3, 5] {
-        let names = cluster(1, nodes).names();
+        let names = cluster(first_seed(), nodes).names();
         for (from, to) in names.iter().flat_map(|from| names.iter().map(move |to| (from, to))) {
-            let mut world = cluster(1, nodes);
+            let mut world = cluster(first_seed(), nodes);
             let since = world.now;
             world.cut_one_way(from, to);
             world.run_for(mins(3));

@@ -7,7 +7,7 @@ use crate::node::{Behaviour, Health};
 use crate::settings::{Settings, second_address};
 use crate::stories::with;
 use crate::world::{Down, World};
-use crate::{for_seeds, mins, secs};
+use crate::{first_seed, for_seeds, mins, secs};
 
 type Change = fn(&mut World);
 
@@ -66,7 +66,7 @@ fn only_a_wrong_answer_closes_a_door() {
         },
     ];
     for change in changes {
-        let mut world = cluster(1, 3, |_| {});
+        let mut world = cluster(first_seed(), 3, |_| {});
         change(&mut world);
         world.run_for(mins(3));
         assert_eq!(world.records("web"), ["n1", "n3"]);
@@ -89,7 +89,7 @@ fn a_door_opens_and_stays_open_when_its_reason_or_its_picored_is_gone() {
     for_seeds(3, |seed| {
         for (nth, (change, limit)) in changes.into_iter().enumerate() {
             let mut world = closed(cluster(seed, 3, |_| {}));
-            world.run_for(secs(20 + seed));
+            world.run_for(secs(20 + seed % 30));
             change(&mut world);
             world.expect_within(secs(limit), &format!("change {nth} opens it"), |world| {
                 !is_closed(world, "n2")
@@ -101,7 +101,7 @@ fn a_door_opens_and_stays_open_when_its_reason_or_its_picored_is_gone() {
 
 #[test]
 fn a_minority_opens_its_door_although_it_has_a_healthy_server() {
-    let mut world = closed(cluster(1, 5, |_| {}));
+    let mut world = closed(cluster(first_seed(), 5, |_| {}));
     world.partition(&["n1", "n2"]);
     world.run_for(mins(2));
     assert!(!is_closed(&world, "n2") && said(&mut world, "why").contains("open: this node may not act"));
@@ -110,7 +110,7 @@ fn a_minority_opens_its_door_although_it_has_a_healthy_server() {
 /// In a large cluster, gossip needs much longer than the lapse to show that all others are gone.
 #[test]
 fn servers_that_break_and_lose_each_other_at_once_close_nothing() {
-    let mut world = cluster(1, 16, |_| {});
+    let mut world = cluster(first_seed(), 16, |_| {});
     for name in world.names() {
         world.set_health(&name, "web", Health::Wrong);
         world.block_gossip(&name);
@@ -131,7 +131,7 @@ fn another_substitute_keeps_the_door_closed_when_one_dies() {
 #[test]
 fn a_primary_closes_only_once_its_backup_is_published() {
     let mut world =
-        cluster(1, 3, |it| it.backup = Some(Backup { publish_max: 1, prefer: vec!["n2".into()] }));
+        cluster(first_seed(), 3, |it| it.backup = Some(Backup { publish_max: 1, prefer: vec!["n2".into()] }));
     world.nodes.iter_mut().for_each(|node| node.failing = Some("dns"));
     world.set_health("n2", "web", Health::Wrong);
     world.run_for(secs(40));
@@ -143,14 +143,14 @@ fn a_primary_closes_only_once_its_backup_is_published() {
 
 #[test]
 fn a_family_without_a_substitute_stays_open() {
-    let world = closed(cluster(1, 2, |it| (it.dual_stack, it.ipv6_only) = (true, Some(0))));
+    let world = closed(cluster(first_seed(), 2, |it| (it.dual_stack, it.ipv6_only) = (true, Some(0))));
     let node = world.node("n2");
     assert!(node.door.refuses(world.now, second_address(1)) && !node.door.refuses(world.now, node.addr.ip()));
 }
 
 #[test]
 fn the_port_of_another_app_is_kept_unless_that_answers_wrongly_too() {
-    let mut world = World::new(1).nodes(3).app("web").app("api");
+    let mut world = World::new(first_seed()).nodes(3).app("web").app("api");
     world.settings.handlers.push(doors::handler(&world.settings));
     let mut world = world.settled();
     world.run_for(mins(1));
@@ -164,7 +164,7 @@ fn the_port_of_another_app_is_kept_unless_that_answers_wrongly_too() {
 
 #[test]
 fn a_door_that_the_handler_fails_to_close_is_not_called_closed() {
-    let mut world = cluster(1, 3, |_| {});
+    let mut world = cluster(first_seed(), 3, |_| {});
     world.node_mut("n2").behaviour = Behaviour::Fail(75);
     world.set_health("n2", "web", Health::Wrong);
     world.run_for(mins(1));

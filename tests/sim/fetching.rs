@@ -7,13 +7,13 @@ use crate::node::{Behaviour, Health};
 use crate::stories::{is_right, others, runner, runs, web, with};
 use crate::swarm::all_hold_the_true_record;
 use crate::world::{Down, World};
-use crate::{for_seeds, hours, millis, mins, number_from_environment, say, secs};
+use crate::{first_seed, for_seeds, hours, millis, mins, number_from_environment, say, secs};
 
 /// More nodes ask at once than the runner accepts. `NODES=1000` measures a larger cluster.
 #[test]
 fn a_large_cluster_fetches_a_new_record_without_another_run() {
     let nodes = number_from_environment("NODES").unwrap_or(50);
-    let mut world = World::new(1).nodes(nodes as usize).app("web");
+    let mut world = World::new(first_seed()).nodes(nodes as usize).app("web");
     world.inspect_every = mins(10);
     world.start_all_within(millis(100) * nodes as u32);
     let took = world.expect_within(mins(20), "all are published", |world| {
@@ -111,7 +111,8 @@ fn two_nodes_that_withdraw_at_once_do_not_add_each_other_again() {
 
 #[test]
 fn max_remove_counts_the_whole_app_for_a_handler_that_publishes_only_its_own_address() {
-    let mut world = World::new(1).nodes(4).app("web").with(|settings| settings.max_remove = Some(50));
+    let mut world =
+        World::new(first_seed()).nodes(4).app("web").with(|settings| settings.max_remove = Some(50));
     let own = Config {
         name: "own".into(),
         mode: Mode::Picored1,
@@ -130,7 +131,7 @@ fn max_remove_counts_the_whole_app_for_a_handler_that_publishes_only_its_own_add
 
 #[test]
 fn a_forgotten_server_that_stayed_published_does_not_become_a_stranger() {
-    let mut world = with(1, 3, |settings| settings.joins = crate::settings::Joins::First(1));
+    let mut world = with(first_seed(), 3, |settings| settings.joins = crate::settings::Joins::First(1));
     world.inspect_every = mins(10);
     ["n1", "n2"].iter().for_each(|name| world.set_health(name, "web", Health::Down));
     is_right(&mut world, mins(2), "only n3 is published");

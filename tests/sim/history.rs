@@ -17,7 +17,7 @@ use crate::faults::{self, Faults};
 use crate::node::{Health, Input};
 use crate::settings::Settings;
 use crate::world::{Down, World};
-use crate::{for_seeds, hours, mins, number_from_environment, readme, say, secs, swarm};
+use crate::{first_seed, for_seeds, hours, mins, number_from_environment, readme, say, secs, swarm};
 
 const TTL: u32 = 60;
 
@@ -217,7 +217,7 @@ fn servers_that_publish_only_themselves_have_no_figure_for_the_site() {
             vec![Config { mode: Mode::Picored1, place: Place::SelfOnly, ..settings.handler() }];
         settings.handler = false;
     };
-    let mut world = new(1, 3).with(own).started();
+    let mut world = new(first_seed(), 3).with(own).started();
     world.run_for(mins(2));
     world.set_health("n2", "web", Health::Down);
     world.run_for(mins(3));
@@ -231,7 +231,7 @@ fn servers_that_publish_only_themselves_have_no_figure_for_the_site() {
 /// Only the server itself knows when its check began to fail, and when it passed again.
 #[test]
 fn one_servers_account_reaches_a_large_cluster_within_ten_minutes() {
-    let mut world = cluster(1, number_from_environment("NODES").unwrap_or(12) as usize);
+    let mut world = cluster(first_seed(), number_from_environment("NODES").unwrap_or(12) as usize);
     world.set_health("n2", "web", Health::Wrong);
     world.run_for(mins(2));
     world.set_health("n2", "web", Health::Up);
@@ -309,7 +309,7 @@ fn one_wrong_clock_changes_nothing() {
 
 #[test]
 fn a_full_disk_loses_nothing_and_shows_in_status() {
-    let mut world = cluster(1, 1);
+    let mut world = cluster(first_seed(), 1);
     world.nodes[0].disk.broken = true;
     world.set_health("n1", "web", Health::Down);
     world.run_for(mins(15));
@@ -326,7 +326,7 @@ fn a_full_disk_loses_nothing_and_shows_in_status() {
 
 #[test]
 fn an_idle_server_writes_once_in_ten_minutes_and_is_sent_no_rows() {
-    let mut world = cluster(1, 3);
+    let mut world = cluster(first_seed(), 3);
     loses_power(&mut world, "n1", mins(5));
     world.run_for(mins(5));
     world.nodes.iter_mut().for_each(|node| node.disk.history_writes = 0);

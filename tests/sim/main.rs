@@ -66,6 +66,7 @@ mod warnings;
 mod world;
 
 use std::io::Write as _;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -102,6 +103,20 @@ pub fn number_from_environment(name: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
 }
 
+/// `SEED`, or else `FIRST`, or else 1. A story that runs only once uses this seed.
+///
+/// Every test must pass from any first seed. Only `table.txt` and the replays of old failures have fixed seeds.
+pub fn first_seed() -> u64 {
+    number_from_environment("SEED").or_else(|| number_from_environment("FIRST")).unwrap_or(1)
+}
+
+/// The seeds for a percentile or a count. `SEEDS` and `SEEDS_PERCENT` do not apply, because a smaller sample would
+/// miss its limit by chance.
+pub fn sample(size: u64) -> Range<u64> {
+    let first = first_seed();
+    first..first + size
+}
+
 /// Runs `story` with each of the seeds `1..=count`. `SEEDS` overrides the count and uses all cores, `FIRST`
 /// sets the first seed, and `SEED` selects a single one. A failing seed prints the command that repeats it,
 /// and does not stop the others unless `STOP=1`. All failed seeds are listed at the end.
@@ -111,7 +126,7 @@ pub fn for_seeds(count: u64, story: impl Fn(u64) + Sync) {
     let seeds = match number_from_environment("SEED") {
         Some(seed) => seed..seed + 1,
         None => {
-            let first = number_from_environment("FIRST").unwrap_or(1);
+            let first = first_seed();
             let percent = number_from_environment("SEEDS_PERCENT").unwrap_or(100);
             first..first + wanted.unwrap_or((count * percent).div_ceil(100))
         }

@@ -14,7 +14,7 @@ use crate::net::Link;
 use crate::settings::picored_timing;
 use crate::table::{Detection, kill_and_watch, suspicion_max, suspicion_min};
 use crate::world::World;
-use crate::{mins, say};
+use crate::{first_seed, mins, sample, say};
 
 /// The gossip about the dead member. A newer message replaces an older one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -199,13 +199,13 @@ impl Model {
 
 /// Simulates `count` kills in a cluster of this size.
 pub fn kills(members: usize, count: u64) -> Vec<Detection> {
-    (1..=count).map(|seed| Model::new(members, seed).run()).collect()
+    sample(count).map(|seed| Model::new(members, seed).run()).collect()
 }
 
 #[test]
 fn the_model_matches_the_real_detection_times() {
     for (members, count) in [(10, 120), (50, 40)] {
-        let mut world = World::new(1).nodes(members).settled();
+        let mut world = World::new(first_seed()).nodes(members).settled();
         world.inspect_every = mins(1);
         let real: Vec<Detection> = (0..count).map(|_| kill_and_watch(&mut world)).collect();
         let model = kills(members, 400);

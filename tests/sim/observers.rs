@@ -5,7 +5,7 @@ use picored::safety::outside::Outside;
 
 use crate::failover::{assert_no_removal, at_rest, removals, restart, stall, time_until};
 use crate::world::{Down, World};
-use crate::{for_seeds, hours, mins, secs};
+use crate::{first_seed, for_seeds, hours, mins, secs};
 
 /// A cluster with `"outside": "60s"` or `"warn"`, and a handler for the rule's events.
 fn unstarted(seed: u64, nodes: usize, removes: bool) -> World {
@@ -61,7 +61,7 @@ fn a_server_behind_a_dropped_port_leaves_within_two_minutes_and_returns_after_ho
 
 #[test]
 fn warn_reports_and_removes_nothing() {
-    let mut world = at_rest(unstarted(1, 3, false));
+    let mut world = at_rest(unstarted(first_seed(), 3, false));
     world.block_apps("n2");
     world.run_for(mins(10));
     assert_says(&mut world, "n2", "the others cannot reach");
@@ -71,7 +71,7 @@ fn warn_reports_and_removes_nothing() {
 
 #[test]
 fn a_forgotten_firewall_shows_within_seconds_and_does_not_delay_the_first_run() {
-    let mut world = unstarted(1, 3, true);
+    let mut world = unstarted(first_seed(), 3, true);
     world.block_apps("n2");
     let mut world = world.settled();
     assert_eq!(world.records("web"), ["n1", "n2", "n3"]);
@@ -83,7 +83,7 @@ fn a_forgotten_firewall_shows_within_seconds_and_does_not_delay_the_first_run() 
 #[test]
 fn a_firewall_that_bans_one_observer_removes_nobody() {
     for nodes in [2, 3, 5] {
-        let mut world = cluster(1, nodes);
+        let mut world = cluster(first_seed(), nodes);
         world.net.firewalls.insert((1, 0));
         world.run_for(mins(30));
         assert_says(&mut world, "n1", "n2 cannot reach");
@@ -95,7 +95,7 @@ fn a_firewall_that_bans_one_observer_removes_nobody() {
 #[test]
 fn an_observer_that_reaches_nobody_removes_nobody() {
     for bad in [&[0][..], &[0, 1]] {
-        let mut world = cluster(1, 3);
+        let mut world = cluster(first_seed(), 3);
         world.net.firewalls.extend(bad.iter().flat_map(|&from| (0..3).map(move |to| (from, to))));
         world.run_for(mins(30));
         assert_no_removal(&world);
@@ -117,8 +117,8 @@ fn an_endpoint_that_answers_nowhere_is_reported_and_removes_nobody() {
 #[test]
 fn two_unreachable_servers_of_three_both_leave_unless_min_up_keeps_them() {
     for (min_up, fewest) in [(1, 1), (3, 3)] {
-        let world =
-            unstarted(1, 3, true).with(|settings| settings.min_up = picored::safety::MinUp::Count(min_up));
+        let world = unstarted(first_seed(), 3, true)
+            .with(|settings| settings.min_up = picored::safety::MinUp::Count(min_up));
         let mut world = at_rest(world);
         ["n1", "n2"].iter().for_each(|name| world.block_apps(name));
         world.run_for(mins(10));
@@ -160,7 +160,7 @@ fn an_unreachable_server_stays_out_until_it_answers() {
 
 #[test]
 fn forcing_the_app_up_overrides_the_observers() {
-    let mut world = cluster(1, 3);
+    let mut world = cluster(first_seed(), 3);
     world.block_apps("n1");
     time_until(&mut world, "n1", false);
     world.say(0, r#"{"cmd":"app","app":"web","to":"up"}"#);
@@ -187,7 +187,7 @@ fn dual_stack(seed: u64, nodes: usize) -> World {
 fn one_address_that_nobody_reaches_is_a_warning_on_all_nodes() {
     // In the last case only one observer can try it.
     for (nodes, without_ipv6) in [(2, None), (3, None), (5, None), (3, Some("n3"))] {
-        let mut world = dual_stack(1, nodes);
+        let mut world = dual_stack(first_seed(), nodes);
         without_ipv6.iter().for_each(|name| world.node_mut(name).lacks_ipv6_route = true);
         world.node_mut("n2").refuses_ipv6 = true;
         world.run_for(mins(2));
@@ -203,7 +203,7 @@ fn one_address_that_nobody_reaches_is_a_warning_on_all_nodes() {
 
 #[test]
 fn observers_without_ipv6_warn_of_nothing() {
-    let mut world = dual_stack(1, 3);
+    let mut world = dual_stack(first_seed(), 3);
     world.nodes.iter_mut().for_each(|node| node.lacks_ipv6_route = true);
     world.run_for(mins(10));
     assert!(texts(&mut world, "n1").iter().all(|reply| !reply.contains("cannot reach")));

@@ -7,7 +7,7 @@ use picored::safety::backup::Backup;
 
 use crate::settings::Joins;
 use crate::world::{Down, World};
-use crate::{hours, millis, mins, number_from_environment, say, secs};
+use crate::{first_seed, hours, millis, mins, number_from_environment, say, secs};
 
 /// How long clients keep a removed address.
 const TTL: Duration = secs(60);
@@ -16,7 +16,7 @@ const OUTAGE_MEAN: Duration = hours(2);
 const QUIET_MAX: Duration = mins(3);
 
 fn pool(nodes: usize, joins: Joins, old_nodes: usize) -> World {
-    let mut world = World::new(1).nodes(nodes).app("web").with(|settings| {
+    let mut world = World::new(first_seed()).nodes(nodes).app("web").with(|settings| {
         settings.backup = Some(Backup { publish_max: 3, prefer: Vec::new() });
         (settings.joins, settings.members, settings.old_nodes) = (joins, true, old_nodes);
     });
@@ -49,7 +49,7 @@ fn a_dead_server_leaves_a_large_pool_within_20_s() {
 
 /// When each server fails or returns. Their shares of downtime are evenly spread on a logarithmic scale from 0.1 to 10 %.
 fn changes(nodes: usize, time: Duration) -> Vec<(Duration, usize)> {
-    let mut rng = Rng::new(number_from_environment("SEED").unwrap_or(1));
+    let mut rng = Rng::new(first_seed());
     let mut order: Vec<usize> = (0..nodes).collect();
     rng.shuffle(&mut order);
     let mut around = |mean: Duration| mean.mul_f64(-((1 + rng.below(1_000_000)) as f64 / 1e6).ln());

@@ -8,7 +8,7 @@ use picored::time::Instant;
 use crate::node::Health;
 use crate::stories::{others, runner, web, with};
 use crate::world::{Down, World};
-use crate::{for_seeds, hours, mins, say, secs};
+use crate::{first_seed, for_seeds, hours, mins, sample, say, secs};
 
 fn pair(seed: u64) -> World {
     with(seed, 2, |settings| settings.witnesses = 1)
@@ -99,7 +99,7 @@ fn a_cut_of_a_day_stays_within_the_limits_of_desec() {
 #[test]
 fn the_halves_of_a_new_cut_never_run_at_the_same_time() {
     // Few cuts are noticed by both sides at the same moment, so one seed would show nothing.
-    for seed in 1..=50 {
+    for seed in sample(50) {
         let mut world = pair(seed);
         world.cut("n1", "n2");
         world.always("one runs at a time", |world| world.nodes.iter().any(|node| node.runs.is_empty()));
@@ -176,7 +176,7 @@ fn a_reboot_repeats_a_local_sync_handler_and_nothing_else() {
 
 #[test]
 fn a_lone_server_repeats_its_handler_after_a_reboot() {
-    let mut world = web(1, 1);
+    let mut world = web(first_seed(), 1);
     let since = world.now;
     world.crash("n1", Down::Machine);
     world.start("n1");
@@ -186,7 +186,7 @@ fn a_lone_server_repeats_its_handler_after_a_reboot() {
 
 #[test]
 fn picored1_gets_no_repeated_calls_while_a_server_is_missing() {
-    let mut world = World::new(1).nodes(3).app("web");
+    let mut world = World::new(first_seed()).nodes(3).app("web");
     let calls = Config { name: "calls".into(), mode: Mode::Picored1, ..world.settings.handler() };
     world.settings.handlers = vec![calls];
     let mut world = world.settled();

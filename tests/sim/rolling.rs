@@ -8,7 +8,7 @@ use crate::failover::at_rest;
 use crate::node::Health;
 use crate::settings::Settings;
 use crate::world::{Down, World};
-use crate::{for_seeds, hours, millis, mins, secs};
+use crate::{first_seed, for_seeds, hours, millis, mins, secs};
 
 fn cluster(seed: u64, nodes: usize) -> World {
     at_rest(World::new(seed).nodes(nodes).app("web"))
@@ -124,7 +124,7 @@ fn no_turn_is_given_for_a_day_beside_a_server_that_is_out() {
         ),
     ];
     for (fault, text) in faults {
-        let mut world = cluster(1, 3);
+        let mut world = cluster(first_seed(), 3);
         world.inspect_every = mins(10);
         fault(&mut world);
         world.run_for(hours(12));
@@ -145,7 +145,7 @@ fn maint_for_a_week(world: &mut World, by: &str, node: Value) {
 
 #[test]
 fn servers_that_are_out_themselves_take_turns() {
-    let mut world = cluster(1, 4);
+    let mut world = cluster(first_seed(), 4);
     world.crash("n4", Down::Machine);
     ["n1", "n2", "n3"].iter().for_each(|name| world.set_health(name, "web", Health::Down));
     world.run_for(mins(2));
@@ -159,7 +159,7 @@ fn servers_that_are_out_themselves_take_turns() {
 
 /// Three servers with `web`, and with `disk`, which no handler publishes.
 fn with_a_disk_alarm() -> World {
-    let mut world = World::new(1).nodes(3).app("web");
+    let mut world = World::new(first_seed()).nodes(3).app("web");
     (world.settings.handler, world.settings.handlers) = (false, vec![world.settings.handler()]);
     world.ever_withdrawn.extend(world.names().into_iter().map(|name| (name, "disk".into())));
     at_rest(world.app("disk"))
@@ -214,7 +214,7 @@ fn servers_with_other_apps_or_none_share_the_one_turn() {
 
 #[test]
 fn the_last_good_server_waits_and_one_without_quorum_is_refused() {
-    let mut world = cluster(1, 3);
+    let mut world = cluster(first_seed(), 3);
     world.inspect_every = mins(10);
     ["n2", "n3"].iter().for_each(|name| world.set_health(name, "web", Health::Down));
     world.run_for(hours(25));
@@ -226,7 +226,7 @@ fn the_last_good_server_waits_and_one_without_quorum_is_refused() {
 
 #[test]
 fn an_abandoned_claim_ends_by_itself() {
-    let mut world = cluster(1, 3);
+    let mut world = cluster(first_seed(), 3);
     ask(&mut world, ["n1"]);
     assert!(!gets_turn(&mut world, "n2", secs(3)));
     assert!(gets_turn(&mut world, "n2", secs(6)));
@@ -234,7 +234,7 @@ fn an_abandoned_claim_ends_by_itself() {
 
 #[test]
 fn one_of_two_keeps_waiting_although_the_other_s_reboot_costs_it_the_quorum() {
-    let mut world = cluster(1, 2);
+    let mut world = cluster(first_seed(), 2);
     assert!(gets_turn(&mut world, "n1", secs(5)));
     world.run_for(secs(10));
     world.crash("n1", Down::Machine);
@@ -244,7 +244,7 @@ fn one_of_two_keeps_waiting_although_the_other_s_reboot_costs_it_the_quorum() {
 
 #[test]
 fn the_turn_outlasts_an_earlier_short_maintenance() {
-    let mut world = cluster(1, 3);
+    let mut world = cluster(first_seed(), 3);
     world.ever_withdrawn.insert(("n1".into(), "web".into()));
     world.command(0, &json!({"cmd": "maint", "to": "on", "app": "web", "for_secs": 6}));
     assert!(gets_turn(&mut world, "n1", secs(5)));
@@ -253,7 +253,7 @@ fn the_turn_outlasts_an_earlier_short_maintenance() {
 
 #[test]
 fn a_reboot_does_not_end_an_earlier_maintenance() {
-    let mut world = cluster(1, 3);
+    let mut world = cluster(first_seed(), 3);
     world.maint("n1", "n1", "web", true);
     assert!(gets_turn(&mut world, "n1", secs(5)));
     world.crash("n1", Down::Machine);

@@ -13,7 +13,7 @@ use crate::model;
 use crate::settings::picored_timing;
 use crate::table::{Detection, kill_and_watch, median, suspicion_min};
 use crate::world::World;
-use crate::{millis, mins, say};
+use crate::{first_seed, millis, mins, say};
 
 const KILLS: usize = 5;
 /// The model is cheap to run, so it gets more kills.
@@ -41,7 +41,7 @@ fn expected(nodes: usize) -> Duration {
 }
 
 fn measure(nodes: usize) -> Row {
-    let mut world = World::new(1).nodes(nodes);
+    let mut world = World::new(first_seed()).nodes(nodes);
     world.inspect_every = mins(10);
     // Start ten nodes per second, because a thousand servers never start at once.
     world.start_all_within(millis(100) * nodes as u32);

@@ -9,7 +9,7 @@ use crate::failover::{assert_no_removal, runner, time_until};
 use crate::node::Health;
 use crate::stories::{others, with};
 use crate::world::{Down, World};
-use crate::{for_seeds, mins, secs};
+use crate::{first_seed, for_seeds, mins, secs};
 
 fn cluster(seed: u64, nodes: usize) -> World {
     with(seed, nodes, |settings| settings.exec = true)
@@ -37,7 +37,7 @@ fn a_server_that_cannot_fork_stays_for_ten_minutes_and_the_others_say_why() {
 
 #[test]
 fn a_short_lack_of_processes_changes_nothing() {
-    let mut world = cluster(1, 3);
+    let mut world = cluster(first_seed(), 3);
     let since = world.now;
     for _ in 0..4 {
         world.node_mut("n2").cannot_fork = true;
@@ -86,7 +86,7 @@ fn a_runner_that_cannot_fork_delays_no_removal() {
 fn an_app_that_was_down_stays_down() {
     // The second time, the checks have passed and `hold_up` is not over.
     for recovering in [Duration::ZERO, secs(12)] {
-        let mut world = cluster(1, 3);
+        let mut world = cluster(first_seed(), 3);
         world.set_health("n2", "web", Health::Down);
         time_until(&mut world, "n2", false);
         world.set_health("n2", "web", Health::Up);
@@ -100,14 +100,15 @@ fn an_app_that_was_down_stays_down() {
 
 #[test]
 fn without_verify_a_check_that_cannot_be_started_fails() {
-    let mut world = with(1, 3, |settings| (settings.exec, settings.verify) = (true, false));
+    let mut world = with(first_seed(), 3, |settings| (settings.exec, settings.verify) = (true, false));
     world.node_mut("n2").cannot_fork = true;
     assert!((secs(20)..=secs(31)).contains(&time_until(&mut world, "n2", false)));
 }
 
 #[test]
 fn the_last_ipv4_address_stays_beside_a_server_with_only_ipv6() {
-    let mut world = with(1, 3, |settings| (settings.dual_stack, settings.ipv6_only) = (true, Some(2)));
+    let mut world =
+        with(first_seed(), 3, |settings| (settings.dual_stack, settings.ipv6_only) = (true, Some(2)));
     world.always("an A record remains", |world| world.outside.records("web").iter().any(|it| it.is_ipv4()));
     let published = |world: &mut World| {
         world.run_for(mins(3));

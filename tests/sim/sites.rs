@@ -4,7 +4,7 @@ use picored::limits::RUNS_PER_PROGRAM_MAX;
 
 use crate::node::{Behaviour, Health};
 use crate::world::{Down, World};
-use crate::{for_seeds, millis, mins, number_from_environment, say, secs};
+use crate::{first_seed, for_seeds, millis, mins, number_from_environment, say, secs};
 
 fn cluster(seed: u64, nodes: usize, sites: usize) -> World {
     let mut world = World::new(seed).nodes(nodes).with(|settings| {
@@ -38,7 +38,7 @@ fn a_dead_server_leaves_all_sites_with_one_run_for_each() {
 
 #[test]
 fn the_cluster_keeps_the_spacing_and_resyncs_delay_no_change() {
-    let mut world = cluster(1, 3, 30).with(|settings| settings.spacing = secs(2)).settled();
+    let mut world = cluster(first_seed(), 3, 30).with(|settings| settings.spacing = secs(2)).settled();
     world.run_for(mins(1));
     let runs_in = |world: &mut World, time| {
         let before = world.outside.starts.len();
@@ -62,7 +62,7 @@ fn the_cluster_keeps_the_spacing_and_resyncs_delay_no_change() {
 
 #[test]
 fn the_runner_of_all_sites_is_replaced_as_quickly_as_any_server() {
-    let mut world = cluster(1, 3, 20).settled();
+    let mut world = cluster(first_seed(), 3, 20).settled();
     world.sync("n2");
     world.run_for(mins(1));
     assert!(world.settings.apps.iter().all(|app| world.outside.last_writer(app) == Some("n2")));
@@ -73,7 +73,7 @@ fn the_runner_of_all_sites_is_replaced_as_quickly_as_any_server() {
 #[test]
 fn an_idle_cluster_sends_no_long_tags() {
     let sent = |sites| {
-        let mut world = cluster(1, 3, sites).settled();
+        let mut world = cluster(first_seed(), 3, sites).settled();
         world.run_for(mins(2));
         let before = world.net.bytes + world.net.stream_bytes;
         world.run_for(mins(5));
@@ -109,7 +109,8 @@ fn a_server_whose_long_tags_do_not_arrive_is_unknown_and_stays() {
 
 #[test]
 fn status_names_an_old_version_beside_long_tags() {
-    let mut world = World::new(1).nodes(3).app("web").with(|settings| settings.old_nodes = 1).settled();
+    let mut world =
+        World::new(first_seed()).nodes(3).app("web").with(|settings| settings.old_nodes = 1).settled();
     world.run_for(mins(1));
     assert!(!world.ask(1, r#"{"cmd":"status"}"#).to_string().contains("old version"));
     world.always("no address leaves", |world| world.records("web").len() == 3);
@@ -125,7 +126,7 @@ fn status_names_an_old_version_beside_long_tags() {
 
 #[test]
 fn an_old_node_that_has_left_still_finds_its_apps_in_the_metadata() {
-    let world = World::new(1).nodes(3).app("web");
+    let world = World::new(first_seed()).nodes(3).app("web");
     let mut world =
         world.with(|settings| (settings.old_nodes, settings.new_nodes_have_more) = (1, true)).settled();
     world.leave("n1");

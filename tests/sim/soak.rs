@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::faults::{Faults, play, stop_faults};
 use crate::swarm::{QUIET_AFTER, QUIET_FOR, comes_to_rest, is_right};
 use crate::world::World;
-use crate::{hours, mailbox, mins, number_from_environment, say};
+use crate::{first_seed, hours, mailbox, mins, number_from_environment, say};
 
 const FAULTS_FOR: Duration = mins(20);
 /// The allowed growth per node, in bytes. The texts about failures and the last runs vary in length.
@@ -37,7 +37,7 @@ fn cycle(world: &mut World) {
 fn weeks_of_faults_leak_no_memory() {
     let wanted = number_from_environment("SOAK_HOURS");
     let (nodes, time) = (if wanted.is_some() { 20 } else { 4 }, hours(wanted.unwrap_or(60)));
-    let mut world = World::new(1).nodes(nodes).app("web");
+    let mut world = World::new(first_seed()).nodes(nodes).app("web");
     world.settings.handlers.push(mailbox::handler(&world, 1));
     let mut world = world.settled();
     world.inspect_every = mins(1);

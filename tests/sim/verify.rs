@@ -7,13 +7,13 @@ use crate::node::Health;
 use crate::settings::Protocol;
 use crate::stories::{NODE_DOWN_WITHIN, others, with};
 use crate::world::{Down, World};
-use crate::{mins, secs};
+use crate::{first_seed, mins, secs};
 
 const REQUESTS: [Protocol; 2] = [Protocol::Http, Protocol::Https];
 
 /// Three servers. Returns the one whose picored has just died, and the other one that is not the runner.
 fn cluster(protocol: Protocol) -> (World, String, String) {
-    let mut world = with(1, 3, |settings| settings.protocol = protocol);
+    let mut world = with(first_seed(), 3, |settings| settings.protocol = protocol);
     let [failed, peer] = others(&world, &runner(&world)).try_into().expect("two others");
     world.crash(&failed, Down::Process);
     (world, failed, peer)
