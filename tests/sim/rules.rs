@@ -444,6 +444,18 @@ impl Case<'_> {
         })
     }
 
+    /// The hold rule is waived only if every published server is to be removed. A suspect stays, and so do a server
+    /// without a check result and a failed one that still answers. A server that only min_up keeps does not count.
+    fn a_published_server_stays(&self, world: &World) -> bool {
+        self.told.members.iter().any(|shown| {
+            let is_healthy = shown.member == "alive" && shown.app == "up";
+            shown.addrs.iter().any(|&addr| {
+                let is_kept = self.was_published(addr) && self.told.addrs.contains(&addr);
+                is_kept && (is_healthy || self.may_go(world, addr).is_err())
+            })
+        })
+    }
+
     /// Only a running instance that is up is added, and after a failure only when `hold_up` has passed.
     fn each_addition_is_justified(&self, world: &World) {
         if ["min-up", "fallback"].contains(&&*self.told.guard) {
@@ -467,12 +479,7 @@ impl Case<'_> {
                 // if a place is free.
                 let takes_a_place = || self.removed.iter().any(|addr| self.may_go(world, *addr).is_err());
                 let has_one_place = |backup: &Backup| backup.publish_max == 1 && takes_a_place();
-                // Any server is added at once if no published one is up.
-                let stays = |addr: &IpAddr| self.told.addrs.contains(addr) && !self.told.add.contains(addr);
-                let serves = |other: &Shown| {
-                    other.member == "alive" && other.app == "up" && other.addrs.iter().any(stays)
-                };
-                let can_wait = self.told.members.iter().any(serves);
+                let can_wait = self.a_published_server_stays(world);
                 let knows =
                     self.told.has_previous && self.settings.backup.as_ref().map_or(can_wait, has_one_place);
                 knows && shown.node != node.name && back.is_some_and(|at| world.now.since(at) < HOLD_UP)

@@ -85,6 +85,23 @@ fn hold_up_delays_adding_a_returned_member_but_never_removes_it() {
     }
 }
 
+#[test]
+fn a_returned_member_is_held_only_while_a_published_server_stays() {
+    let policy = AppPolicy { hold_up: Duration::from_secs(15), ..keep_one() };
+    for (published, probe, is_held) in [
+        (instance(1, State::Suspect, AppState::Up), Probe::Failed, true),
+        (instance(1, State::Alive, AppState::Unknown), Probe::Failed, true),
+        (failed(1, 0, AppState::Up), Probe::Answered, true),
+        (failed(1, 0, AppState::Up), Probe::Failed, false),
+        (instance(1, State::Alive, AppState::Down), Probe::Failed, false),
+    ] {
+        let found = decision(&[published.clone(), back_at(95, up(2))], &[1], &policy, probe);
+
+        let wanted = if is_held { set(&[1]) } else { set(&[2]) };
+        assert_eq!(found.desired, Some(wanted), "beside {published:?}, {probe:?}");
+    }
+}
+
 /// Otherwise `sync` on a node without a state file would remove a member that has just returned.
 #[test]
 fn a_returned_node_is_not_held_if_the_published_set_is_unknown() {
