@@ -29,6 +29,14 @@ fn assert_history(world: &mut World, expected: &[&str]) {
     assert_eq!(history, expected, "{}", world.blame(&world.outside.history("web").join("\n")));
 }
 
+/// `hold_up` counts from this moment.
+fn wait_until_the_check_is_up(world: &mut World, node: &str) {
+    world.expect_within(mins(1), "the check is up", |world| {
+        let status = world.ask(world.index(node), r#"{"cmd":"status","verbose":true}"#);
+        status["apps"][0]["checks"][0]["state"] == "up"
+    });
+}
+
 #[test]
 fn the_primary_dies_and_returns_after_hold_up() {
     for_seeds(20, |seed| {
@@ -54,7 +62,10 @@ fn each_backup_takes_over_in_turn() {
             world.run_for(mins(1));
         }
         world.set_health("n2", "web", Health::Up);
-        assert!(time_until(&mut world, "n2", true) < secs(20), "the only server that is up is not held");
+        wait_until_the_check_is_up(&mut world, "n2");
+        // `debounce` is 3 s, and gossip takes the rest. A hold would add 15 s.
+        let time = time_until(&mut world, "n2", true);
+        assert!(time < secs(5), "the only server that is up was held: {time:?}");
         assert_history(&mut world, &["n3", "n2", "n1", "n2"]);
     });
 }
