@@ -113,3 +113,17 @@ fn a_dry_run_gives_way_to_a_real_run_at_once() {
         assert_eq!(retest_events(&world), [""; 0]);
     });
 }
+
+#[test]
+fn the_runner_does_not_wait_for_the_dry_run_of_a_standby() {
+    for_seeds(1, |seed| {
+        let mut world = cluster(seed);
+        let (runner, standby) = (runner(&world), standby(&world));
+        world.node_mut(&standby).dry_runs_hang = true;
+        wait_for_dry_run(&mut world, &standby);
+
+        world.set_health(&runner, "web", Health::Down);
+        world.expect_within(secs(20), "it is removed", |world| world.records_are_right());
+        assert!(!world.node(&standby).runs.is_empty(), "{}", world.blame("the dry run has ended"));
+    });
+}

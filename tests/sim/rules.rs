@@ -576,7 +576,10 @@ impl Case<'_> {
         for other in 0..world.nodes.len() {
             let is_at_it = world.nodes[other].runs.values().any(|running| {
                 let told = world.now.since(running.began);
-                running.told.handler == self.told.handler && (TOLD_WITHIN..patience).contains(&told)
+                // A dry run changes nothing and is not announced, so no peer waits for it.
+                !running.told.is_dry
+                    && running.told.handler == self.told.handler
+                    && (TOLD_WITHIN..patience).contains(&told)
             });
             if other == self.index || !is_at_it || !world.nodes[other].is_awake() {
                 continue;
