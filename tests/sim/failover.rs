@@ -6,12 +6,14 @@ use std::time::Duration;
 use picored::membership::Timing;
 
 use crate::node::{Behaviour, Health};
+use crate::settings::picored_timing;
 use crate::table::quantile;
 use crate::world::{Down, World};
 use crate::{first_seed, for_seeds, hours, millis, mins, sample, say, secs};
 
-/// The failures behind each median.
-const FAILURES: u64 = 20;
+/// The failures behind each median. A third of the dead servers take over 11 s, so the median of only 20 would often
+/// miss that goal by chance.
+const FAILURES: u64 = 100;
 
 /// A cluster that is past `grace`, at a random point of its intervals.
 fn cluster(seed: u64, nodes: usize) -> World {
@@ -268,9 +270,17 @@ pub fn server_shuts_down(world: &mut World, node: &str) -> Duration {
 }
 
 #[test]
-fn a_server_is_removed_soon_after_the_end_of_a_shutdown() {
-    let times = times(sample(FAILURES), 3, false, server_shuts_down);
-    assert!(quantile(&times, 1.0) <= secs(12), "{times:?}");
+fn nine_of_ten_servers_are_removed_within_12_s_of_the_end_of_a_shutdown() {
+    let times = times(sample(2 * FAILURES), 3, false, server_shuts_down);
+    let [ninth_decile, longest] = [0.9, 1.0].map(|part| quantile(&times, part));
+    say(&format!("  after a shutdown: 90 % within {ninth_decile:.1?}, all within {longest:.1?}"));
+    assert!(ninth_decile <= secs(12), "{times:?}");
+
+    // A quick shutdown is like a sudden death. One of three servers is probed within three intervals (SWIM 4.3).
+    let until_probed = 3 * picored_timing().probe_interval;
+    let (deadtime, last_ping_and_gossip) = (secs(8), secs(2));
+    assert!(longest <= until_probed + deadtime + last_ping_and_gossip, "{times:?}");
+
     let of_pair = median(2, |world| server_shuts_down(world, "n2"));
     assert!(of_pair <= secs(12), "{of_pair:?}");
 }
@@ -306,17 +316,18 @@ fn nobody_waits_for_a_runner_that_stops_during_a_run_or_right_after_it() {
 }
 
 #[test]
-fn one_of_64_servers_is_removed_before_it_is_declared_failed() {
+fn one_of_64_servers_is_removed_within_a_median_of_15_s() {
     let mut world = cluster(first_seed(), 64);
     world.inspect_every = mins(10);
-    let mut times = ["n7", "n21", "n33", "n48", "n60"].map(|victim| {
-        world.crash(victim, Down::Machine);
-        let time = time_until(&mut world, victim, false);
+    let mut times = [3, 7, 14, 21, 27, 33, 39, 44, 48, 55, 60].map(|number| {
+        let victim = format!("n{number}");
+        world.crash(&victim, Down::Machine);
+        let time = time_until(&mut world, &victim, false);
         world.run_for(mins(1));
         time
     });
     times.sort_unstable();
-    assert!(times[2] <= secs(15), "{times:?}");
+    assert!(quantile(&times, 0.5) <= secs(15), "{times:?}");
 }
 
 /// A server is away for 20 s of every minute. After its third outage it stays out, until it has been stable for long.
