@@ -2,6 +2,7 @@
 
 mod backup;
 mod decide;
+mod fence;
 mod node_rules;
 mod stranger;
 mod verify;

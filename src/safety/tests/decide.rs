@@ -102,6 +102,34 @@ fn a_returned_member_is_held_only_while_a_published_server_stays() {
     }
 }
 
+#[test]
+fn a_member_that_flaps_is_held_longer_unless_min_up_needs_it() {
+    let mut flapping = back_at(80, up(2));
+    flapping.absences.flaps = 2;
+    let instances = [up(1), flapping];
+
+    for (min_up, wanted) in [(1, set(&[1])), (2, set(&[1, 2]))] {
+        let policy =
+            AppPolicy { hold_up: Duration::from_secs(15), min_up: MinUp::Count(min_up), ..keep_one() };
+        assert_eq!(
+            decision(&instances, &[1], &policy, Probe::Failed).desired,
+            Some(wanted),
+            "min_up {min_up}"
+        );
+    }
+}
+
+#[test]
+fn an_instance_that_cannot_start_its_check_stays_until_its_probe_fails() {
+    let instances = [up(1), Instance { untried: true, ..instance(2, State::Alive, AppState::Unknown) }];
+
+    for (probe, wanted) in
+        [(Probe::Answered, set(&[1, 2])), (Probe::Pending, set(&[1, 2])), (Probe::Failed, set(&[1]))]
+    {
+        assert_eq!(decision(&instances, &[1, 2], &keep_one(), probe).desired, Some(wanted), "{probe:?}");
+    }
+}
+
 /// Otherwise `sync` on a node without a state file would remove a member that has just returned.
 #[test]
 fn a_returned_node_is_not_held_if_the_published_set_is_unknown() {

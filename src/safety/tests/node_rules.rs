@@ -404,6 +404,17 @@ fn witness_answers_from_before_the_loss_of_the_majority_do_not_count() {
 }
 
 #[test]
+fn the_delay_of_a_half_restarts_after_a_majority_with_suspects() {
+    let results = ProbeResults { witnesses: &|_| 1, untried: 0, tried: &|_| Probe::Failed, partner: None };
+    let mut quorum = Quorum::default();
+    _ = quorum.check(at(0), &config(), &votes(2, &["c", "d"]), &results);
+    _ = quorum.check(at(10), &config(), &Votes { suspects: 1, ..votes(3, &["d"]) }, &results);
+
+    let found = quorum.check(at(20), &config(), &votes(2, &["b", "d"]), &results);
+    assert!(matches!(found, Err(Reason::Waiting { .. })), "{found:?}");
+}
+
+#[test]
 fn a_minority_freezes_unless_minority_delay_is_set() {
     let few = votes(1, &["b", "c"]);
     let frozen = check(&config(), &few, 900_000, 1, Probe::Failed);
