@@ -63,9 +63,10 @@ fn each_backup_takes_over_in_turn() {
         }
         world.set_health("n2", "web", Health::Up);
         wait_until_the_check_is_up(&mut world, "n2");
-        // `debounce` is 3 s, and gossip takes the rest. A hold would add 15 s.
-        let time = time_until(&mut world, "n2", true);
-        assert!(time < secs(5), "the only server that is up was held: {time:?}");
+        // `debounce` takes 3 s, the handler up to 1.5 s, and gossip the rest. A hold would add 15 s.
+        world.expect_within(secs(6), "the only server that is up is not held", |world| {
+            world.records("web") == ["n2"]
+        });
         assert_history(&mut world, &["n3", "n2", "n1", "n2"]);
     });
 }

@@ -383,6 +383,24 @@ fn a_server_that_flaps_is_published_when_no_other_is_up() {
     assert!(time_until(&mut world, "n2", true) <= secs(15));
 }
 
+#[test]
+fn a_server_that_returns_is_held_beside_a_failed_one_that_still_serves() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed, 5);
+        world.crash("n1", Down::Process);
+        world.crash("n2", Down::Machine);
+        world.run_for(mins(2));
+        for name in ["n3", "n4", "n5"] {
+            world.set_health(name, "web", Health::Down);
+        }
+        world.run_for(mins(3));
+        assert_eq!(world.records("web"), ["n1"]);
+
+        world.start("n2");
+        assert!(time_until(&mut world, "n2", true) >= secs(15), "{}", world.blame("back too soon"));
+    });
+}
+
 pub type Trouble = fn(&mut World, &str, Duration);
 
 /// Applies one trouble for each seed, which lasts from `shortest` to `longest`. Each hits a new cluster, because the
