@@ -287,10 +287,10 @@ fn nine_of_ten_servers_are_removed_within_12_s_of_the_end_of_a_shutdown() {
 
 #[test]
 fn a_web_server_may_restart_while_its_picored_is_stopped() {
-    for (step, seed) in (1..).zip(sample(20)) {
+    for (step, seed) in (1..).zip(sample(80)) {
         let mut world = cluster(seed, 3);
         world.stop("n2");
-        world.run_for(secs(4 * step));
+        world.run_for(secs(step));
         restart(&mut world, "n2", secs(5));
         world.run_for(mins(2));
         assert_no_removal(&world);
