@@ -53,6 +53,7 @@ check: ## check formatting and lint Rust, shell and Python; run it before every 
 	cargo clippy --all-targets --locked -- -D warnings
 	cargo clippy --test '*' --locked -- -D warnings
 	cargo test --locked --test tidy
+	scripts/dev/mutants --check
 
 sim: ## simulate many clusters under random faults (SEEDS=1000)
 	@SEEDS=$(SEEDS) scripts/dev/sim
