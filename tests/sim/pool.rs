@@ -6,7 +6,6 @@ use picored::rng::Rng;
 use picored::safety::backup::Backup;
 
 use crate::settings::Joins;
-use crate::table::quantile;
 use crate::world::{Down, World};
 use crate::{first_seed, hours, millis, mins, number_from_environment, say, secs};
 
@@ -28,29 +27,21 @@ fn pool(nodes: usize, joins: Joins, old_nodes: usize) -> World {
     world
 }
 
-/// Chance decides when a dead server is first probed: each interval misses it with a probability of 1/e (SWIM 3.1).
-/// So about one in thirty takes longer.
 #[test]
-fn four_of_five_dead_servers_leave_a_large_pool_within_20_s() {
+fn a_dead_server_leaves_a_large_pool_within_20_s() {
     let nodes = number_from_environment("NODES").unwrap_or(48);
     let mut world = pool(nodes as usize, Joins::All, 0);
     let sent = |world: &World| world.net.bytes + world.net.stream_bytes;
     let before = sent(&world);
     world.run_for(mins(5));
     say(&format!("{nodes} nodes: each sends {} bytes/s", (sent(&world) - before) / nodes / 300));
-
-    let mut times = Vec::new();
-    for _ in 0..15 {
+    for _ in 0..5 {
         let node = world.records("web")[0].clone();
         world.crash(&node, Down::Machine);
-        let took = world.expect_within(mins(1), "it is out", |world| !world.records("web").contains(&node));
+        let took = world.expect_within(secs(20), "it is out", |world| !world.records("web").contains(&node));
         say(&format!("{nodes} nodes: {node} was out of DNS after {took:?}"));
-        times.push(took);
         world.run_for(secs(47));
     }
-    times.sort_unstable();
-    assert!(quantile(&times, 0.8) <= secs(20), "{times:?}");
-
     let last = world.nodes.iter_mut().rev().find_map(|node| node.agent.take());
     let heap = -allocation_counter::measure(|| drop(last)).bytes_current;
     say(&format!("{nodes} nodes: one has {} KiB of heap", heap / 1024));
