@@ -294,7 +294,7 @@ fn events_are_all_named() {
 
 #[test]
 fn the_documented_environment_matches_the_code() {
-    let code = code("cli") + &code_of_driver();
+    let code = [code("cli"), code("tools"), code("driver"), read("src/daemon.rs")].concat();
     let mut wanted = BTreeSet::new();
     for line in code.lines().filter(|line| line.contains("env::var") || line.contains("var_os")) {
         wanted.extend(quoted(line).map(str::to_owned));
@@ -310,13 +310,9 @@ fn the_documented_environment_matches_the_code() {
     assert_same("environment", &headers(&part(PAGES[0], "ENVIRONMENT").entries), &wanted);
 }
 
-fn code_of_driver() -> String {
-    code("driver")
-}
-
 #[test]
 fn every_signal_is_there_and_no_other() {
-    let code = code_of_driver();
+    let code = code("driver");
     let (_, handled) = code.split_once("fn handle_signals(&mut self, now").expect("the signals");
     let handled = handled.split("\n    }\n").next().unwrap_or("");
     let named: BTreeSet<String> = handled
@@ -336,7 +332,7 @@ fn every_file_is_there() {
     for file in ["/etc/picored.json", CONTROL_DEFAULT, STATE_DEFAULT] {
         assert!(files.contains(file), "{file}");
     }
-    let code = code_of_driver();
+    let code = code("driver");
     let beside = code.split("beside(").skip(1).filter_map(|rest| {
         let argument = rest.split(')').next()?;
         argument.split('"').nth(1)
