@@ -21,7 +21,8 @@ pub struct Mail {
 pub type Subject = (String, String, String);
 
 /// Each recovery with its alarm. Maintenance is a state of the app, too.
-const TOPICS: [(&str, &str); 11] = [
+const TOPICS: [(&str, &str); 12] = [
+    ("packet-loss-over", "packet-loss"),
     ("certificate-renewed", "certificate-expiring"),
     ("retest-recovered", "retest-failing"),
     ("app-up", "app-down"),

@@ -312,6 +312,8 @@ impl<'a> Message<'a> {
             EventKind::NodeFailed if is_cut => format!("{node} {is} unreachable from {}{so_far}", world.node),
             EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far}{because}"),
             EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
+            EventKind::PacketLoss => format!("{node} has heavy packet loss{so_far}{because}"),
+            EventKind::PacketLossOver => format!("{node} no longer loses packets{after}"),
             EventKind::NoQuorum => format!("{node} {is} unable to act{so_far}{because}"),
             EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
         }
@@ -327,6 +329,7 @@ impl<'a> Message<'a> {
             | EventKind::RetestFailing
             | EventKind::CertificateExpiring => "had a fault",
             EventKind::AppUnreachable => "was unreachable",
+            EventKind::PacketLoss => "had heavy packet loss",
             _ => "was down",
         };
         let length = self.length(event).map(|secs| format!(" for {}", spoken(secs))).unwrap_or_default();

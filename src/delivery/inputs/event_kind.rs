@@ -33,6 +33,9 @@ names! {
         /// An app's certificate should have been renewed by now, or no server has it any more.
         CertificateExpiring = "certificate-expiring",
         CertificateRenewed = "certificate-renewed",
+        /// This node's link loses many packets, or no longer does.
+        PacketLoss = "packet-loss",
+        PacketLossOver = "packet-loss-over",
     }
 }
 
@@ -79,6 +82,8 @@ impl EventKind {
             Self::NoQuorum | Self::HandlerFailing | Self::WitnessFailing => (OwnNode, Down, Alarm(self)),
             Self::AppUnreachable => (OwnApp, Down, Alarm(self)),
             Self::AppReachable => (OwnApp, Up, Recovery(Self::AppUnreachable)),
+            Self::PacketLoss => (OwnNode, Up, Alarm(self)),
+            Self::PacketLossOver => (OwnNode, Up, Recovery(Self::PacketLoss)),
         }
     }
 
@@ -129,6 +134,8 @@ impl EventKind {
             | Self::AppRemoved
             | Self::CertificateExpiring
             | Self::CertificateRenewed
+            | Self::PacketLoss
+            | Self::PacketLossOver
             | Self::RetestFailing
             | Self::RetestRecovered => MemberEvent::Update,
         }
