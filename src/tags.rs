@@ -37,6 +37,8 @@ pub enum Name<'a> {
     Certificate(&'a str),
     /// The number of this app's last failure, if the app has backups.
     LastFailure(&'a str),
+    /// How this app is doing, while it fails only some checks.
+    Strain(&'a str),
     /// The handler that has closed the node's door.
     Door,
     /// Hashes of the settings that all nodes must share.
@@ -70,6 +72,7 @@ impl<'a> Name<'a> {
             .chain(subject.strip_prefix("h.").map(Retest))
             .chain(subject.strip_prefix("c.").map(Certificate))
             .chain(subject.strip_prefix("f.").map(LastFailure))
+            .chain(subject.strip_prefix("s.").map(Strain))
             .chain(with_subject.map(|kind| kind(subject)))
             .find(|known| known.is(name.as_bytes()))
     }
@@ -95,6 +98,7 @@ impl<'a> Name<'a> {
             Self::RetestHash => ("t.dry", ""),
             Self::Certificate(app) => ("w.c.", app),
             Self::LastFailure(app) => ("w.f.", app),
+            Self::Strain(app) => ("w.s.", app),
             Self::Door => ("t.door", ""),
             Self::Fingerprint => ("t.file", ""),
             Self::Handler(job) => ("h.", job),

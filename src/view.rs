@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::rc::Rc;
 
-use crate::check::AppState;
+use crate::check::{AppState, Strain};
 use crate::collections::sorted_set;
 use crate::limits::ADDRESSES_PER_INSTANCE_MAX;
 use crate::membership::{Absences, Knowledge, Member, Membership, State};
@@ -20,6 +20,8 @@ pub struct Instance {
     pub forced: bool,
     /// The state is unknown because the node cannot start a check.
     pub untried: bool,
+    /// `None` too if its node is not running.
+    pub strain: Option<Strain>,
     /// The running node whose `m.NODE` tag puts this instance into maintenance.
     pub withdrawn_by: Option<Box<str>>,
     /// When the member entered its state.
@@ -136,12 +138,14 @@ pub fn instance(app: &str, member: &Member) -> Option<Instance> {
     // The tags of a running member that is known only from the state file may be stale.
     let app_state = if member.state.is_running() && !member.heard { AppState::Unknown } else { announced };
     let addrs = tags.get(Name::PublishApp(app)).map(parse_addresses).filter(|addrs| !addrs.is_empty());
+    let strain = tags.get(Name::Strain(app)).filter(|_| member.state.is_running() && member.heard);
     Some(Instance {
         node: member.name.clone(),
         member: member.state,
         app: app_state,
         forced,
         untried: state == UNTRIED && member.heard,
+        strain: strain.and_then(Strain::parse),
         withdrawn_by: None,
         since: member.since,
         absences: member.absences,

@@ -84,6 +84,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
             always_up: false,
             grace: Duration::ZERO,
             hold_up: secs(15),
+            removes_flaky: true,
         },
         policy: AppPolicy {
             min_up: MinUp::Count(1),
@@ -92,6 +93,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
             outside: None,
             backup: None,
             hold_up: secs(15),
+            keeps_overloaded: true,
         },
         publish: Vec::new(),
     };

@@ -95,7 +95,7 @@ impl Agent {
         wanted.append(&mut self.observe(now));
         self.update_probes(now, wanted);
         self.record_history(now);
-        self.shorten_needless_holds(now);
+        self.apply_demand(now);
         self.with_world(now, |delivery, world| delivery.update(now, world));
         self.drain_delivery(now);
         self.update_tags(now);

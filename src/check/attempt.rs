@@ -158,8 +158,10 @@ pub enum Outcome {
     Pass(Box<str>),
     /// A pass that has found out more.
     PassWith(Box<str>, Remarks),
-    /// Carries the reason, such as `connection refused`.
+    /// Carries the reason, such as `no answer within 5s`.
     Fail(Box<str>),
+    /// Like [`Outcome::Fail`], because nothing listens there.
+    Closed(Box<str>),
     /// A server responded, but not as expected (`http 404`). Equal texts mean equal responses.
     Wrong(Box<str>),
     /// Like [`Outcome::Wrong`], with a status from 500 to 599.
@@ -209,6 +211,7 @@ impl Outcome {
             Self::Pass(text)
             | Self::PassWith(text, _)
             | Self::Fail(text)
+            | Self::Closed(text)
             | Self::Wrong(text)
             | Self::ServerError(text)
             | Self::NoStatus(text)

@@ -33,7 +33,7 @@ impl Hold {
                     false => (self.until, self.until_min) = (Some(now + hold), now + hold_up),
                 }
             }
-            (AppState::Up, Some(until)) if now < until => {}
+            (AppState::Up, Some(until)) if now < until && !hold_up.is_zero() => {}
             (AppState::Up, _) => self.show_up(now),
             (AppState::Down, _) => self.show_down(now),
             // New checks have no result yet. Keep the reported state, but restart the hold.

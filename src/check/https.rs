@@ -22,6 +22,9 @@ const WORDS: [(&str, Kind); 6] = [
     ("untried", Outcome::NoResources),
 ];
 
+/// A line that turns `fail` into [`Outcome::Closed`]. An older daemon would take a new first word for a crash.
+const CLOSED: &str = "closed 1";
+
 /// Hashes of the chains of certificates that the program has verified, newest first. Verifying costs half of a check,
 /// so the daemon hands them back. A hash also covers the trust store's file and whether each certificate is in date.
 /// It is followed by the period in which the chain's roots are valid.
@@ -110,6 +113,7 @@ pub fn reply(outcome: &Outcome, trusted: Option<&str>) -> String {
         vec![format!("{} {}", if outcome.passed() { "pass" } else { word }, clean(text.as_bytes()))];
     let Remarks { is_rate_limited, certificate } = outcome.remarks();
     lines.extend(trusted.map(|hash| format!("trusted {hash}")));
+    lines.extend(matches!(outcome, Outcome::Closed(_)).then(|| CLOSED.into()));
     lines.extend(is_rate_limited.then(|| "limited 1".into()));
     lines
         .extend(certificate.map(|it| format!("{} {}", if it.is_near { "expiring" } else { "valid" }, it.at)));
@@ -130,11 +134,13 @@ fn remarks(output: &[u8]) -> Remarks {
 /// Reads the reply. A program that is missing, crashes or says something else proves nothing about the server.
 pub fn outcome(exit: &Exit, output: &[u8]) -> Outcome {
     let line = output.split(|&byte| byte == b'\n').next().unwrap_or_default();
+    let is_closed = String::from_utf8_lossy(output).lines().any(|line| line == CLOSED);
     let said = |(word, kind): (&str, Kind)| {
         let text = clean(line.strip_prefix(word.as_bytes())?.strip_prefix(b" ")?);
         let remarks = remarks(output);
         Some(match kind(text.into()) {
             Outcome::Pass(text) if remarks != Remarks::default() => Outcome::PassWith(text, remarks),
+            Outcome::Fail(text) if is_closed => Outcome::Closed(text),
             outcome => outcome,
         })
     };

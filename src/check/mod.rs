@@ -7,6 +7,8 @@ pub mod http;
 pub mod https;
 mod listener;
 pub mod schedule;
+mod score;
+mod strain;
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -21,6 +23,9 @@ use cause::Cause;
 use hold::Hold;
 use listener::Listener;
 use schedule::{Schedule, Step};
+use score::Level;
+pub use strain::{Demand, Strain};
+use strain::{Findings, Judge};
 
 names! {
     /// The state of an app on one node, as its gossip tag reports it.
@@ -45,6 +50,8 @@ pub struct Config {
     pub grace: Duration,
     /// A returning instance must be stable this long; doubles with each flap within 10 min, to 10 min at most.
     pub hold_up: Duration,
+    /// `"flaky": "remove"`.
+    pub removes_flaky: bool,
 }
 
 impl Config {
@@ -98,8 +105,12 @@ pub struct App {
     next_number: usize,
     grace_until: Instant,
     hold: Hold,
+    judge: Judge,
     /// What the checks said when they took the app down.
     failure: Option<Box<str>>,
+    failed_time: Duration,
+    /// When `failed_time` last grew.
+    failed_at: Instant,
     forced: Option<Forced>,
     /// The reported state. [`App::update_state`] maintains it.
     state: AppState,
@@ -203,6 +214,13 @@ impl App {
         self.update_state(now);
     }
 
+    pub fn handle_demand(&mut self, now: Instant, demand: Demand) {
+        if self.judge.demand != demand {
+            self.judge.demand = demand;
+            self.update_state(now);
+        }
+    }
+
     pub fn poll_action(&mut self) -> Option<Action> {
         let action = self.actions.pop_front();
         // Every app has this queue, and it is nearly always empty.
@@ -269,9 +287,20 @@ impl App {
         self.checks.iter().any(|check| check.schedule.is_untried())
     }
 
-    /// Why the checks took the app down, until it is up again. Or why one cannot be started.
+    /// Why the checks took the app down, until it is up again. Or why it is kept, or a check cannot be started.
     pub fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
+    }
+
+    /// `None` while the state is forced.
+    pub fn strain(&self) -> Option<Strain> {
+        self.judge.strain().filter(|_| self.forced.is_none())
+    }
+
+    /// Estimates for how long the app has failed its visitors at an open port. Each failed run adds the time since the
+    /// result before it, so the pace of the runs causes no bias.
+    pub fn failed_time(&self) -> Duration {
+        self.failed_time
     }
 
     /// When the failure that the checks see has probably begun.
@@ -330,6 +359,15 @@ impl App {
             let left = until.since(now) + Duration::from_millis(999);
             return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }
+        if matches!(self.judge.strain(), Some(Strain::Flaky | Strain::Kept)) {
+            let worst = self
+                .checks()
+                .map(Schedule::score)
+                .max_by_key(|score| (score.level(), score.trouble().is_some()));
+            if let Some(trouble) = worst.and_then(|score| score.trouble()) {
+                return trouble.to_string();
+            }
+        }
         match self.checks().min_by_key(|schedule| weight(schedule)) {
             None if self.config.always_up => "always up".into(),
             None => "no checks here".into(),
@@ -365,12 +403,30 @@ impl App {
         if self.forced_until().is_some_and(|until| until <= now) {
             self.forced = None;
         }
+        self.collect_failed_time(now);
+
         let was_down = self.hold.shown() == AppState::Down;
-        self.hold.update(now, self.verdict(), self.config.hold_up);
+        let strain_before = self.judge.strain();
+        let verdict = self.judge.update(now, self.findings(), was_down);
+        let strain = self.judge.strain();
+        let is_kept = strain == Some(Strain::Kept);
+        // A flaky app has proved itself for long enough when it returns.
+        let needs_hold = !is_kept && strain_before != Some(Strain::Flaky);
+        let hold_up = if needs_hold { self.config.hold_up } else { Duration::ZERO };
+        self.hold.update(now, verdict, hold_up);
+
         let is_down = self.hold.shown() == AppState::Down;
         let is_untried = !is_down && self.has_untried_check();
-        let kept = self.failure.take().filter(|_| was_down);
-        self.failure = (is_down || is_untried).then(|| kept.unwrap_or_else(|| self.summary(now).into()));
+        let has_same_cause = match strain {
+            Some(Strain::Flaky | Strain::Kept) => strain == strain_before,
+            Some(Strain::Suspected) | None => was_down,
+        };
+        if !is_down && !is_kept && !is_untried {
+            self.failure = None;
+        } else if !has_same_cause {
+            self.failure = Some(self.summary(now).into());
+        }
+
         let state = match self.forced {
             _ if !self.has_instance() => AppState::Unknown,
             Some(forced) => forced.to,
@@ -380,6 +436,30 @@ impl App {
         if state != self.state {
             self.state = state;
             self.since = now;
+        }
+    }
+
+    /// Two checks that fail at the same time count once.
+    fn collect_failed_time(&mut self, now: Instant) {
+        for check in &mut self.checks {
+            let failed = check.schedule.take_failed_time();
+            if !failed.is_zero() {
+                self.failed_time += failed.min(now.since(self.failed_at));
+                self.failed_at = now;
+            }
+        }
+    }
+
+    fn findings(&self) -> Findings {
+        let level = self.checks().map(|check| check.score().level()).max().unwrap_or_default();
+        Findings {
+            verdict: self.verdict(),
+            level: if self.config.removes_flaky { level } else { level.min(Level::Suspected) },
+            still_answers: self
+                .checks()
+                .all(|check| check.state() != AppState::Down || check.score().still_answers()),
+            is_calm: self.checks().all(|check| check.score().trouble().is_none()),
+            calm_time: self.checks().map(|check| score::calm_time(check.config())).max().unwrap_or_default(),
         }
     }
 
@@ -397,10 +477,12 @@ impl App {
 
 impl Check {
     fn action(&self, step: Step) -> Action {
-        let CheckConfig { target, timeout, .. } = self.schedule.config();
+        let CheckConfig { target, .. } = self.schedule.config();
         let check = self.number;
         match step {
-            Step::Start => Action::Start { check, target: target.clone(), timeout: *timeout },
+            Step::Start => {
+                Action::Start { check, target: target.clone(), timeout: self.schedule.time_limit() }
+            }
             Step::Abort => Action::Abort { check },
             Step::Kill => Action::Kill { check },
         }

@@ -4,7 +4,8 @@
 
 use core::time::Duration;
 
-use super::attempt::Outcome;
+use super::attempt::{Outcome, Target};
+use super::score::{Failure, Level, Score};
 use super::{AppState, CheckConfig};
 use crate::rng::Rng;
 use crate::time::{Instant, duration};
@@ -30,6 +31,11 @@ pub struct Schedule {
     spread: Duration,
     /// Caps the interval until the check has been up once.
     pause: Duration,
+    /// How long the last run took.
+    took: Duration,
+    score: Score,
+    /// See [`super::App::failed_time`].
+    failed_time: Duration,
 }
 
 /// What the driver should do.
@@ -70,6 +76,9 @@ impl Schedule {
             last: None,
             failing_since: None,
             untried_since: None,
+            took: Duration::ZERO,
+            score: Score::default(),
+            failed_time: Duration::ZERO,
         }
     }
 
@@ -93,10 +102,11 @@ impl Schedule {
         }
         match self.phase {
             Phase::Waiting { .. } => {
-                self.phase = Phase::Running { started: now, give_up_at: now + self.config.timeout };
+                self.phase = Phase::Running { started: now, give_up_at: now + self.patience(now) };
                 Some(Step::Start)
             }
             Phase::Running { .. } => {
+                self.took = self.time_limit();
                 let reason = format!("no answer within {}", duration::exact(self.config.timeout));
                 self.count(now, Outcome::Fail(reason.into()), counts);
                 self.abort(now)
@@ -121,11 +131,14 @@ impl Schedule {
         match self.phase {
             Phase::Waiting { .. } => {}
             Phase::Running { started, .. } => {
-                let was_tried = outcome.was_tried();
+                // An answer that has waited for a stalled picored is not late.
+                self.took = now.since(started).min(self.time_limit());
+                let is_prompt = outcome.was_tried() && self.took <= self.config.timeout;
                 self.count(now, outcome, counts);
+
                 let mut run_at = self.next_run(started, now);
-                // A timeout never gets here. An app that is only slow keeps the full interval to recover.
-                if was_tried && self.is_changing() {
+                // An app that is only slow keeps the full interval to recover.
+                if is_prompt && (self.is_changing() || self.is_in_doubt()) {
                     run_at = run_at.min(started + self.config.fastinter).max(now);
                 }
                 if let Some(since) = self.untried_since {
@@ -164,6 +177,7 @@ impl Schedule {
     pub fn forget(&mut self) {
         (self.state, self.passes, self.fails, self.last) = (AppState::Unknown, 0, 0, None);
         (self.pause, self.untried_since) = (PAUSE_FIRST, None);
+        self.score = Score::default();
     }
 
     /// Whether no run is active or being aborted.
@@ -198,6 +212,19 @@ impl Schedule {
         self.fails >= self.config.fall
             && matches!(self.last, Some((_, Outcome::Wrong(_) | Outcome::ServerError(_))))
     }
+    /// How long the current run may take.
+    pub fn time_limit(&self) -> Duration {
+        match self.phase {
+            Phase::Running { started, give_up_at } => give_up_at.since(started),
+            _ => self.config.timeout,
+        }
+    }
+    pub(super) fn score(&self) -> &Score {
+        &self.score
+    }
+    pub(super) fn take_failed_time(&mut self) -> Duration {
+        core::mem::take(&mut self.failed_time)
+    }
     /// Passes in a row.
     pub fn passes(&self) -> u16 {
         self.passes
@@ -222,7 +249,59 @@ impl Schedule {
         (self.passes > 0 && self.state != AppState::Up) || (self.fails > 0 && self.state != AppState::Down)
     }
 
-    fn count(&mut self, now: Instant, outcome: Outcome, counts: bool) {
+    /// Whether the app may be failing a share of its requests. A plain outage keeps the usual interval.
+    fn is_in_doubt(&self) -> bool {
+        let is_mixed = self.passes > 0 || (self.score.still_answers() && self.score.level() > Level::Steady);
+        is_mixed && self.score.is_in_doubt()
+    }
+
+    /// The time limit of a run that starts now. After a timeout a request waits longer, to learn whether the app is
+    /// slow or hangs. That never delays the verdict: the run that would take the check down keeps its `timeout`.
+    fn patience(&self, now: Instant) -> Duration {
+        let CheckConfig { timeout, interval, fall, .. } = self.config;
+        // `picored-https` gives up a tenth early at most.
+        let has_timed_out = self.fails > 0 && self.took >= timeout * 9 / 10;
+        let is_decisive = self.state != AppState::Down && self.fails >= fall - 1;
+        if !has_timed_out || is_decisive || !matches!(self.config.target, Target::Http(_)) {
+            return timeout;
+        }
+
+        match (self.state, self.score.silent_at(&self.config)) {
+            (AppState::Down, None) => timeout,
+            (AppState::Down, Some(silent_at)) if self.score.level() > Level::Steady => {
+                silent_at.since(now).max(timeout)
+            }
+            _ => interval.max(timeout),
+        }
+    }
+
+    fn count(&mut self, now: Instant, mut outcome: Outcome, counts: bool) {
+        let is_late = outcome.passed() && self.took > self.config.timeout;
+        if is_late {
+            outcome = Outcome::Fail(format!("slower than {}", duration::exact(self.config.timeout)).into());
+        }
+
+        let follows_pass = self.passes > 0;
+        self.count_in_a_row(now, &outcome, counts);
+
+        if outcome.passed() {
+            self.score.handle_pass(now, &self.config);
+        } else if matches!(outcome, Outcome::Closed(_)) || (!outcome.was_tried() && !self.is_untried()) {
+            self.score.handle_closed_port();
+        } else if outcome.was_tried() && counts {
+            let is_down = self.state == AppState::Down;
+            let failure = Failure { cause: outcome.text(), follows_pass, is_late, is_down };
+            self.score.handle_failure(now, &self.config, &failure);
+
+            let would_visitors_wait = is_late && self.took <= 2 * self.config.timeout;
+            if !would_visitors_wait && let Some((before, _)) = self.last {
+                self.failed_time += now.since(before).min(self.config.interval + self.took);
+            }
+        }
+        self.last = Some((now, outcome));
+    }
+
+    fn count_in_a_row(&mut self, now: Instant, outcome: &Outcome, counts: bool) {
         let halfway = self.last.as_ref().map_or(now, |(before, _)| now - now.since(*before) / 2);
         self.failing_since = (!outcome.passed()).then(|| self.failing_since.unwrap_or(halfway));
         let untried_since = self.untried_since.take().unwrap_or(now);
@@ -247,7 +326,6 @@ impl Schedule {
                 }
             }
         }
-        self.last = Some((now, outcome));
     }
 
     /// Returns the time of the next run, normally one interval after the last start.
@@ -315,7 +393,7 @@ mod tests {
     }
 
     fn fail() -> Outcome {
-        Outcome::Fail("connection refused".into())
+        Outcome::Closed("connection refused".into())
     }
 
     /// Advances to the next run and returns its start time.

@@ -22,7 +22,14 @@ fn check(target: Target) -> CheckConfig {
 }
 
 fn config(checks: Vec<CheckConfig>) -> Config {
-    Config { name: "web".into(), checks, always_up: false, grace: Duration::ZERO, hold_up: secs(15) }
+    Config {
+        name: "web".into(),
+        checks,
+        always_up: false,
+        grace: Duration::ZERO,
+        hold_up: secs(15),
+        removes_flaky: true,
+    }
 }
 
 /// An app with simulated targets.
@@ -97,7 +104,7 @@ impl World {
                     match self.answers.get(&target.to_string()).copied().unwrap_or(Some(true)) {
                         None => drop(self.running.insert(check, target)),
                         Some(true) => self.report(check, Outcome::Pass("ok".into())),
-                        Some(false) => self.report(check, Outcome::Fail("connection refused".into())),
+                        Some(false) => self.report(check, Outcome::Closed("connection refused".into())),
                     }
                 }
                 Action::Abort { check } => {

@@ -9,7 +9,7 @@ use super::field::Field;
 use super::file::{Kind, Spot};
 use super::key::{PATH_MAX, Range, Variant};
 use super::report::Report;
-use super::schema::app::{self, AllDownWord, App, ChecksWord};
+use super::schema::app::{self, AllDownWord, App, ChecksWord, FlakyWord, OverloadWord};
 use super::schema::check::{self, Check, CheckKind};
 use super::schema::top::{self, Top};
 use super::section::Section;
@@ -93,8 +93,9 @@ fn app(
     }
     let hold_up = section.get(&app::HOLD_UP, report);
     let grace = section.get(&app::GRACE, report);
+    let removes_flaky = section.get(&app::FLAKY, report) == FlakyWord::Remove;
     AppConfig {
-        check: crate::check::Config { name: name.into(), checks, always_up, grace, hold_up },
+        check: crate::check::Config { name: name.into(), checks, always_up, grace, hold_up, removes_flaky },
         policy: AppPolicy {
             min_up: min_up(report, &section),
             all_down: all_down(report, &section),
@@ -102,6 +103,7 @@ fn app(
             backup: if reader.is_first { safety::backup(report, &section) } else { None },
             verify: verify.map(Into::into),
             hold_up,
+            keeps_overloaded: section.get(&app::OVERLOAD, report) == OverloadWord::Keep,
         },
         publish,
     }

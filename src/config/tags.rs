@@ -81,6 +81,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::RetestHash
             | Name::Certificate(_)
             | Name::LastFailure(_)
+            | Name::Strain(_)
             | Name::Door
             | Name::Long
             | Name::Fingerprint,

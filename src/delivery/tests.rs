@@ -164,6 +164,7 @@ impl Scene {
             since: Instant::ZERO,
             absences: Default::default(),
             last_failure: None,
+            strain: None,
             addrs: vec![ip(n)],
         };
         let address = |&n: &u8| Address { addr: ip(n), node: format!("n{n}").into() };

@@ -106,6 +106,9 @@ fn ask(session: &mut ClientConnection, target: &HttpTarget, timeout: Duration) -
     let connection = connection.map_err(|error| match error.kind() {
         _ if lacks_resources(&error) => untried(error_text(&error)),
         ErrorKind::TimedOut => fail(format!("no answer from {} within {within}", target.place())),
+        ErrorKind::ConnectionRefused => {
+            Outcome::Closed(format!("{} at {}", error_text(&error), target.place()).into())
+        }
         _ => fail(format!("{} at {}", error_text(&error), target.place())),
     })?;
     let mut socket = &connection;

@@ -4,7 +4,7 @@
 
 use super::addresses::Address;
 use super::{AppPolicy, Verify};
-use crate::check::{self, AppState};
+use crate::check::{self, AppState, Strain};
 use crate::membership::State;
 use crate::view::Instance;
 
@@ -27,8 +27,6 @@ impl App<'_> {
             |it: &&Instance| *it.node == *self.me && it.effective() == AppState::Down && !it.forced;
         let own = self.instances.iter().find(is_broken).filter(|_| self.may_act && self.answers_wrongly);
         let Some(own) = own else { return Vec::new() };
-        // A server that is forced up says nothing about its health.
-        let is_healthy = |it: &Instance| it.member == State::Alive && it.is_good() && !it.forced;
         let can_substitute = |address: &&Address| {
             !own.addrs.contains(&address.addr)
                 && own.addrs.iter().any(|addr| addr.is_ipv4() == address.addr.is_ipv4())
@@ -36,6 +34,12 @@ impl App<'_> {
         };
         self.published.iter().filter(can_substitute).cloned().collect()
     }
+}
+
+/// A server that is forced up says nothing about its health, and an overloaded one can take no more visitors.
+fn is_healthy(instance: &Instance) -> bool {
+    let is_up_by_its_checks = !instance.forced && instance.strain != Some(Strain::Kept);
+    instance.member == State::Alive && instance.is_good() && is_up_by_its_checks
 }
 
 /// The ports at which this node is known to serve an app. The fence of another app leaves them open.

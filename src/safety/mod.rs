@@ -4,6 +4,7 @@
 //! - Which addresses are desired: [`publish`] calls [`decide`] (verify, hold and min_up), then [`backup`], [`stranger`]
 //!   and [`max_remove`].
 //! - Which instances have a fault that they do not announce: [`deadtime`] and [`outside`].
+//! - How the site is as a whole, and whether it can spare this server: [`site`].
 //! - Whether this server refuses its visitors: [`fence`].
 //! - Support: [`voters`] counts the votes, [`verify`] schedules probes, [`steadiness`] orders backups,
 //!   and [`addresses`] has the set operations.
@@ -20,6 +21,7 @@ pub mod quorum;
 mod reason;
 pub mod self_check;
 pub mod settle;
+pub mod site;
 pub mod steadiness;
 pub mod stranger;
 pub mod verify;
@@ -79,6 +81,8 @@ pub struct AppPolicy {
     pub verify: Option<Rc<Verify>>,
     /// How long a member must be back after a failure before its address is published again.
     pub hold_up: Duration,
+    /// `"overload": "keep"`.
+    pub keeps_overloaded: bool,
     /// `None` turns the rule off. It needs `verify`.
     pub outside: Option<outside::Outside>,
     /// `None` publishes every good server.

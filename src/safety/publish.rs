@@ -190,44 +190,6 @@ pub fn mark_own_return(policy: &AppPolicy, me: &Rc<str>, started: Instant, insta
     mine.for_each(|instance| instance.absences.returned = Some(started));
 }
 
-/// Whether the long hold of this node's flapping instance does only harm. It does if the instance is unpublished, and
-/// too few others are up, and none may still turn out to be. Below `min_up`, dead addresses stay until the hold ends.
-pub fn is_hold_needless(
-    me: &str,
-    policy: &AppPolicy,
-    instances: &[Instance],
-    decision: &Decision,
-    published: Option<&[Address]>,
-) -> bool {
-    // An instance that is held for its private address will never serve clients.
-    let is_private = |reason: &Reason| matches!(reason, Reason::PrivateAddress { .. });
-    let held = &decision.held;
-    let may_return =
-        held.iter().any(|(_, reason)| !is_private(reason) && !matches!(reason, Reason::LastIpv4 { .. }));
-    let (mine, others): (Vec<&Instance>, Vec<_>) = instances.iter().partition(|it| *it.node == *me);
-    let is_mine = |entry: &Address| mine.iter().any(|it| it.addrs.contains(&entry.addr));
-    let is_out =
-        |it: &Instance| held.iter().any(|(address, reason)| address.node == it.node && is_private(reason));
-    let mut good = others.iter().filter(|it| it.is_good() && !is_out(it));
-    let is_spare = good.clone().count() >= policy.min_up.of(instances)
-        && good.any(|it| mine.iter().all(|own| it.can_replace(own)));
-    !may_return && published.is_some_and(|set| !set.iter().any(is_mine)) && !is_spare
-}
-
-/// Whether this node's held instance is the only hope: it is unpublished, and no other that serves or may serve is
-/// published or about to be.
-pub fn is_last_good(me: &str, instances: &[Instance], decision: &Decision, published: &[Address]) -> bool {
-    let may_serve = |instance: &Instance| {
-        let mut held = decision.held.iter().filter(|(address, _)| address.node == instance.node);
-        *instance.node == *me
-            || instance.is_good()
-            || held.any(|(_, why)| !matches!(why, Reason::LastIpv4 { .. }))
-    };
-    let desired = decision.desired.as_deref().unwrap_or_default();
-    let is_in = |instance| has_instance(published, instance) || has_instance(desired, instance);
-    !instances.iter().any(|instance| is_in(instance) && may_serve(instance))
-}
-
 /// Explains why healthy instances with a private address are left out.
 fn hold_private(decision: &mut Decision, private: &[&Instance]) {
     for instance in private.iter().filter(|instance| instance.is_good()) {

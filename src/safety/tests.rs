@@ -70,6 +70,7 @@ fn instance(node: u8, member: State, app: AppState) -> Instance {
         since: crate::time::Instant::ZERO,
         absences: Default::default(),
         last_failure: None,
+        strain: None,
         addrs: vec![ip(node)],
     }
 }
@@ -86,6 +87,7 @@ fn policy(min_up: MinUp, all_down: AllDown) -> AppPolicy {
         outside: None,
         backup: None,
         hold_up: core::time::Duration::ZERO,
+        keeps_overloaded: true,
     }
 }
 

@@ -217,7 +217,7 @@ impl Comparison {
     /// Returns true as soon as the probed node is known to serve.
     fn handle(&mut self, outcome: &Outcome) -> bool {
         match (outcome, self.asked) {
-            (Outcome::Fail(_) | Outcome::NotTried(_) | Outcome::NoResources(_), _) => {}
+            (Outcome::Fail(_) | Outcome::Closed(_) | Outcome::NotTried(_) | Outcome::NoResources(_), _) => {}
             (Outcome::Pass(_) | Outcome::PassWith(..), 0) => return true,
             (Outcome::Wrong(_) | Outcome::ServerError(_) | Outcome::NoStatus(_), 0) => {
                 self.wrong.push(outcome.clone())
@@ -235,7 +235,7 @@ impl Comparison {
             Some(outcome) if !outcome.was_tried() => self.asked == 0,
             // All such failures are alike, because this node's clock, trust store or link may be the cause. A healthy
             // server that fails so is no proof against any answer.
-            None | Some(Outcome::Fail(_)) => {
+            None | Some(Outcome::Fail(_) | Outcome::Closed(_)) => {
                 let silence = Outcome::Wrong("".into());
                 (self.asked == 0 || self.wrong.contains(&silence)) && self.handle(&silence)
             }

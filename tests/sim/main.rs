@@ -24,6 +24,7 @@ mod holds;
 mod hostile;
 mod invariants;
 mod last_server;
+mod load;
 mod mailbox;
 mod model;
 mod net;

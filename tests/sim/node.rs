@@ -14,6 +14,7 @@ use crate::disk::{Disk, Memory};
 use crate::doors::Door;
 use crate::electorate::{Changes, Shadow};
 use crate::engine::Entry;
+use crate::load::Queue;
 use crate::observe::Seen;
 use crate::secs;
 use crate::settings::{Settings, first_address, second_address};
@@ -175,6 +176,9 @@ pub struct Node {
     /// It has reached its limit of processes, so checks and handlers cannot be started.
     pub cannot_fork: bool,
     pub door: Door,
+    /// The share of requests that its healthy apps answer with 502.
+    pub failure_share: f64,
+    pub queue: Queue,
     /// It never comes back.
     pub gone_for_good: bool,
     pub disk: Disk,
@@ -275,6 +279,8 @@ impl Node {
             public_answer: None,
             lacks_ipv6_route: false,
             cannot_fork: false,
+            failure_share: 0.0,
+            queue: Queue::default(),
             door: Door::default(),
             gone_for_good: false,
             disk: Disk::default(),

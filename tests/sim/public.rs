@@ -34,7 +34,22 @@ impl World {
             return self.send_syn(index, id, addr, 0);
         }
         if let Some(outcome) = self.nodes[index].probe(target) {
-            self.later(index, 1, 21, Input::Attempt { id, outcome });
+            let (wait, outcome) = self.under_load(index, outcome);
+            let wait = wait.as_millis() as u64;
+            self.later(index, wait + 1, wait + 21, Input::Attempt { id, outcome });
+        }
+    }
+
+    /// The delay and the outcome of a request to which an idle, sound server would give `answer`.
+    fn under_load(&mut self, index: usize, answer: Outcome) -> (Duration, Outcome) {
+        let node = &self.nodes[index];
+        let failure = 1.0 - (1.0 - node.failure_share) * (1.0 - node.queue.overflow);
+        if !answer.passed() {
+            (Duration::ZERO, answer)
+        } else if failure > 0.0 && self.rng.chance(failure) {
+            (Duration::ZERO, Outcome::ServerError("http 502".into()))
+        } else {
+            (node.queue.wait, answer)
         }
     }
 
@@ -69,18 +84,21 @@ impl World {
             return None;
         }
         if addr.is_ipv6() && node.refuses_ipv6 {
-            return Some((delay, Outcome::Fail("connection refused".into())));
+            return Some((delay, Outcome::Closed("connection refused".into())));
         }
         let app = usize::from(addr.port().checked_sub(APP_PORT)?);
         if app == 0 && from != there && node.door.refuses(self.now, addr.ip()) {
-            return Some((delay, Outcome::Fail("connection refused".into())));
+            return Some((delay, Outcome::Closed("connection refused".into())));
         }
         if !is_request && node.listens(addr) {
             return Some((delay, Outcome::Pass("connected".into())));
         }
         match (node.answer(app)?, &node.public_answer) {
             (Outcome::Pass(_), Some(public)) => Some((delay, public.clone())),
-            (answer, _) => Some((delay, answer)),
+            (answer, _) => {
+                let (wait, outcome) = self.under_load(there, answer);
+                Some((delay + wait, outcome))
+            }
         }
     }
 
@@ -160,7 +178,7 @@ impl crate::node::Node {
             Some(Health::Up) => Some(Outcome::Pass("http 200".into())),
             Some(Health::Wrong) => Some(Outcome::ServerError("http 502".into())),
             Some(Health::Hang) => None,
-            Some(Health::Down) | None => Some(Outcome::Fail("connection refused".into())),
+            Some(Health::Down) | None => Some(Outcome::Closed("connection refused".into())),
         }
     }
 }

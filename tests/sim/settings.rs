@@ -79,6 +79,8 @@ pub struct Settings {
     pub check_interval: Duration,
     /// The timing of version 0.1: no `fastinter`, no `deadtime`, and a `debounce` for every change.
     pub patient: bool,
+    /// `flaky` and `overload` are on.
+    pub judges_site: bool,
     /// The file sets `half_delay` to its default.
     pub half_delay_is_set: bool,
     pub joins: Joins,
@@ -130,6 +132,7 @@ impl Default for Settings {
             retest: None,
             check_interval: secs(10),
             patient: false,
+            judges_site: true,
             half_delay_is_set: false,
             joins: Joins::First(3),
             members: false,
@@ -341,12 +344,14 @@ impl Settings {
                 always_up: false,
                 grace: secs(30),
                 hold_up: secs(15),
+                removes_flaky: self.judges_site,
             },
             policy: AppPolicy {
                 min_up: self.min_up,
                 all_down: self.all_down.clone(),
                 verify: self.verify.then_some(verify.into()),
                 hold_up: secs(15),
+                keeps_overloaded: self.judges_site,
                 outside: self.outside.filter(|_| self.verify),
                 backup: self.backup.clone(),
             },

@@ -3,10 +3,12 @@
 use crate::agent::inputs::evidence::Evidence;
 use crate::agent::logging::event_text;
 use crate::agent::{Agent, OwnApp};
-use crate::check::AppState;
+use crate::check::{AppState, Demand};
 use crate::delivery::{self, AppDecision, Delivery, Place, Record};
 use crate::membership::Knowledge;
+use crate::safety::addresses::has_instance;
 use crate::safety::publish::{self, Histories, Scope};
+use crate::safety::site::{Site, SiteState};
 use crate::safety::{Reason, fence};
 use crate::time::{Instant, earliest};
 use crate::view::{self, Instance};
@@ -45,6 +47,18 @@ impl Agent {
         differing.retain(|(_, decision)| *decision != overall);
         differing.shrink_to_fit();
         drop(app);
+
+        let site = Site::new(&instances, &overall);
+        let local = instances.iter().find(|instance| instance.node == self.identity.node);
+        let demand = local.map_or(Demand::Spare, |local| site.demand_for(local, &own.policy));
+        let site = match (site.state(), &self.rules.may_act) {
+            // This node is cut off, so the others may well serve.
+            (SiteState::Down, Err(Reason::WitnessSilent { .. } | Reason::CannotSend { .. })) => {
+                SiteState::Unknown
+            }
+            (state, _) => state,
+        };
+
         let answers_wrongly = own.app.answers_wrongly();
         let fence = fence::App {
             me: &self.identity.node,
@@ -55,6 +69,8 @@ impl Agent {
         };
         let is_broken = answers_wrongly && own.app.state() == AppState::Down;
         AppDecision {
+            site,
+            demand,
             substitutes: fence.substitutes(),
             serving_ports: if is_broken { Vec::new() } else { fence::ports(own.app.config(), &own.policy) },
             name: name.clone(),
@@ -86,18 +102,22 @@ impl Agent {
         }
     }
 
-    pub(crate) fn shorten_needless_holds(&mut self, now: Instant) {
-        let apps = self.apps.iter_mut().zip(&self.decisions).filter(|_| self.rules.may_act.is_ok());
-        for (own, app) in apps.filter(|(own, _)| own.app.is_held()) {
-            let published = own.published(&self.delivery);
-            let (me, published) = (&self.identity.node, published.as_deref());
-            let AppDecision { instances, overall, .. } = app;
-            if published.is_some_and(|set| publish::is_last_good(me, instances, overall, set)) {
+    /// Tells each local app how much its site needs it. A hold that would only keep visitors from it is cut short.
+    pub(crate) fn apply_demand(&mut self, now: Instant) {
+        let me = &self.identity.node;
+        for (own, app) in self.apps.iter_mut().zip(&self.decisions) {
+            own.app.handle_demand(now, app.demand);
+
+            if !own.app.is_held() || self.rules.may_act.is_err() || !is_unpublished(app, me) {
+                continue;
+            }
+            if app.site == SiteState::Down && !app.overall.desires(me) {
                 own.app.end_hold(now);
-            } else if publish::is_hold_needless(me, &own.policy, instances, overall, published) {
+            } else if app.demand != Demand::Spare {
                 own.app.shorten_hold(now);
             }
         }
+        self.drain_checks();
     }
 
     /// Logs once why another node's instance is removed although it is up.
@@ -146,6 +166,13 @@ impl Agent {
     pub(crate) fn hold_deadline(&self) -> Option<Instant> {
         let of_jobs = self.decisions.iter().flat_map(|app| &app.differing).map(|(_, job)| job.until);
         earliest(of_jobs.chain(self.decisions.iter().map(|app| app.overall.until)))
+    }
+}
+
+fn is_unpublished(app: &AppDecision, node: &str) -> bool {
+    match (&app.published, app.instance(node)) {
+        (Some(published), Some(instance)) => !has_instance(published, instance),
+        _ => false,
     }
 }
 

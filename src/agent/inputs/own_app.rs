@@ -6,7 +6,7 @@ use crate::agent::inputs::observations::Observer;
 use crate::agent::operator::overrides::Overrides;
 use crate::agent::{Action, Agent, AppConfig};
 use crate::check::attempt::{Expiry, Outcome};
-use crate::check::{self, App, AppState};
+use crate::check::{self, App, AppState, Strain};
 use crate::delivery::{Delivery, Record};
 use crate::rng::Rng;
 use crate::safety::publish::Histories;
@@ -74,7 +74,7 @@ impl OwnApp {
         jobs.find(|(config, _)| config.place.is_one()).map(|(_, job)| job.record())
     }
 
-    /// Why the local instance is down, untried or in maintenance. The text stays the same for as long as that lasts.
+    /// Why the local instance is down, kept, untried or in maintenance. The text stays the same while that lasts.
     pub fn cause<'a>(&'a self, overrides: &'a Overrides) -> Option<&'a str> {
         let cause = match overrides.of_own(self.name()) {
             Some(entry) => &*entry.reason,
@@ -98,6 +98,7 @@ struct Announced {
     is_healthy: bool,
     is_untried: bool,
     answers_wrongly: bool,
+    strain: Option<Strain>,
     certificate: Option<Expiry>,
 }
 
@@ -110,6 +111,7 @@ impl Announced {
             is_healthy: app.is_healthy(),
             is_untried: app.is_untried(),
             answers_wrongly: app.answers_wrongly(),
+            strain: app.strain(),
             certificate: app.certificate(),
         }
     }

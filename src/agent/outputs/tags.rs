@@ -77,6 +77,9 @@ pub fn own(
         let number = own.last_failure.number().to_string();
         hints.push(Name::LastFailure(own.name()).with(&number));
     }
+    for own in apps.iter().filter(|_| !withdrawn) {
+        hints.extend(own.app.strain().map(|strain| Name::Strain(own.name()).with(strain.as_str())));
+    }
     // A failure is announced even if its words find no room.
     let retests = || delivery.failed_retests().map(|(name, words)| (Name::Retest(name).to_string(), words));
     retests().for_each(|(name, _)| hints.push((name, "?".into())));

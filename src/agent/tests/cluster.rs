@@ -287,7 +287,7 @@ impl Cluster {
         };
         match passes {
             true => Outcome::Pass("connected".into()),
-            false => Outcome::Fail("connection refused".into()),
+            false => Outcome::Closed("connection refused".into()),
         }
     }
 

@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::top;
 use crate::config::key::{Format, Key, ObjectKind, Type, UNLIMITED};
 use crate::config::setting::{
-    List, Object, Setting, Text, WordOr, duration, list, number, number_or_percentage, set, text, texts,
+    List, Object, Setting, Text, WordOr, duration, list, number, number_or_percentage, set, text, texts, word,
 };
 use crate::config::units::{hours, millis, secs};
 use crate::encoding::names::names;
@@ -35,6 +35,10 @@ pub static OUTSIDE: Setting<App, WordOr<OutsideWord, Option<Duration>>> =
 
 pub static HOLD_UP: Setting<App, Duration> = duration("hold_up", secs(0)..=hours(24)).default(secs(15));
 
+pub static FLAKY: Setting<App, FlakyWord> = word("flaky", FlakyWord::Remove.as_str());
+
+pub static OVERLOAD: Setting<App, OverloadWord> = word("overload", OverloadWord::Keep.as_str());
+
 pub static MIN_UP: Setting<App, u64> = number_or_percentage("min_up", 0..=MEMBERS_MAX).default(1);
 
 pub static ALL_DOWN: Setting<App, WordOr<AllDownWord, List>> =
@@ -61,6 +65,8 @@ impl Object for App {
         &VERIFY.key,
         &OUTSIDE.key,
         &HOLD_UP.key,
+        &FLAKY.key,
+        &OVERLOAD.key,
         &MIN_UP.key,
         &ALL_DOWN.key,
         &PUBLISH_MAX.key,
@@ -81,6 +87,20 @@ names! {
     pub enum OutsideWord {
         Off = "off",
         Warn = "warn",
+    }
+}
+
+names! {
+    pub enum FlakyWord {
+        Remove = "remove",
+        Off = "off",
+    }
+}
+
+names! {
+    pub enum OverloadWord {
+        Keep = "keep",
+        Off = "off",
     }
 }
 

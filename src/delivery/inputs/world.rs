@@ -3,8 +3,10 @@
 use std::rc::Rc;
 
 use super::config::Place;
+use crate::check::Demand;
 use crate::membership::Member;
 use crate::safety::addresses::{self, Address, Addresses};
+use crate::safety::site::SiteState;
 use crate::safety::{Decision, Reason};
 use crate::time::Instant;
 use crate::view::Instance;
@@ -38,6 +40,9 @@ pub struct World<'a> {
 pub struct AppDecision {
     pub name: Box<str>,
     pub instances: Vec<Instance>,
+    pub site: SiteState,
+    /// How much the site needs this server.
+    pub demand: Demand,
     /// Set while this node's own checks of the app have no result. No job of the app runs here until they do.
     pub awaits_checks: bool,
     /// A handler publishes it.

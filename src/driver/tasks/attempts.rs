@@ -143,12 +143,13 @@ fn failure(error: &io::Error) -> Outcome {
         Some(ours) => (true, ours.to_string()),
         None => (false, net::error_text(error)),
     };
-    match () {
+    match error.kind() {
         // EAGAIN from a Unix socket means that the app's backlog is full.
-        () if error.kind() == io::ErrorKind::WouldBlock => Outcome::Fail(text.into()),
-        () if ours || net::lacks_resources(error) => Outcome::NoResources(text.into()),
-        () if net::is_local_error(error) => Outcome::NotTried(text.into()),
-        () => Outcome::Fail(text.into()),
+        io::ErrorKind::WouldBlock => Outcome::Fail(text.into()),
+        _ if ours || net::lacks_resources(error) => Outcome::NoResources(text.into()),
+        _ if net::is_local_error(error) => Outcome::NotTried(text.into()),
+        io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => Outcome::Closed(text.into()),
+        _ => Outcome::Fail(text.into()),
     }
 }
 
@@ -262,7 +263,7 @@ mod tests {
         let target = Target::Tcp(listener.local_addr().unwrap());
         assert!(outcome_of(&target).passed());
         stop_listening(&listener);
-        assert_eq!(outcome_of(&target), Outcome::Fail("connection refused".into()));
+        assert_eq!(outcome_of(&target), Outcome::Closed("connection refused".into()));
     }
 
     /// Closing is not enough, because a child that another test is forking has a copy of the socket.
@@ -281,7 +282,7 @@ mod tests {
             stop_listening(&listener);
             assert_eq!(
                 outcome_of(&Target::Localhost(bound.port())),
-                Outcome::Fail("connection refused".into())
+                Outcome::Closed("connection refused".into())
             );
         }
     }
@@ -310,11 +311,11 @@ mod tests {
     fn a_unix_socket_passes_only_while_somebody_listens() {
         let path = std::env::temp_dir().join(format!("picored-attempt-{}", std::process::id()));
         let target = Target::Unix(path.to_str().unwrap().into());
-        assert_eq!(outcome_of(&target), Outcome::Fail("no such file".into()));
+        assert_eq!(outcome_of(&target), Outcome::Closed("no such file".into()));
         let listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
         assert!(outcome_of(&target).passed());
         drop(listener);
-        assert_eq!(outcome_of(&target), Outcome::Fail("connection refused".into()));
+        assert_eq!(outcome_of(&target), Outcome::Closed("connection refused".into()));
         let _ = std::fs::remove_file(path);
     }
 
@@ -329,16 +330,14 @@ mod tests {
             assert!(matches!(of(own), Outcome::NotTried(_)), "{own}");
         }
         // After the connect has started, "unreachable" comes from a router.
-        for others in
-            [Errno::CONNREFUSED, Errno::AGAIN, Errno::TIMEDOUT, Errno::HOSTUNREACH, Errno::NETUNREACH]
-        {
+        for others in [Errno::AGAIN, Errno::TIMEDOUT, Errno::HOSTUNREACH, Errno::NETUNREACH] {
             assert!(matches!(of(others), Outcome::Fail(_)), "{others}");
         }
         let unopened = |errno: Errno| unopened(&io::Error::from(errno));
         for own in [Errno::HOSTUNREACH, Errno::NETUNREACH, Errno::AFNOSUPPORT] {
             assert!(matches!(unopened(own), Outcome::NotTried(_)), "{own}");
         }
-        assert!(matches!(unopened(Errno::CONNREFUSED), Outcome::Fail(_)));
+        assert!(matches!(unopened(Errno::CONNREFUSED), Outcome::Closed(_)));
         assert_eq!(failure(&io::Error::other("too many")), Outcome::NoResources("too many".into()));
         assert_eq!(of(Errno::MFILE).text(), "too many open files");
     }

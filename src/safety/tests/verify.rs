@@ -28,7 +28,7 @@ fn answer() -> Outcome {
 }
 
 fn silence() -> Outcome {
-    Outcome::Fail("connection refused".into())
+    Outcome::Closed("connection refused".into())
 }
 
 fn untried() -> Outcome {

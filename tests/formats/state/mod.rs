@@ -233,7 +233,7 @@ impl Node {
 /// Everything answers, except `api` on n4.
 fn outcome(target: &Target) -> Outcome {
     if *target == Target::Tcp(([127, 0, 0, 4], 8081).into()) {
-        Outcome::Fail("connection refused".into())
+        Outcome::Closed("connection refused".into())
     } else {
         Outcome::Pass("ok".into())
     }

@@ -1,0 +1,155 @@
+//! Judges one check by its recent results, which finds failures that never come `fall` times in a row.
+//!
+//! As in the NTP Pool's score, a failure costs much more than a pass gains. The points are a cumulative sum (Page,
+//! 1954): they grow if more than one check in twenty fails, and otherwise return to zero.
+
+use core::fmt;
+use core::time::Duration;
+
+use super::CheckConfig;
+use crate::time::Instant;
+
+#[derive(Debug, Default)]
+pub struct Score {
+    /// From a failure until the check has been calm for [`calm_time`].
+    trouble: Option<Box<Trouble>>,
+    /// The last right answer, in time or late. It is forgotten after [`silence_max`], and when the port closes.
+    answered_at: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+pub struct Trouble {
+    points: u16,
+    level: Level,
+    has_been_down: bool,
+    failed_at: Instant,
+    cause: Box<str>,
+    /// Both are halved at [`CHECKS_COUNTED_MAX`], so that old results fade.
+    checks: u16,
+    failures: u16,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// At most one outage, such as a restart.
+    #[default]
+    Steady,
+    /// It has failed again soon after it had passed, or has answered late.
+    Suspected,
+    Flaky,
+}
+
+/// A failed run at an open port.
+pub struct Failure<'a> {
+    pub cause: &'a str,
+    /// The run before it has passed. Failures in a row count once, because `fall` judges them.
+    pub follows_pass: bool,
+    /// The answer was right, but came after the timeout.
+    pub is_late: bool,
+    /// `fall` has been reached.
+    pub is_down: bool,
+}
+
+impl Score {
+    pub fn handle_pass(&mut self, now: Instant, config: &CheckConfig) {
+        self.answered_at = Some(now);
+
+        let Some(trouble) = &mut self.trouble else { return };
+        trouble.points = trouble.points.saturating_sub(1);
+        trouble.count_check();
+        if now.since(trouble.failed_at) >= calm_time(config) {
+            self.trouble = None;
+        }
+    }
+
+    pub fn handle_failure(&mut self, now: Instant, config: &CheckConfig, failure: &Failure<'_>) {
+        if failure.is_late {
+            self.answered_at = Some(now);
+        } else if self.silent_at(config).is_some_and(|at| at <= now) {
+            self.answered_at = None;
+        }
+
+        self.trouble.get_or_insert_default().add(now, failure);
+    }
+
+    /// A closed port is no sign of load, and restarts of the web server must not add up.
+    pub fn handle_closed_port(&mut self) {
+        self.answered_at = None;
+    }
+
+    pub fn level(&self) -> Level {
+        self.trouble.as_ref().map_or(Level::Steady, |trouble| trouble.level)
+    }
+
+    pub fn trouble(&self) -> Option<&Trouble> {
+        self.trouble.as_deref()
+    }
+
+    /// Whether more results are needed soon.
+    pub fn is_in_doubt(&self) -> bool {
+        self.trouble.as_ref().is_some_and(|trouble| trouble.points > 0)
+    }
+
+    /// Whether the app has given a right answer lately. That tells a busy app from a broken one.
+    pub fn still_answers(&self) -> bool {
+        self.answered_at.is_some()
+    }
+
+    /// When a failure ends [`Score::still_answers`].
+    pub fn silent_at(&self, config: &CheckConfig) -> Option<Instant> {
+        Some(self.answered_at? + silence_max(config))
+    }
+}
+
+impl Trouble {
+    fn add(&mut self, now: Instant, failure: &Failure<'_>) {
+        let is_relapse = failure.follows_pass && (self.points > 0 || self.has_been_down);
+        if failure.follows_pass {
+            self.points = (self.points + FAILURE_POINTS).min(FLAKY_POINTS);
+        }
+
+        if self.points == FLAKY_POINTS {
+            self.level = Level::Flaky;
+        } else if is_relapse || failure.is_late {
+            self.level = self.level.max(Level::Suspected);
+        }
+
+        self.has_been_down |= failure.is_down;
+        self.failed_at = now;
+        self.cause = failure.cause.into();
+        self.failures += 1;
+        self.count_check();
+    }
+
+    fn count_check(&mut self) {
+        self.checks += 1;
+        if self.checks == CHECKS_COUNTED_MAX {
+            self.checks /= 2;
+            self.failures /= 2;
+        }
+    }
+}
+
+impl fmt::Display for Trouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let percent = (100 * self.failures).div_ceil(self.checks.max(1));
+        write!(f, "fails {percent} % of its checks: {}", self.cause)
+    }
+}
+
+/// How long a check must pass until its failures are forgotten: 5 minutes by default.
+pub fn calm_time(config: &CheckConfig) -> Duration {
+    (config.fastinter * u32::from(FLAKY_POINTS)).min(CALM_TIME_MAX)
+}
+
+/// How long an app may give no right answer and still count as busy: 60 s by default.
+fn silence_max(config: &CheckConfig) -> Duration {
+    config.interval * 2 * u32::from(config.fall)
+}
+
+/// A pass takes off one point.
+const FAILURE_POINTS: u16 = 20;
+/// It takes at least six separate failures to get here.
+const FLAKY_POINTS: u16 = 100;
+const CHECKS_COUNTED_MAX: u16 = 200;
+const CALM_TIME_MAX: Duration = Duration::from_secs(600);

@@ -1,0 +1,113 @@
+//! Visitors of the first app, their DNS caches, and servers of limited capacity.
+//!
+//! The same visitors also go to a second set of servers behind plain round-robin, which have the same faults. Requests
+//! are a fluid, measured in seconds of one server's work.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use picored::time::Instant;
+
+use crate::node::{Health, Node};
+use crate::secs;
+use crate::world::World;
+
+pub struct Traffic {
+    /// A server answers 502 when this much work is waiting. Visitors wait that long.
+    backlog: Duration,
+    /// The answers of the last TTL, one for each second. Each has an equal share of the visitors.
+    caches: VecDeque<Vec<usize>>,
+    plain_queues: Vec<Queue>,
+    requests: f64,
+    lost: f64,
+    plain_lost: f64,
+}
+
+/// The requests that wait at one server. Its checks wait with them.
+#[derive(Clone, Copy, Default)]
+pub struct Queue {
+    pub wait: Duration,
+    /// The share of new requests that find no room.
+    pub overflow: f64,
+}
+
+impl Traffic {
+    pub fn new(world: &World, ttl: Duration, backlog: Duration) -> Self {
+        let caches = vec![published(world); ttl.as_secs() as usize].into();
+        let plain_queues = vec![Queue::default(); world.nodes.len()];
+        Self { backlog, caches, plain_queues, requests: 0.0, lost: 0.0, plain_lost: 0.0 }
+    }
+
+    /// `load` is the share of the capacity of all servers, dead ones too.
+    pub fn run(&mut self, world: &mut World, load: f64, time: Duration) {
+        for _ in 0..time.as_secs() {
+            self.visit(world, load * world.nodes.len() as f64);
+            world.run_for(secs(1));
+        }
+    }
+
+    pub fn lost_percent(&self) -> f64 {
+        100.0 * self.lost / self.requests
+    }
+
+    pub fn plain_lost_percent(&self) -> f64 {
+        100.0 * self.plain_lost / self.requests
+    }
+
+    fn visit(&mut self, world: &mut World, requests: f64) {
+        self.caches.pop_front();
+        self.caches.push_back(published(world));
+
+        let mut arrivals = vec![0.0; world.nodes.len()];
+        for answer in &self.caches {
+            let share = requests / self.caches.len() as f64;
+            spread(share, answer, &mut arrivals, |index| refuses(&world.nodes[index], world.now));
+        }
+
+        let mut plain_arrivals = vec![0.0; world.nodes.len()];
+        let all = Vec::from_iter(0..world.nodes.len());
+        spread(requests, &all, &mut plain_arrivals, |index| is_port_closed(&world.nodes[index]));
+
+        self.requests += requests;
+        self.lost += requests;
+        self.plain_lost += requests;
+        for (index, node) in world.nodes.iter_mut().enumerate() {
+            let success =
+                if node.powered && node.health[0] == Health::Up { 1.0 - node.failure_share } else { 0.0 };
+            self.lost -= success * node.queue.admit(arrivals[index], self.backlog);
+            self.plain_lost -= success * self.plain_queues[index].admit(plain_arrivals[index], self.backlog);
+        }
+    }
+}
+
+impl Queue {
+    /// Works for one second. Returns how much of `arrivals` has found room.
+    fn admit(&mut self, arrivals: f64, backlog: Duration) -> f64 {
+        let waiting = (self.wait.as_secs_f64() + arrivals - 1.0).max(0.0);
+        let rejected = (waiting - backlog.as_secs_f64()).max(0.0);
+
+        self.wait = Duration::from_secs_f64(waiting - rejected);
+        self.overflow = if rejected > 0.0 { rejected / arrivals } else { 0.0 };
+        arrivals - rejected
+    }
+}
+
+/// A browser tries the next address of an answer if a server refuses it.
+fn spread(requests: f64, answer: &[usize], arrivals: &mut [f64], refuses: impl Fn(usize) -> bool) {
+    let accepting: Vec<usize> = answer.iter().copied().filter(|&index| !refuses(index)).collect();
+    for &index in &accepting {
+        arrivals[index] += requests / accepting.len() as f64;
+    }
+}
+
+fn refuses(node: &Node, now: Instant) -> bool {
+    is_port_closed(node) || node.door.is_closed(now)
+}
+
+fn is_port_closed(node: &Node) -> bool {
+    node.powered && node.health[0] == Health::Down
+}
+
+fn published(world: &World) -> Vec<usize> {
+    world.records("web").iter().map(|name| world.index(name)).collect()
+}
