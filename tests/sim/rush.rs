@@ -1,0 +1,185 @@
+//! Servers under more load than they can bear. The promise: over 20 minutes, picored loses at most 2 percentage points
+//! more requests than plain round-robin.
+
+use std::time::Duration;
+
+use crate::failover::at_rest;
+use crate::load::Traffic;
+use crate::node::Health;
+use crate::world::{Down, World};
+use crate::{first_seed, for_seeds, hours, mins, number_from_environment, readme, sample, say, secs};
+
+const EXCESS_MAX: f64 = 2.0;
+const TTL: Duration = secs(60);
+/// A full queue gives only errors, late answers too, or answers after several intervals of the check.
+const BACKLOGS: [Duration; 3] = [secs(1), secs(8), secs(30)];
+
+/// The load and the faults of 20 minutes.
+type Story = fn(&mut World, &mut Traffic);
+
+const STORIES: [(&str, Story); 6] = [
+    ("130 % for 2 min, then 75 %", short_rush),
+    ("115 %", |world, traffic| traffic.run(world, 1.15, mins(20))),
+    ("200 %", |world, traffic| traffic.run(world, 2.0, mins(20))),
+    ("90 %, one server dead", |world, traffic| {
+        world.crash("n2", Down::Machine);
+        traffic.run(world, 0.9, mins(20));
+    }),
+    ("90 %, one port closed for 3 min", |world, traffic| {
+        world.set_health("n2", "web", Health::Down);
+        traffic.run(world, 0.9, mins(3));
+        world.set_health("n2", "web", Health::Up);
+        traffic.run(world, 0.9, mins(17));
+    }),
+    ("75 %, one server fails 15 %", |world, traffic| {
+        world.node_mut("n2").failure_share = 0.15;
+        traffic.run(world, 0.75, mins(20));
+    }),
+];
+
+fn short_rush(world: &mut World, traffic: &mut Traffic) {
+    traffic.run(world, 1.3, mins(2));
+    traffic.run(world, 0.75, mins(18));
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Setup {
+    servers: usize,
+    refuse: bool,
+    judges_site: bool,
+}
+
+const THREE: Setup = Setup { servers: 3, refuse: true, judges_site: true };
+
+impl Setup {
+    fn start(self, seed: u64) -> World {
+        at_rest(World::new(seed).nodes(self.servers).with(|settings| {
+            *settings = readme::settings(self.refuse);
+            settings.judges_site = self.judges_site;
+        }))
+    }
+
+    /// How many percentage points picored loses more than plain round-robin: the mean of the seeds, which take turns
+    /// with the backlogs. `RUSH_SEEDS` sets their number.
+    fn excess(self, name: &str, story: Story) -> f64 {
+        let count = number_from_environment("RUSH_SEEDS").unwrap_or(6);
+        let (mut lost, mut plain_lost, mut changes) = (0.0, 0.0, 0.0);
+        let mut each = String::new(); // TMP
+        for seed in sample(count) {
+            let mut world = self.start(seed);
+            let mut traffic = Traffic::new(&world, TTL, BACKLOGS[seed as usize % BACKLOGS.len()]);
+            story(&mut world, &mut traffic);
+
+            lost += traffic.lost_percent() / count as f64;
+            plain_lost += traffic.plain_lost_percent() / count as f64;
+            changes += dns_changes(&world) as f64 / count as f64;
+            each += &format!(
+                " {:.1}/{}",
+                traffic.lost_percent() - traffic.plain_lost_percent(),
+                dns_changes(&world)
+            ); // TMP
+        }
+
+        say(&format!(
+            "{self:?}, {name}: {lost:.1} % lost, {plain_lost:.1} % without picored, {changes:.0} changes"
+        ));
+        say(&each); // TMP
+        lost - plain_lost
+    }
+}
+
+fn dns_changes(world: &World) -> usize {
+    world.outside.writes.windows(2).filter(|two| two[0].addrs != two[1].addrs).count()
+}
+
+fn assert_no_worse_than_round_robin(servers: usize) {
+    let mut worse = Vec::new();
+    for refuse in [false, true] {
+        let setup = Setup { servers, refuse, ..THREE };
+        for (name, story) in STORIES {
+            if setup.excess(name, story) > EXCESS_MAX {
+                worse.push((setup, name));
+            }
+        }
+    }
+    assert!(worse.is_empty(), "{worse:?}");
+}
+
+#[test]
+fn two_servers_are_no_worse_than_round_robin() {
+    assert_no_worse_than_round_robin(2);
+}
+
+#[test]
+fn three_servers_are_no_worse_than_round_robin() {
+    assert_no_worse_than_round_robin(3);
+}
+
+#[test]
+fn eight_servers_are_no_worse_than_round_robin() {
+    assert_no_worse_than_round_robin(8);
+}
+
+#[test]
+fn without_the_rules_a_rush_becomes_a_cascade() {
+    for (name, story) in &STORIES[..2] {
+        assert!(Setup { judges_site: false, ..THREE }.excess(name, *story) > EXCESS_MAX);
+    }
+}
+
+/// Returns when the rush has lasted for ten minutes.
+fn in_a_rush(seed: u64, backlog: Duration) -> (World, Traffic) {
+    let mut world = THREE.start(seed);
+    let mut traffic = Traffic::new(&world, TTL, backlog);
+    traffic.run(&mut world, 1.3, mins(10));
+    (world, traffic)
+}
+
+#[test]
+fn in_a_rush_of_hours_all_servers_stay_and_none_refuses() {
+    for backlog in BACKLOGS {
+        let (mut world, mut traffic) = in_a_rush(first_seed(), backlog);
+        world.always("all are published", |world| world.outside.records("web").len() == 3);
+        world.always("none refuses", |world| world.nodes.iter().all(|node| !node.door.is_closed(world.now)));
+        traffic.run(&mut world, 1.3, hours(3));
+    }
+}
+
+#[test]
+fn a_real_fault_during_a_rush_still_removes_the_server() {
+    let faults = [
+        (Some(Health::Down), secs(20)),
+        (Some(Health::Wrong), secs(80)),
+        (Some(Health::Hang), secs(80)),
+        (None, secs(25)),
+    ];
+    for_seeds(4, |seed| {
+        for (health, limit) in faults {
+            let (mut world, mut traffic) = in_a_rush(seed, secs(8));
+            match health {
+                Some(health) => world.set_health("n2", "web", health),
+                None => world.crash("n2", Down::Machine),
+            }
+
+            for time in [limit, mins(5)] {
+                traffic.run(&mut world, 1.0, time);
+                assert_eq!(world.records("web"), ["n1", "n3"], "{health:?} after {time:?}");
+            }
+        }
+    });
+}
+
+#[test]
+fn two_of_three_that_are_broken_both_go_even_after_an_outage_of_the_third() {
+    for_seeds(8, |seed| {
+        let mut world = THREE.start(seed);
+        world.set_health("n1", "web", Health::Wrong);
+        world.run_for(mins(1));
+        world.set_health("n1", "web", Health::Up);
+        world.run_for(mins(1));
+
+        world.set_health("n2", "web", Health::Wrong);
+        world.set_health("n3", "web", Health::Hang);
+        world.expect_within(secs(40), "both go", |world| world.records("web") == ["n1"]);
+    });
+}
