@@ -45,6 +45,7 @@ class Internet(sites.World):
         shutil.copy(program.with_name(program.name.replace("picored", "picored-https")), folder / "picored-https")
         self.logs, self.ca = logs, str(folder / "ca.pem")
         self.refuse = services.install_handler("refuse", folder)
+        self.mail = services.install_handler("mail", folder)
         self.key_hash = shell(CERTIFICATES, folder).strip()
         for name in [name for name in os.environ if name.lower().endswith("_proxy") or name.startswith("XDG_")]:
             del os.environ[name]

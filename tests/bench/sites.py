@@ -176,14 +176,14 @@ class World:
         return {"mode": "sync", "run": [self.handler], "env": dict(self.env, DNS_NAME=name)}
 
 
-def look_up(name: str, kind: int) -> tuple[int, bytes] | None:
-    """Returns the number of answers and their bytes, or None if BIND does not answer. dig is too slow to poll with."""
+def look_up(name: str, kind: int, server: str = DNS) -> tuple[int, bytes] | None:
+    """Returns the number of answers and their bytes, or None without a reply. dig is too slow to poll with."""
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
     query = b"\0\0\0\0\0\1\0\0\0\0\0\1" + labels + bytes([0, 0, kind, 0, 1])
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
         udp.settimeout(1)
         try:
-            udp.sendto(query + EDNS, (DNS, 53))
+            udp.sendto(query + EDNS, (server, 53))
             reply = udp.recv(1232)
         except OSError:
             return None
@@ -191,9 +191,9 @@ def look_up(name: str, kind: int) -> tuple[int, bytes] | None:
     return int.from_bytes(reply[6:8]), reply[len(query) :]
 
 
-def resolve(name: str) -> set[str] | None:
-    """Returns the name's IPv4 addresses, or None if BIND does not answer."""
-    if not (found := look_up(name, TYPE_A)):
+def resolve(name: str, server: str = DNS) -> set[str] | None:
+    """Returns the name's IPv4 addresses, or None without a reply."""
+    if not (found := look_up(name, TYPE_A, server)):
         return None
     count, answers = found
     # With a compressed name each answer has 16 bytes, the address last.

@@ -20,7 +20,7 @@ from sites import Trouble
 RECIPE = (ROOT / "etc/docs/fallback.md").read_text()
 RECIPE_OTHERS = ("198.51.100.7", "192.0.2.5")
 RECIPE_CERTIFICATES = "/etc/letsencrypt/live/www.example.com"
-# Port 80 is for gdnsd, whose check has no TLS.
+# Port 80 is for gdnsd, whose check has no TLS, and for the light visitors of traffic.py.
 PLAIN_NGINX = f"""server {{
     listen 80; listen 443 ssl http2;
     ssl_certificate {RECIPE_CERTIFICATES}/fullchain.pem; ssl_certificate_key {RECIPE_CERTIFICATES}/privkey.pem;
@@ -43,6 +43,9 @@ class Setup(NamedTuple):
     ipv6: bool = False
     # Further names with the same addresses. The resolver caches each by itself.
     aliases: int = 0
+    # gdnsd is tuned for speed, instead of having its default settings.
+    tuned: bool = False
+    tls_check: bool = True
 
 
 class Fault(enum.Enum):
@@ -54,12 +57,15 @@ class Fault(enum.Enum):
 class Website:
     """Starts and stops as a context manager. All its programs write to one log."""
 
+    refused_ports: tuple[str, ...] = ("443",)
+
     def __init__(self, internet: Internet, label: str, setup: Setup, size: int) -> None:
         self.internet, self.setup, self.servers = internet, setup, range(1, size + 1)
         self.label = re.sub(r"\W+", "-", f"{label} {setup.title}").strip("-").lower()
         self.folder = internet.folder / self.label
         self.log_file = (internet.logs / f"{self.label}.log").open("a", buffering=1)
         self.processes: dict[tuple[str, int], subprocess.Popen[bytes]] = {}
+        self.more_handlers: dict[str, object] = {}
 
     def __enter__(self) -> "Website":
         has_gdnsd = self.setup.failover == "gdnsd"
@@ -112,9 +118,11 @@ class Website:
             if process.poll() is not None:
                 raise Trouble(f"{self.label}: {program} on n{i} has ended")
 
+    def name_server(self) -> str:
+        return self.wire.address(GDNSD_PLACE) if self.setup.failover == "gdnsd" else sites.DNS
+
     def is_published(self, i: int) -> bool:
-        server = self.wire.address(GDNSD_PLACE) if self.setup.failover == "gdnsd" else sites.DNS
-        records = shell(f"dig +short @{server} {self.name} A {self.name} AAAA", self.folder).split()
+        records = shell(f"dig +short @{self.name_server()} {self.name} A {self.name} AAAA", self.folder).split()
         found = [address in records for address in self.addresses_of(i)]
         if any(found) != all(found):
             raise Trouble(f"{self.label}: only one address of n{i} is in DNS: {records}")
@@ -125,12 +133,16 @@ class Website:
 
     def start(self, i: int) -> None:
         """Starts the programs of server `i` that are not running."""
+        (self.folder / f"n{i}").mkdir(exist_ok=True)
         if ("application", i) not in self.processes:
-            self.spawn("application", i, application.command(self.folder / f"n{i}/application", i))
+            self.start_application(i)
         if ("web", i) not in self.processes:
             self.spawn("web", i, self._caddy(i) if self.setup.recipe == "caddy" else self._nginx(i))
         if self.setup.failover == "picored" and ("picored", i) not in self.processes:
             self.spawn("picored", i, self._picored(i))
+
+    def start_application(self, i: int) -> None:
+        self.spawn("application", i, application.command(self.folder / f"n{i}/application", i))
 
     def fail(self, i: int, fault: Fault) -> float:
         """Returns the time just before the fault."""
@@ -192,10 +204,12 @@ class Website:
         folder = self.folder / f"n{i}"
         web = json.loads("{" + self._localize(recipe("json"), i) + "}")
         web["checks"][0]["ca_file"] = self.internet.ca
+        if not self.setup.tls_check:
+            web["checks"] = [{"http": "http://127.0.0.1/health"}]
         env = dict(self.internet.env, DNS_NAME=" ".join([self.name, *self.aliases]), DNS_TTL=str(self.setup.ttl))
         handlers: dict[str, object] = {"dns": {"run": [self.internet.handler], "mode": "sync", "env": env}}
         if self.setup.refuse:
-            handlers["door"] = {"run": [self.internet.refuse, "443"], "mode": "fence", "apps": ["web"]}
+            handlers["door"] = {"run": [self.internet.refuse, *self.refused_ports], "mode": "fence", "apps": ["web"]}
         config = {
             "node": f"n{i}",
             "bind": f"{self.wire.address(i)}:{peers.PORT}",
@@ -203,7 +217,7 @@ class Website:
             "publish": self.addresses_of(i),
             "keys": [peers.KEY],
             "apps": {"web": web},
-            "handlers": handlers,
+            "handlers": handlers | self.more_handlers,
             "safety": {"witness": [f"tcp://{sites.DNS}:53"]},
             "state": f"{folder}/state.json",
             "control": f"{folder}/sock",
@@ -214,18 +228,23 @@ class Website:
         return [self.internet.program, "-c", str(path), "run"]
 
     def _gdnsd(self) -> list[str]:
-        """Two seconds is gdnsd's shortest interval, because the timeout must be a smaller whole number."""
+        if self.setup.tuned:
+            ttl, pool = str(self.setup.ttl), "up_thresh => 0.1,"
+            # Two seconds is the shortest interval, because the timeout must be a smaller whole number.
+            timing = "interval => 2, timeout => 1, down_thresh => 2, ok_thresh => 2, up_thresh => 3"
+        else:
+            # Without a minimum, gdnsd varies the TTL.
+            ttl, pool, timing = f"{self.setup.ttl}/{self.setup.ttl}", "", ""
+
         folder, address = self.folder / "gdnsd", self.wire.address(GDNSD_PLACE)
         (folder / "zones").mkdir(parents=True)
         (folder / "zones" / self.name).write_text(
-            f"@ SOA ns root 1 3600 600 86400 60\n@ NS ns\nns A {address}\n@ {self.setup.ttl} DYNA multifo!web\n"
+            f"@ SOA ns root 1 3600 600 86400 60\n@ NS ns\nns A {address}\n@ {ttl} DYNA multifo!web\n"
         )
         (folder / "config").write_text(f"""
             options => {{ listen => {address}, run_dir => {folder}/run, state_dir => {folder}/state }}
-            service_types => {{ health => {{ plugin => http_status, url_path => /health,
-                interval => 2, timeout => 1, down_thresh => 2, ok_thresh => 2, up_thresh => 3 }} }}
-            plugins => {{ multifo => {{ service_types => health, up_thresh => 0.1,
-                web => [ {", ".join(self.addresses)} ] }} }}
+            service_types => {{ health => {{ plugin => http_status, url_path => /health, {timing} }} }}
+            plugins => {{ multifo => {{ service_types => health, {pool} web => [ {", ".join(self.addresses)} ] }} }}
         """)
         return ["gdnsd", "-c", str(folder), "start"]
 
