@@ -39,6 +39,10 @@ pub enum Name<'a> {
     LastFailure(&'a str),
     /// How this app is doing, while it fails only some checks.
     Strain(&'a str),
+    /// Why the node, as a runner, does not publish this other node yet.
+    HeldOut(&'a str),
+    /// The node has heavy packet loss.
+    PacketLoss,
     /// The handler that has closed the node's door.
     Door,
     /// Hashes of the settings that all nodes must share.
@@ -64,8 +68,20 @@ impl<'a> Name<'a> {
         use Name::*;
         let subject = name.split_once('.').map_or("", |(_, subject)| subject);
         let with_subject = [PublishApp, App, Why, Observer, Maint, Handler];
-        let plain =
-            [Cluster, Version, Publish, Start, Claim, Until, MaintEnd, Fingerprint, RetestHash, Door, Long];
+        let plain = [
+            Cluster,
+            Version,
+            Publish,
+            Start,
+            Claim,
+            Until,
+            MaintEnd,
+            Fingerprint,
+            RetestHash,
+            Door,
+            Long,
+            PacketLoss,
+        ];
         plain
             .into_iter()
             .chain(subject.strip_prefix("m.").map(MaintWhy))
@@ -73,6 +89,7 @@ impl<'a> Name<'a> {
             .chain(subject.strip_prefix("c.").map(Certificate))
             .chain(subject.strip_prefix("f.").map(LastFailure))
             .chain(subject.strip_prefix("s.").map(Strain))
+            .chain(subject.strip_prefix("o.").map(HeldOut))
             .chain(with_subject.map(|kind| kind(subject)))
             .find(|known| known.is(name.as_bytes()))
     }
@@ -99,6 +116,8 @@ impl<'a> Name<'a> {
             Self::Certificate(app) => ("w.c.", app),
             Self::LastFailure(app) => ("w.f.", app),
             Self::Strain(app) => ("w.s.", app),
+            Self::HeldOut(node) => ("w.o.", node),
+            Self::PacketLoss => ("t.loss", ""),
             Self::Door => ("t.door", ""),
             Self::Fingerprint => ("t.file", ""),
             Self::Handler(job) => ("h.", job),

@@ -419,5 +419,8 @@ fn an_app_that_cannot_fail_does_not_hide_that_all_others_have() {
     world.run_for(secs(30));
     assert_eq!(world.status().code, 0);
     world.ask(r#"{"cmd":"app","app":"web","to":"down"}"#);
-    assert_eq!(world.status().problems[0], "all apps of this node are down");
+    assert_eq!(
+        world.status().problems[..2],
+        ["the site web is down on every server", "all apps of this node are down"]
+    );
 }

@@ -91,6 +91,8 @@ impl Agent {
         self.note_servers_out(now);
         self.number_failures();
         self.report_reachability(now);
+        self.report_packet_loss();
+        self.log_sites(now);
         let mut wanted = self.watch_suspects(now);
         wanted.append(&mut self.observe(now));
         self.update_probes(now, wanted);
@@ -105,7 +107,8 @@ impl Agent {
         let (withdrawn, overrides) = (self.shutdown.is_leaving(), &self.operator.overrides);
         let mut retired: Vec<&str> = self.rules.config.retired.iter().map(|name| &**name).collect();
         retired.retain(|name| self.membership.member(name).is_some());
-        let own = tags::own(&self.identity, &self.apps, &self.delivery, overrides, &retired, withdrawn);
+        let mut own = tags::own(&self.identity, &self.apps, &self.delivery, overrides, &retired, withdrawn);
+        own.add_hints(self.status_hints());
         let peers = Vec::from_iter(self.membership.members().filter(|it| it.name != self.identity.node));
         let tags::Encoded { meta, long, problem: tags_problem } = own.encode(&peers);
         if tags_problem != self.operator.tags_problem {

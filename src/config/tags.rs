@@ -82,6 +82,8 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::Certificate(_)
             | Name::LastFailure(_)
             | Name::Strain(_)
+            | Name::HeldOut(_)
+            | Name::PacketLoss
             | Name::Door
             | Name::Long
             | Name::Fingerprint,

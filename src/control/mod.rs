@@ -12,7 +12,7 @@ mod word;
 
 use serde::Serialize;
 
-use crate::check::AppState;
+use crate::check::{AppState, Strain};
 use crate::collections::long_buffer;
 use crate::collections::sorted_map::SortedMap;
 use crate::delivery::{Door, Mode, Phase, Where};
@@ -21,6 +21,7 @@ use crate::encoding::names::names;
 use crate::limits::REPLY_MAX;
 use crate::membership::State;
 use crate::safety::Reason;
+use crate::safety::site::SiteState;
 
 pub use request::{FOR_MAX_SECS, ForceTo, MAINT_SECS, Request, Switch, event, level, target_text, targets};
 pub use word::Word;
@@ -153,6 +154,8 @@ replies! {
         /// The answer of `picored holds`. Older versions have none.
         pub holds: Option<bool>,
         pub jobs: Vec<WhyJob>,
+        /// The app on all servers together. Older versions send none.
+        pub site: Word<SiteState>,
     }
 
     pub struct WhyAddress {
@@ -163,6 +166,8 @@ replies! {
         pub publish: Option<bool>,
         /// Whether the address is in the published set, if that is known.
         pub shown: Option<bool>,
+        /// Set while its server fails some of its checks.
+        pub strain: Option<Word<Strain>>,
         /// What `why` says, for programs.
         pub flags: Vec<Word<Flag>>,
         pub why: String,
@@ -322,6 +327,8 @@ replies! {
         pub is_retested as "retested": bool,
         /// Why it could not.
         pub obstacle: Option<String>,
+        /// It reports heavy packet loss.
+        pub packet_loss: bool,
     }
 
     pub struct Quorum {
@@ -389,6 +396,8 @@ replies! {
         pub instances: Vec<Instance>,
         /// With `verbose` only.
         pub checks: Vec<Check>,
+        /// The app on all servers together. Older versions send none.
+        pub site: Word<SiteState>,
     }
 
     pub struct Instance {
@@ -396,10 +405,14 @@ replies! {
         pub member: Word<State>,
         pub state: Word<AppState>,
         pub forced: bool,
+        /// Set while it fails some of its checks.
+        pub strain: Option<Word<Strain>>,
         /// The node whose `m.NODE` tag withdraws it.
         pub withdrawn_by: Option<String>,
         pub addrs: Vec<String>,
         pub published: bool,
+        /// Its server has returned, and waits for `hold_up`.
+        pub held_out: bool,
     }
 
     pub struct Check {

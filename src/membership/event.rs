@@ -45,6 +45,10 @@ pub enum Event {
     UdpBlocked { node: Rc<str>, addr: SocketAddr },
     /// Direct pings get through again.
     UdpRestored { node: Rc<str> },
+    /// This node has heavy packet loss. See [`super::PacketLoss::Heavy`].
+    PacketLoss { node: Rc<str>, only_peer: Option<Rc<str>> },
+    /// The loss has been low for a while.
+    PacketLossOver,
     /// An operator's ping or join ended.
     Tried { id: TryId, result: Tried },
     /// The table is full, so this node was refused.

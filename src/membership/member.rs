@@ -6,6 +6,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::absence::Absences;
+use super::link::Link;
 use super::long_tags::{Knowledge, LongTags};
 use super::suspicion::Suspicion;
 use crate::encoding::names::names;
@@ -68,10 +69,7 @@ pub struct Member {
     /// Set while `meta` announces long tags.
     pub(super) long_tags: Option<Box<LongTags>>,
     pub vsn: [u8; 6],
-    /// It is reachable by TCP or through relays, but direct UDP pings go unanswered.
-    pub udp_blocked: bool,
-    /// The number of consecutive probes that contradict `udp_blocked`.
-    pub(super) udp_streak: u8,
+    pub link: Link,
     pub(super) previous_owner: Option<PreviousOwner>,
     /// Set while it is suspect.
     pub(super) suspicion: Option<Box<Suspicion>>,
@@ -118,8 +116,7 @@ impl Member {
             meta: [].into(),
             long_tags: None,
             vsn: [0; 6],
-            udp_blocked: false,
-            udp_streak: 0,
+            link: Link::default(),
             previous_owner: None,
             suspicion: None,
             intent_ltime: 0,
@@ -161,10 +158,14 @@ impl Member {
 
     /// Stores the contents of an accepted alive message.
     pub(super) fn set_alive(&mut self, now: Instant, alive: &Alive<'_>, addr: WireAddr) {
-        self.set_meta(now, alive.meta, self.is_known_to_run() && !self.has_restarted(alive.meta));
+        let has_restarted = self.has_restarted(alive.meta);
+        self.set_meta(now, alive.meta, self.is_known_to_run() && !has_restarted);
         let to = addr.socket();
         if self.addr != to || !self.state.is_running() {
-            (self.udp_blocked, self.udp_streak) = (false, 0);
+            self.link.handle_return();
+        }
+        if self.addr != to || has_restarted {
+            self.link.forget_losses();
         }
         if self.state != State::Alive {
             (self.state, self.since) = (State::Alive, now);

@@ -6,6 +6,7 @@
 //!
 //! - `rules`: how alive, suspect and dead messages change the member table
 //! - `probe`, `enquiry`, `watch`: failure detection, pings that check a doubtful claim, and extra pings of suspects
+//! - `loss`: blocked UDP and packet loss, as the probes show them
 //! - `join`, `sync`: finding the cluster, and exchanging tables
 //! - `serf`, `queries`: intents and leaving; user events, queries and key changes
 //! - `operator`: `picored ping` and `picored join`
@@ -22,7 +23,9 @@ mod dissemination;
 mod enquiry;
 mod event;
 mod join;
+mod link;
 mod long_tags;
+mod loss;
 mod member;
 mod operator;
 mod probe;
@@ -58,7 +61,9 @@ pub use event::{
     Action, Answer, Event, KeyChange, Pinged, QueryId, ResolveId, SendError, StreamEvent, StreamId, Tried,
     TryId,
 };
+pub use link::Link;
 pub use long_tags::Knowledge;
+pub use loss::PacketLoss;
 use member::Table;
 pub use member::{Member, State};
 pub use probe::Evidence;
@@ -77,6 +82,7 @@ pub struct Membership {
     file: Option<saved::File>,
 
     prober: probe::Prober,
+    loss: loss::LossDetector,
     enquiries: Vec<enquiry::Enquiry>,
     watches: Vec<Watch>,
     own_name: enquiry::OwnName,
@@ -115,6 +121,7 @@ impl Membership {
             retention: retention::Retention::default(),
             file: None,
             prober: probe::Prober::new(now, config.timing.probe_interval, &mut rng),
+            loss: loss::LossDetector::default(),
             enquiries: Vec::new(),
             watches: Vec::new(),
             own_name: enquiry::OwnName::default(),

@@ -6,9 +6,10 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use super::awareness::Awareness;
+use super::link::Reply;
 use super::member::{State, WireAddr};
 use super::transmit::Outgoing;
-use super::{Event, Member, Membership, Refusal};
+use super::{Member, Membership, Refusal};
 use crate::limits;
 use crate::rng::Rng;
 use crate::time::Instant;
@@ -17,9 +18,6 @@ use crate::wire::{Claim, IndirectPing, Ping, Source};
 /// The lowest PMax of a member that answers TCP pings, and of one that sends nacks.
 const TCP_PING_FROM: u8 = 3;
 pub(super) const NACK_FROM: u8 = 4;
-/// The consecutive probes after which UDP to a member counts as blocked, or as working again. At 1 % packet loss,
-/// this many fail by chance twice in ten million probes.
-const UDP_PROBES: u8 = 4;
 /// From this many members on, every second probe goes to the successor.
 const SUCCESSOR_FROM: usize = 48;
 /// A round may start early by the probe interval divided by this.
@@ -155,9 +153,10 @@ impl Membership {
     fn probe_next(&mut self, now: Instant) {
         self.prober.next_round = now + self.config.timing.probe_interval;
         self.prober.rounds += 1;
+        self.count_calm_round();
         self.ping_failed_member(now);
         if let Some(missed) = self.prober.missed.take() {
-            self.note_udp(&missed.node, false);
+            self.note_reply(&missed.node, Reply::Detour);
         }
         if self.prober.probe.is_some() {
             return;
@@ -241,6 +240,7 @@ impl Membership {
         if probe.send_failed && probe.relays.is_empty() {
             return;
         }
+        self.note_reply(&probe.node, Reply::Nothing);
         let missing = probe.nacks_wanted as i32 - probe.nacks as i32;
         self.prober.awareness.apply(if probe.nacks_wanted == 0 { 1 } else { missing.max(0) });
         let from = self.config.node.clone();
@@ -316,7 +316,7 @@ impl Membership {
             self.end_watch(&probe.node);
             self.suspect_answered(now, &probe.node);
             match probe.seq == seq {
-                true => self.note_udp(&probe.node, true),
+                true => self.note_reply(&probe.node, Reply::Direct),
                 false => self.udp_missed(probe),
             }
         } else if self.ping_answered(now, seq) || self.watches.iter_mut().any(|watch| watch.handle_ack(seq)) {
@@ -328,7 +328,7 @@ impl Membership {
             self.enquiry_answered(now, at);
         } else if let Some(missed) = self.prober.missed.take_if(|missed| missed.seq == seq) {
             // Slow, but not blocked.
-            self.note_udp(&missed.node, true);
+            self.note_reply(&missed.node, Reply::Direct);
         }
     }
 
@@ -392,24 +392,5 @@ impl Membership {
     /// The probe was answered, but not by UDP from the member itself.
     fn udp_missed(&mut self, probe: Probe) {
         self.prober.missed = Some(Missed { node: probe.node, seq: probe.seq });
-    }
-
-    /// Records whether a probe's direct ping got `through`, and reports a lasting change once.
-    fn note_udp(&mut self, node: &str, through: bool) {
-        let Some(member) = self.table.get_mut(node) else { return };
-        if member.udp_blocked != through {
-            member.udp_streak = 0;
-            return;
-        }
-        member.udp_streak += 1;
-        if member.udp_streak < UDP_PROBES {
-            return;
-        }
-        (member.udp_blocked, member.udp_streak) = (!through, 0);
-        let (node, addr) = (member.name.clone(), member.addr);
-        self.events.push_back(match through {
-            true => Event::UdpRestored { node },
-            false => Event::UdpBlocked { node, addr },
-        });
     }
 }

@@ -39,6 +39,7 @@ mod input;
 mod joining;
 mod leaving;
 mod long_tags;
+mod loss;
 mod pinging;
 mod probing;
 mod queries;
@@ -72,6 +73,9 @@ struct Net {
     masked: Vec<(usize, SocketAddr)>,
     /// The result of each node's lookups.
     answers: Vec<Vec<IpAddr>>,
+    /// The share of packets that each node's link loses, in and out.
+    loss: Vec<f64>,
+    rng: Rng,
 }
 
 impl Net {
@@ -90,6 +94,8 @@ impl Net {
             no_route: Vec::new(),
             masked: Vec::new(),
             answers: Vec::new(),
+            loss: Vec::new(),
+            rng: Rng::new(1),
         };
         for (i, name) in names.iter().enumerate() {
             let mut config = config(name, addr(i as u8 + 1));
@@ -106,6 +112,7 @@ impl Net {
         let meta = encode_tags([("cluster", "default")].into_iter());
         self.nodes.push(Membership::new(config, &meta, seed, self.now));
         self.stopped.push(false);
+        self.loss.push(0.0);
         self.nodes.len() - 1
     }
 
@@ -150,7 +157,9 @@ impl Net {
                         self.nodes[i].handle_send_error(self.now, to, SendError::Unreachable);
                         continue;
                     }
-                    if let Some(j) = self.at(to).filter(|&j| !self.no_packets.contains(&(i, j))) {
+                    if let Some(j) =
+                        self.at(to).filter(|&j| !self.no_packets.contains(&(i, j)) && !self.loses(i, j))
+                    {
                         let masked = self.masked.iter().find(|(n, _)| *n == i);
                         let from = masked.map_or(self.nodes[i].config.advertise, |&(_, at)| at);
                         self.nodes[j].handle_packet(self.now, from, &mut buf);
@@ -170,6 +179,8 @@ impl Net {
             Action::StreamOpen { id, to } => {
                 let from = self.nodes[i].config.advertise;
                 let peer = self.at(to).filter(|&j| !self.no_streams.contains(&(i, j)));
+                // A handshake takes two packets, and nothing is sent again here.
+                let peer = peer.filter(|&j| !self.loses(i, j) && !self.loses(j, i));
                 match peer.and_then(|j| Some((j, self.nodes[j].accept_stream(now, from)?))) {
                     Some((j, other)) => {
                         self.streams.push((i, id, j, other));
@@ -193,6 +204,10 @@ impl Net {
                 self.nodes[i].handle_resolved(now, id, &answers, "no such name");
             }
         }
+    }
+
+    fn loses(&mut self, from: usize, to: usize) -> bool {
+        self.rng.chance(self.loss[from].max(self.loss[to]))
     }
 
     fn other_end(&self, i: usize, id: StreamId) -> Option<(usize, StreamId)> {
@@ -268,10 +283,10 @@ fn blocked_udp_is_reported_once_and_nobody_fails() {
     assert_eq!(net.failures(), 0);
     let named = net.log.iter().filter(|(i, e)| *i == 0 && matches!(e, Event::UdpBlocked { .. })).count();
     assert_eq!(named, 1);
-    assert!(net.nodes[0].member("b").expect("known").udp_blocked);
+    assert!(net.nodes[0].member("b").expect("known").link.is_udp_blocked());
     net.no_packets.clear();
     net.run(10 * SECOND);
-    assert!(!net.nodes[0].member("b").expect("known").udp_blocked);
+    assert!(!net.nodes[0].member("b").expect("known").link.is_udp_blocked());
 }
 
 #[test]
@@ -385,6 +400,7 @@ fn members_of_another_cluster_are_refused() {
     let meta = encode_tags([("cluster", "other")].into_iter());
     net.nodes.push(Membership::new(config, &meta, Seed::from_u64(3), net.now));
     net.stopped.push(false);
+    net.loss.push(0.0);
     net.run(10 * SECOND);
     assert_eq!(net.nodes[0].members().len(), 1);
     assert_eq!(net.nodes[1].members().len(), 1);

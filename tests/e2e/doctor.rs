@@ -84,7 +84,7 @@ fn status_names_a_file_that_differs_and_no_hash_of_a_secret_is_announced() {
         nodes[0].tag("n1", "t.file").contains("n/dns/")
             && nodes[0].tag("n1", "t.file") == nodes[0].tag("n2", "t.file")
     );
-    let status = text(&nodes[0].run(&["status"]));
+    let status = text(&nodes[0].run(&["status", "-v"]));
     let row = |name| lines(&status, name).concat().split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(row("n2 "), "n2 alive web up yes yes (not tested)", "{status}");
     let ping = text(&nodes[0].run(&["doctor"]));

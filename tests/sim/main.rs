@@ -51,6 +51,7 @@ mod sites;
 mod soak;
 mod splits;
 mod starts;
+mod status;
 mod steadiness;
 mod stories;
 mod stories_count;

@@ -22,7 +22,9 @@ def of_membership(name: str, status: Any, expected: set[str]) -> list[str]:
 
 def of_handlers(status: Any, why: Any) -> list[str]:
     """Whether the server has nothing left to publish, and could take over."""
-    faults = [status["summary"]] if status["code"] > 1 and not status["overrides"] else []
+    # A site that is down is critical everywhere, but `of_membership` blames only the servers that have it.
+    is_explained = status["overrides"] or any(app.get("site") == "down" for app in status["apps"])
+    faults = [status["summary"]] if status["code"] > 1 and not is_explained else []
     for handler in status["handlers"]:
         is_busy = handler["mode"] in ("sync", "picored1") and handler["phase"] != "idle"
         if is_busy or handler["failing"] or handler["gave_up"]:

@@ -29,6 +29,8 @@ pub struct OwnApp {
     pub logged: safety::Decision,
     /// The nodes whose fault the log has reported.
     pub logged_faults: Vec<Rc<str>>,
+    /// The site's state as the log last reported it.
+    pub logged_site: safety::site::SiteState,
     pub observer: Observer,
     pub last_failure: LastFailure,
     /// Sorted by node.
@@ -48,6 +50,7 @@ impl OwnApp {
             removals: Default::default(),
             logged: Default::default(),
             logged_faults: Vec::new(),
+            logged_site: Default::default(),
             observer: Observer::default(),
             last_failure: LastFailure::default(),
             history: Vec::new(),

@@ -44,6 +44,8 @@ pub fn affects_decisions(event: &membership::Event) -> bool {
         | Gossip::Moved { .. }
         | Gossip::Forgotten { .. }
         | Gossip::FoundFailed { .. }
+        | Gossip::PacketLoss { .. }
+        | Gossip::PacketLossOver
         | Gossip::LastTags { .. } => true,
         // Reaching a peer may satisfy the settle rule.
         Gossip::Synced { error, .. } => error.is_none(),
@@ -91,6 +93,11 @@ pub fn of_membership(now: Instant, event: &membership::Event) -> LogAs {
         }
         Gossip::UdpBlocked { node, addr } => udp_blocked(now, node, *addr),
         Gossip::UdpRestored { node } => about(node, LogEvent::UdpRestored.into(), "answers by UDP again"),
+        Gossip::PacketLoss { node, only_peer } => {
+            Event::warn(now, EventKind::PacketLoss, packet_loss(node, only_peer.as_deref()))
+                .with("node", node)
+        }
+        Gossip::PacketLossOver => Event::info(now, EventKind::PacketLossOver, "the packet loss is over"),
         Gossip::KeysAsked { change, fingerprint, from, changed: true, .. } => {
             key_changed(now, change, fingerprint, from)
         }
@@ -105,6 +112,18 @@ fn udp_blocked(now: Instant, node: &str, addr: SocketAddr) -> Event {
                  `picored ping {node}`"
     );
     Event::warn(now, LogEvent::UdpBlocked, text).with("node", node).with("addr", &addr.to_string())
+}
+
+pub fn packet_loss(node: &str, only_peer: Option<&str>) -> String {
+    let evidence = loss_evidence(only_peer);
+    format!("{node} has heavy packet loss ({evidence}); test with `mtr`, and tell the hosting provider")
+}
+
+pub fn loss_evidence(only_peer: Option<&str>) -> String {
+    match only_peer {
+        Some(peer) => format!("on the link to {peer}; either of the two may be at fault"),
+        None => "over 25 % of its pings to the other servers were lost".into(),
+    }
 }
 
 fn key_changed(now: Instant, change: &KeyChange, fingerprint: &str, from: &str) -> Event {

@@ -5,6 +5,7 @@ pub mod events;
 pub mod names;
 pub mod run_text;
 mod similar_names;
+pub mod site_text;
 pub mod throttle;
 
 use crate::agent::logging::events::Event;
@@ -16,6 +17,19 @@ use crate::wire;
 use core::net::SocketAddr;
 
 impl Agent {
+    /// Logs each site whose state has changed. While this node starts, its members may be out of date.
+    pub(crate) fn log_sites(&mut self, now: Instant) {
+        if !self.rules.has_settled {
+            return;
+        }
+        for index in 0..self.decisions.len() {
+            let (app, logged) = (&self.decisions[index], &mut self.apps[index].logged_site);
+            if let Some(event) = site_text::of_change(now, &app.name, logged, app.site) {
+                self.emit(event);
+            }
+        }
+    }
+
     pub(crate) fn emit(&mut self, event: Event) {
         self.log(&event);
         if !self.operator.followers.is_empty() {

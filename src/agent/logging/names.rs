@@ -25,6 +25,7 @@ names! {
         UdpRestored = "udp-restored",
 
         // Apps and the safety rules.
+        SiteState = "site-state",
         AppSilent = "app-silent",
         OutsideFailed = "outside-failed",
         Guard = "guard",

@@ -172,8 +172,9 @@ impl Agent {
     fn pinged(&self, pinged: &Pinged) -> control::Pinged {
         let took = |answer: &Answer| answer.as_ref().ok().map(|time| time.as_micros() as f64 / 1_000.0);
         let why = |answer: &Answer| answer.as_ref().err().map(ToString::to_string);
-        let state =
-            self.membership.member(&pinged.node).map_or(control::FORGOTTEN, |member| member.state.into());
+        let member = self.membership.member(&pinged.node);
+        let is_lossy = member.is_some_and(|member| member.state.is_running() && member.link.is_lossy());
+        let state = member.map_or(control::FORGOTTEN, |member| member.state.into());
         control::Pinged {
             node: pinged.node.to_string(),
             address: pinged.addr.to_string(),
@@ -186,13 +187,13 @@ impl Agent {
             via: pinged.via.as_deref().map(str::to_owned),
             tcp_ms: took(&pinged.tcp),
             tcp_why: why(&pinged.tcp),
-            problem: problem(pinged, self.identity.advertise.port()),
+            problem: problem(pinged, self.identity.advertise.port(), is_lossy),
         }
     }
 }
 
 /// Explains a failed ping and suggests a fix. `own` is this node's gossip port, which the peer must reach too.
-fn problem(pinged: &Pinged, own: u16) -> Option<String> {
+fn problem(pinged: &Pinged, own: u16, is_lossy: bool) -> Option<String> {
     let node = &pinged.node;
     let port = match pinged.addr.port() {
         port if port == own => format!("port {port}"),
@@ -200,6 +201,7 @@ fn problem(pinged: &Pinged, own: u16) -> Option<String> {
     };
     Some(match (&pinged.udp, &pinged.tcp) {
         (Ok(_), Ok(_)) => return None,
+        _ if is_lossy => format!("the link to {node} has packet loss: try again, and test it with `mtr`"),
         (Err(why), Ok(_)) => format!(
             "UDP to or from {node} is blocked ({why}): open UDP {port} in all firewalls between the two \
              servers, in both directions"

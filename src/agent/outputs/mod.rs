@@ -1,5 +1,6 @@
 //! What the agent tells others: its tags, the events for handlers, and the state file.
 
 pub mod fingerprint;
+pub mod hints;
 pub mod state;
 pub mod tags;

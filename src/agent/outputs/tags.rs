@@ -113,6 +113,10 @@ pub fn own(
 }
 
 impl OwnTags {
+    pub fn add_hints(&mut self, hints: Vec<Entry>) {
+        self.hints.extend(hints);
+    }
+
     /// `peers` are the other members. In a large cluster, explanations are not worth long tags, and are cut instead.
     pub fn encode(&self, peers: &[&Member]) -> Encoded {
         let long = self.fit(self.needed.clone(), LONG_TAGS_MAX);

@@ -113,7 +113,7 @@ fn operator_pings_do_not_affect_failure_detection() {
     net.stopped[1] = false;
     ping(&mut net, 0, "b");
     assert_eq!((net.nodes[0].health_score(), pinged(&net).len()), (2, 11));
-    assert!(!net.nodes[0].member("b").expect("known").udp_blocked);
+    assert!(!net.nodes[0].member("b").expect("known").link.is_udp_blocked());
 }
 
 #[test]
@@ -159,11 +159,11 @@ fn blocked_and_restored_udp_are_each_reported_once_despite_relays() {
     assert_eq!((blocked(&net), restored(&net), net.failures()), (1, 0, 0), "{:?}", net.log);
     assert!(net.saw(|i, e| i == 0
         && matches!(e, Event::UdpBlocked { node, addr: at } if **node == *"b" && *at == addr(2))));
-    assert!(!net.nodes[0].member("c").expect("known").udp_blocked);
+    assert!(!net.nodes[0].member("c").expect("known").link.is_udp_blocked());
     net.no_packets.clear();
     net.run(20 * SECOND);
     assert_eq!((blocked(&net), restored(&net)), (1, 1));
-    assert!(!net.nodes[0].member("b").expect("known").udp_blocked);
+    assert!(!net.nodes[0].member("b").expect("known").link.is_udp_blocked());
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn a_returning_member_is_no_longer_marked_as_blocked() {
     net.run(5 * SECOND);
     net.cut_packets(0, 1);
     net.run(20 * SECOND);
-    assert!(net.nodes[0].member("b").expect("known").udp_blocked);
+    assert!(net.nodes[0].member("b").expect("known").link.is_udp_blocked());
     net.stopped[1] = true;
     net.run(30 * SECOND);
     assert_eq!(net.state(0, "b"), Some(State::Dead));
@@ -224,5 +224,5 @@ fn a_returning_member_is_no_longer_marked_as_blocked() {
     while !back(&net) {
         net.run(100 * MS);
     }
-    assert!(!net.nodes[0].member("b").expect("known").udp_blocked);
+    assert!(!net.nodes[0].member("b").expect("known").link.is_udp_blocked());
 }

@@ -1,15 +1,16 @@
 //! `status --prometheus`: this node's figures in Prometheus's text format.
 //!
 //! Every node reports itself, so a sum over all nodes counts nothing twice. Only its runner reports a handler's last run.
-//! The figures of uptime are the exception: all nodes report the same.
+//! The sites' states and uptime are the exception: all nodes report the same.
 
 use serde_json::Value;
 
-use crate::check::AppState;
+use crate::check::{AppState, Strain};
 use crate::control::{App, Handler, NOT_SERVED, Status};
 use crate::delivery::Where;
 use crate::encoding::json;
 use crate::history::archive::report::{Figures, Report};
+use crate::safety::site::SiteState;
 
 /// The values of a metric's labels, and the number. `None` leaves the line out.
 type Sample<'a> = (Vec<&'a str>, Option<Value>);
@@ -21,6 +22,7 @@ pub fn text(status: Option<(&Status, &Report<'_>)>) -> String {
     if let Some((status, report)) = status {
         out.node(status);
         out.apps(status);
+        out.sites(status);
         out.handlers(status);
         out.uptime(report);
     }
@@ -47,6 +49,12 @@ impl Metrics {
         self.one("uptime_seconds", "The time since the daemon started.", Some(status.uptime_secs));
         self.one("resident_memory_bytes", "The daemon's memory.", Some(status.rss_kib * 1024));
         self.one("stalls_total", "Stalls of more than 2 s.", Some(status.loop_late.count));
+        let own = status.servers.iter().find(|server| server.node == status.node);
+        self.one(
+            "packet_loss",
+            "Whether this server has heavy packet loss.",
+            own.map(|own| own.packet_loss.into()),
+        );
         let bad = status.counters.as_ref().map(|it| it.bad.values().sum());
         self.one("bad_messages_total", "Invalid gossip messages, as with a wrong key.", bad);
     }
@@ -71,6 +79,30 @@ impl Metrics {
         let days =
             status.apps.iter().map(|app| (vec![&*app.name], app.certificate_days.map(Into::into))).collect();
         self.add("app_certificate_days", "Days until the certificate here expires.", &["app"], days);
+    }
+
+    /// Each state has a series, so that none appears or vanishes. An older daemon reports neither metric.
+    fn sites(&mut self, status: &Status) {
+        let mut states = Vec::new();
+        let mut strains = Vec::new();
+        for app in status.apps.iter().filter(|app| !app.site.is_empty()) {
+            let sample = |label, is_set: bool| (vec![&*app.name, label], Some(u8::from(is_set).into()));
+            states.extend(SiteState::ALL.map(|state| sample(state.as_str(), app.site == state)));
+
+            if let Some(own) = app.instances.iter().find(|instance| instance.node == status.node) {
+                strains.extend(
+                    Strain::ALL.map(|strain| sample(strain.as_str(), own.strain == Some(strain.into()))),
+                );
+            }
+        }
+
+        self.add("site_state", "Whether the site is in this state.", &["app", "state"], states);
+        self.add(
+            "app_strain",
+            "Whether the app fails some checks here, by verdict.",
+            &["app", "strain"],
+            strains,
+        );
     }
 
     fn handlers(&mut self, status: &Status) {
@@ -124,5 +156,35 @@ impl Metrics {
             self.0 +=
                 &format!("{}picored_{name}{pairs} {}\n", core::mem::take(&mut head), json::text(&number));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::Instance;
+
+    #[test]
+    fn only_the_sites_state_and_this_servers_strain_are_set() {
+        let instance = |node: &str, strain: Strain| Instance {
+            node: node.into(),
+            strain: Some(strain.into()),
+            ..Instance::default()
+        };
+        let instances = vec![instance("fra1", Strain::Flaky), instance("par1", Strain::Kept)];
+        let web = App { name: "web".into(), site: SiteState::Overloaded.into(), instances, ..App::default() };
+
+        let mut metrics = Metrics::default();
+        metrics.sites(&Status { node: "par1".into(), apps: vec![web], ..Status::default() });
+
+        let set: Vec<&str> = metrics.0.lines().filter_map(|line| line.strip_suffix(" 1")).collect();
+        assert_eq!(
+            set,
+            [
+                r#"picored_site_state{app="web",state="overloaded"}"#,
+                r#"picored_app_strain{app="web",strain="kept"}"#
+            ]
+        );
+        assert!(metrics.0.contains(r#"picored_site_state{app="web",state="down"} 0"#));
     }
 }

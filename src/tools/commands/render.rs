@@ -24,6 +24,10 @@ pub fn why(why: &Why, colour: bool) -> String {
 fn why_app(out: &mut String, app: &WhyApp, colour: bool) {
     push_line(out, "");
     push_line(out, &[&*visible(&app.name), if app.not_served { " (not served here)" } else { "" }].concat());
+    // An older daemon does not judge the site.
+    if !app.site.is_empty() {
+        labelled(out, "  site", &app.site);
+    }
     let mut table = Table::new(&["ADDRESS", "NODE", "WANTED", "PUBLISHED", "WHY"]);
     for address in &app.addresses {
         table.row(&[&address.address, or_dash(&address.node)]);
@@ -141,6 +145,7 @@ mod tests {
     fn long_why() -> Why {
         let address = WhyAddress {
             flags: Vec::new(),
+            strain: None,
             address: "2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff".into(),
             node: "amsterdam-with-a-long-name-1\x1b".into(),
             publish: Some(true),
@@ -156,6 +161,7 @@ mod tests {
             records: vec![("fra1".into(), "i:41:00c0ffee".into()); 9],
         };
         let app = WhyApp {
+            site: Word::other("degraded"),
             not_served: false,
             holds: None,
             name: "web".into(),
@@ -172,6 +178,7 @@ mod tests {
         fits(&text);
         for part in [
             "safety    this node may make changes",
+            "\nweb\n  site    degraded\n",
             "\n  safety",
             "handler   dns, runner fra1, debouncing",
             "www: removed A 192.0.2.1",

@@ -3,13 +3,17 @@
 use core::time::Duration;
 
 use super::table::{Table, Tone, WIDTH, wrap};
-use crate::control::{Counters, EventLine, Handler, Joined, Members, NOT_SERVED, Pinged, Status, Word, by};
+use crate::control::{
+    App, Counters, EventLine, Handler, Joined, Members, NOT_SERVED, Pinged, Status, Word, by,
+};
 use crate::delivery::{Phase, Where};
 use crate::membership::State;
 use crate::text::{alike, columns, duration, shortened, visible};
 
 /// With more servers, apps and handlers than this together, plain `status` counts them.
 const ROWS_MAX: usize = 16;
+/// The room for the names of a site's servers, beside the longest name of an app.
+const NAMES_WIDTH_MAX: usize = 30;
 
 /// Lists the members. A star marks this node.
 pub fn members(members: &Members, colour: bool) -> String {
@@ -128,6 +132,11 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
         _ => Tone::Bad,
     };
     push_line(&mut out, &tone.paint(&first_line(&status.summary), colour));
+    // An older daemon lists no servers.
+    let is_healthy = status.problems.is_empty() && !status.servers.is_empty();
+    if !verbose && is_healthy && status.apps.len() <= alike::LISTED_MAX {
+        return healthy(out, status, colour);
+    }
     if !verbose && status.servers.len() + status.apps.len() + status.handlers.len() > ROWS_MAX {
         return overview(out, status);
     }
@@ -147,15 +156,63 @@ pub fn status(status: &Status, verbose: bool, colour: bool) -> String {
     out
 }
 
+/// Without a problem, each site gets one line, and the cluster a few.
+fn healthy(mut out: String, status: &Status, colour: bool) -> String {
+    let mut table = Table::new(&["APP", "HERE", "SITE", "PUBLISHED"]);
+    for app in &status.apps {
+        table.cell(&app.name);
+        table.word(&app.state);
+        table.toned(or_dash(&app.site), Tone::from(&app.site));
+        table.cell(&published_text(status, app));
+    }
+    if !status.apps.is_empty() {
+        add(&mut out, &table, colour);
+    }
+
+    push_line(&mut out, "");
+    node(&mut out, status);
+    let checks: Vec<String> = status.apps.iter().map(|app| [&app.name, " ", &app.summary].concat()).collect();
+    labelled(&mut out, "checks", &counted(&checks));
+    labelled(&mut out, "servers", &takeover_text(status));
+    let witnesses = status.witness.as_ref().map(|count| format!("; {count} witnesses answer"));
+    labelled(&mut out, "quorum", &(quorum_text(status) + &witnesses.unwrap_or_default()));
+    footer(&mut out, status);
+    out
+}
+
+/// Names the published servers, or counts them if that would take a second line. Then names those that are held out.
+fn published_text(status: &Status, app: &App) -> String {
+    let published = status.servers.iter().filter(|server| server.published.contains(&app.name));
+    let names: Vec<&str> = published.map(|server| &*server.node).collect();
+    let mut text = or_dash(&names.join(", ")).to_owned();
+    if columns(&text) > NAMES_WIDTH_MAX {
+        text = format!("{} of {} servers", names.len(), app.instances.len());
+    }
+
+    let held = app.instances.iter().filter(|instance| instance.held_out);
+    let held: Vec<String> = held.map(|instance| instance.node.clone()).collect();
+    if held.is_empty() { text } else { format!("{text}; held out: {}", alike::few(&held)) }
+}
+
+fn takeover_text(status: &Status) -> String {
+    let mut entries = Vec::new();
+    for server in &status.servers {
+        let ability = match server.takes_over {
+            Some(true) if server.is_retested => "can take over",
+            Some(true) => "can take over (not tested)",
+            Some(false) => "cannot take over",
+            None => &server.state,
+        };
+        entries.push([&server.node, " ", ability].concat());
+    }
+    counted(&entries)
+}
+
 /// Lists what is wrong in a large cluster, and counts the rest. Overrides and safety rules are among the problems.
 fn overview(mut out: String, status: &Status) -> String {
     let (mut nodes, mut names, mut problems, mut servers) = (vec![], vec![], vec![], vec![]);
-    let mut phases = Vec::new();
-    status.apps.iter().for_each(|app| names.push(&*app.name));
-    for handler in &status.handlers {
-        names.push(&handler.name);
-        phases.push([&handler.name, " ", phase_text(&handler.phase)].concat());
-    }
+    names.extend(status.apps.iter().map(|app| &*app.name));
+    names.extend(status.handlers.iter().map(|handler| &*handler.name));
     for it in &status.servers {
         let (lead, why) = it.obstacle.as_deref().map_or(("", ""), |why| ("; cannot take over: ", why));
         let text = format!("{}; {}; {} published{lead}", &*it.state, counted(&it.apps), it.published.len());
@@ -172,10 +229,21 @@ fn overview(mut out: String, status: &Status) -> String {
     }
     list(&mut out, "  !", &problems, 9);
     cluster(&mut out, status);
+    let sites: Vec<String> =
+        status.apps.iter().map(|app| [&app.name, " ", or_dash(&app.site)].concat()).collect();
+    labelled(&mut out, "sites", &counted(&sites));
     list(&mut out, "server", &servers, 19);
-    labelled(&mut out, "handlers", &counted(&phases));
-    labelled(&mut out, "picored", &[&status.version, "; `picored status -v` lists everything"].concat());
+    footer(&mut out, status);
     out
+}
+
+/// Counts the handlers, and points to `-v`.
+fn footer(out: &mut String, status: &Status) {
+    let phase = |handler: &Handler| [&handler.name, " ", phase_text(&handler.phase)].concat();
+    let phases: Vec<String> = status.handlers.iter().map(phase).collect();
+
+    labelled(out, "handlers", &counted(&phases));
+    labelled(out, "picored", &[&status.version, "; `picored status -v` lists everything"].concat());
 }
 
 /// Appends groups until `out` has so many `lines`.
@@ -232,7 +300,7 @@ fn servers(out: &mut String, status: &Status, colour: bool) {
 
 fn cluster(out: &mut String, status: &Status) {
     push_line(out, "");
-    labelled(out, "node", &[&status.node, " at ", &status.address, ", cluster ", &status.cluster].concat());
+    node(out, status);
     let members = &status.members;
     let mut counts = Vec::new();
     for (state, count) in members.by_state() {
@@ -241,18 +309,21 @@ fn cluster(out: &mut String, status: &Status) {
         }
     }
     labelled(out, "members", &format!("{} known: {}", members.known, counts.join(", ")));
-    let quorum = match &status.quorum {
-        None => "not checked".into(),
-        Some(quorum) => {
-            let has = if quorum.has { "yes" } else { "no" };
-            format!("{has}: {} of {} alive", quorum.alive, quorum.electorate)
-        }
-    };
-    labelled(out, "quorum", &quorum);
+    labelled(out, "quorum", &quorum_text(status));
     if let Some(witness) = &status.witness {
         labelled(out, "witness", &[witness, " answer"].concat());
     }
     safety(out, status.waiting.as_deref());
+}
+
+fn node(out: &mut String, status: &Status) {
+    labelled(out, "node", &[&status.node, " at ", &status.address, ", cluster ", &status.cluster].concat());
+}
+
+fn quorum_text(status: &Status) -> String {
+    let Some(quorum) = &status.quorum else { return "not checked".into() };
+    let has = if quorum.has { "yes" } else { "no" };
+    format!("{has}: {} of {} alive", quorum.alive, quorum.electorate)
 }
 
 fn process(out: &mut String, status: &Status, verbose: bool) {
@@ -297,12 +368,13 @@ fn apps(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     if status.apps.is_empty() {
         return;
     }
-    let mut table = Table::new(&["APP", "HERE", "FOR", "CHECKS", "WANTED ADDRESSES"]);
+    let mut table = Table::new(&["APP", "HERE", "FOR", "CHECKS", "SITE", "WANTED ADDRESSES"]);
     for app in &status.apps {
         table.cell(&app.name);
         table.toned(&state_text(&app.state, app.forced), Tone::from(&app.state));
         let age = if app.state == NOT_SERVED { "-".into() } else { secs(app.since_secs) };
         table.row(&[&age, &app.summary]);
+        table.toned(or_dash(&app.site), Tone::from(&app.site));
         table.cell(&match app.publish.as_deref() {
             None => "-".into(),
             Some([]) => "nothing".into(),
@@ -339,6 +411,9 @@ fn instances(out: &mut String, status: &Status, colour: bool) {
     for app in &status.apps {
         for instance in &app.instances {
             let mut state = state_text(&instance.state, instance.forced);
+            if let Some(strain) = &instance.strain {
+                state = [&state, " (", strain, ")"].concat();
+            }
             if let Some(by) = &instance.withdrawn_by {
                 state = [&state, " (maint by ", by, ")"].concat();
             }
@@ -392,8 +467,11 @@ fn handlers(out: &mut String, status: &Status, verbose: bool, colour: bool) {
     }
     add(out, &table, colour);
     for handler in &status.handlers {
+        let (of, app) = handler.app.as_deref().map_or(("", ""), |app| (" for ", app));
+        if verbose && let Some(said) = &handler.said {
+            labelled(out, "  said", &[&handler.name, of, app, ": ", said].concat());
+        }
         if let Some(waits) = &handler.waits {
-            let (of, app) = handler.app.as_deref().map_or(("", ""), |app| (" for ", app));
             labelled(out, "  note", &[&handler.name, of, app, ": ", waits].concat());
         }
     }

@@ -5,6 +5,7 @@ use crate::control::{Level, Word};
 use crate::delivery::Phase;
 use crate::encoding::names::Named;
 use crate::membership::State;
+use crate::safety::site::SiteState;
 use crate::text::{columns, visible, width};
 
 /// The width of the screen in columns.
@@ -58,6 +59,18 @@ impl From<AppState> for Tone {
             AppState::Up => Self::Good,
             AppState::Unknown | AppState::Maint => Self::Warning,
             AppState::Down => Self::Bad,
+        }
+    }
+}
+
+impl From<SiteState> for Tone {
+    fn from(state: SiteState) -> Self {
+        match state {
+            SiteState::Well => Self::Good,
+            SiteState::Degraded | SiteState::Overloaded | SiteState::Maintenance | SiteState::Unknown => {
+                Self::Warning
+            }
+            SiteState::Down => Self::Bad,
         }
     }
 }

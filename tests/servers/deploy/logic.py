@@ -112,6 +112,12 @@ class Sites(unittest.TestCase):
         found = plan.programs(files("a", sites={"b": "b.test. www.b.test", "// c": 1}, handlers=handlers))
         self.assertEqual(found, {"to-b": ["mail", "root@b.test"], "all": ["x", "{host}"]})
 
+    def test_a_dead_site_is_no_fault_of_a_server_that_does_not_have_it(self):
+        for site, faults in ("down", []), ("well", ["critical"]):
+            app = {"name": "shop", "state": "none", "site": site, "instances": []}
+            status = {"summary": "critical", "code": 2, "overrides": [], "handlers": [], "servers": [], "apps": [app]}
+            self.assertEqual(verdict.of_handlers(status, {}), faults)
+
     def test_many_names_share_one_warning(self):
         common = {"managed": True, "new_ttl": "", "answer": {"ttl": 300}}
         (line,) = verdict.advice([{"name": it, "handler": it, **common} for it in "abc"], set())

@@ -3,14 +3,17 @@
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
+use std::rc::Rc;
 
+use crate::agent::logging::{event_text, site_text};
 use crate::agent::outputs::fingerprint::{Difference, Part};
 use crate::check::AppState;
 use crate::control::{self, target_text};
 use crate::delivery::FirstRunWait;
 use crate::membership::JoinEntry;
 use crate::safety::Reason;
-use crate::text::{duration, visible};
+use crate::safety::site::SiteState;
+use crate::text::{alike, duration, visible};
 
 /// The most addresses that one problem lists.
 const SHOWN_MAX: usize = 3;
@@ -24,6 +27,8 @@ pub enum Severity {
 
 /// `{:#}` prints it without the advice of a safety rule.
 pub enum Problem<'a> {
+    /// The apps whose sites are in this state.
+    Sites { state: SiteState, apps: Vec<String> },
     /// It is as severe as its consequences.
     Mismatch(&'a Mismatch<'a>, Severity),
     /// Settle, self-check, witness or quorum keeps this node from making changes.
@@ -34,6 +39,10 @@ pub enum Problem<'a> {
     Failed { node: &'a str, age: Duration },
     /// Only TCP or other members reach a running member. `port` is its gossip port.
     UdpBlocked { node: &'a str, port: u16 },
+    /// With `only_peer`, that member may be at fault instead.
+    PacketLoss { node: &'a str, only_peer: Option<Rc<str>> },
+    /// A running member's long tags do not arrive, so a failure of its apps would go unnoticed.
+    StatesUnknown { node: &'a str, port: u16 },
     /// Some entries of `join` were never reached. These have not answered at all.
     NotJoined(Vec<JoinEntry<'a>>),
     /// A rule has changed the app's desired set, or keeps one of its servers out.
@@ -91,7 +100,8 @@ impl Problem<'_> {
     pub fn severity(&self) -> Severity {
         match self {
             Self::Mismatch(_, severity) => *severity,
-            Self::NoQuorum { .. }
+            Self::Sites { state: SiteState::Down, .. }
+            | Self::NoQuorum { .. }
             | Self::AllAppsDown
             | Self::Handler(_, HandlerFault::GaveUp | HandlerFault::Failing) => Severity::Critical,
             _ => Severity::Degraded,
@@ -102,6 +112,10 @@ impl Problem<'_> {
 impl fmt::Display for Problem<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Sites { state, apps } => {
+                let (noun, verb) = if apps.len() == 1 { ("site", "is") } else { ("sites", "are") };
+                write!(f, "the {noun} {} {verb} {}", alike::few(apps), site_text::describe(*state))
+            }
             Self::Mismatch(mismatch, _) => mismatch.fmt(f),
             Self::MayNotAct(reason) => {
                 f.write_str("this node makes no changes: ")?;
@@ -112,6 +126,14 @@ impl fmt::Display for Problem<'_> {
             Self::UdpBlocked { node, port } => {
                 write!(f, "UDP port {port} to or from {node} is blocked (see `picored ping`)")
             }
+            Self::PacketLoss { node, only_peer } => {
+                f.write_str(&event_text::packet_loss(node, only_peer.as_deref()))
+            }
+            Self::StatesUnknown { node, port } => write!(
+                f,
+                "this node cannot learn the states of the apps on {node}, so it would miss their failure; open TCP \
+                 port {port} between the servers (see `picored ping`)"
+            ),
             Self::NotJoined(entries) => not_joined(f, entries),
             Self::Safety { app, reason } => {
                 write!(f, "{app}: ")?;

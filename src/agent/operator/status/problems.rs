@@ -13,10 +13,11 @@ use crate::agent::outputs::fingerprint;
 use crate::check::AppState;
 use crate::control;
 use crate::delivery::{AppDecision, Door, Phase, Waiting};
-use crate::membership::State;
+use crate::membership::{Knowledge, Member, PacketLoss, State};
 use crate::safety::Reason;
 use crate::safety::addresses::has_instance;
 use crate::safety::outside::Reports;
+use crate::safety::site::SiteState;
 use crate::tags::Name;
 use crate::text::alike;
 use crate::view::Instance;
@@ -51,8 +52,40 @@ impl<'a> View<'a> {
         problems
             .extend(fingerprint::differences(self.membership.members()).into_iter().map(Problem::Differs));
         self.unknown_names(&mut problems);
+        self.of_sites(&mut problems);
         let worded = problems.iter().map(|problem| (problem.severity(), self.explain(problem))).collect();
         summarize(status, worded);
+    }
+
+    /// What visitors notice comes first. For a degraded site, the problem of its server usually says more.
+    fn of_sites(&self, problems: &mut Vec<Problem<'a>>) {
+        for state in [SiteState::Overloaded, SiteState::Down] {
+            if let Some(problem) = self.sites_in(state) {
+                problems.insert(0, problem);
+            }
+        }
+        if problems.is_empty() {
+            problems.extend(self.sites_in(SiteState::Degraded));
+        }
+    }
+
+    fn sites_in(&self, state: SiteState) -> Option<Problem<'a>> {
+        let apps = self.decisions.iter().filter(|app| app.site == state);
+        let apps: Vec<String> = apps.map(|app| app.name.to_string()).collect();
+        if apps.is_empty() { None } else { Some(Problem::Sites { state, apps }) }
+    }
+
+    fn of_network(&self, member: &'a Member, problems: &mut Vec<Problem<'a>>) {
+        let (node, port) = (&*member.name, member.addr.port());
+        if let PacketLoss::Heavy { only_peer } = self.packet_loss(member) {
+            problems.push(Problem::PacketLoss { node, only_peer });
+        }
+        if member.link.is_udp_blocked() {
+            problems.push(Problem::UdpBlocked { node, port });
+        }
+        if member.heard && member.knowledge() == Knowledge::Partial {
+            problems.push(Problem::StatesUnknown { node, port });
+        }
     }
 
     fn of_cluster(&'a self, problems: &mut Vec<Problem<'a>>) {
@@ -60,8 +93,8 @@ impl<'a> View<'a> {
         for member in self.membership.members().filter(|member| member.state == State::Dead) {
             problems.push(Problem::Failed { node: &member.name, age: self.now.since(member.since) });
         }
-        for member in self.membership.members().filter(|it| it.udp_blocked && it.state.is_running()) {
-            problems.push(Problem::UdpBlocked { node: &member.name, port: member.addr.port() });
+        for member in self.membership.members().filter(|member| member.state.is_running()) {
+            self.of_network(member, problems);
         }
         if self.rules.is_past_settle() && !self.membership.is_joined() {
             // The mismatch reports the servers that answer but cannot be joined.
@@ -140,12 +173,8 @@ impl<'a> View<'a> {
             } else if let Some(text) = unreachable_text(&self.identity.node, own, &reports, instance) {
                 problems.push(Problem::Logged(format!("{app}: {text}")));
             }
-        }
-        // A server with several addresses is held once for each.
-        let mut last = None;
-        for (_, reason) in overall.held.iter().filter(|(_, reason)| matches!(reason, Reason::Flaps { .. })) {
-            if last.replace(reason) != Some(reason) {
-                problems.push(Problem::Safety { app, reason: reason.clone() });
+            if let Some(reason @ Reason::Flaps { .. }) = self.hold(decision, instance) {
+                problems.push(Problem::Safety { app, reason });
             }
         }
     }

@@ -34,7 +34,7 @@ impl View<'_> {
             incarnation: member.incarnation,
             apps: apps.collect(),
             version: member.tags().get(Name::Version).map(str::to_owned),
-            udp_blocked: member.udp_blocked && member.state.is_running(),
+            udp_blocked: member.link.is_udp_blocked() && member.state.is_running(),
             maint: maint_elsewhere(&self.membership, &member.name),
             is_self: member.name == self.identity.node,
             tags: member.tags().all().map(|(name, value)| (name.into(), value.into())).collect(),
@@ -102,13 +102,16 @@ impl View<'_> {
             member: instance.member.into(),
             state: instance.app.into(),
             forced: instance.forced,
+            strain: instance.strain.map(Into::into),
             withdrawn_by: instance.withdrawn_by.as_deref().map(str::to_owned),
             addrs: instance.addrs.iter().map(ToString::to_string).collect(),
             published: decision.overall.desires(&instance.node),
+            held_out: self.hold(decision, instance).is_some(),
         });
         let checks = own.app.checks().filter(|_| verbose);
         control::App {
             name: decision.name.to_string(),
+            site: decision.site.into(),
             state: if has_instance { own.app.state().into() } else { control::NOT_SERVED },
             forced: own.app.is_forced(),
             forced_for_secs: own.app.forced_until().map(|until| until.since(self.now).as_secs()),

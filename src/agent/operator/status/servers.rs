@@ -1,12 +1,12 @@
 //! The rows of `status` about each server: is it alive, is its app up, is it published, and can it take over.
 
 use super::view::View;
-use crate::check::AppState;
+use crate::check::{AppState, Strain};
 use crate::control;
 use crate::delivery::inputs::tag::{self, Availability, Tag};
 use crate::delivery::inputs::world::why_failed;
 use crate::delivery::{AppDecision, Config};
-use crate::membership::Member;
+use crate::membership::{Member, PacketLoss};
 use crate::safety::addresses::has_instance;
 use crate::tags::{Name, to_text};
 use crate::view::Fault;
@@ -27,6 +27,7 @@ impl<'a> View<'a> {
             takes_over: shared().next().map(|_| obstacle.is_none()),
             is_retested: shared().all(|(config, _)| config.retest.is_some()),
             obstacle,
+            packet_loss: matches!(self.packet_loss(member), PacketLoss::Heavy { .. }),
         }
     }
 
@@ -37,6 +38,9 @@ impl<'a> View<'a> {
             _ if !member.state.is_running() => "unknown",
             (AppState::Up, Some(Fault::Silent)) => "silent",
             (AppState::Up, Some(Fault::Unreachable)) => "unreachable",
+            (AppState::Up, _) if self.hold(app, instance).is_some() => "up but held out",
+            (AppState::Up, _) if instance.strain == Some(Strain::Kept) => "kept",
+            (AppState::Down, _) if instance.strain == Some(Strain::Flaky) => "flaky",
             (AppState::Maint, _) => "in maintenance",
             (state, _) => state.as_str(),
         };

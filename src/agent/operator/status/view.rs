@@ -7,11 +7,15 @@ use core::ops::Deref;
 use super::problem::Mismatch;
 use crate::agent::Agent;
 use crate::agent::logging::throttle::{Kind, LogThrottle};
+use crate::agent::outputs::hints::{announced_hold, announced_loss};
 use crate::collections::sorted_set;
-use crate::delivery::{HandlerStatus, Phase};
-use crate::membership::{JoinEntry, Membership, State};
+use crate::delivery::{AppDecision, HandlerStatus, Phase};
+use crate::membership::{JoinEntry, Member, Membership, PacketLoss, State};
+use crate::safety::Reason;
+use crate::safety::addresses::has_instance;
 use crate::tags::{Name, to_text};
 use crate::time::Instant;
+use crate::view::Instance;
 use crate::wire;
 
 pub struct View<'a> {
@@ -51,6 +55,31 @@ impl<'a> View<'a> {
         match job.phase {
             Phase::Stuck => Some("a run is stuck and cannot be killed".into()),
             _ => job.waiting.map(|waiting| self.explain(waiting)),
+        }
+    }
+
+    /// Why a server that has returned is not published yet, by this node's rules or else by the runner's.
+    pub fn hold(&self, app: &AppDecision, instance: &Instance) -> Option<Reason> {
+        if let Some((_, reason)) = app.overall.held.iter().find(|(address, _)| address.node == instance.node)
+        {
+            return matches!(reason, Reason::JustBack { .. } | Reason::Flaps { .. }).then(|| reason.clone());
+        }
+
+        let published =
+            self.apps.iter().find(|own| *own.name() == *app.name)?.shared_record(&self.delivery)?;
+        if has_instance(published.addresses(), instance) || !app.overall.desires(&instance.node) {
+            return None;
+        }
+        announced_hold(&self.membership, &instance.node)
+    }
+
+    pub fn packet_loss(&self, member: &Member) -> PacketLoss {
+        if member.name == self.identity.node {
+            self.membership.packet_loss().clone()
+        } else if member.state.is_running() {
+            announced_loss(member)
+        } else {
+            PacketLoss::Unknown
         }
     }
 

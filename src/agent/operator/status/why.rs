@@ -7,7 +7,7 @@ use crate::agent::decisions::sets::app_input;
 use crate::agent::inputs::observer::{unreachable_text, unreached};
 use crate::agent::logging::event_text::SILENT;
 use crate::agent::operator::rolling::turn_ends;
-use crate::check::AppState;
+use crate::check::{AppState, Strain};
 use crate::control::{Block, Flag, Why, WhyAddress, WhyApp, WhyJob, reply_within_limit};
 use crate::delivery::inputs::tag;
 use crate::delivery::{AppDecision, Config, Door, HandlerStatus, Job, Place, Record, Verified};
@@ -49,6 +49,7 @@ impl View<'_> {
         let jobs = self.handlers.iter().filter(|job| job.app == Some(&decision.name));
         WhyApp {
             name: decision.name.to_string(),
+            site: decision.site.into(),
             guard: decision.overall.guard.as_ref().map(|guard| self.explain(guard)),
             addresses: self.why_addresses(own, decision),
             not_served: !own.app.has_instance(),
@@ -103,8 +104,9 @@ impl View<'_> {
     fn why_address(&self, own: &OwnApp, app: &AppDecision, reports: &Reports, entry: &Address) -> WhyAddress {
         let publish = app.overall.desired.as_deref().map(|set| contains(set, entry.addr));
         let mut flags = Vec::new();
+        let instance = app.instance(&entry.node);
         // The text is the state, followed by remarks.
-        let (state, mut remarks) = match app.instance(&entry.node) {
+        let (state, mut remarks) = match instance {
             None if entry.node.is_empty() => ("a fallback address of `all_down`".into(), String::new()),
             None => (format!("{} no longer has this app", entry.node), String::new()),
             Some(instance) => {
@@ -126,7 +128,13 @@ impl View<'_> {
         let late = by_handler.iter().filter(|(_, shown)| publish.is_some() && *shown != publish);
         let late: Vec<&str> = late.map(|(name, _)| *name).collect();
         if !late.is_empty() {
-            remarks += &format!("; not yet applied by {}", late.join(", "));
+            let hold = instance.and_then(|instance| self.hold(app, instance));
+            remarks += &match hold {
+                Some(reason) if publish == Some(true) => {
+                    format!("; held out by the runner, because {reason}")
+                }
+                _ => format!("; not yet applied by {}", late.join(", ")),
+            };
             flags.push(Flag::Pending);
         }
         flags.retain(|flag| *flag != Flag::Well || remarks.is_empty());
@@ -135,6 +143,7 @@ impl View<'_> {
             node: entry.node.to_string(),
             publish,
             shown: same(by_handler.iter().map(|(_, shown)| *shown)),
+            strain: instance.and_then(|instance| instance.strain).map(Into::into),
             flags: flags.into_iter().map(Into::into).collect(),
             why: state + &remarks,
         }
@@ -214,6 +223,9 @@ impl View<'_> {
             AppState::Down if is_own => format!("down: {}", own.app.summary(self.now)),
             AppState::Down => format!("down: {}", visible(cause().as_deref().unwrap_or("its checks fail"))),
         };
+        let app = app + &strain_text(instance, cause().as_deref());
+        let is_well =
+            instance.app == AppState::Up && !instance.forced && instance.strain != Some(Strain::Kept);
         match instance.member {
             _ if instance.is_silent() => (format!("silent: {SILENT}"), Some(Flag::Unreachable)),
             State::Dead => {
@@ -222,7 +234,7 @@ impl View<'_> {
                 (format!("failed {age} ago, last known state: {app}{probe}"), flag)
             }
             State::Suspect => (format!("{app}, suspected"), None),
-            _ => (app, (instance.app == AppState::Up && !instance.forced).then_some(Flag::Well)),
+            _ => (app, is_well.then_some(Flag::Well)),
         }
     }
 
@@ -239,6 +251,20 @@ impl View<'_> {
             said: job.words(),
             records: self.membership.members().filter_map(record).collect(),
         }
+    }
+}
+
+/// Follows the state of an instance that fails some of its checks.
+fn strain_text(instance: &Instance, cause: Option<&str>) -> String {
+    match (instance.app, instance.strain) {
+        _ if instance.forced || !instance.member.is_running() => String::new(),
+        (AppState::Up, Some(Strain::Suspected)) => ", but some checks have failed lately".into(),
+        (AppState::Up, Some(Strain::Kept)) => {
+            let cause = visible(cause.unwrap_or("fails some of its checks"));
+            format!(", kept because the site is overloaded ({cause})")
+        }
+        (AppState::Down, Some(Strain::Flaky)) => "; it returns after 5 min without a failure".into(),
+        _ => String::new(),
     }
 }
 
@@ -293,6 +319,7 @@ mod tests {
             node: "n".repeat(128),
             publish: Some(true),
             shown: Some(n != 3_000),
+            strain: None,
             flags: vec![Flag::Pending.into()],
             why: "y".repeat(300),
         };

@@ -230,7 +230,10 @@ fn large(servers: usize, sites: usize, sick: usize, state: &str) -> Status {
         |site| Handler { name: format!("dns-{site}"), phase: Word::other("idle"), ..Handler::default() };
     Status {
         servers: (1..=servers).map(server).collect(),
-        apps: sites.iter().map(|site| App { name: site.clone(), ..App::default() }).collect(),
+        apps: sites
+            .iter()
+            .map(|site| App { name: site.clone(), site: Word::other("well"), ..App::default() })
+            .collect(),
         handlers: sites.iter().map(handler).collect(),
         problems: sites[..sick].iter().map(|site| format!("{site} is down at n{servers}")).collect(),
         witness: Some("2 of 2".into()),
@@ -255,7 +258,7 @@ fn one_screen(reply: &Status, parts: &[&str]) {
 fn many_sites_are_counted_and_what_is_wrong_is_named() {
     one_screen(
         &large(3, 20, 0, ""),
-        &["n1: alive; 20 up; 20 published (likewise n2, n3)", "handlers 20 idle"],
+        &["n1: alive; 20 up; 20 published (likewise n2, n3)", "sites 20 well", "handlers 20 idle"],
     );
     one_screen(
         &large(3, 64, 1, "down: HTTP 502"),
@@ -304,4 +307,38 @@ fn members_count_many_apps() {
     let text =
         members(&Members { members: vec![Member { apps: (0..64).map(app).collect(), ..Member::default() }] });
     assert!(text.lines().count() == 2 && text.contains("63 up, shop-bb up!"), "{text}");
+}
+
+#[test]
+fn four_healthy_sites_take_at_most_15_lines_on_any_number_of_servers() {
+    for servers in [2, 3, 8, 100] {
+        let text = status(&large(servers, 4, 0, ""), false, false);
+
+        fits(&text);
+        assert!(text.lines().count() <= 15, "{text}");
+        assert_eq!(text.lines().filter(|line| line.starts_with("shop-") && line.contains("well")).count(), 4);
+    }
+}
+
+#[test]
+fn a_healthy_status_still_names_the_exceptions() {
+    let mut reply = large(3, 2, 0, "");
+    reply.servers[2].published.clear();
+    reply.servers[1].takes_over = Some(false);
+    reply.apps[0].instances = vec![Instance { node: "n3".into(), held_out: true, ..Instance::default() }];
+    reply.apps[1].summary = "passed with http 429 (rate limit)".into();
+
+    one_screen(&reply, &["n1, n2; held out: n3", "n2 cannot take over", "shop-ab passed with http 429"]);
+}
+
+#[test]
+fn only_the_verbose_status_shows_a_suspicion() {
+    let mut reply = full();
+    reply.apps[0].instances[0].strain = Some(Word::other("suspected"));
+    reply.apps[0].instances[0].addrs.clear();
+
+    assert_eq!(
+        [false, true].map(|verbose| status(&reply, verbose, false).contains("(suspected)")),
+        [false, true]
+    );
 }

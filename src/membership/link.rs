@@ -1,0 +1,126 @@
+//! What the probes show about the path to one member: whether it loses packets, and whether UDP is blocked.
+//!
+//! A *gap* is a run of direct pings without an ack. An outage leaves one gap, and packet loss leaves many short ones.
+
+/// A gap of this many probes is an outage. At 30 % packet loss in both directions, one gap in a hundred is as long.
+const OUTAGE_FROM: u8 = 8;
+/// An outage counts as this many lost pings. So does the open gap at most, because it may become one.
+const OUTAGE_PINGS: u8 = 3;
+/// On a link that has had gaps lately, UDP counts as blocked only after this many probes.
+const BLOCKED_DESPITE_LOSS_FROM: u8 = 24;
+/// The acks after which UDP counts as working again.
+const RESTORED_FROM: u8 = 4;
+/// The number of probes that "lately" stands for.
+const LATELY: u32 = 20;
+
+/// How a probe ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reply {
+    Direct,
+    /// Only a relay or TCP reached the member. So it was running, and the network has dropped a packet.
+    Detour,
+    Nothing,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Link {
+    /// One bit for each probe without a direct ack; the lowest is the latest. The open gap is left out.
+    lost: u64,
+    /// Those of them that were answered by a detour.
+    detours: u64,
+    /// The length of the open gap, and its detours.
+    gap: u8,
+    gap_detours: u8,
+    acks_since_outage: u8,
+    is_udp_blocked: bool,
+}
+
+/// The losses among a number of probes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Losses {
+    pub pings: u32,
+    pub detours: u32,
+    pub gaps: u32,
+}
+
+impl Link {
+    /// Returns whether a ping was lost, other than in an outage.
+    pub(super) fn handle_reply(&mut self, reply: Reply) -> bool {
+        if reply != Reply::Direct {
+            self.extend_gap(reply);
+            return self.gap < OUTAGE_FROM;
+        }
+
+        self.acks_since_outage = self.acks_since_outage.saturating_add(1);
+        if self.acks_since_outage >= RESTORED_FROM {
+            self.is_udp_blocked = false;
+        }
+        self.close_gap();
+        false
+    }
+
+    /// The member had failed or left, so its firewall may have changed.
+    pub(super) fn handle_return(&mut self) {
+        self.is_udp_blocked = false;
+        self.gap_detours = 0;
+    }
+
+    pub(super) fn forget_losses(&mut self) {
+        self.lost = 0;
+        self.detours = 0;
+    }
+
+    /// The member is reachable by TCP or through relays, but direct UDP pings go unanswered.
+    pub fn is_udp_blocked(&self) -> bool {
+        self.is_udp_blocked
+    }
+
+    /// Whether packet loss is the likely cause of one more unanswered ping.
+    pub fn is_lossy(&self) -> bool {
+        self.losses(LATELY).gaps >= 3 && self.gap < OUTAGE_FROM
+    }
+
+    /// The losses among the latest `probes`, which must be fewer than 64.
+    pub(super) fn losses(&self, probes: u32) -> Losses {
+        let open = self.gap.min(OUTAGE_PINGS);
+        let lost = append(self.lost, open, open) & ones(probes);
+        let gap_starts = lost & !(lost >> 1);
+
+        Losses {
+            pings: lost.count_ones(),
+            detours: (lost & append(self.detours, open, self.gap_detours)).count_ones(),
+            gaps: gap_starts.count_ones(),
+        }
+    }
+
+    fn extend_gap(&mut self, reply: Reply) {
+        self.gap = self.gap.saturating_add(1);
+        if self.gap >= OUTAGE_FROM {
+            self.acks_since_outage = 0;
+        }
+        if reply == Reply::Detour {
+            self.gap_detours = self.gap_detours.saturating_add(1);
+        }
+
+        let needed = if self.lost & ones(LATELY) == 0 { OUTAGE_FROM } else { BLOCKED_DESPITE_LOSS_FROM };
+        self.is_udp_blocked |= self.gap_detours >= needed;
+    }
+
+    /// Records the open gap, if any, and the ack that ends it.
+    fn close_gap(&mut self) {
+        let pings = if self.gap < OUTAGE_FROM { self.gap } else { OUTAGE_PINGS };
+        self.lost = append(self.lost, pings, pings) << 1;
+        self.detours = append(self.detours, pings, self.gap_detours) << 1;
+        self.gap = 0;
+        self.gap_detours = 0;
+    }
+}
+
+/// Appends `count` bits, of which up to `set` are ones.
+fn append(bits: u64, count: u8, set: u8) -> u64 {
+    (bits << count) | ones(set.min(count).into())
+}
+
+fn ones(count: u32) -> u64 {
+    (1 << count) - 1
+}

@@ -1,0 +1,136 @@
+//! Finds heavy packet loss at this server in the results of its probes. It sends nothing, and removes nobody.
+//!
+//! A lossy link does not show which end is at fault. So each node judges only itself, by whether most of its links are
+//! lossy, and announces that in the tag `t.loss`. The others then leave their links to it out of their own judgement.
+
+use std::rc::Rc;
+
+use super::link::{Losses, Reply};
+use super::{Event, Member, Membership};
+use crate::tags::Name;
+
+/// The number of probes that are judged, over all links. More than a quarter of them must be lost. A ping needs two
+/// packets, so that is 13 % packet loss. At 2 %, it happens by chance about once in a year.
+const PROBES: u32 = 40;
+/// In a larger cluster, each link still needs room for several gaps.
+const PROBES_PER_LINK_MIN: u32 = 12;
+/// Fewer gaps may be short outages.
+const GAPS_MIN: u32 = 5;
+/// A member that keeps stalling or restarting leaves gaps too, but no detour reaches it then.
+const DETOURS_MIN: u32 = 4;
+/// The alarm ends after this many probe rounds without a loss.
+const CALM_ROUNDS: u32 = 100;
+/// Each lost ping takes back this many of them. So the alarm lasts while more than about 3 % of packets are lost.
+const ROUNDS_PER_LOSS: u32 = 20;
+
+/// The packet loss at this server.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum PacketLoss {
+    /// The process has not run for long enough.
+    #[default]
+    Unknown,
+    Low,
+    /// With `only_peer` there was just one link to judge, so that member may be at fault instead.
+    Heavy {
+        only_peer: Option<Rc<str>>,
+    },
+}
+
+#[derive(Default)]
+pub(super) struct LossDetector {
+    verdict: PacketLoss,
+    calm_rounds: u32,
+}
+
+impl LossDetector {
+    fn is_heavy(&self) -> bool {
+        matches!(self.verdict, PacketLoss::Heavy { .. })
+    }
+}
+
+impl Membership {
+    pub fn packet_loss(&self) -> &PacketLoss {
+        &self.loss.verdict
+    }
+
+    /// Records how a probe of `node` ended, and reports a lasting change once.
+    pub(super) fn note_reply(&mut self, node: &str, reply: Reply) {
+        let Some(member) = self.table.get_mut(node) else { return };
+        let was_blocked = member.link.is_udp_blocked();
+        let is_lost = member.link.handle_reply(reply);
+
+        if member.link.is_udp_blocked() != was_blocked {
+            let (node, addr) = (member.name.clone(), member.addr);
+            let event =
+                if was_blocked { Event::UdpRestored { node } } else { Event::UdpBlocked { node, addr } };
+            self.events.push_back(event);
+        }
+        if is_lost {
+            self.note_lost_ping(node);
+        }
+    }
+
+    /// A probe round begins.
+    pub(super) fn count_calm_round(&mut self) {
+        if self.loss.verdict == PacketLoss::Low {
+            return;
+        }
+        self.loss.calm_rounds += 1;
+        if self.loss.calm_rounds < CALM_ROUNDS {
+            return;
+        }
+
+        if self.loss.is_heavy() {
+            // In a large cluster, the links would remember the losses for longer than the alarm lasts.
+            for member in self.table.members_mut() {
+                member.link.forget_losses();
+            }
+            self.events.push_back(Event::PacketLossOver);
+        }
+        self.loss.verdict = PacketLoss::Low;
+    }
+
+    fn note_lost_ping(&mut self, node: &str) {
+        let peers: Vec<&Member> = self.running_peers().filter(|peer| has_no_known_fault(peer)).collect();
+        // If all peers have the alarm too, their losses must keep this one open.
+        if !peers.is_empty() && !peers.iter().any(|peer| *peer.name == *node) {
+            return;
+        }
+
+        if self.loss.is_heavy() || !is_loss_heavy(&peers) {
+            self.loss.calm_rounds = self.loss.calm_rounds.saturating_sub(ROUNDS_PER_LOSS);
+            return;
+        }
+
+        let only_peer = if let [peer] = peers[..] { Some(peer.name.clone()) } else { None };
+        self.events
+            .push_back(Event::PacketLoss { node: self.config.node.clone(), only_peer: only_peer.clone() });
+        self.loss = LossDetector { verdict: PacketLoss::Heavy { only_peer }, calm_rounds: 0 };
+    }
+}
+
+fn has_no_known_fault(peer: &Member) -> bool {
+    !peer.link.is_udp_blocked() && !peer.tags().has(Name::PacketLoss)
+}
+
+fn is_loss_heavy(peers: &[&Member]) -> bool {
+    let links = peers.len() as u32;
+    let probes_per_link = PROBES.div_ceil(links.max(1)).max(PROBES_PER_LINK_MIN);
+
+    let mut total = Losses::default();
+    let mut lossy_links = 0;
+    for peer in peers {
+        let losses = peer.link.losses(probes_per_link);
+        total.pings += losses.pings;
+        total.detours += losses.detours;
+        total.gaps += losses.gaps;
+        if losses.gaps >= 2 && losses.pings >= probes_per_link.div_ceil(5) {
+            lossy_links += 1;
+        }
+    }
+
+    lossy_links > links / 2
+        && total.pings > links * probes_per_link / 4
+        && total.gaps >= GAPS_MIN
+        && total.detours >= DETOURS_MIN
+}
