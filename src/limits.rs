@@ -170,8 +170,10 @@ pub const STATE_FILE_MAX: usize = 4 << 20;
 
 /// The rows of the history of uptime: six apps on the most servers, and some that are gone.
 pub const HISTORY_ROWS_MAX: usize = 8 * NODES_MAX;
-/// The spans of one row, enough for twenty outages. Older ones are summed up.
+/// The spans of one row, enough for about twenty outages of its app. Older ones are summed up.
 pub const HISTORY_SPANS_MAX: usize = 64;
+/// The changes of DNS that it remembers from the time that is summed up.
+pub const HISTORY_DNS_CHANGES_MAX: usize = 4;
 /// Its sums: 91 days and 26 hours.
 pub const HISTORY_SUMS_MAX: usize = 117;
 /// The rows for a peer in one round, in bytes. They pass through both daemons.

@@ -141,7 +141,7 @@ pub struct Agent {
     transitions: Transitions,
     shutdown: Shutdown,
     store: state::Store,
-    history: history::Keeper,
+    history: history::HistoryState,
 
     actions: VecDeque<Action>,
     events: RecentEvents,
@@ -231,7 +231,7 @@ impl Agent {
             transitions: Transitions::default(),
             shutdown: Shutdown::Not,
             store: state::Store::default(),
-            history: history::Keeper::new(config.status_page, now, unix),
+            history: history::HistoryState::new(config.status_page, now, unix),
             actions: VecDeque::new(),
             events: RecentEvents::default(),
             log_throttle: LogThrottle::default(),
@@ -366,6 +366,7 @@ impl Agent {
             own.app.handle_timeout(now);
         }
         self.drain_checks();
+        self.sample_failures(now);
         self.expire_overrides(now);
         self.dirty |= is_due(self.next_pass());
         self.update_self_check(now);
@@ -467,7 +468,13 @@ impl Agent {
     /// When a pass is due without any input.
     fn next_pass(&self) -> Option<Instant> {
         let watch = self.membership.next_watch_round();
-        earliest([self.delivery.next_deadline(), self.rules.next_deadline(), self.hold_deadline(), watch])
+        earliest([
+            self.delivery.next_deadline(),
+            self.rules.next_deadline(),
+            self.hold_deadline(),
+            watch,
+            self.history.next_pass,
+        ])
     }
 }
 

@@ -172,7 +172,8 @@ impl Driver {
     /// Runs until the agent says that the process ends.
     pub fn run(mut self) -> Ended {
         self.agent.handle_boot(clock::now(), &clock::boot());
-        self.agent.keep_history(clock::now(), &beside(self.state.path(), HISTORY).to_string_lossy());
+        let history_file = beside(self.state.path(), HISTORY);
+        self.agent.keep_history(clock::now(), &history_file.to_string_lossy(), clock::started());
         let mut how = self.run_loop();
         if let Ok(End::Restart(_)) = how {
             self.end_children();

@@ -4,6 +4,8 @@ use std::rc::Rc;
 
 /// Clocks that differ by no more seconds than this agree. It allows for the time that an answer travels.
 pub const TOLERANCE: u64 = 3;
+/// Two servers that follow the same clock can differ by this many seconds.
+pub const SKEW_MAX: u32 = 2 * TOLERANCE as u32;
 /// With this server's own clock, these make a majority against a wrong one.
 pub const PEERS: usize = 2;
 
@@ -33,14 +35,22 @@ impl Clock {
 
     /// Follows the clock that most agree with, or else the one that has been steady for longest.
     pub fn vote(&mut self, own: Reading) {
-        let all = || self.peers.iter().map(|(_, reading)| *reading).chain([own]);
-        let agrees = |reading: Reading, offset: i64| reading.offset.abs_diff(offset) <= TOLERANCE;
-        let rank = |it: &Reading| (all().filter(|other| agrees(*other, it.offset)).count(), -it.steady_since);
-        let best = all().max_by_key(rank).unwrap_or(own);
-        let chosen = if agrees(best, own.offset) { own } else { best };
+        let readings = self.peers.iter().map(|(_, reading)| *reading).chain([own]);
+        let best = readings.clone().max_by_key(|candidate| {
+            let votes = readings.clone().filter(|reading| reading.agrees_with(*candidate)).count();
+            (votes, -candidate.steady_since)
+        });
+        let chosen = best.filter(|best| !best.agrees_with(own)).unwrap_or(own);
+
         // Rounding alone must not move the clock, or the spans would get gaps.
         if chosen.offset.abs_diff(self.offset) > 1 {
             self.offset = chosen.offset;
         }
+    }
+}
+
+impl Reading {
+    fn agrees_with(self, other: Self) -> bool {
+        self.offset.abs_diff(other.offset) <= TOLERANCE
     }
 }

@@ -4,6 +4,7 @@
 
 pub mod archive;
 pub mod clock;
+mod format;
 mod numbers;
 pub mod row;
 pub mod span;
@@ -11,9 +12,6 @@ pub mod span;
 use serde::Serialize;
 
 use crate::encoding::json::objects;
-
-/// A server may correct its own account for this long, because it notices a failure late.
-pub const BACKDATE_MAX: u32 = 180;
 
 objects! {
     /// What the daemon knows and the file does not. It is a child's input, and the reply to the request `history`.
@@ -24,9 +22,20 @@ objects! {
         pub now: u32,
         /// Lines of rows with one span each, oldest first. A later one corrects an earlier one.
         pub spans: String,
-        /// The seconds to add to their times.
+        /// When this process last wrote the file, or else when it started. Version 0.4 does not send it.
+        pub written_at: Option<u32>,
+        /// Set from a boot of the machine until the first write.
+        pub reboot: Option<Reboot>,
+        /// The seconds to add to all times but `now`, which are by the process's clock.
         pub offset: i64,
         pub page: Option<Page>,
+    }
+
+    #[derive(Clone, Debug, PartialEq, Serialize)]
+    pub struct Reboot {
+        pub node: String,
+        /// When the machine was probably able to serve again.
+        pub back_at: u32,
     }
 
     /// The setting `status_page`.
@@ -35,5 +44,11 @@ objects! {
         pub folder: String,
         pub names_apps: bool,
         pub names_servers: bool,
+    }
+}
+
+impl Pending {
+    fn cluster_time(&self, process_time: u32) -> u32 {
+        i64::from(process_time).saturating_add(self.offset).try_into().unwrap_or(0)
     }
 }

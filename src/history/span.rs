@@ -1,80 +1,69 @@
-//! What a server has seen of one app on one server for some time, and what that has cost the visitors.
+//! What a node has observed of one app on one server, or of a whole site, for some time.
 
 use crate::encoding::names::names;
 
-/// A longer TTL counts as this. Resolvers cap it too (RFC 8767, 4).
-const TTL_MAX: u32 = 7 * 86_400;
+/// [`Observation::failed_permille`] if every request fails.
+pub const ALL_FAILED: u16 = 1000;
+/// See [`rounded_count`].
+const EXACT_COUNT_MAX: u16 = 8;
 
 /// Times are seconds since 1970. `to` is not included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     pub from: u32,
     pub to: u32,
-    pub account: Account,
+    pub observation: Observation,
 }
 
-/// Of two accounts of the same second, the greater one counts. That is the whole merge rule.
+/// Of two observations of the same second, the greater one counts. So the order of the fields is the merge rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Account {
-    pub standing: Standing,
+pub struct Observation {
+    pub authority: Authority,
     pub state: State,
-    /// How many servers share the visitors, if this one is published. Otherwise 0.
-    pub published: u16,
-    /// The TTL of its address while it is published.
+    /// The share of requests that failed while the server still answered others. Only its own node measures that.
+    pub failed_permille: u16,
+    /// The number of published servers if this is one of them, and otherwise 0. It is `None` if that was not recorded.
+    ///
+    /// In a site's row it is 1 while the visitors are sent to none of its servers.
+    pub published: Option<u16>,
+    /// The TTL of the server's address. It is looked up only if the server is published and not healthy.
     pub ttl: u32,
 }
 
 names! {
-    /// How far the server that gives an account can be believed. The file has the variants' positions.
+    /// How reliable an observation is.
     #[derive(PartialOrd, Ord)]
-    pub enum Standing {
-        /// It may be the one that is cut off.
+    pub enum Authority {
+        /// No node was running. It was concluded after a reboot.
+        Inferred = "inferred",
+        /// The node had no majority, so it may have been cut off.
         Alone = "alone",
-        /// It speaks of itself, and may act without a majority.
+        /// The node had no majority, but reached its witnesses and reports on its own server.
         Witnessed = "witnessed",
         Majority = "majority",
     }
 }
 
 names! {
-    /// A later variant overrules an earlier one. The file has their positions.
+    /// A later variant overrules an earlier one.
     #[derive(PartialOrd, Ord)]
     pub enum State {
         Up = "up",
         Left = "left",
         Maintenance = "maintenance",
-        /// It has failed during maintenance, as in a reboot.
+        /// The server is off during its maintenance, as in a reboot.
         Off = "off",
+        /// Only a site has this state: servers that fail some requests stay published.
+        Overloaded = "overloaded",
         /// Only a site has this state: one of its published servers is down.
         PartlyDown = "partly down",
         Down = "down",
         /// The checks pass again, but `hold_up` still tells the other servers that it is down.
         Recovered = "recovered",
+        /// The server fails some requests. It overrules `Down`, which is all that some peers see.
+        Flaky = "flaky",
         Unreachable = "unreachable",
         Failed = "failed",
-    }
-}
-
-impl State {
-    /// Whether its visitors get errors.
-    pub fn fails(self) -> bool {
-        self >= Self::Off && self != Self::Recovered
-    }
-
-    pub fn is_planned(self) -> bool {
-        matches!(self, Self::Left | Self::Maintenance | Self::Off)
-    }
-}
-
-impl Account {
-    /// Leaves out the share of a server that works. Otherwise one failure would split the spans of all others.
-    pub fn essential(self) -> Self {
-        if self.state.fails() || self.state.is_planned() { self } else { Self { published: 0, ..self } }
-    }
-
-    /// A greater account never weighs less, and any account weighs much more than none.
-    pub(super) fn weight(self) -> u32 {
-        64 + 16 * self.standing as u32 + self.state as u32
     }
 }
 
@@ -85,31 +74,55 @@ impl Span {
 
     /// The part between these times, unless it is empty.
     pub fn within(self, from: u32, to: u32) -> Option<Self> {
-        Some(Self { from: self.from.max(from), to: self.to.min(to), ..self })
-            .filter(|part| part.from < part.to)
+        let part = Self { from: self.from.max(from), to: self.to.min(to), ..self };
+        (part.from < part.to).then_some(part)
     }
 
-    /// The visitors' loss, as the milliseconds for which the whole site would have been down. `last` is the server's
-    /// last published span up to this one. The cached answers have all ages, so they expire evenly over the TTL.
-    pub(super) fn lost_ms(self, last: Option<Self>) -> u32 {
-        let Some(last) = last.filter(|_| self.account.state.fails()) else { return 0 };
-        let ttl = u64::from(last.account.ttl.min(TTL_MAX));
-        let left = |at: u32| (u64::from(last.to) + ttl).saturating_sub(at.into());
-        let ms = match self.account.published {
-            0 => 500 * (left(self.from).pow(2) - left(self.to).pow(2)) / ttl.max(1),
-            _ => 1000 * u64::from(self.secs()),
-        };
-        u32::try_from(ms / u64::from(last.account.published)).unwrap_or(u32::MAX)
+    /// Its length, multiplied by the share of requests that failed.
+    pub(super) fn failed_ms(self) -> u64 {
+        let Observation { state, failed_permille, .. } = self.observation;
+        let permille = if state.fails() { ALL_FAILED } else { failed_permille };
+        u64::from(self.secs()) * u64::from(permille)
+    }
+}
+
+impl Observation {
+    pub const fn new(authority: Authority, state: State) -> Self {
+        Self { authority, state, failed_permille: 0, published: None, ttl: 0 }
     }
 
-    pub(super) fn numbers(self) -> [u32; 6] {
-        let Account { standing, state, published, ttl } = self.account;
-        [self.from, self.to, standing as u32, state as u32, published.into(), ttl]
+    pub fn is_published(self) -> bool {
+        self.published > Some(0)
     }
 
-    pub(super) fn of_numbers([from, to, standing, state, published, ttl]: [u32; 6]) -> Option<Self> {
-        let (standing, state) = (*Standing::ALL.get(standing as usize)?, *State::ALL.get(state as usize)?);
-        let account = Account { standing, state, published: published.try_into().ok()?, ttl };
-        (from <= to).then_some(Self { from, to, account })
+    /// Whether the server is in service and answers every request.
+    pub fn is_healthy(self) -> bool {
+        matches!(self.state, State::Up | State::Recovered) && self.failed_permille == 0
     }
+
+    /// Whether the server's address may be removed next, after which the TTL decides what visitors lose.
+    pub fn needs_ttl(self) -> bool {
+        self.is_published() && !self.is_healthy()
+    }
+
+    /// The observation as it is stored: a healthy server has a [`rounded_count`].
+    pub fn rounded(self) -> Self {
+        if self.is_healthy() { Self { published: self.published.map(rounded_count), ..self } } else { self }
+    }
+}
+
+impl State {
+    /// Whether every request fails.
+    pub fn fails(self) -> bool {
+        matches!(self, Self::Off | Self::PartlyDown | Self::Down | Self::Unreachable | Self::Failed)
+    }
+
+    pub fn is_planned(self) -> bool {
+        matches!(self, Self::Left | Self::Maintenance | Self::Off)
+    }
+}
+
+/// Rounds the size of a large pool. Otherwise each failure in it would split the spans of all other servers.
+pub(super) fn rounded_count(servers: u16) -> u16 {
+    if servers <= EXACT_COUNT_MAX { servers } else { servers.checked_next_power_of_two().unwrap_or(servers) }
 }

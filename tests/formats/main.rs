@@ -1,4 +1,5 @@
-//! The formats that other programs and other versions write: gossip packets and state files.
+//! The formats that other programs and other versions write: gossip packets, state files and the history of uptime.
 
+mod history;
 mod state;
 mod wire;

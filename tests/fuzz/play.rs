@@ -150,7 +150,7 @@ impl Play {
             peer_runs: 0,
             has_ended: false,
         };
-        play.agent.keep_history(play.now, "history");
+        play.agent.keep_history(play.now, "history", play.now);
         play.settle();
         play
     }

@@ -9,15 +9,16 @@ use picored::history::archive::History;
 use picored::history::archive::page::{PageData, conceal};
 use picored::history::archive::report::{Figures, Report};
 use picored::history::{Page, Pending};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::disk::Memory;
 use crate::failover::at_rest;
 use crate::faults::{self, Faults};
+use crate::load::Traffic;
 use crate::node::{Health, Input};
 use crate::settings::Settings;
 use crate::world::{Down, World};
-use crate::{first_seed, for_seeds, hours, mins, number_from_environment, readme, say, secs, swarm};
+use crate::{first_seed, for_seeds, hours, mins, number_from_environment, readme, sample, say, secs, swarm};
 
 const TTL: u32 = 60;
 
@@ -68,7 +69,13 @@ impl World {
         Told { outages: outages.collect(), lost_ms, unseen_secs }
     }
 
-    /// Lets the servers exchange their accounts, and returns the one that all tell.
+    /// The node and the state of each line that `picored uptime` lists on the first node.
+    fn incidents(&mut self) -> Vec<String> {
+        let (history, now) = self.history(0);
+        Report::new(&history, now).incidents.iter().map(|it| format!("{}:{}", it.node, it.state)).collect()
+    }
+
+    /// Lets the servers exchange their observations, and returns what all tell.
     fn agreed(&mut self) -> Told {
         self.run_for(mins(2));
         let running: Vec<_> = (0..self.nodes.len()).filter(|&index| self.nodes[index].is_awake()).collect();
@@ -181,12 +188,138 @@ fn the_last_of_three_records_that_the_others_are_dead_and_still_published() {
 fn time_that_nobody_saw_is_unseen() {
     for_seeds(4, |seed| {
         let mut world = cluster(seed, 3);
-        world.names().iter().for_each(|node| world.crash(node, Down::Machine));
+        world.names().iter().for_each(|node| world.crash(node, Down::Process));
         world.run_for(hours(1));
         world.start_all();
         let told = world.agreed();
         assert!((3600..3600 + 630).contains(&told.unseen_secs) && told.outages.is_empty(), "{told:?}");
     });
+}
+
+#[test]
+fn a_power_cut_of_all_machines_is_one_outage_of_the_site() {
+    for_seeds(4, |seed| {
+        for (nodes, returning) in [(1, 1), (2, 2), (3, 3), (3, 2)] {
+            let mut world = cluster(seed, nodes);
+            let last_write = world.nodes.iter().map(|node| node.disk.history.until).max().expect("a node");
+            world.names().iter().for_each(|node| world.crash(node, Down::Machine));
+            world.run_for(hours(1));
+            let off = world.nodes[0].date(world.now).as_secs() - u64::from(last_write);
+            world.names()[..returning].iter().for_each(|node| world.start(node));
+            world.run_for(mins(5));
+
+            let told = world.agreed();
+            if returning == nodes {
+                assert_eq!((told.lost_ms / 1000, world.incidents()), (off, vec![":down".into()]), "{told:?}");
+            } else {
+                assert!((off..off + 60).contains(&(told.lost_ms / 1000)), "{off} s: {told:?}");
+            }
+        }
+    });
+}
+
+#[test]
+fn one_reboot_while_picored_ran_nowhere_is_no_outage_of_the_site() {
+    let mut world = cluster(first_seed(), 2);
+    world.crash("n1", Down::Machine);
+    world.crash("n2", Down::Process);
+    world.run_for(hours(1));
+    world.start_all_within(Duration::ZERO);
+
+    assert_eq!(world.agreed().lost_ms, 0);
+    assert_eq!(world.incidents(), ["n1:failed"]);
+}
+
+#[test]
+fn a_server_that_does_not_return_from_maintenance_has_failed() {
+    for_seeds(4, |seed| {
+        for nodes in [2, 3] {
+            let mut world = cluster(seed, nodes);
+            world.maint("n2", "n2", "web", true);
+            world.command(1, &json!({ "cmd": "maint", "to": "on", "app": "web", "for_secs": 600 }));
+            world.run_for(mins(2));
+            world.crash("n2", Down::Machine);
+            world.run_for(mins(5));
+            world.agreed().has(&[]);
+
+            world.run_for(mins(31));
+            world.start("n2");
+            world.agreed().has(&[("n2", "failed", mins(30))]);
+        }
+    });
+}
+
+#[test]
+fn a_fault_on_all_servers_costs_as_long_as_it_lasts() {
+    for_seeds(8, |seed| {
+        let mut world = cluster(seed, 3);
+        world.run_for(mins(1));
+        for node in world.names() {
+            world.set_health(&node, "web", Health::Down);
+            world.run_for(secs(12));
+        }
+        world.run_for(secs(10));
+        let before = world.told(0).lost_ms;
+        world.run_for(secs(60));
+
+        let lost = world.told(0).lost_ms - before;
+        assert!(lost.abs_diff(60_000) <= 2_000, "{lost} ms in a minute");
+        assert_eq!(world.incidents(), [":down"]);
+    });
+}
+
+/// Checks are samples, so this compares the sums of several histories, as a server without a fault tells them.
+fn assert_loss_is_that_of_the_clients(name: &str, seeds: u64, load: f64, failure_shares: &[f64]) {
+    let mut lost = 0.0;
+    let mut told = 0.0;
+
+    for seed in sample(seeds) {
+        let mut world = cluster(seed, failure_shares.len());
+        let mut traffic = Traffic::new(&world, secs(TTL.into()), secs([1, 8][seed as usize % 2]));
+        for (node, &share) in world.nodes.iter_mut().zip(failure_shares) {
+            node.failure_share = share;
+        }
+        traffic.run(&mut world, load, mins(10));
+
+        world.nodes.iter_mut().for_each(|node| node.failure_share = 0.0);
+        traffic.run(&mut world, 0.3, mins(2));
+        lost += traffic.lost_percent() / 100.0 * (600.0 + 120.0 * 0.3 / load);
+        told += world.told(0).lost_ms as f64 / 1000.0;
+    }
+
+    say(&format!("sim history, {name}: clients lost {lost:.0} s, and the servers tell {told:.0} s"));
+    assert!((0.75..1.25).contains(&(told / lost)), "{name}: {told} s instead of {lost} s");
+}
+
+#[test]
+fn a_flaky_server_counts_by_its_share() {
+    assert_loss_is_that_of_the_clients("one of two fails 30 %", 24, 0.3, &[0.0, 0.3]);
+    assert_loss_is_that_of_the_clients("one of three fails 70 %", 12, 0.3, &[0.0, 0.7, 0.0]);
+}
+
+#[test]
+fn an_overloaded_site_counts_by_its_share() {
+    assert_loss_is_that_of_the_clients("all fail 20 %", 4, 0.3, &[0.2; 3]);
+    assert_loss_is_that_of_the_clients("a rush of 130 %", 8, 1.3, &[0.0; 3]);
+}
+
+#[test]
+fn hours_of_overload_are_one_incident_and_need_few_writes() {
+    let mut world = cluster(first_seed(), 2);
+    world.nodes.iter_mut().for_each(|node| node.failure_share = 0.3);
+    world.run_for(hours(2));
+    world.nodes[0].disk.history_writes = 0;
+    world.run_for(hours(6));
+
+    assert_eq!(world.page_states(0)[0], "overloaded");
+    assert!(world.nodes[0].disk.history_writes <= 6 * 6 + 1, "{}", world.nodes[0].disk.history_writes);
+    assert!(world.nodes[0].disk.history.to_string().len() < 2 * 6_000);
+
+    world.nodes.iter_mut().for_each(|node| node.failure_share = 0.0);
+    world.run_for(mins(10));
+    let share = world.agreed().lost_ms as f64 / hours(8).as_millis() as f64;
+    assert!((0.28..0.32).contains(&share), "{share}");
+    assert_eq!(world.incidents()[0], ":overloaded");
 }
 
 #[test]
@@ -230,7 +363,7 @@ fn servers_that_publish_only_themselves_have_no_figure_for_the_site() {
 
 /// Only the server itself knows when its check began to fail, and when it passed again.
 #[test]
-fn one_servers_account_reaches_a_large_cluster_within_ten_minutes() {
+fn one_servers_observation_reaches_a_large_cluster_within_ten_minutes() {
     let mut world = cluster(first_seed(), number_from_environment("NODES").unwrap_or(12) as usize);
     world.set_health("n2", "web", Health::Wrong);
     world.run_for(mins(2));
@@ -303,6 +436,37 @@ fn one_wrong_clock_changes_nothing() {
             world.set_clock("n1", 0);
             world.run_for(mins(25));
             assert_eq!(world.agreed(), before, "{nodes} {wrong}");
+        }
+    });
+}
+
+/// After a restart of the other, a pair follows the wrong clock.
+#[test]
+fn outages_before_during_and_after_a_wrong_clock_count_once() {
+    let fails_for = |world: &mut World, time| {
+        world.set_health("n1", "web", Health::Down);
+        world.run_for(time);
+        world.set_health("n1", "web", Health::Up);
+        world.run_for(mins(4));
+    };
+
+    for_seeds(4, |seed| {
+        for nodes in [1, 2] {
+            let mut world = cluster(seed, nodes);
+            fails_for(&mut world, mins(1));
+            world.set_clock("n1", 3600);
+            world.run_for(mins(1));
+            world.crash(&format!("n{nodes}"), Down::Process);
+            world.start_all_within(Duration::ZERO);
+            world.run_for(mins(2));
+            fails_for(&mut world, mins(2));
+            world.set_clock("n1", 0);
+            fails_for(&mut world, mins(3));
+
+            let told = world.agreed();
+            told.has(&[1, 2, 3].map(|minutes| ("n1", "down", mins(minutes))));
+            world.run_for(hours(1));
+            assert_eq!(world.agreed(), told);
         }
     });
 }

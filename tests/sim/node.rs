@@ -361,7 +361,7 @@ impl Node {
         agent.handle_wall_clock(now, self.date(now));
         self.boots += u32::from(!self.powered);
         agent.handle_boot(now, &self.boots.to_string());
-        agent.keep_history(now, "history");
+        agent.keep_history(now, "history", now);
         self.agent = Some(agent);
         self.life += 1;
         self.started = now;

@@ -1,6 +1,6 @@
 //! The apps of this node's configuration, and their checks.
 
-use crate::agent::history::open::Open;
+use crate::agent::history::app_history::AppHistory;
 use crate::agent::inputs::attempts::Owner;
 use crate::agent::inputs::observations::Observer;
 use crate::agent::operator::overrides::Overrides;
@@ -33,8 +33,7 @@ pub struct OwnApp {
     pub logged_site: safety::site::SiteState,
     pub observer: Observer,
     pub last_failure: LastFailure,
-    /// Sorted by node.
-    pub history: Vec<Open>,
+    pub history: AppHistory,
 }
 
 impl OwnApp {
@@ -53,7 +52,7 @@ impl OwnApp {
             logged_site: Default::default(),
             observer: Observer::default(),
             last_failure: LastFailure::default(),
-            history: Vec::new(),
+            history: AppHistory::default(),
         }
     }
 
@@ -170,6 +169,7 @@ impl Agent {
                     };
                     own.app.handle_attempt(now, check, outcome);
                     self.drain_checks();
+                    self.sample_failures(now);
                 }
             }
             Owner::Probe(id) => self.dirty |= self.rules.probes.handle_result(now, id, &outcome),

@@ -215,6 +215,7 @@ impl Agent {
         if !before.is_empty() && *before != *boot {
             self.apps.iter_mut().for_each(|own| own.app.begin_grace(now));
             self.note_absence();
+            self.history.has_rebooted = true;
             self.delivery.handle_reboot(self.membership.members().len() == 1);
         }
         self.dirty = true;

@@ -1,21 +1,27 @@
-//! The history of all apps on all servers, which the servers merge until they tell the same.
+//! The history of all apps on all servers, which the servers merge until they agree.
 //!
 //! The daemon never holds it, and `scripts/dev/commands.ld` keeps this code out of its resident memory.
 
+mod clock_step;
+mod loss;
+mod outages;
 pub mod page;
+mod power_cut;
 pub mod report;
+mod rollup;
 #[cfg(test)]
 mod tests;
 
 use core::fmt::{self, Write};
 
-use super::row::{DAY, Row};
+use super::Pending;
+use super::clock::SKEW_MAX;
+use super::row::Row;
 use super::span::Span;
-use super::{BACKDATE_MAX, Pending};
 use crate::limits::{HISTORY_ANSWER_MAX, HISTORY_ROWS_MAX};
 
 /// The start of the file. Formats 1 and 2 were files of the status page, which `etc/status/upgrade.awk` converts.
-const HEAD: &str = "picored history 3";
+const HEAD: &str = "picored history 3 ";
 /// A machine without a clock battery boots at a date before this.
 const YEAR_2025: u32 = 1_735_689_600;
 
@@ -25,16 +31,13 @@ pub struct History {
     pub rows: Vec<Row>,
     /// The end of the latest span that this server has added itself.
     pub until: u32,
-    /// The start and the end of its last pause of more than a day.
-    pause: (u32, u32),
 }
 
 impl History {
     /// Reads the first line of the file.
     pub fn with_head(line: &str) -> Option<Self> {
-        let mut numbers = line.strip_prefix(HEAD)?.strip_prefix(' ')?.split_ascii_whitespace();
-        let mut next = || numbers.next()?.parse().ok();
-        Some(Self { rows: Vec::new(), until: next()?, pause: (next()?, next()?) })
+        let (until, _unused) = line.strip_prefix(HEAD)?.split_once(' ')?;
+        Some(Self { rows: Vec::new(), until: until.parse().ok()? })
     }
 
     /// Takes a row from this server's own file as it is.
@@ -43,31 +46,25 @@ impl History {
         *place = row;
     }
 
-    /// Adds this server's own account. `ttl_of` gets the name of an app.
+    /// Adds this server's own observations. `ttl_of` gets the name of an app.
     pub fn record(&mut self, pending: &Pending, ttl_of: &mut dyn FnMut(&str) -> u32) {
-        self.notice_leap(pending.now);
-        // While the clock is behind the history, nothing is recorded.
-        let earliest = self.until.saturating_sub(BACKDATE_MAX);
-        let shifted = |time: u32| i64::from(time).saturating_add(pending.offset).try_into().unwrap_or(0);
-        for new in pending.spans.split_inclusive('\n').filter_map(Row::parse) {
-            let spans = new.spans.iter().map(|it| Span { from: shifted(it.from), to: shifted(it.to), ..*it });
-            for mut span in spans.filter_map(|span| span.within(earliest, pending.now)) {
-                if span.account.published > 0 {
-                    span.account.ttl = ttl_of(&new.app);
-                }
-                self.row(&new.app, &new.node).paint(span, true);
-                self.until = self.until.max(span.to);
-            }
+        let has_lost_the_date = pending.now < YEAR_2025 && self.until >= YEAR_2025;
+        if has_lost_the_date {
+            return;
         }
-        self.compact(pending.now);
+
+        self.follow_clock_step(pending);
+        self.add_reboot(pending);
+        self.add_own_spans(pending, ttl_of);
+        self.finish_update(pending.now);
     }
 
     /// Adds the rows of another history, which are lines of `text`.
     pub fn merge(&mut self, text: &str, now: u32) {
-        for other in text.split_inclusive('\n').filter_map(Row::parse).filter(|row| row.summed <= now) {
+        for other in parse_rows(text).filter(|row| row.summed <= now) {
             self.row(&other.app, &other.node).merge(other, now);
         }
-        self.compact(now);
+        self.finish_update(now);
     }
 
     /// The hash of each row. A server sends this to ask for the rows that differ.
@@ -80,15 +77,82 @@ impl History {
         let hash_at = |at: usize| u32::from_str_radix(hashes.get(8 * at..8 * at + 8)?, 16).ok();
         let known: Vec<u32> = (0..HISTORY_ROWS_MAX).map_while(hash_at).collect();
         let (last, first) = self.rows.split_at(now as usize % self.rows.len().max(1));
+
         let mut text = String::new();
-        for row in first.iter().chain(last).filter(|row| !known.contains(&row.hash(now))) {
-            if text.len() < HISTORY_ANSWER_MAX {
+        for row in first.iter().chain(last) {
+            if text.len() < HISTORY_ANSWER_MAX && !known.contains(&row.hash(now)) {
                 let _ = write!(text, "{row}");
             }
         }
         text
     }
 
+    /// By how many seconds the history reaches into the time that `pending` covers, because the clock was set back.
+    fn lead_over(&self, pending: &Pending) -> Option<u32> {
+        let written_at = pending.written_at.map_or(pending.now, |time| pending.cluster_time(time));
+        self.until.checked_sub(written_at).filter(|&lead| lead > SKEW_MAX)
+    }
+
+    fn follow_clock_step(&mut self, pending: &Pending) {
+        let Some(lead) = self.lead_over(pending) else { return };
+
+        if clock_step::had_jumped_ahead(&self.rows, pending.now, self.until) {
+            for row in &mut self.rows {
+                clock_step::move_back(row, pending.now, lead);
+            }
+            self.until -= lead;
+        }
+    }
+
+    /// The machine counts as off since the last write, which is its last sign of life.
+    fn add_reboot(&mut self, pending: &Pending) {
+        let Some(reboot) = &pending.reboot else { return };
+        if self.until < YEAR_2025 {
+            return;
+        }
+
+        for row in self.rows.iter_mut().filter(|row| row.node == reboot.node) {
+            power_cut::add_time_off(row, self.until..pending.cluster_time(reboot.back_at));
+        }
+    }
+
+    /// A server overwrites its copy, so that it can correct itself. But a clock that repeats some time must not erase
+    /// the outages in it, and a sample of failed requests only adds to what is known.
+    fn add_own_spans(&mut self, pending: &Pending, ttl_of: &mut dyn FnMut(&str) -> u32) {
+        let repeats_time = self.lead_over(pending).is_some();
+
+        for own in parse_rows(&pending.spans) {
+            for mut span in own.spans.iter().filter_map(|&span| in_cluster_time(span, pending)) {
+                if span.observation.needs_ttl() {
+                    span.observation.ttl = ttl_of(&own.app);
+                }
+
+                let row = self.row(&own.app, &own.node);
+                if repeats_time || span.observation.failed_permille > 0 {
+                    row.merge_span(span);
+                } else {
+                    row.overwrite_span(span);
+                }
+                self.until = self.until.max(span.to);
+            }
+        }
+    }
+
+    fn finish_update(&mut self, now: u32) {
+        for rows in self.rows.chunk_by_mut(|a, b| a.app == b.app) {
+            power_cut::add_site_outages(rows);
+        }
+
+        for row in &mut self.rows {
+            row.compact(now);
+        }
+        while self.rows.len() > HISTORY_ROWS_MAX {
+            let oldest = (0..self.rows.len()).min_by_key(|&at| self.rows[at].end());
+            self.rows.remove(oldest.unwrap_or(0));
+        }
+    }
+
+    /// Finds the row, or adds an empty one.
     fn row(&mut self, app: &str, node: &str) -> &mut Row {
         let found = self.rows.binary_search_by(|row| (&*row.app, &*row.node).cmp(&(app, node)));
         let (Ok(at) | Err(at)) = found;
@@ -97,34 +161,21 @@ impl History {
         }
         &mut self.rows[at]
     }
+}
 
-    fn compact(&mut self, now: u32) {
-        self.rows.iter_mut().for_each(|row| row.compact(now));
-        while self.rows.len() > HISTORY_ROWS_MAX {
-            self.rows.remove((0..self.rows.len()).min_by_key(|&at| self.rows[at].end()).unwrap_or(0));
-        }
-    }
-
-    /// A clock that returns from less than a week in the future was wrong there. What it has dated is dropped.
-    fn notice_leap(&mut self, now: u32) {
-        let (from, to) = self.pause;
-        if (from.max(YEAR_2025)..to.saturating_sub(DAY)).contains(&now) && self.until.abs_diff(to) < 7 * DAY {
-            for row in &mut self.rows {
-                row.spans.retain(|span| span.to <= now);
-                row.sums.retain(|sum| sum.start < now);
-                row.summed = row.summed.min(now);
-            }
-            (self.until, self.pause) = (from, (0, 0));
-        } else if now.saturating_sub(self.until) > DAY {
-            self.pause = (self.until, now);
-        }
+/// The text of the file. Version 0.4 expects two more numbers in its first line.
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{HEAD}{} 0 0", self.until)?;
+        self.rows.iter().try_for_each(|row| row.fmt(f))
     }
 }
 
-/// The text of the file.
-impl fmt::Display for History {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{HEAD} {} {} {}", self.until, self.pause.0, self.pause.1)?;
-        self.rows.iter().try_for_each(|row| row.fmt(f))
-    }
+fn parse_rows(text: &str) -> impl Iterator<Item = Row> {
+    text.split_inclusive('\n').filter_map(Row::parse)
+}
+
+fn in_cluster_time(span: Span, pending: &Pending) -> Option<Span> {
+    let moved = Span { from: pending.cluster_time(span.from), to: pending.cluster_time(span.to), ..span };
+    moved.within(0, pending.now)
 }

@@ -6,7 +6,7 @@ use super::History;
 use super::report::{Figures, PERIODS, Report, is_recent};
 use crate::history::Page;
 use crate::history::row::{DAY, HOUR, Row, Sum, period};
-use crate::history::span::{Account, Span, Standing, State};
+use crate::history::span::{Authority, Observation, Span, State};
 
 /// The fields that the public and the private page share.
 #[derive(Serialize)]
@@ -81,11 +81,11 @@ impl<'a> Bar<'a> {
         Self {
             app: &row.app,
             node: &row.node,
-            state: current.map_or("unknown", |span| span.account.state.as_str()),
+            state: current.map_or("unknown", |span| span.observation.state.as_str()),
             uptime: PERIODS.map(|days| Figures::new(core::slice::from_ref(row), days, now).average_server),
             days,
             hours,
-            spans: spans.iter().map(|span| BarSpan(span.from, span.secs(), span.account.state)).collect(),
+            spans: spans.iter().map(|span| BarSpan(span.from, span.secs(), span.observation.state)).collect(),
         }
     }
 }
@@ -94,18 +94,18 @@ impl<'a> Bar<'a> {
 fn shown_spans(row: &Row, servers: &[Row], now: u32) -> Vec<Span> {
     let mut shown = Row { spans: Vec::with_capacity(row.spans.len()), ..Row::default() };
 
-    for (span, _) in row.parts(0, now) {
-        let state = match span.account.state {
+    for span in row.spans_between(0, now) {
+        let state = match span.observation.state {
             State::Recovered => State::Up,
             State::Off => State::Maintenance,
             state => state,
         };
-        shown.paint(with_state_only(span, state), false);
+        shown.merge_span(with_state_only(span, state));
     }
 
-    for (span, _) in servers.iter().flat_map(|server| server.parts(0, now)) {
-        if span.account.published > 0 && span.account.state.fails() {
-            shown.paint(with_state_only(span, State::PartlyDown), false);
+    for span in servers.iter().flat_map(|server| server.spans_between(0, now)) {
+        if span.observation.is_published() && span.observation.state.fails() {
+            shown.merge_span(with_state_only(span, State::PartlyDown));
         }
     }
     shown.spans
@@ -113,7 +113,7 @@ fn shown_spans(row: &Row, servers: &[Row], now: u32) -> Vec<Span> {
 
 /// Drops what the page does not show, so that neighbours of the same state become one span.
 fn with_state_only(span: Span, state: State) -> Span {
-    Span { account: Account { standing: Standing::Alone, state, published: 0, ttl: 0 }, ..span }
+    Span { observation: Observation::new(Authority::Alone, state), ..span }
 }
 
 /// What visitors have lost at a site's `servers` counts as its downtime.

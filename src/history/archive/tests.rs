@@ -3,21 +3,25 @@ use proptest::test_runner::{Config, RngSeed};
 
 use super::report::Report;
 use super::*;
-use crate::history::Page;
 use crate::history::clock::{Clock, Reading};
 use crate::history::row::{DAY, HOUR};
-use crate::history::span::{Account, Standing, State};
-use crate::limits::{HISTORY_SPANS_MAX, HISTORY_SUMS_MAX};
+use crate::history::span::{Authority, Observation, State};
+use crate::history::{Page, Reboot};
+use crate::limits::{HISTORY_DNS_CHANGES_MAX, HISTORY_SPANS_MAX, HISTORY_SUMS_MAX};
 
 /// 2028-02-29 00:00:00 UTC. The tests' times are seconds since then.
 const START: u32 = 1_835_395_200;
-const UP: Account = Account { standing: Standing::Majority, state: State::Up, published: 0, ttl: 0 };
+const UP: Observation = Observation::new(Authority::Majority, State::Up);
 /// One of three servers.
-const DOWN: Account = Account { state: State::Down, published: 3, ttl: 60, ..UP };
-const REMOVED: Account = Account { published: 0, ttl: 0, ..DOWN };
+const DOWN: Observation = Observation { state: State::Down, published: Some(3), ttl: 60, ..UP };
+const REMOVED: Observation = Observation { published: Some(0), ttl: 0, ..DOWN };
 
-fn line(node: &str, from: u32, to: u32, account: Account) -> String {
-    let spans = vec![Span { from: START + from, to: START + to, account }];
+fn among(servers: u16, observation: Observation) -> Observation {
+    Observation { published: Some(servers), ..observation }.rounded()
+}
+
+fn line(node: &str, from: u32, to: u32, observation: Observation) -> String {
+    let spans = vec![Span { from: START + from, to: START + to, observation }];
     Row { app: "web".into(), node: node.into(), spans, ..Row::default() }.to_string()
 }
 
@@ -26,11 +30,11 @@ fn record(history: &mut History, now: u32, spans: String) {
 }
 
 /// The site is watched from 0 to `now`, and n1 changes at these times.
-fn story(changes: &[(u32, Account)], now: u32) -> History {
+fn story(changes: &[(u32, Observation)], now: u32) -> History {
     let mut history = History::default();
     let ends = changes.iter().skip(1).map(|change| change.0).chain([now]);
-    for (&(from, account), to) in changes.iter().zip(ends) {
-        record(&mut history, to, line("", from, to, UP) + &line("n1", from, to, account));
+    for (&(from, observation), to) in changes.iter().zip(ends) {
+        record(&mut history, to, line("", from, to, UP) + &line("n1", from, to, observation));
     }
     history
 }
@@ -42,7 +46,7 @@ fn lost_ms(history: &History, now: u32) -> [u64; 3] {
 
 fn states(history: &History) -> Vec<(u32, u32, State)> {
     let spans = history.rows.last().expect("a row").spans.iter();
-    spans.map(|span| (span.from - START, span.to - START, span.account.state)).collect()
+    spans.map(|span| (span.from - START, span.to - START, span.observation.state)).collect()
 }
 
 #[test]
@@ -56,9 +60,10 @@ fn a_failure_costs_its_share_until_dns_changes_and_then_less_and_less_for_the_tt
 
 #[test]
 fn a_planned_reboot_costs_only_the_visitors_that_it_has_not_waited_for() {
-    let [leaving, out] = [DOWN, REMOVED].map(|it| Account { state: State::Maintenance, ..it });
+    let [leaving, out] = [DOWN, REMOVED].map(|it| Observation { state: State::Maintenance, ..it });
     for (wait, lost) in [(60, 0), (30, 2_500)] {
-        let history = story(&[(0, leaving), (5, out), (5 + wait, Account { state: State::Off, ..out })], 500);
+        let history =
+            story(&[(0, leaving), (5, out), (5 + wait, Observation { state: State::Off, ..out })], 500);
         let report = Report::new(&history, START + 500);
         assert_eq!(report.apps[0].periods[0].lost_ms, lost);
         assert_eq!(
@@ -69,14 +74,14 @@ fn a_planned_reboot_costs_only_the_visitors_that_it_has_not_waited_for() {
 }
 
 #[test]
-fn a_majority_overrules_a_lone_server_and_otherwise_the_worse_account_counts() {
-    let failed = |standing| Account { standing, state: State::Failed, ..UP };
-    let own = Account { standing: Standing::Witnessed, ..UP };
+fn a_majority_overrules_a_lone_server_and_otherwise_the_worse_observation_counts() {
+    let failed = |authority| Observation { authority, state: State::Failed, ..UP };
+    let own = Observation { authority: Authority::Witnessed, ..UP };
     let mut history = History::default();
     let first = [(0, 10, UP), (10, 20, own), (20, 30, own), (30, 40, UP)];
-    let second = [(0, 20, failed(Standing::Alone)), (20, 35, failed(Standing::Majority)), (50, 60, UP)];
-    for (from, to, account) in first.into_iter().chain(second) {
-        history.merge(&line("n1", from, to, account), START + 55);
+    let second = [(0, 20, failed(Authority::Alone)), (20, 35, failed(Authority::Majority)), (50, 60, UP)];
+    for (from, to, observation) in first.into_iter().chain(second) {
+        history.merge(&line("n1", from, to, observation), START + 55);
     }
     let (up, failed) = (State::Up, State::Failed);
     assert_eq!(states(&history), [(0, 10, up), (10, 20, up), (20, 35, failed), (35, 40, up), (50, 55, up)]);
@@ -88,24 +93,135 @@ fn a_server_that_flaps_for_months_keeps_its_row_small_and_its_figures_exact() {
     let changes: Vec<_> = cycles.flat_map(|at| [(at, DOWN), (at + 12, REMOVED), (at + 900, UP)]).collect();
     let (history, now) = (story(&changes, 100 * DAY), 100 * DAY);
     let row = &history.rows[1];
-    assert!(row.spans.len() <= HISTORY_SPANS_MAX + 1 && row.sums.len() <= HISTORY_SUMS_MAX);
+    assert!(
+        row.spans.len() <= HISTORY_SPANS_MAX + HISTORY_DNS_CHANGES_MAX && row.sums.len() <= HISTORY_SUMS_MAX
+    );
     assert_eq!(lost_ms(&history, now), [1, 30, 90].map(|days| days * 24 * 14_000));
     let report = Report::new(&history, START + now);
     assert!(report.apps[0].periods.iter().all(|it| (it.average_server, it.unseen_secs) == (Some(0.75), 0)));
 }
 
+/// Each server is removed a second after it has failed, except for the last.
 #[test]
-fn a_wrong_clock_on_a_lone_server_neither_erases_time_nor_counts_it_twice() {
-    for wrong in [1, START - 7200, START + 10_000 * DAY] {
-        let mut history = story(&[(0, DOWN), (3000, UP)], 3600);
-        let spans = line("n1", 3600, 3660, DOWN);
-        let offset = i64::from(wrong) - i64::from(START + 3600);
-        history.record(&Pending { now: wrong + 60, spans, offset, ..Pending::default() }, &mut |_| 60);
-        record(&mut history, 3800, line("n1", 3700, 3800, UP));
-        assert_eq!(
-            states(&history),
-            [(0, 3000, State::Down), (3000, 3600, State::Up), (3700, 3800, State::Up)]
+fn servers_that_fail_one_after_another_lose_each_visitor_once() {
+    for servers in [2, 3, 8] {
+        let mut lines = String::new();
+        for index in 0..servers {
+            let node = format!("n{index}");
+            let failed_at = 100 + u32::from(index);
+            lines += &line(&node, 0, 100, among(servers, UP));
+            for removed in 0..index {
+                lines += &line(&node, 100 + u32::from(removed), 200, among(servers - removed, UP));
+            }
+            lines += &line(&node, failed_at, 200, among(servers - index, DOWN));
+            if index + 1 < servers {
+                lines += &line(&node, failed_at + 1, 200, REMOVED);
+            }
+        }
+
+        let mut history = History::default();
+        record(&mut history, 200, lines);
+        let lost_in_30_secs = lost_ms(&history, 140)[0] - lost_ms(&history, 110)[0];
+        assert!(lost_in_30_secs.abs_diff(30_000) < 10, "{servers}: {lost_in_30_secs}");
+    }
+}
+
+#[test]
+fn a_backup_gets_its_visitors_as_the_caches_expire() {
+    let history = story(&[(0, among(0, UP)), (100, among(1, DOWN))], 160);
+    assert_eq!(lost_ms(&history, 160), [30_000; 3]);
+}
+
+#[test]
+fn the_rounded_size_of_a_large_pool_does_not_change_the_loss() {
+    assert_eq!(among(20, UP), among(19, UP));
+    let history = story(&[(0, among(20, UP)), (100, among(20, DOWN)), (110, REMOVED)], 1000);
+    assert_eq!(lost_ms(&history, 1000), [2_000; 3]);
+}
+
+#[test]
+fn a_flaky_server_costs_its_own_share_although_a_peer_has_seen_it_down() {
+    let flaky = Observation { state: State::Flaky, failed_permille: 300, ..DOWN };
+    let mut history = story(&[(0, UP), (100, flaky), (200, Observation { ttl: 0, ..among(0, flaky) })], 1000);
+    history.merge(&line("n1", 200, 1000, REMOVED), START + 1000);
+
+    // 30 % of a third of the visitors, for 100 s and half of the TTL.
+    assert_eq!(lost_ms(&history, 1000), [13_000; 3]);
+    assert_eq!(Report::new(&history, START + 1000).apps[0].periods[0].average_server, Some(0.73));
+}
+
+#[test]
+fn the_tail_of_a_long_ttl_survives_the_summing_of_its_start() {
+    let mut history = History::default();
+    history.merge(&line("n1", 0, 30, Observation { ttl: 3000, ..DOWN }), START + 30);
+    for step in 1..200 {
+        let state = [State::Down, State::Failed][step as usize % 2];
+        record(
+            &mut history,
+            30 * step + 30,
+            line("n1", 30 * step, 30 * step + 30, Observation { state, ..REMOVED }),
         );
+    }
+    assert_eq!(lost_ms(&history, 6000), [510_000; 3]);
+}
+
+#[test]
+fn an_outage_of_two_sites_on_all_servers_is_one_incident() {
+    let web = [
+        line("", 110, 200, REMOVED),
+        line("n1", 100, 200, among(2, DOWN)),
+        line("n2", 105, 205, among(2, DOWN)),
+        line("n3", 0, 900, REMOVED),
+    ]
+    .concat();
+    let mut history = History::default();
+    record(&mut history, 1000, web.replace("web", "shop") + &web);
+
+    let report = Report::new(&history, START + 1000);
+    let incidents = report.incidents.iter().map(|it| (it.node, it.apps.len(), it.secs, it.lost_ms));
+    assert_eq!(Vec::from_iter(incidents), [("", 2, 105, 100_000), ("n3", 2, 900, 0)]);
+    assert_eq!(Vec::from_iter(report.outages.iter().map(|it| it.node)), ["n2", "n1", "n3"]);
+}
+
+/// What the daemon hands over for one span of n1, while the clock is off by `offset` seconds.
+fn with_clock(offset: i64, from: u32, to: u32, observation: Observation) -> Pending {
+    let spans = line("n1", from, to, observation);
+    let now = (i64::from(START + to) + offset) as u32;
+    Pending { now, spans, written_at: Some(START + from), offset, ..Pending::default() }
+}
+
+#[test]
+fn what_a_clock_has_dated_ahead_moves_back_when_it_is_corrected() {
+    for ahead in [300, HOUR, 10_000 * DAY] {
+        for reboot in [None, Some(Reboot { node: "n1".into(), back_at: START + 100 })] {
+            let mut history = story(&[(0, UP)], 100);
+            history.record(&Pending { reboot, ..with_clock(ahead.into(), 100, 160, DOWN) }, &mut |_| 60);
+            history.record(&with_clock(0, 160, 200, UP), &mut |_| 60);
+            assert_eq!(
+                states(&history),
+                [(0, 100, State::Up), (100, 160, State::Down), (160, 200, State::Up)]
+            );
+        }
+    }
+}
+
+#[test]
+fn a_clock_that_repeats_an_hour_adds_outages_and_erases_none() {
+    let mut history = story(&[(0, UP), (4000, DOWN), (4100, UP)], 7200);
+    history.record(&with_clock(-3600, 7200, 7230, DOWN), &mut |_| 60);
+    history.record(&with_clock(-3600, 7230, 11_000, UP), &mut |_| 60);
+
+    let outages = states(&history).into_iter().filter(|span| span.2 != State::Up);
+    assert_eq!(Vec::from_iter(outages), [(3600, 3630, State::Down), (4000, 4100, State::Down)]);
+}
+
+#[test]
+fn a_clock_that_is_far_behind_leaves_a_long_history_as_it_is() {
+    for behind in [START, 365 * DAY] {
+        let mut history = story(&[(0, DOWN), (3000, UP)], 8 * DAY);
+        history.record(&with_clock(-i64::from(behind), 8 * DAY, 8 * DAY + 60, DOWN), &mut |_| 60);
+        history.record(&with_clock(0, 8 * DAY + 60, 9 * DAY, UP), &mut |_| 60);
+        assert_eq!(lost_ms(&history, 9 * DAY), [0, 1_000_000, 1_000_000]);
     }
 }
 
@@ -165,10 +281,12 @@ fn a_page_has_only_the_names_that_were_chosen() {
     assert_eq!(names(true, false), ["db/Server 1", "web/", "web/Server 2"]);
 }
 
-fn account() -> impl Strategy<Value = Account> {
-    (0..3usize, 0..9usize, 0..3u16, 0..2u32).prop_map(|(standing, state, published, ttl)| Account {
-        standing: Standing::ALL[standing],
+fn observation() -> impl Strategy<Value = Observation> {
+    let fields = (0..Authority::ALL.len(), 0..State::ALL.len(), 0..2u16, prop::option::of(0..3u16), 0..2u32);
+    fields.prop_map(|(authority, state, failed, published, ttl)| Observation {
+        authority: Authority::ALL[authority],
         state: State::ALL[state],
+        failed_permille: 300 * failed,
         published,
         ttl: 60 * ttl,
     })
@@ -176,7 +294,7 @@ fn account() -> impl Strategy<Value = Account> {
 
 /// The text of one server's history. `count` spans of up to `secs` each may overwrite each other.
 fn history(count: usize, secs: u32) -> impl Strategy<Value = String> {
-    prop::collection::vec((0..2 * DAY, 1..secs, account()), 0..count).prop_map(|spans| {
+    prop::collection::vec((0..2 * DAY, 1..secs, observation()), 0..count).prop_map(|spans| {
         let mut history = History::default();
         record(
             &mut history,
@@ -197,10 +315,22 @@ proptest! {
     #![proptest_config(Config { rng_seed: RngSeed::Fixed(48), failure_persistence: None, ..Config::default() })]
 
     #[test]
-    fn accounts_merge_in_any_order_to_the_same_result([a, b, c] in [(); 3].map(|()| history(10, DAY))) {
+    fn observations_merge_in_any_order_to_the_same_result([a, b, c] in [(); 3].map(|()| history(10, DAY))) {
         let all = merged([&a, &b, &c]);
         prop_assert_eq!(&all, &merged([&c, &a, &b, &a]));
         prop_assert_eq!(&all, &merged([&b, &merged([&c, &a])]));
+    }
+
+    /// It keeps five fields of a row, and refuses a row with an authority or a state that it does not know.
+    #[test]
+    fn version_0_4_can_read_every_row_and_its_copy_changes_nothing(text in history(10, DAY)) {
+        for line in text.lines().skip(1) {
+            let fields: Vec<&str> = line.split('\t').take(5).collect();
+            let numbers: Vec<u32> = fields[4].split_whitespace().flat_map(str::parse).collect();
+            prop_assert!(numbers.chunks(6).all(|span| span[2] < 3 && span[3] < 9));
+
+            prop_assert_eq!(merged([&text, &(fields.join("\t") + "\n")]), merged([&text]));
+        }
     }
 
     #[test]
@@ -222,9 +352,10 @@ proptest! {
         let mut ends = [numbers[7], numbers[8]];
         ends.sort_unstable();
         let span = words(&[ends[0], ends[1], 2, 5, numbers[9] % 3, numbers[10]]);
+        let full = words(&[ends[0].max(numbers[11]).min(ends[1]), ends[1], numbers[12] % 4, 10, 1, numbers[10], numbers[9]]);
         let mut history = story(&[(0, DOWN), (10, REMOVED)], 100);
         for node in ["", "n1"] {
-            history.merge(&format!("web\t{node}\t{}\t{}\t{span}\n", numbers[0], words(&numbers[1..7])), now);
+            history.merge(&format!("web\t{node}\t{}\t{}\t{span}\t{full}\n", numbers[0], words(&numbers[1..7])), now);
         }
         prop_assert!(serde_json::to_string(&page::PageData::new(&history, now, 0)).is_ok());
     }

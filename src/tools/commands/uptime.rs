@@ -4,7 +4,6 @@ use core::time::Duration;
 use std::path::Path;
 
 use super::client::{self, Failure, reply_to};
-use super::screen::or_dash;
 use super::table::Table;
 use crate::control::{Request, reply_line};
 use crate::driver::disk::paths::{HISTORY, beside};
@@ -12,14 +11,14 @@ use crate::driver::os::clock;
 use crate::driver::os::console::print;
 use crate::driver::os::exit;
 use crate::history::Pending;
-use crate::history::archive::report::Report;
+use crate::history::archive::report::{App, Outage, Report};
 use crate::history::row::DAY;
 use crate::text::{duration, rfc3339};
 use crate::tools::history_files;
 
 const COUNTED: &str = "A failure counts for its server's share of the visitors, from its start until
-DNS has changed and the TTL has run out. Faults of DNS or of the visitors'
-networks are not seen.\n";
+DNS has changed and the TTL has run out. A partial failure counts by its share
+of the checks. Faults of DNS or of the visitors' networks are not seen.\n";
 
 pub fn uptime(socket: &Path, config: &Path, json: bool) -> Result<u8, Failure> {
     let pending = pending(socket, config)?;
@@ -44,27 +43,54 @@ fn render(report: &Report<'_>) -> String {
     if report.apps.is_empty() {
         return "There is no history yet. It begins when picored runs and has an app.\n".into();
     }
-    let mut figures = Table::new(&["APP", "LAST", "SITE", "AVERAGE SERVER", "VISITORS LOST", "NOT SEEN"]);
-    for app in &report.apps {
-        let age = report.now.saturating_sub(app.since);
-        // Longer periods than the history would repeat the figures.
-        let count = 1 + app.periods.iter().take_while(|it| it.days * DAY < age).count();
-        for it in app.periods.iter().take(count) {
-            let (last, unseen) = (secs(age.min(it.days * DAY).into()), secs(it.unseen_secs));
-            let lost = it.site.map_or("-".into(), |_| secs(it.lost_ms.div_ceil(1000)));
-            figures.row(&[app.name, &last, &percent(it.site), &percent(it.average_server), &lost, &unseen]);
+    format!("{}\n{}\n{COUNTED}", figures_table(&report.apps, report.now), outages_table(&report.incidents))
+}
+
+fn figures_table(apps: &[App<'_>], now: u32) -> String {
+    let mut table = Table::new(&["APP", "LAST", "SITE", "AVERAGE SERVER", "VISITORS LOST", "NOT SEEN"]);
+
+    for app in apps {
+        let age = now.saturating_sub(app.since);
+        for period in &app.periods {
+            let last = secs(age.min(period.days * DAY).into());
+            let lost = if period.site.is_some() { secs(period.lost_ms.div_ceil(1000)) } else { "-".into() };
+            let unseen = secs(period.unseen_secs);
+            table.row(&[
+                app.name,
+                &last,
+                &percent(period.site),
+                &percent(period.average_server),
+                &lost,
+                &unseen,
+            ]);
+
+            // Longer periods than the history would repeat the figures.
+            if period.days * DAY >= age {
+                break;
+            }
         }
     }
-    let mut outages = Table::new(&["BEGAN (UTC)", "SERVER", "APP", "STATE", "FOR", "VISITORS LOST"]);
-    for it in &report.outages {
-        let began = rfc3339(Duration::from_secs(it.began.into()))[..19].replace('T', " ");
-        let apps = if it.apps.len() > 1 { format!("{} apps", it.apps.len()) } else { it.apps.concat() };
-        let length = secs(it.secs.into()) + if it.ongoing { " so far" } else { "" };
-        let lost = secs(it.lost_ms.div_ceil(1000).into());
-        outages.row(&[&began, or_dash(it.node), &apps, it.state.as_str(), &length, &lost]);
+    table.render(false)
+}
+
+fn outages_table(outages: &[Outage<'_>]) -> String {
+    if outages.is_empty() {
+        return "No outages.\n".into();
     }
-    let outages = if report.outages.is_empty() { "No outages.\n".into() } else { outages.render(false) };
-    format!("{}\n{outages}\n{COUNTED}", figures.render(false))
+
+    let mut table = Table::new(&["BEGAN (UTC)", "SERVER", "APP", "STATE", "FOR", "VISITORS LOST"]);
+    for outage in outages {
+        let began = rfc3339(Duration::from_secs(outage.began.into()))[..19].replace('T', " ");
+        let server = if outage.node.is_empty() { "(all)" } else { outage.node };
+        let apps = match &outage.apps[..] {
+            [app] => app.to_string(),
+            apps => format!("{} apps", apps.len()),
+        };
+        let length = secs(outage.secs.into()) + if outage.ongoing { " so far" } else { "" };
+        let lost = secs(outage.lost_ms.div_ceil(1000).into());
+        table.row(&[&began, server, &apps, outage.state.as_str(), &length, &lost]);
+    }
+    table.render(false)
 }
 
 /// Rounds down, so that only a time without any loss has 100 %.

@@ -5,7 +5,7 @@ use std::fs;
 use picored::history::archive::History;
 use picored::history::archive::page::PageData;
 use picored::history::row::{DAY, HOUR, Row};
-use picored::history::span::{Account, Span, Standing, State};
+use picored::history::span::{Authority, Observation, Span, State};
 use serde_json::json;
 
 use super::site::{Site, make_page_folder, row};
@@ -13,16 +13,16 @@ use crate::support::Folder;
 
 /// 2028-02-29 00:00:00 UTC.
 pub const NOW: u32 = 1_835_395_200;
-const UP: Account = Account { standing: Standing::Majority, state: State::Up, published: 0, ttl: 0 };
+const UP: Observation = Observation::new(Authority::Majority, State::Up);
 /// One of two servers.
-const DOWN: Account = Account { state: State::Down, published: 2, ttl: 3600, ..UP };
-const REMOVED: Account = Account { published: 0, ttl: 0, ..DOWN };
+const DOWN: Observation = Observation { state: State::Down, published: Some(2), ttl: 3600, ..UP };
+const REMOVED: Observation = Observation { published: Some(0), ttl: 0, ..DOWN };
 
-/// Each change is the seconds before [`NOW`], and the account from then on. `None` is not seen.
-fn add(history: &mut History, app: &str, node: &str, changes: &[(u32, Option<Account>)]) {
+/// Each change is the seconds before [`NOW`], and the observation from then on. `None` is not seen.
+fn add(history: &mut History, app: &str, node: &str, changes: &[(u32, Option<Observation>)]) {
     let ends = changes.iter().skip(1).map(|change| change.0).chain([0]);
-    let span = |(&(from, account), to): (&(u32, Option<Account>), u32)| {
-        Some(Span { from: NOW - from, to: NOW - to, account: account? })
+    let span = |(&(from, observation), to): (&(u32, Option<Observation>), u32)| {
+        Some(Span { from: NOW - from, to: NOW - to, observation: observation? })
     };
     let spans = changes.iter().zip(ends).filter_map(span).collect();
     history.restore(Row { app: app.into(), node: node.into(), spans, ..Row::default() });
@@ -51,7 +51,7 @@ fn the_table_and_the_bars_show_a_day_30_days_and_90_days() {
     let watched = [(100 * DAY, Some(UP)), (12 * HOUR, None), (6 * HOUR, Some(UP))];
     add(&mut history, "web", "", &watched);
     add(&mut history, "web", "n0", &watched);
-    let maintenance = Account { state: State::Maintenance, ..UP };
+    let maintenance = Observation { state: State::Maintenance, ..UP };
     let past = [
         (100 * DAY, UP),
         (20 * DAY, REMOVED),

@@ -1,0 +1,186 @@
+//! The rounds of the history. A round asks one peer for the rows that differ, and has a child process add them and
+//! this node's new spans to the file.
+
+use std::rc::Rc;
+
+use super::{HistoryJob, child_input};
+use crate::agent::logging::events::Event;
+use crate::agent::{Action, Agent, LogEvent};
+use crate::history::clock::{self, Reading};
+use crate::membership::{Member, StreamId};
+use crate::tags::Name;
+use crate::time::Instant;
+
+/// The start of a request. The hashes of the rows follow.
+const REQUEST: &str = "history ";
+
+/// A peer's answer. Its first line has the three numbers.
+#[derive(Clone, Copy)]
+struct Answer<'a> {
+    machine_time: u32,
+    /// The seconds since the peer started, or since its clock was set.
+    steady_secs: u32,
+    cluster_time: u32,
+    rows: &'a str,
+}
+
+impl Agent {
+    /// Runs after every input.
+    pub(crate) fn begin_round_when_due(&mut self, now: Instant) {
+        if self.history_deadline().is_none_or(|due| due > now) {
+            return;
+        }
+        self.history.schedule.begin_round();
+
+        let peers = self.history_peers();
+        if peers.is_empty() {
+            return self.history_received(now, None);
+        }
+
+        let turn = self.history.schedule.rounds_begun + usize::from(self.identity.start);
+        let request = [REQUEST, &self.history.hashes].concat();
+        self.membership.request_records(now, &peers[turn % peers.len()], request.as_bytes());
+        self.drain_membership(now); // it may have failed at once
+    }
+
+    /// Takes a peer's name and its answer, and writes the file if there is a reason to.
+    pub(crate) fn history_received(&mut self, now: Instant, reply: Option<(Rc<str>, &[u8])>) {
+        let (peer, answer) = reply.and_then(|(peer, bytes)| Some((peer, Answer::parse(bytes)?))).unzip();
+        let members = self.membership.members().len();
+        let peer_count = self.history_peers().len();
+
+        self.choose_clock(now, peer.zip(answer));
+        if self.awaits_clock(peer_count) {
+            return self.history.schedule.plan_quick_round(now, members, &mut self.rng);
+        }
+
+        let time = self.history.cluster_time(now);
+        let usable = answer.filter(|answer| answer.cluster_time.abs_diff(time) <= clock::SKEW_MAX);
+        self.history.schedule.count_round(usable.is_none() && peer_count > 0);
+
+        let rows = usable.map_or("", |answer| answer.rows);
+        if rows.is_empty() && !self.history.schedule.is_write_due(now) {
+            self.history.schedule.plan_round(now, members, &mut self.rng);
+        } else {
+            self.history.schedule.handle_write(now, members);
+            self.begin_history_write(now, rows);
+        }
+    }
+
+    /// One child answers at a time. Another peer gets nothing, and asks again in its next round.
+    pub(crate) fn history_requested(&mut self, now: Instant, id: StreamId, request: &[u8]) {
+        let can_answer = self.history.answering.is_none() && !self.history.file.is_empty();
+
+        match str::from_utf8(request).ok().and_then(|text| text.strip_prefix(REQUEST)) {
+            Some(hashes) if can_answer => {
+                self.history.answering = Some(id);
+                let input = child_input(&self.shared_history(now), hashes);
+                self.actions.push_back(Action::History { job: HistoryJob::Answer, input });
+            }
+            _ => self.membership.answer_records(now, id, &[]),
+        }
+    }
+
+    /// Takes the output of [`Action::History`], or why there is none.
+    pub fn handle_history(&mut self, now: Instant, job: HistoryJob, output: Result<&str, String>) {
+        self.begin(now);
+        match job {
+            HistoryJob::Write => self.end_history_write(now, output),
+            HistoryJob::Answer => self.send_rows(now, output.unwrap_or_default()),
+        }
+        self.finish_frequent(now);
+    }
+
+    fn choose_clock(&mut self, now: Instant, answer: Option<(Rc<str>, Answer<'_>)>) {
+        let time = i64::from(self.history.process_time(now));
+
+        if let Some((peer, answer)) = answer {
+            let offset = i64::from(answer.machine_time) - time;
+            let steady_since = time - i64::from(answer.steady_secs);
+            self.history.clock.handle_reading(peer, Reading { offset, steady_since });
+        }
+
+        let offset = self.wall.unix_secs(now) as i64 - time;
+        let steady_since = self.history.process_time(self.history.clock_set_at).into();
+        self.history.clock.vote(Reading { offset, steady_since });
+    }
+
+    /// Nothing is dated until enough peers have told their time, unless they keep failing to answer.
+    fn awaits_clock(&self, peer_count: usize) -> bool {
+        self.history.clock.peers.len() < peer_count.min(clock::PEERS)
+            && self.history.schedule.rounds_begun < 2 * clock::PEERS
+    }
+
+    fn begin_history_write(&mut self, now: Instant, peer_rows: &str) {
+        let pending = self.shared_history(now);
+        let input = child_input(&pending, peer_rows);
+        self.actions.push_back(Action::History { job: HistoryJob::Write, input });
+
+        let time = self.history.process_time(now);
+        self.history.journal.begin_write(time, pending.spans);
+        for span in self.apps.iter_mut().flat_map(|own| &mut own.history.spans) {
+            span.since = time;
+        }
+    }
+
+    /// The output has the hashes, and on further lines what has gone wrong beside the write itself.
+    fn end_history_write(&mut self, now: Instant, output: Result<&str, String>) {
+        let problem = match output {
+            Ok(text) => {
+                let (hashes, problem) = text.split_once('\n').unwrap_or((text, ""));
+                self.history.hashes = hashes.into();
+                self.history.reboot = None;
+                self.history.journal.commit();
+                Some(problem.trim_end().to_owned()).filter(|problem| !problem.is_empty())
+            }
+            Err(why) => {
+                self.history.journal.roll_back();
+                Some(format!("cannot write the history of uptime: {why}"))
+            }
+        };
+
+        if let Some(text) = &problem {
+            self.history.schedule.handle_problem(now);
+            if problem != self.history.problem {
+                self.emit(Event::warn(now, LogEvent::HistoryFailed, text));
+            }
+        }
+        self.history.problem = problem;
+        self.history.schedule.plan_round(now, self.membership.members().len(), &mut self.rng);
+    }
+
+    fn send_rows(&mut self, now: Instant, rows: &str) {
+        let Some(id) = self.history.answering.take() else { return };
+
+        let machine_time = self.wall.unix_secs(now);
+        let steady_secs = now.since(self.history.clock_set_at).as_secs();
+        let cluster_time = self.history.cluster_time(now);
+        let answer = format!("{machine_time} {steady_secs} {cluster_time}\n{rows}");
+        self.membership.answer_records(now, id, answer.as_bytes());
+    }
+
+    fn history_peers(&self) -> Vec<Rc<str>> {
+        let peers = self.membership.members().filter(|member| member.name != self.identity.node);
+        peers.filter(|peer| serves_history(peer)).map(|peer| peer.name.clone()).collect()
+    }
+}
+
+impl<'a> Answer<'a> {
+    fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let (head, rows) = str::from_utf8(bytes).ok()?.split_once('\n')?;
+        let mut numbers = head.split(' ').map_while(|number| number.parse().ok());
+
+        Some(Self {
+            machine_time: numbers.next()?,
+            steady_secs: numbers.next()?,
+            cluster_time: numbers.next()?,
+            rows,
+        })
+    }
+}
+
+/// Versions up to 0.3 keep no history.
+fn serves_history(member: &Member) -> bool {
+    let Some(version) = member.tags().get(Name::Version) else { return false };
+    member.heard && member.state.is_running() && !matches!(version.get(..4), Some("0.1." | "0.2." | "0.3."))
+}

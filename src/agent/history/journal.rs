@@ -1,0 +1,47 @@
+//! The spans that have ended and are not in the file yet, as lines of text.
+
+use crate::collections::long_buffer;
+use crate::limits::HISTORY_JOURNAL_MAX;
+
+#[derive(Default)]
+pub(super) struct Journal {
+    /// The lines of the write in progress. They are kept until it has succeeded.
+    writing: String,
+    /// The lines that were added since that write began.
+    waiting: String,
+    write_began_at: u32,
+    /// When the last successful write began, by the process's clock.
+    pub written_at: u32,
+}
+
+impl Journal {
+    /// While the file cannot be written, old spans are dropped. The peers have them too.
+    pub(super) fn append(&mut self, lines: &str) {
+        if self.waiting.len() > HISTORY_JOURNAL_MAX {
+            self.waiting = String::new();
+        }
+        self.waiting += lines;
+    }
+
+    pub(super) fn text(&self) -> String {
+        String::from_utf8(long_buffer()).unwrap_or_default() + &self.writing + &self.waiting
+    }
+
+    /// `lines` begin with [`Journal::text`].
+    pub(super) fn begin_write(&mut self, time: u32, lines: String) {
+        self.writing = lines;
+        self.waiting = String::new();
+        self.write_began_at = time;
+    }
+
+    pub(super) fn commit(&mut self) {
+        self.writing = String::new();
+        self.written_at = self.write_began_at;
+    }
+
+    pub(super) fn roll_back(&mut self) {
+        let newer = core::mem::take(&mut self.waiting);
+        self.waiting = core::mem::take(&mut self.writing);
+        self.append(&newer);
+    }
+}

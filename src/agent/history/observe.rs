@@ -1,0 +1,189 @@
+//! Turns a pass's view of a site and its instances into observations.
+
+use super::open_span::{OpenSpan, find};
+use crate::agent::{Agent, OwnApp};
+use crate::check::{App, AppState, Strain};
+use crate::delivery::{AppDecision, Place, Verified};
+use crate::history::span::{Authority, Observation, State};
+use crate::membership::State as Member;
+use crate::safety::addresses::Address;
+use crate::safety::site::SiteState;
+use crate::tags::Name;
+use crate::time::Instant;
+use crate::view::{Fault, Instance};
+
+const MAINT_ASSUMED: core::time::Duration = core::time::Duration::from_secs(24 * 3_600);
+
+/// What is known of one instance in this pass.
+struct Server<'a> {
+    instance: &'a Instance,
+    probe: Option<&'a Verified>,
+    /// See [`Observation::published`].
+    published: Option<u16>,
+    previous: Option<&'a OpenSpan>,
+}
+
+impl Agent {
+    /// The spans of the site and its instances, as if they began now.
+    pub(super) fn observe_app(&self, now: Instant, own: &OwnApp, app: &AppDecision) -> Vec<OpenSpan> {
+        let since = self.history.process_time(now);
+        let set = self.published_set(&app.name);
+        let count = app.instances.iter().filter(|instance| is_in(set.unwrap_or_default(), instance)).count();
+        let mut spans = Vec::with_capacity(app.instances.len() + 1);
+
+        if set.is_some() {
+            let observation = self.observe_site(app.site, count);
+            spans.push(OpenSpan {
+                node: self.history.site_row.clone(),
+                since,
+                silent_since: None,
+                observation,
+            });
+        }
+
+        for instance in &app.instances {
+            let server = Server {
+                instance,
+                probe: app.verified.iter().find(|probe| probe.node == instance.node),
+                published: set.map(|set| if is_in(set, instance) { count as u16 } else { 0 }),
+                previous: find(&own.history.spans, &instance.node),
+            };
+            if let Some(observation) = self.observe_server(now, &own.app, &server) {
+                let silent_since = self.silent_since(&server);
+                spans.push(OpenSpan { node: instance.node.clone(), since, silent_since, observation });
+            }
+        }
+        spans
+    }
+
+    /// `is_first_hand` says that the observation rests on this node's own checks.
+    pub(super) fn authority(&self, is_first_hand: bool) -> Authority {
+        let rules = &self.rules;
+        let reaches_witnesses = rules.witnesses().answered >= Some(rules.config.witness_min as u64);
+
+        match rules.quorum.lost_since() {
+            None if rules.may_act.is_ok() && rules.votes.has_unsuspected_majority() => Authority::Majority,
+            Some(_) if is_first_hand && reaches_witnesses => Authority::Witnessed,
+            _ => Authority::Alone,
+        }
+    }
+
+    /// When a server that is off in its own maintenance should be back. It cannot announce the end itself.
+    pub(super) fn due_back_at(&self, now: Instant, instance: &Instance) -> Option<Instant> {
+        if instance.member != Member::Dead
+            || instance.app != AppState::Maint
+            || instance.withdrawn_by.is_some()
+        {
+            return None;
+        }
+
+        let tags = self.membership.member(&instance.node)?.tags();
+        match tags.get(Name::MaintEnd).or(tags.get(Name::Until)).and_then(|end| end.parse().ok()) {
+            Some(end) => Some(now + self.wall.date(now).left(end)),
+            None => Some(instance.since + MAINT_ASSUMED),
+        }
+    }
+
+    /// A shared job's record is preferred. With `where: self`, no record has the whole set.
+    fn published_set(&self, app: &str) -> Option<&[Address]> {
+        let jobs =
+            self.delivery.jobs().filter(|(config, job)| *job.app == *app && config.place != Place::SelfOnly);
+        let (_, job) = jobs.min_by_key(|(config, _)| !config.place.is_one())?;
+        job.record().published.as_deref()
+    }
+
+    fn observe_site(&self, site: SiteState, published_servers: usize) -> Observation {
+        let has_no_server = published_servers == 0;
+        let state = match site {
+            _ if has_no_server => State::Down,
+            SiteState::Well | SiteState::Degraded | SiteState::Unknown => State::Up,
+            SiteState::Overloaded => State::Overloaded,
+            SiteState::Down => State::Down,
+            SiteState::Maintenance => State::Maintenance,
+        };
+
+        // A node that still serves overrules one that is cut off and sees every server fail.
+        let authority = self.authority(matches!(site, SiteState::Degraded | SiteState::Overloaded));
+        Observation { published: Some(has_no_server.into()), ..Observation::new(authority, state) }
+    }
+
+    /// `None` is time that was not seen.
+    fn observe_server(&self, now: Instant, own_app: &App, server: &Server<'_>) -> Option<Observation> {
+        let is_own = server.instance.node == self.identity.node;
+        let state = match server.state()? {
+            State::Down if is_own && !server.instance.forced => state_of_own_down_app(own_app),
+            State::Off if self.due_back_at(now, server.instance).is_some_and(|at| at <= now) => State::Failed,
+            state => state,
+        };
+
+        let mut authority = self.authority(is_own);
+        // A node that regains the majority has yet to learn which of its peers have really failed.
+        if let Some(previous) = server.previous
+            && previous.observation.state == State::Failed
+            && state == State::Failed
+        {
+            authority = authority.min(previous.observation.authority);
+        }
+        Some(Observation { published: server.published, ..Observation::new(authority, state) })
+    }
+
+    fn silent_since(&self, server: &Server<'_>) -> Option<u32> {
+        if let Some(Verified { answered: true, last: Some((_, answered_at)), .. }) = server.probe {
+            return Some(self.history.process_time(*answered_at));
+        }
+        if !matches!(server.instance.member, Member::Suspect | Member::Dead) {
+            return None;
+        }
+
+        // A suspicion begins one interval after the first unanswered ping, which follows the failure by half of one.
+        let estimate = server.instance.since - self.membership.probe_interval() * 3 / 2;
+        let known = server.previous.and_then(|previous| previous.silent_since);
+        known.or(Some(self.history.process_time(estimate)))
+    }
+}
+
+impl Server<'_> {
+    /// The state that every node can see. While the verdict on a member is open, it stays as it was.
+    fn state(&self) -> Option<State> {
+        let Self { instance, probe, .. } = self;
+        let previous = self.previous.map(|span| span.observation);
+        let was_just_removed = previous.is_some_and(Observation::is_published) && self.published == Some(0);
+
+        Some(match (instance.member, instance.effective()) {
+            (Member::Left, _) => State::Left,
+            (Member::Dead, AppState::Maint) => State::Off,
+            (_, AppState::Maint) => State::Maintenance,
+
+            _ if instance.is_silent() => State::Failed,
+            _ if instance.fault == Some(Fault::Unreachable) && instance.is_up() => State::Unreachable,
+            _ if probe.is_some_and(|probe| probe.answered) => State::Up,
+            _ if probe.is_some_and(|probe| probe.last.is_none()) => previous?.state,
+
+            (Member::Dead, _) => State::Failed,
+            // Only the node that runs the handler finds a suspect silent.
+            (Member::Suspect, AppState::Up) if was_just_removed => State::Failed,
+            (Member::Suspect, _) => previous?.state,
+
+            _ if matches!(instance.strain, Some(Strain::Flaky | Strain::Kept)) => State::Flaky,
+            (_, AppState::Down) => State::Down,
+            (_, AppState::Up) => State::Up,
+            (_, AppState::Unknown) if probe.is_some() => State::Down,
+            (_, AppState::Unknown) => return None,
+        })
+    }
+}
+
+/// An app that is announced as down may serve all or some of its visitors. Only its own node knows.
+fn state_of_own_down_app(app: &App) -> State {
+    if app.is_held() {
+        State::Recovered
+    } else if app.strain().is_some() {
+        State::Flaky
+    } else {
+        State::Down
+    }
+}
+
+fn is_in(set: &[Address], instance: &Instance) -> bool {
+    set.iter().any(|address| address.node == instance.node)
+}

@@ -1,0 +1,98 @@
+//! Measures the share of requests that a local app fails while it is not plainly down.
+//!
+//! A *sample* is a span with that share. Peers get it only when it is closed, because a merge keeps the greatest share
+//! that it has ever seen. Times are by the process's clock.
+
+use core::time::Duration;
+
+use super::open_span::OpenSpan;
+use crate::history::span::{ALL_FAILED, Observation};
+
+/// A sample continues the one before it, unless the app was free of failures for this many seconds.
+const GAP_MIN: u32 = 120;
+
+#[derive(Default)]
+pub(super) struct Sampler {
+    /// The part of the app's failed time that has been dealt with.
+    counted: Duration,
+    open: Option<Sample>,
+    /// The next sample cannot begin before this.
+    closed_until: u32,
+    follows_sample: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Sample {
+    from: u32,
+    last_failure: u32,
+    failed: Duration,
+}
+
+impl Sampler {
+    /// `failed_time` is the app's total, here and below.
+    pub(super) fn uncounted(&self, failed_time: Duration) -> Duration {
+        failed_time.saturating_sub(self.counted)
+    }
+
+    /// Adds the new failures to the open sample, or opens one.
+    pub(super) fn count(&mut self, time: u32, failed_time: Duration) {
+        let failed = self.uncounted(failed_time);
+        self.counted = failed_time;
+        if failed.is_zero() {
+            return;
+        }
+
+        let began = time.saturating_sub(whole_secs(failed)).max(self.closed_until);
+        let continues = self.follows_sample && began - self.closed_until < GAP_MIN;
+        let from = if continues { self.closed_until } else { began };
+
+        let sample = self.open.get_or_insert(Sample { from, last_failure: time, failed: Duration::ZERO });
+        sample.last_failure = time;
+        sample.failed += failed;
+    }
+
+    /// Leaves out the new failures.
+    pub(super) fn skip(&mut self, failed_time: Duration) {
+        self.counted = failed_time;
+    }
+
+    pub(super) fn is_older_than(&self, time: u32, age: Duration) -> bool {
+        self.open.is_some_and(|sample| time.saturating_sub(sample.from) >= whole_secs(age))
+    }
+
+    /// The open sample as a row's line. `own` is the span in which it lies.
+    pub(super) fn line(&self, app: &str, own: &OpenSpan, time: u32) -> Option<String> {
+        let sample = self.open?;
+        let to = sample.end(time);
+        let permille = (sample.failed.as_millis() as u64).checked_div(to.checked_sub(sample.from)?.into())?;
+
+        let failed_permille = permille.clamp(1, ALL_FAILED.into()) as u16;
+        let observation = Observation { failed_permille, ..own.observation };
+        Some(OpenSpan { since: sample.from, observation, ..own.clone() }.line(app, to))
+    }
+
+    pub(super) fn close(&mut self, time: u32) {
+        if let Some(sample) = self.open.take() {
+            self.closed_until = sample.end(time);
+            self.follows_sample = true;
+        }
+    }
+
+    /// Closes the sample because the app's span ends. No sample reaches across two spans.
+    pub(super) fn restart(&mut self, time: u32) {
+        self.open = None;
+        self.closed_until = time;
+        self.follows_sample = false;
+    }
+}
+
+impl Sample {
+    /// It ends with its last failure, or later if the failed time needs more room.
+    fn end(self, time: u32) -> u32 {
+        self.from.saturating_add(whole_secs(self.failed)).max(self.last_failure).min(time)
+    }
+}
+
+fn whole_secs(time: Duration) -> u32 {
+    (time.as_millis() as u32).div_ceil(1000)
+}

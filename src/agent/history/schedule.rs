@@ -1,0 +1,98 @@
+//! When the next round of the history is due. Rounds follow each other quickly after a change, and are otherwise ten
+//! minutes apart.
+
+use core::time::Duration;
+
+use crate::rng::Rng;
+use crate::time::Instant;
+
+const IDLE_PAUSE: Duration = Duration::from_secs(600);
+/// After a problem, so that its repair shows in `status` soon.
+const RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// The pause between quick rounds grows with the cluster. All servers together then make about three rounds a second.
+const PAUSE_PER_MEMBER: Duration = Duration::from_millis(400);
+/// An earlier write may not show a change: its span has no length yet, or a peer that learned of it later overrules it.
+const SETTLE: Duration = Duration::from_secs(5);
+const SAMPLE_LENGTH_MIN: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(super) struct Schedule {
+    /// `None` during a round.
+    pub due: Option<Instant>,
+    pub rounds_begun: usize,
+    /// A server fails some requests, so the history changes without any event.
+    pub expects_samples: bool,
+    quick_rounds_left: usize,
+    changed_at: Instant,
+    /// Until then, a round writes only if the peer has sent rows.
+    next_write: Instant,
+}
+
+impl Schedule {
+    /// Starts quick rounds: enough for one server's news to reach all. In a small cluster that is one for each peer.
+    pub(super) fn handle_change(&mut self, now: Instant, members: usize, rng: &mut Rng) {
+        self.changed_at = now;
+        self.next_write = now;
+        self.quick_rounds_left = (2 * members.next_power_of_two().ilog2() as usize).min(members - 1).max(1);
+
+        match self.due {
+            // The answer in a round that has begun may be older than the change.
+            None => self.quick_rounds_left += 1,
+            Some(due) if due > now + quick_pause_max(members) => self.plan_quick_round(now, members, rng),
+            Some(_) => {}
+        }
+    }
+
+    pub(super) fn begin_round(&mut self) {
+        self.due = None;
+        self.rounds_begun += 1;
+    }
+
+    /// Every second quick round that has failed is repeated.
+    pub(super) fn count_round(&mut self, has_failed: bool) {
+        if !has_failed || self.rounds_begun.is_multiple_of(2) {
+            self.quick_rounds_left = self.quick_rounds_left.saturating_sub(1);
+        }
+    }
+
+    pub(super) fn is_write_due(&self, now: Instant) -> bool {
+        self.next_write <= now
+    }
+
+    pub(super) fn handle_write(&mut self, now: Instant, members: usize) {
+        self.next_write = if now < self.changed_at + SETTLE {
+            self.changed_at + SETTLE
+        } else if self.expects_samples {
+            now + self.sample_length(now).max(quick_pause_max(members))
+        } else {
+            now + IDLE_PAUSE
+        };
+    }
+
+    pub(super) fn handle_problem(&mut self, now: Instant) {
+        self.next_write = self.next_write.min(now + RETRY_PAUSE);
+    }
+
+    pub(super) fn plan_round(&mut self, now: Instant, members: usize, rng: &mut Rng) {
+        if self.quick_rounds_left > 0 {
+            self.plan_quick_round(now, members, rng);
+        } else {
+            self.due = Some(self.next_write);
+        }
+    }
+
+    /// The random part keeps the servers from asking each other at the same moment.
+    pub(super) fn plan_quick_round(&mut self, now: Instant, members: usize, rng: &mut Rng) {
+        let pause = quick_pause_max(members);
+        self.due = Some(now + pause - rng.duration_below(pause / 3));
+    }
+
+    /// Samples grow with the time since the last change, so that hours of partial failure need few spans and writes.
+    pub(super) fn sample_length(&self, now: Instant) -> Duration {
+        (now.since(self.changed_at) / 8).clamp(SAMPLE_LENGTH_MIN, IDLE_PAUSE)
+    }
+}
+
+fn quick_pause_max(members: usize) -> Duration {
+    PAUSE_PER_MEMBER * (members as u32 + 2)
+}

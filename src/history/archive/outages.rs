@@ -1,0 +1,172 @@
+//! Joins the spans of the history into the outages that a report lists.
+
+use serde::Serialize;
+
+use super::loss::lost_ms;
+use crate::history::row::Row;
+use crate::history::span::{Span, State};
+
+const LISTED_MAX: usize = 20;
+/// With the default interval, the checks of a server's apps are up to this many seconds apart.
+const CHECKS_APART: u32 = 10;
+/// Overlapping outages that begin within this many seconds probably have one cause.
+const SAME_CAUSE_WITHIN: u32 = 60;
+/// Partial failures take this many seconds longer to be recognised, and to be declared over.
+const OVERLOAD_MARGIN: u32 = 600;
+/// Failed checks that led to no verdict are listed once they fill this many spans in a row.
+const SAMPLES_LISTED_MIN: usize = 3;
+
+/// A time in which a server or a site failed. The apps that failed together are one outage.
+#[derive(Clone, Debug, Serialize)]
+pub struct Outage<'a> {
+    /// Empty for the whole site.
+    pub node: &'a str,
+    pub apps: Vec<&'a str>,
+    pub state: State,
+    pub began: u32,
+    pub secs: u32,
+    pub ongoing: bool,
+    /// That of the app that lost most.
+    pub lost_ms: u32,
+}
+
+/// The report's two lists of the same names.
+#[derive(Default)]
+pub(super) struct OutageLists<'a> {
+    pub outages: Vec<Outage<'a>>,
+    pub incidents: Vec<Outage<'a>>,
+}
+
+impl<'a> OutageLists<'a> {
+    /// `rows` are of one app, so a site's own row is the first.
+    pub(super) fn add_app(&mut self, rows: &'a [Row], from: u32, now: u32) {
+        let (of_site, servers) = match rows {
+            [site, servers @ ..] if site.is_site() => (outages_of(site, from, now), servers),
+            servers => (Vec::new(), servers),
+        };
+
+        // The site has a loss of its own only if it had no server.
+        for outage in of_site.iter().filter(|outage| outage.lost_ms > 0) {
+            insert(&mut self.outages, outage.clone());
+        }
+
+        let mut site_incidents = of_site.clone();
+        for outage in servers.iter().flat_map(|server| outages_of(server, from, now)) {
+            match of_site.iter().position(|site| outage.is_part_of(site)) {
+                Some(at) => site_incidents[at].add_server(&outage),
+                None => insert(&mut self.incidents, outage.clone()),
+            }
+            insert(&mut self.outages, outage);
+        }
+
+        for incident in site_incidents {
+            insert(&mut self.incidents, incident);
+        }
+    }
+}
+
+impl<'a> Outage<'a> {
+    /// `spans` follow each other without a gap, and there is at least one.
+    fn new(row: &'a Row, spans: &[Span], now: u32) -> Self {
+        let began = spans[0].from;
+        let ended = spans[spans.len() - 1].to;
+
+        Self {
+            node: &row.node,
+            apps: vec![&row.app],
+            state: main_state(row, spans),
+            began,
+            secs: ended - began,
+            ongoing: ended == now,
+            lost_ms: spans.iter().map(|&span| lost_ms(row, span)).fold(0, u32::saturating_add),
+        }
+    }
+
+    fn ended(&self) -> u32 {
+        self.began + self.secs
+    }
+
+    fn overlaps(&self, other: &Self) -> bool {
+        self.began < other.ended() && other.began < self.ended()
+    }
+
+    /// A server that failed much earlier than its site, or for much longer, has an outage of its own.
+    fn is_part_of(&self, site: &Self) -> bool {
+        let margin = if site.state == State::Overloaded { OVERLOAD_MARGIN } else { SAME_CAUSE_WITHIN };
+
+        self.overlaps(site)
+            && (site.ongoing || !self.ongoing)
+            && site.began.saturating_sub(self.began) <= margin
+            && self.ended().saturating_sub(site.ended()) <= margin
+    }
+
+    /// Whether `other` is the same outage, seen in another app.
+    fn coincides_with(&self, other: &Self) -> bool {
+        let margin = if self.overlaps(other) { SAME_CAUSE_WITHIN } else { CHECKS_APART };
+
+        self.began.abs_diff(other.began) <= margin
+            && self.node == other.node
+            && self.state.fails() == other.state.fails()
+            && !self.apps.contains(&other.apps[0])
+    }
+
+    fn add_server(&mut self, server: &Self) {
+        self.extend_over(server);
+        self.lost_ms = self.lost_ms.saturating_add(server.lost_ms);
+    }
+
+    fn with_app(mut self, other: Self) -> Self {
+        self.extend_over(&other);
+        self.lost_ms = self.lost_ms.max(other.lost_ms);
+        self.apps.extend(other.apps);
+        self
+    }
+
+    fn extend_over(&mut self, other: &Self) {
+        let ended = self.ended().max(other.ended());
+        self.began = self.began.min(other.began);
+        self.secs = ended - self.began;
+        self.ongoing |= other.ongoing;
+    }
+}
+
+/// Adds an outage of one app to a list that has the newest first.
+fn insert<'a>(list: &mut Vec<Outage<'a>>, mut outage: Outage<'a>) {
+    if let Some(at) = list.iter().position(|listed| listed.coincides_with(&outage)) {
+        outage = list.remove(at).with_app(outage);
+    }
+
+    list.insert(list.partition_point(|listed| listed.began >= outage.began), outage);
+    list.truncate(LISTED_MAX);
+}
+
+fn outages_of(row: &Row, from: u32, now: u32) -> Vec<Outage<'_>> {
+    let mut spans = Vec::with_capacity(row.spans.len());
+    spans.extend(row.spans_between(from, now).filter(|&span| is_trouble(row, span)));
+
+    let runs = spans.chunk_by(|a, b| a.to == b.from).filter(|run| is_worth_listing(run));
+    runs.map(|run| Outage::new(row, run, now)).collect()
+}
+
+/// A reboot in maintenance counts only if it has cost visitors.
+fn is_trouble(row: &Row, span: Span) -> bool {
+    if span.observation.state.is_planned() { lost_ms(row, span) > 0 } else { !span.observation.is_healthy() }
+}
+
+fn is_worth_listing(spans: &[Span]) -> bool {
+    let has_verdict =
+        spans.iter().any(|span| !matches!(span.observation.state, State::Up | State::Recovered));
+    has_verdict || spans.len() >= SAMPLES_LISTED_MIN
+}
+
+/// An outage is partial if over a third of the requests succeeded. Otherwise it is named after its first fault.
+fn main_state(row: &Row, spans: &[Span]) -> State {
+    let total_ms: u64 = spans.iter().map(|span| 1000 * u64::from(span.secs())).sum();
+    let failed_ms: u64 = spans.iter().map(|span| span.failed_ms()).sum();
+    if 3 * failed_ms < 2 * total_ms {
+        return if row.is_site() { State::Overloaded } else { State::Flaky };
+    }
+
+    let faults = spans.iter().map(|span| span.observation.state).filter(|state| state.fails());
+    faults.min_by_key(|state| state.is_planned()).unwrap_or(State::Down)
+}

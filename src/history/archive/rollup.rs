@@ -1,0 +1,97 @@
+//! Keeps a row small: old spans become sums for an hour, and those become sums for a day.
+
+use super::loss::lost_ms;
+use crate::history::format::weight;
+use crate::history::row::{DAY, Row, Sum, period};
+use crate::history::span::Span;
+use crate::limits::{HISTORY_DNS_CHANGES_MAX, HISTORY_SPANS_MAX, HISTORY_SUMS_MAX};
+
+impl Row {
+    /// Adds another server's copy of this row. Sums cannot be taken apart, so both are first summed to the same time.
+    pub(super) fn merge(&mut self, mut other: Self, now: u32) {
+        self.sum_until(other.summed, now);
+        other.sum_until(self.summed, now);
+
+        for sum in other.sums {
+            match self.sums.binary_search_by_key(&sum.start, |own| own.start) {
+                Ok(at) => self.sums[at] = self.sums[at].max(sum),
+                Err(at) => self.sums.insert(at, sum),
+            }
+        }
+        for span in other.spans.iter().filter_map(|span| span.within(0, now)) {
+            self.merge_span(span);
+        }
+    }
+
+    /// The limits are counts, not ages, so that a wrong date expires nothing.
+    pub(super) fn compact(&mut self, now: u32) {
+        let excess = self.spans.len().saturating_sub(HISTORY_SPANS_MAX);
+        self.sum_until(if excess > 0 { self.spans[excess].from } else { 0 }, now);
+        self.sums.drain(..self.sums.len().saturating_sub(HISTORY_SUMS_MAX));
+
+        self.sums.shrink_to_fit();
+        self.spans.shrink_to_fit();
+    }
+
+    /// All that is known of the time from `from` to `now`. A sum that begins earlier counts whole.
+    pub(super) fn sums_since(&self, from: u32, now: u32) -> impl Iterator<Item = Sum> {
+        let stored = self.sums.iter().filter(move |sum| sum.start < now && period(sum.start, now).1 > from);
+        stored.copied().chain(self.spans_between(from, now).map(|span| self.sum_of(span)))
+    }
+
+    fn sum_until(&mut self, until: u32, now: u32) {
+        let mut sums = Vec::with_capacity(self.sums.len());
+        for &sum in &self.sums {
+            add_to_its_period(&mut sums, sum, now);
+        }
+
+        for span in self.spans_between(0, until) {
+            // Earlier days would be dropped anyway.
+            let mut at = span.from.max(span.to.saturating_sub(HISTORY_SUMS_MAX as u32 * DAY));
+            while let Some(part) = span.within(at, period(at, now).1) {
+                add_to_its_period(&mut sums, self.sum_of(part), now);
+                at = part.to;
+            }
+        }
+
+        self.sums = sums;
+        self.summed = self.summed.max(until);
+        self.drop_summed_spans();
+    }
+
+    /// Keeps the last second before each of the latest changes of DNS, because the loss of later spans depends on them.
+    fn drop_summed_spans(&mut self) {
+        let in_dns = |span: &Span| (span.observation.published, span.observation.ttl);
+
+        let mut kept = Vec::with_capacity(self.spans.len());
+        for span in self.spans.iter().filter_map(|span| span.within(0, self.summed)) {
+            kept.pop_if(|last| in_dns(last) == in_dns(&span));
+            kept.push(Span { from: span.to - 1, ..span });
+        }
+        kept.drain(..kept.len().saturating_sub(HISTORY_DNS_CHANGES_MAX));
+
+        kept.extend(self.spans_between(0, u32::MAX));
+        self.spans = kept;
+    }
+
+    fn sum_of(&self, span: Span) -> Sum {
+        let weight = span.secs().saturating_mul(weight(span.observation));
+        let mut sum = Sum { start: span.from, weight, lost_ms: lost_ms(self, span), ..Sum::default() };
+
+        if span.observation.state.is_planned() {
+            sum.planned = span.secs();
+        } else {
+            sum.down = ((span.failed_ms() + 500) / 1000) as u32;
+            sum.up = span.secs() - sum.down;
+        }
+        sum
+    }
+}
+
+fn add_to_its_period(sums: &mut Vec<Sum>, sum: Sum, now: u32) {
+    let (start, _) = period(sum.start, now);
+    match sums.last_mut() {
+        Some(last) if start <= last.start => last.add(sum),
+        _ => sums.push(Sum { start, ..sum }),
+    }
+}

@@ -1,0 +1,160 @@
+//! A row as a line of text, in the file and between servers. `README.md` lists the fields.
+//!
+//! Version 0.4 reads the first five fields and ignores the rest. So the fifth has each span in a *basic* form that it
+//! understands, and the sixth has the *full* form of those that the basic form cannot express.
+
+use core::fmt;
+
+use super::numbers::{Buffer, groups, join};
+use super::row::{Row, Sum};
+use super::span::{ALL_FAILED, Authority, Observation, Span, State};
+use crate::encoding::hash::Fnv;
+use crate::limits::NAME_MAX;
+
+/// The text has the positions in these two lists. Add new entries at the end.
+const AUTHORITIES: [Authority; Authority::ALL.len()] =
+    [Authority::Alone, Authority::Witnessed, Authority::Majority, Authority::Inferred];
+const STATES: [State; State::ALL.len()] = [
+    State::Up,
+    State::Left,
+    State::Maintenance,
+    State::Off,
+    State::PartlyDown,
+    State::Down,
+    State::Recovered,
+    State::Unreachable,
+    State::Failed,
+    State::Overloaded,
+    State::Flaky,
+];
+
+impl Row {
+    /// Reads a line as [`fmt::Display`] writes it. A line that is cut off, out of order or too long is `None`.
+    pub fn parse(line: &str) -> Option<Self> {
+        let mut fields = line.strip_suffix('\n')?.split('\t');
+        let mut row = Self {
+            app: fields.next()?.into(),
+            node: fields.next()?.into(),
+            summed: fields.next()?.parse().ok()?,
+            sums: groups(fields.next()?, read_sum)?,
+            spans: groups(fields.next()?, read_basic_span)?,
+        };
+        if !row.is_valid() {
+            return None;
+        }
+
+        for span in groups(fields.next().unwrap_or_default(), read_full_span)? {
+            row.overwrite_span(span);
+        }
+        Some(row)
+    }
+
+    /// It does not change while only the last span grows, so the servers of an idle cluster exchange nothing.
+    pub(super) fn hash(&self, now: u32) -> u32 {
+        let mut hash = Fnv::start();
+        hash.field(self.app.as_bytes()).field(self.node.as_bytes());
+
+        let spans = self.spans.iter().map(|&span| if span.to < now { span } else { Span { to: 0, ..span } });
+        for number in self.sums.iter().flat_map(sum_numbers).chain(spans.flat_map(span_numbers)) {
+            hash.write(&number.to_le_bytes());
+        }
+        hash.hash()
+    }
+
+    fn is_valid(&self) -> bool {
+        self.app.len().max(self.node.len()) <= 8 * NAME_MAX
+            && self.sums.is_sorted_by(|a, b| a.start < b.start)
+            && self.spans.is_sorted_by(|a, b| a.to <= b.from)
+    }
+}
+
+impl fmt::Display for Row {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut buffer = [0; size_of::<Buffer>()];
+
+        write!(f, "{}\t{}\t{}\t", self.app, self.node, self.summed)?;
+        for sum in &self.sums {
+            f.write_str(join(&mut buffer, &sum_numbers(sum)))?;
+        }
+
+        f.write_str("\t")?;
+        for &span in &self.spans {
+            if let Some(observation) = basic_form(span.observation) {
+                f.write_str(join(&mut buffer, &span_numbers(Span { observation, ..span })[..6]))?;
+            }
+        }
+
+        f.write_str("\t")?;
+        for &span in &self.spans {
+            if basic_form(span.observation) != Some(span.observation) {
+                f.write_str(join(&mut buffer, &span_numbers(span)))?;
+            }
+        }
+        f.write_str("\n")
+    }
+}
+
+/// What one second adds to [`Sum::weight`]. Any observation weighs much more than none, and at least as much as its
+/// basic form does in version 0.4.
+pub(super) fn weight(observation: Observation) -> u32 {
+    let Some(basic) = basic_form(observation) else { return 48 };
+    let is_measured = observation.failed_permille > 0;
+
+    64 + 16 * code(&AUTHORITIES, basic.authority) + code(&STATES, basic.state) + u32::from(is_measured)
+}
+
+/// It is never greater than the original, so it overrules nothing when an old peer sends it back.
+fn basic_form(observation: Observation) -> Option<Observation> {
+    if observation.authority == Authority::Inferred {
+        return None;
+    }
+
+    let state = match observation.state {
+        State::Overloaded => State::Up,
+        State::Flaky => State::Recovered,
+        state => state,
+    };
+    let mut basic = Observation { state, failed_permille: 0, ..observation };
+
+    // Version 0.4 writes 0 for every healthy server, whether it is published or not.
+    if basic.is_healthy() && !basic.is_published() {
+        basic.published = None;
+    }
+    Some(basic)
+}
+
+fn span_numbers(Span { from, to, observation }: Span) -> [u32; 7] {
+    let authority = code(&AUTHORITIES, observation.authority);
+    let state = code(&STATES, observation.state);
+    let published = observation.published.unwrap_or(0);
+
+    [from, to, authority, state, published.into(), observation.ttl, observation.failed_permille.into()]
+}
+
+fn read_full_span([from, to, authority, state, published, ttl, failed]: [u32; 7]) -> Option<Span> {
+    let observation = Observation {
+        authority: *AUTHORITIES.get(authority as usize)?,
+        state: *STATES.get(state as usize)?,
+        failed_permille: failed.min(ALL_FAILED.into()) as u16,
+        published: Some(published.try_into().ok()?),
+        ttl,
+    };
+    (from <= to).then_some(Span { from, to, observation })
+}
+
+fn read_basic_span([from, to, authority, state, published, ttl]: [u32; 6]) -> Option<Span> {
+    let span = read_full_span([from, to, authority, state, published, ttl, 0])?;
+    Some(Span { observation: basic_form(span.observation)?, ..span })
+}
+
+fn sum_numbers(sum: &Sum) -> [u32; 6] {
+    [sum.start, sum.weight, sum.lost_ms, sum.down, sum.planned, sum.up]
+}
+
+fn read_sum([start, weight, lost_ms, down, planned, up]: [u32; 6]) -> Option<Sum> {
+    Some(Sum { start, weight, lost_ms, down, planned, up })
+}
+
+fn code<T: PartialEq>(list: &[T], value: T) -> u32 {
+    list.iter().position(|known| *known == value).expect("the list has every variant") as u32
+}
