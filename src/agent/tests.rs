@@ -85,6 +85,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
             grace: Duration::ZERO,
             hold_up: secs(15),
             removes_flaky: true,
+            keeps_overloaded: true,
         },
         policy: AppPolicy {
             min_up: MinUp::Count(1),
@@ -93,7 +94,6 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
             outside: None,
             backup: None,
             hold_up: secs(15),
-            keeps_overloaded: true,
         },
         publish: Vec::new(),
     };

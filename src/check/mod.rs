@@ -23,7 +23,6 @@ use cause::Cause;
 use hold::Hold;
 use listener::Listener;
 use schedule::{Schedule, Step};
-use score::Level;
 pub use strain::{Demand, Strain};
 use strain::{Findings, Judge};
 
@@ -52,6 +51,8 @@ pub struct Config {
     pub hold_up: Duration,
     /// `"flaky": "remove"`.
     pub removes_flaky: bool,
+    /// `"overload": "keep"`.
+    pub keeps_overloaded: bool,
 }
 
 impl Config {
@@ -246,7 +247,14 @@ impl App {
     pub fn next_deadline(&self) -> Option<Instant> {
         let checks =
             self.checks.iter().chain(&self.retired).map(|check| Some(check.schedule.next_deadline()));
-        earliest(checks.chain([self.hold.until(), self.forced_until()]))
+        earliest(checks.chain([self.hold.until(), self.forced_until(), self.strain_until()]))
+    }
+
+    /// Without another right answer, the app then counts as broken.
+    fn strain_until(&self) -> Option<Instant> {
+        self.judge.strain()?;
+        let down = self.checks().filter(|check| check.state() == AppState::Down);
+        earliest(down.map(|check| check.score().silent_at()))
     }
 
     /// Overrides the state, optionally until a deadline. `None` ends the override.
@@ -273,6 +281,7 @@ impl App {
     /// Runs those checks now, so that a repair does not have to wait for their interval.
     pub fn repeat_wrong_checks(&mut self, now: Instant) {
         for check in self.checks.iter_mut().filter(|check| check.schedule.answers_wrongly()) {
+            check.schedule.end_patience(now);
             check.schedule.run_early(now, true);
         }
     }
@@ -407,9 +416,13 @@ impl App {
 
         let was_down = self.hold.shown() == AppState::Down;
         let strain_before = self.judge.strain();
-        let verdict = self.judge.update(now, self.findings(), was_down);
+        let verdict = self.judge.update(now, &self.config, self.findings(now), was_down);
         let strain = self.judge.strain();
         let is_kept = strain == Some(Strain::Kept);
+        for check in &mut self.checks {
+            check.schedule.is_in_demand = is_kept || self.judge.demand.is_high();
+        }
+
         // A flaky app has proved itself for long enough when it returns.
         let needs_hold = !is_kept && strain_before != Some(Strain::Flaky);
         let hold_up = if needs_hold { self.config.hold_up } else { Duration::ZERO };
@@ -450,14 +463,15 @@ impl App {
         }
     }
 
-    fn findings(&self) -> Findings {
+    fn findings(&self, now: Instant) -> Findings {
         let level = self.checks().map(|check| check.score().level()).max().unwrap_or_default();
         Findings {
             verdict: self.verdict(),
-            level: if self.config.removes_flaky { level } else { level.min(Level::Suspected) },
+            level,
+            is_slow: self.checks().any(|check| check.score().is_slow()),
             still_answers: self
                 .checks()
-                .all(|check| check.state() != AppState::Down || check.score().still_answers()),
+                .all(|check| check.state() != AppState::Down || check.score().still_answers(now)),
             is_calm: self.checks().all(|check| check.score().trouble().is_none()),
             calm_time: self.checks().map(|check| score::calm_time(check.config())).max().unwrap_or_default(),
         }

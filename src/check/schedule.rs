@@ -5,7 +5,7 @@
 use core::time::Duration;
 
 use super::attempt::{Outcome, Target};
-use super::score::{Failure, Level, Score};
+use super::score::{Failure, Level, Score, silence_max};
 use super::{AppState, CheckConfig};
 use crate::rng::Rng;
 use crate::time::{Instant, duration};
@@ -31,8 +31,10 @@ pub struct Schedule {
     spread: Duration,
     /// Caps the interval until the check has been up once.
     pause: Duration,
-    /// How long the last run took.
-    took: Duration,
+    /// A run has used up its `timeout` since the last pass.
+    has_timed_out: bool,
+    /// The site can hardly do without this server.
+    pub(super) is_in_demand: bool,
     score: Score,
     /// See [`super::App::failed_time`].
     failed_time: Duration,
@@ -76,7 +78,8 @@ impl Schedule {
             last: None,
             failing_since: None,
             untried_since: None,
-            took: Duration::ZERO,
+            has_timed_out: false,
+            is_in_demand: false,
             score: Score::default(),
             failed_time: Duration::ZERO,
         }
@@ -106,9 +109,8 @@ impl Schedule {
                 Some(Step::Start)
             }
             Phase::Running { .. } => {
-                self.took = self.time_limit();
                 let reason = format!("no answer within {}", duration::exact(self.config.timeout));
-                self.count(now, Outcome::Fail(reason.into()), counts);
+                self.count(now, Outcome::Fail(reason.into()), self.time_limit(), counts);
                 self.abort(now)
             }
             Phase::Ending { next_at, .. } => {
@@ -118,7 +120,7 @@ impl Schedule {
             Phase::Killed { .. } => {
                 // A program blocked on a dead disk survives KILL. Count each missed run as a failure, so that
                 // the app goes down.
-                self.count(now, Outcome::Fail("the last run does not end".into()), counts);
+                self.count(now, Outcome::Fail("the last run does not end".into()), Duration::ZERO, counts);
                 let next_at = self.next_run(now, now);
                 self.phase = Phase::Killed { missed_at: next_at, next_at };
                 None
@@ -132,13 +134,13 @@ impl Schedule {
             Phase::Waiting { .. } => {}
             Phase::Running { started, .. } => {
                 // An answer that has waited for a stalled picored is not late.
-                self.took = now.since(started).min(self.time_limit());
-                let is_prompt = outcome.was_tried() && self.took <= self.config.timeout;
-                self.count(now, outcome, counts);
+                let took = now.since(started).min(self.time_limit());
+                let is_prompt = outcome.was_tried() && took <= self.config.timeout;
+                self.count(now, outcome, took, counts);
 
                 let mut run_at = self.next_run(started, now);
                 // An app that is only slow keeps the full interval to recover.
-                if is_prompt && (self.is_changing() || self.is_in_doubt()) {
+                if is_prompt && (self.is_changing() || self.is_in_doubt(now)) {
                     run_at = run_at.min(started + self.config.fastinter).max(now);
                 }
                 if let Some(since) = self.untried_since {
@@ -158,6 +160,13 @@ impl Schedule {
         let is_first = !self.is_changing() && passes != (self.state == AppState::Up);
         if let (true, Phase::Waiting { run_at }) = (is_first, &mut self.phase) {
             *run_at = now.min(*run_at);
+        }
+    }
+
+    /// Lets the current run wait no longer than its `timeout`.
+    pub fn end_patience(&mut self, now: Instant) {
+        if let Phase::Running { started, give_up_at } = &mut self.phase {
+            *give_up_at = (*started + self.config.timeout).max(now).min(*give_up_at);
         }
     }
 
@@ -250,36 +259,39 @@ impl Schedule {
     }
 
     /// Whether the app may be failing a share of its requests. A plain outage keeps the usual interval.
-    fn is_in_doubt(&self) -> bool {
-        let is_mixed = self.passes > 0 || (self.score.still_answers() && self.score.level() > Level::Steady);
+    fn is_in_doubt(&self, now: Instant) -> bool {
+        let is_mixed =
+            self.passes > 0 || (self.score.still_answers(now) && self.score.level() > Level::Steady);
         is_mixed && self.score.is_in_doubt()
     }
 
-    /// The time limit of a run that starts now. After a timeout a request waits longer, to learn whether the app is
-    /// slow or hangs. That never delays the verdict: the run that would take the check down keeps its `timeout`.
+    /// The time limit of a run that starts now. A failing request may wait longer than `timeout`, to learn whether the
+    /// app is slow or hangs. That never delays the verdict: the run that would take the check down does not wait longer.
     fn patience(&self, now: Instant) -> Duration {
         let CheckConfig { timeout, interval, fall, .. } = self.config;
-        // `picored-https` gives up a tenth early at most.
-        let has_timed_out = self.fails > 0 && self.took >= timeout * 9 / 10;
-        let is_decisive = self.state != AppState::Down && self.fails >= fall - 1;
-        if !has_timed_out || is_decisive || !matches!(self.config.target, Target::Http(_)) {
+        let is_down = self.state == AppState::Down;
+        let is_decisive = !is_down && self.fails >= fall - 1;
+        if !self.has_timed_out || is_decisive || !matches!(self.config.target, Target::Http(_)) {
             return timeout;
         }
 
-        match (self.state, self.score.silent_at(&self.config)) {
-            (AppState::Down, None) => timeout,
-            (AppState::Down, Some(silent_at)) if self.score.level() > Level::Steady => {
-                silent_at.since(now).max(timeout)
-            }
-            _ => interval.max(timeout),
-        }
+        // A long wait may delay the return of an app that hangs. It pays only while a late answer would keep the app.
+        let longest = silence_max(&self.config);
+        let has_just_begun = self.failing_since.is_some_and(|since| now.since(since) < 2 * longest);
+        let does_pay = is_down && self.is_in_demand && (has_just_begun || self.score.still_answers(now));
+        let patience = if does_pay { longest } else { interval.min(self.pause) };
+        patience.min(PATIENCE_MAX).max(timeout)
     }
 
-    fn count(&mut self, now: Instant, mut outcome: Outcome, counts: bool) {
-        let is_late = outcome.passed() && self.took > self.config.timeout;
+    fn count(&mut self, now: Instant, mut outcome: Outcome, took: Duration, counts: bool) {
+        let is_late = outcome.passed() && took > self.config.timeout;
         if is_late {
             outcome = Outcome::Fail(format!("slower than {}", duration::exact(self.config.timeout)).into());
         }
+
+        // `picored-https` gives up a tenth early at most.
+        self.has_timed_out =
+            !outcome.passed() && (self.has_timed_out || took >= self.config.timeout * 9 / 10);
 
         let follows_pass = self.passes > 0;
         self.count_in_a_row(now, &outcome, counts);
@@ -293,9 +305,9 @@ impl Schedule {
             let failure = Failure { cause: outcome.text(), follows_pass, is_late, is_down };
             self.score.handle_failure(now, &self.config, &failure);
 
-            let would_visitors_wait = is_late && self.took <= 2 * self.config.timeout;
+            let would_visitors_wait = is_late && took <= 2 * self.config.timeout;
             if !would_visitors_wait && let Some((before, _)) = self.last {
-                self.failed_time += now.since(before).min(self.config.interval + self.took);
+                self.failed_time += now.since(before).min(self.config.interval + took);
             }
         }
         self.last = Some((now, outcome));
@@ -358,6 +370,8 @@ const PAUSE_FIRST: Duration = Duration::from_secs(10);
 const UNTRIED_MAX: Duration = Duration::from_secs(600);
 /// Caps the interval meanwhile.
 const UNTRIED_INTERVAL_MAX: Duration = Duration::from_secs(10);
+/// No visitor waits longer for an answer, and nginx gives up on an app by then (`proxy_read_timeout`).
+const PATIENCE_MAX: Duration = Duration::from_secs(60);
 /// The time between TERM and KILL.
 const KILL_AFTER: Duration = Duration::from_secs(2);
 /// Prevents a zero interval from causing a busy loop.

@@ -13,8 +13,8 @@ use crate::time::Instant;
 pub struct Score {
     /// From a failure until the check has been calm for [`calm_time`].
     trouble: Option<Box<Trouble>>,
-    /// The last right answer, in time or late. It is forgotten after [`silence_max`], and when the port closes.
-    answered_at: Option<Instant>,
+    /// [`silence_max`] after the last right answer, in time or late. `None` if the port has closed since.
+    silent_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -22,6 +22,7 @@ pub struct Trouble {
     points: u16,
     level: Level,
     has_been_down: bool,
+    has_been_late: bool,
     failed_at: Instant,
     cause: Box<str>,
     /// Both are halved at [`CHECKS_COUNTED_MAX`], so that old results fade.
@@ -52,7 +53,7 @@ pub struct Failure<'a> {
 
 impl Score {
     pub fn handle_pass(&mut self, now: Instant, config: &CheckConfig) {
-        self.answered_at = Some(now);
+        self.silent_at = Some(now + silence_max(config));
 
         let Some(trouble) = &mut self.trouble else { return };
         trouble.points = trouble.points.saturating_sub(1);
@@ -64,9 +65,7 @@ impl Score {
 
     pub fn handle_failure(&mut self, now: Instant, config: &CheckConfig, failure: &Failure<'_>) {
         if failure.is_late {
-            self.answered_at = Some(now);
-        } else if self.silent_at(config).is_some_and(|at| at <= now) {
-            self.answered_at = None;
+            self.silent_at = Some(now + silence_max(config));
         }
 
         self.trouble.get_or_insert_default().add(now, failure);
@@ -74,7 +73,7 @@ impl Score {
 
     /// A closed port is no sign of load, and restarts of the web server must not add up.
     pub fn handle_closed_port(&mut self) {
-        self.answered_at = None;
+        self.silent_at = None;
     }
 
     pub fn level(&self) -> Level {
@@ -85,19 +84,23 @@ impl Score {
         self.trouble.as_deref()
     }
 
+    pub fn is_slow(&self) -> bool {
+        self.trouble.as_ref().is_some_and(|trouble| trouble.has_been_late)
+    }
+
     /// Whether more results are needed soon.
     pub fn is_in_doubt(&self) -> bool {
         self.trouble.as_ref().is_some_and(|trouble| trouble.points > 0)
     }
 
     /// Whether the app has given a right answer lately. That tells a busy app from a broken one.
-    pub fn still_answers(&self) -> bool {
-        self.answered_at.is_some()
+    pub fn still_answers(&self, now: Instant) -> bool {
+        self.silent_at > Some(now)
     }
 
-    /// When a failure ends [`Score::still_answers`].
-    pub fn silent_at(&self, config: &CheckConfig) -> Option<Instant> {
-        Some(self.answered_at? + silence_max(config))
+    /// When [`Score::still_answers`] ends.
+    pub fn silent_at(&self) -> Option<Instant> {
+        self.silent_at
     }
 }
 
@@ -115,6 +118,7 @@ impl Trouble {
         }
 
         self.has_been_down |= failure.is_down;
+        self.has_been_late |= failure.is_late;
         self.failed_at = now;
         self.cause = failure.cause.into();
         self.failures += 1;
@@ -143,7 +147,7 @@ pub fn calm_time(config: &CheckConfig) -> Duration {
 }
 
 /// How long an app may give no right answer and still count as busy: 60 s by default.
-fn silence_max(config: &CheckConfig) -> Duration {
+pub fn silence_max(config: &CheckConfig) -> Duration {
     config.interval * 2 * u32::from(config.fall)
 }
 

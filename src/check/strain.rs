@@ -5,8 +5,8 @@
 
 use core::time::Duration;
 
-use super::AppState;
 use super::score::Level;
+use super::{AppState, Config};
 use crate::encoding::names::names;
 use crate::time::Instant;
 
@@ -24,14 +24,17 @@ names! {
 
 /// How much the site needs this server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Demand {
-    /// Other servers can take its visitors.
-    #[default]
-    Spare,
-    /// Too few others are well.
-    Needed,
+pub struct Demand {
+    /// Too few other servers are well.
+    pub is_needed: bool,
     /// Most servers are under strain.
-    Overload,
+    pub is_overloaded: bool,
+}
+
+impl Demand {
+    pub fn is_high(self) -> bool {
+        self.is_needed || self.is_overloaded
+    }
 }
 
 /// What an app's checks say together.
@@ -40,6 +43,8 @@ pub struct Findings {
     /// By `rise` and `fall`.
     pub verdict: AppState,
     pub level: Level,
+    /// A check has answered late.
+    pub is_slow: bool,
     /// Each check that is down has had a right answer lately.
     pub still_answers: bool,
     /// No check has a recent failure at an open port.
@@ -51,32 +56,34 @@ pub struct Findings {
 #[derive(Default)]
 pub struct Judge {
     pub demand: Demand,
-    is_kept: bool,
-    overloaded_at: Option<Instant>,
+    /// When the site last needed this server in spite of its failures.
+    kept_at: Option<Instant>,
     strain: Option<Strain>,
 }
 
 impl Judge {
     /// Returns the app's verdict. `is_out` says that it is reported as down so far.
-    pub fn update(&mut self, now: Instant, findings: Findings, is_out: bool) -> AppState {
-        if self.demand == Demand::Overload {
-            self.overloaded_at = Some(now);
+    pub fn update(&mut self, now: Instant, config: &Config, findings: Findings, is_out: bool) -> AppState {
+        let is_flaky = config.removes_flaky && findings.level == Level::Flaky;
+        let would_be_out = findings.verdict == AppState::Down || is_flaky || is_out;
+
+        if findings.is_calm || !findings.still_answers {
+            self.kept_at = None;
+        } else if would_be_out && self.is_better_kept(config, findings) {
+            self.kept_at = Some(now);
+        } else if would_be_out {
+            // The others may be well only because this server carries its part, so it stays for a while longer.
+            self.kept_at = self.kept_at.filter(|&at| now.since(at) < KEPT_CALM_TIMES * findings.calm_time);
         }
 
-        let is_flaky = findings.level == Level::Flaky;
-        if findings.is_calm || !findings.still_answers || findings.verdict == AppState::Unknown {
-            self.is_kept = false;
-        } else if findings.verdict == AppState::Down || is_flaky || is_out {
-            let is_best_left = self.demand == Demand::Needed && is_flaky;
-            self.is_kept = is_best_left || self.is_overloaded(now, findings);
-        }
-
-        self.strain = match findings.level {
-            _ if self.is_kept => Some(Strain::Kept),
-            _ if !findings.still_answers => None,
-            Level::Flaky => Some(Strain::Flaky),
-            Level::Suspected => Some(Strain::Suspected),
-            Level::Steady => None,
+        self.strain = if self.kept_at.is_some() {
+            Some(Strain::Kept)
+        } else if !findings.still_answers || findings.level == Level::Steady {
+            None
+        } else if is_flaky {
+            Some(Strain::Flaky)
+        } else {
+            Some(Strain::Suspected)
         };
 
         match self.strain {
@@ -90,11 +97,15 @@ impl Judge {
         self.strain
     }
 
-    /// The others may be well only because this server carries its part. So one that is kept stays for a while longer.
-    fn is_overloaded(&self, now: Instant, findings: Findings) -> bool {
-        let is_recent =
-            self.overloaded_at.is_some_and(|at| now.since(at) < KEPT_CALM_TIMES * findings.calm_time);
-        self.demand == Demand::Overload || (self.is_kept && is_recent)
+    /// A last server needs proof that it serves some visitors. Two outages in a row are none.
+    fn is_better_kept(&self, config: &Config, findings: Findings) -> bool {
+        let is_flaky = findings.level == Level::Flaky;
+        let is_last = self.demand.is_needed;
+        if config.keeps_overloaded {
+            self.demand.is_overloaded || (is_last && (is_flaky || findings.is_slow))
+        } else {
+            is_last && is_flaky && config.removes_flaky
+        }
     }
 }
 

@@ -1,3 +1,5 @@
+mod partial;
+
 use super::attempt::ExecTarget;
 use super::*;
 use crate::rng::Rng;
@@ -29,6 +31,7 @@ fn config(checks: Vec<CheckConfig>) -> Config {
         grace: Duration::ZERO,
         hold_up: secs(15),
         removes_flaky: true,
+        keeps_overloaded: true,
     }
 }
 

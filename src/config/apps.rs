@@ -94,8 +94,17 @@ fn app(
     let hold_up = section.get(&app::HOLD_UP, report);
     let grace = section.get(&app::GRACE, report);
     let removes_flaky = section.get(&app::FLAKY, report) == FlakyWord::Remove;
+    let keeps_overloaded = section.get(&app::OVERLOAD, report) == OverloadWord::Keep;
     AppConfig {
-        check: crate::check::Config { name: name.into(), checks, always_up, grace, hold_up, removes_flaky },
+        check: crate::check::Config {
+            name: name.into(),
+            checks,
+            always_up,
+            grace,
+            hold_up,
+            removes_flaky,
+            keeps_overloaded,
+        },
         policy: AppPolicy {
             min_up: min_up(report, &section),
             all_down: all_down(report, &section),
@@ -103,7 +112,6 @@ fn app(
             backup: if reader.is_first { safety::backup(report, &section) } else { None },
             verify: verify.map(Into::into),
             hold_up,
-            keeps_overloaded: section.get(&app::OVERLOAD, report) == OverloadWord::Keep,
         },
         publish,
     }

@@ -81,8 +81,6 @@ pub struct AppPolicy {
     pub verify: Option<Rc<Verify>>,
     /// How long a member must be back after a failure before its address is published again.
     pub hold_up: Duration,
-    /// `"overload": "keep"`.
-    pub keeps_overloaded: bool,
     /// `None` turns the rule off. It needs `verify`.
     pub outside: Option<outside::Outside>,
     /// `None` publishes every good server.

@@ -58,13 +58,7 @@ impl<'a> Site<'a> {
     }
 
     pub fn demand_for(&self, own: &Instance, policy: &AppPolicy) -> Demand {
-        if policy.keeps_overloaded && self.is_mostly_strained() {
-            Demand::Overload
-        } else if self.can_spare(own, policy) {
-            Demand::Spare
-        } else {
-            Demand::Needed
-        }
+        Demand { is_needed: !self.can_spare(own, policy), is_overloaded: self.is_mostly_strained() }
     }
 
     /// Envoy's panic threshold is a half too. Envoy counts all unhealthy hosts, and then uses the dead ones again. Here

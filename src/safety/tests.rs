@@ -4,6 +4,7 @@ mod backup;
 mod decide;
 mod fence;
 mod node_rules;
+mod site;
 mod stranger;
 mod verify;
 
@@ -87,7 +88,6 @@ fn policy(min_up: MinUp, all_down: AllDown) -> AppPolicy {
         outside: None,
         backup: None,
         hold_up: core::time::Duration::ZERO,
-        keeps_overloaded: true,
     }
 }
 

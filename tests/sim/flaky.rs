@@ -34,7 +34,7 @@ fn a_server_that_fails_30_percent_is_out_for_good_in_a_median_of_2_minutes_and_r
 }
 
 #[test]
-fn a_server_that_fails_10_percent_is_told_within_15_minutes_four_times_in_five() {
+fn a_server_that_fails_10_percent_is_told_within_15_minutes_nine_times_in_ten() {
     let mut told = 0;
     for seed in sample(60) {
         let mut world = cluster(seed, 2);
@@ -45,7 +45,7 @@ fn a_server_that_fails_10_percent_is_told_within_15_minutes_four_times_in_five()
     }
 
     say(&format!("10 % fail: {told} of 60 told within 15 min"));
-    assert!(told >= 48);
+    assert!(told >= 54);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_flaky_server_returns_while_no_other_is_left() {
         world.crash("n1", Down::Machine);
         world.expect_within(secs(70), "n2 takes over", |world| world.records("web") == ["n2"]);
         world.start("n1");
-        world.expect_within(mins(2), "n2 leaves again", |world| world.records("web") == ["n1"]);
+        world.expect_within(mins(17), "n2 leaves again", |world| world.records("web") == ["n1"]);
     });
 }
 

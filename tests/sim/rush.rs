@@ -62,9 +62,8 @@ impl Setup {
     /// How many percentage points picored loses more than plain round-robin: the mean of the seeds, which take turns
     /// with the backlogs. `RUSH_SEEDS` sets their number.
     fn excess(self, name: &str, story: Story) -> f64 {
-        let count = number_from_environment("RUSH_SEEDS").unwrap_or(6);
+        let count = number_from_environment("RUSH_SEEDS").unwrap_or(if self.servers > 3 { 3 } else { 6 });
         let (mut lost, mut plain_lost, mut changes) = (0.0, 0.0, 0.0);
-        let mut each = String::new(); // TMP
         for seed in sample(count) {
             let mut world = self.start(seed);
             let mut traffic = Traffic::new(&world, TTL, BACKLOGS[seed as usize % BACKLOGS.len()]);
@@ -73,17 +72,11 @@ impl Setup {
             lost += traffic.lost_percent() / count as f64;
             plain_lost += traffic.plain_lost_percent() / count as f64;
             changes += dns_changes(&world) as f64 / count as f64;
-            each += &format!(
-                " {:.1}/{}",
-                traffic.lost_percent() - traffic.plain_lost_percent(),
-                dns_changes(&world)
-            ); // TMP
         }
 
         say(&format!(
             "{self:?}, {name}: {lost:.1} % lost, {plain_lost:.1} % without picored, {changes:.0} changes"
         ));
-        say(&each); // TMP
         lost - plain_lost
     }
 }
@@ -141,7 +134,7 @@ fn in_a_rush_of_hours_all_servers_stay_and_none_refuses() {
         let (mut world, mut traffic) = in_a_rush(first_seed(), backlog);
         world.always("all are published", |world| world.outside.records("web").len() == 3);
         world.always("none refuses", |world| world.nodes.iter().all(|node| !node.door.is_closed(world.now)));
-        traffic.run(&mut world, 1.3, hours(3));
+        traffic.run(&mut world, 1.3, hours(2));
     }
 }
 

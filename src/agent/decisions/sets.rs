@@ -50,7 +50,7 @@ impl Agent {
 
         let site = Site::new(&instances, &overall);
         let local = instances.iter().find(|instance| instance.node == self.identity.node);
-        let demand = local.map_or(Demand::Spare, |local| site.demand_for(local, &own.policy));
+        let demand = local.map_or(Demand::default(), |local| site.demand_for(local, &own.policy));
         let site = match (site.state(), &self.rules.may_act) {
             // This node is cut off, so the others may well serve.
             (SiteState::Down, Err(Reason::WitnessSilent { .. } | Reason::CannotSend { .. })) => {
@@ -113,7 +113,7 @@ impl Agent {
             }
             if app.site == SiteState::Down && !app.overall.desires(me) {
                 own.app.end_hold(now);
-            } else if app.demand != Demand::Spare {
+            } else if app.demand.is_high() {
                 own.app.shorten_hold(now);
             }
         }

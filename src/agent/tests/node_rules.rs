@@ -305,11 +305,12 @@ fn a_forgotten_node_loses_its_vote_before_the_state_is_stored() {
     assert_eq!(again.last_saved().safety.voters, Some(vec!["fra1".into()].into()));
 }
 
-/// A check that passes and fails in turn never has a result.
+/// With `"flaky": "off"`, a check that passes and fails in turn never has a result.
 #[test]
 fn an_app_without_a_result_blocks_the_node_only_for_minutes() {
     let mut config = config(vec![dns()]);
     (config.apps[0].check.checks[0].rise, config.apps[0].check.checks[0].fall) = (2, 2);
+    config.apps[0].check.removes_flaky = false;
     let mut world = World::of(Agent::new(config, Seed::from_u64(7), Instant::ZERO));
     world.attempts_hang = true;
     let (mut passes, mut waited) = (false, Vec::new());

@@ -1,0 +1,184 @@
+//! Apps that fail some requests, or answer late.
+
+use super::super::attempt::HttpTarget;
+use super::*;
+
+const DAY: Duration = secs(86_400);
+const OVERLOAD: Demand = Demand { is_needed: false, is_overloaded: true };
+
+/// An app with the default HTTP check.
+struct Server {
+    app: App,
+    now: Instant,
+    rng: Rng,
+    failure_share: f64,
+    delay: Duration,
+    answer: Option<(Instant, Outcome)>,
+    runs: u32,
+}
+
+impl Server {
+    fn new(seed: u64, change: impl FnOnce(&mut Config)) -> Self {
+        let request = HttpTarget::new(([127, 0, 0, 1], 80).into(), "example.com", "/");
+        let mut config =
+            config(vec![CheckConfig { fastinter: secs(3), ..check(Target::Http(request.into())) }]);
+        change(&mut config);
+
+        let mut rng = Rng::new(seed);
+        let app = App::new(config, &mut rng, Instant::ZERO);
+        let mut server = Self {
+            app,
+            now: Instant::ZERO,
+            rng,
+            failure_share: 0.0,
+            delay: Duration::ZERO,
+            answer: None,
+            runs: 0,
+        };
+        server.run_for(secs(60));
+        server
+    }
+
+    fn run_for(&mut self, time: Duration) {
+        self.time_until(time, |_| false);
+    }
+
+    fn time_until(&mut self, limit: Duration, is_done: fn(&App) -> bool) -> Option<Duration> {
+        let began = self.now;
+        while self.now.since(began) < limit {
+            self.step();
+            if is_done(&self.app) {
+                return Some(self.now.since(began));
+            }
+        }
+        None
+    }
+
+    fn step(&mut self) {
+        let deadline = self.app.next_deadline().expect("it has a check");
+        if let Some((at, outcome)) = self.answer.take_if(|(at, _)| *at <= deadline) {
+            self.now = at;
+            return self.app.handle_attempt(at, 0, outcome);
+        }
+
+        self.now = deadline;
+        self.app.handle_timeout(deadline);
+        while let Some(action) = self.app.poll_action() {
+            self.answer = None;
+            if let Action::Start { .. } = action {
+                let fails = self.rng.chance(self.failure_share);
+                let outcome =
+                    if fails { Outcome::ServerError("http 502".into()) } else { Outcome::Pass("ok".into()) };
+                self.answer = Some((deadline + self.delay, outcome));
+                self.runs += 1;
+            }
+        }
+    }
+}
+
+fn is_down(app: &App) -> bool {
+    app.state() == AppState::Down
+}
+
+/// Three failures in a row come by chance on about one day in eighty.
+#[test]
+fn an_app_that_fails_1_percent_stays_up_on_97_days_of_100() {
+    let (mut by_fall, mut by_share) = (0, 0);
+    for seed in 0..300 {
+        let mut server = Server::new(seed, |_| ());
+        server.failure_share = 0.01;
+        match (server.time_until(DAY, is_down), server.app.strain()) {
+            (Some(_), Some(Strain::Flaky)) => by_share += 1,
+            (Some(_), _) => by_fall += 1,
+            (None, _) => {}
+        }
+    }
+
+    println!("down on {by_fall} of 300 days by `fall`, and on {by_share} by the share");
+    assert!(by_fall + by_share <= 9);
+}
+
+#[test]
+fn the_failed_time_has_the_share_of_the_failures() {
+    for share in [0.02, 0.1, 0.3, 0.8] {
+        let mut server = Server::new(1, |_| ());
+        server.failure_share = share;
+        server.run_for(5 * DAY);
+        let measured = server.app.failed_time().div_duration_f64(5 * DAY);
+        assert!((measured / share - 1.0).abs() < 0.1, "{measured} for {share}");
+    }
+}
+
+#[test]
+fn one_failure_speeds_up_the_checks_for_a_minute() {
+    let mut server = Server::new(1, |_| ());
+    server.failure_share = 1.0;
+    server.time_until(DAY, |app| app.failing_since().is_some());
+    server.failure_share = 0.0;
+
+    for expected in [20, 6] {
+        server.runs = 0;
+        server.run_for(secs(60));
+        assert_eq!(server.runs, expected);
+    }
+}
+
+#[test]
+fn outages_shorter_than_the_operators_fall_do_not_add_up_to_it() {
+    let mut server = Server::new(1, |config| config.checks[0].fall = 30);
+    for share in [1.0, 0.0].repeat(20) {
+        server.failure_share = share;
+        assert_eq!(server.time_until(secs(70), is_down), None);
+    }
+}
+
+#[test]
+fn flaky_can_be_turned_off() {
+    for is_on in [true, false] {
+        let mut server = Server::new(1, |config| {
+            config.removes_flaky = is_on;
+            config.checks[0].fall = 30;
+        });
+        server.failure_share = 0.3;
+        assert_eq!(server.time_until(DAY, is_down).is_some(), is_on);
+        assert_eq!(
+            server.app.failure().is_some_and(|cause| cause.ends_with("% of its checks: http 502")),
+            is_on
+        );
+    }
+}
+
+#[test]
+fn a_flaky_last_server_is_up_even_if_it_never_reaches_rise() {
+    let mut server = Server::new(1, |config| {
+        config.checks[0].rise = 1000;
+        config.checks[0].fall = 1000;
+    });
+    server.app.handle_demand(server.now, Demand { is_needed: true, is_overloaded: false });
+    server.failure_share = 0.5;
+    server.run_for(secs(600));
+    assert_eq!((server.app.state(), server.app.strain()), (AppState::Up, Some(Strain::Kept)));
+}
+
+#[test]
+fn a_slow_app_goes_down_as_soon_as_one_that_hangs() {
+    let times = [secs(7), DAY].map(|delay| {
+        let mut server = Server::new(1, |_| ());
+        server.delay = delay;
+        (server.time_until(DAY, is_down), server.app.strain())
+    });
+    assert_eq!(times, [(Some(secs(35)), Some(Strain::Suspected)), (Some(secs(35)), None)]);
+}
+
+#[test]
+fn an_overload_keeps_a_slow_app_until_it_hangs_unless_that_is_off() {
+    for is_on in [true, false] {
+        let mut server = Server::new(1, |config| config.keeps_overloaded = is_on);
+        server.app.handle_demand(server.now, OVERLOAD);
+        server.delay = secs(7);
+        assert_eq!(server.time_until(DAY, is_down).is_none(), is_on);
+
+        server.delay = DAY;
+        assert!(server.time_until(secs(70), is_down).is_some());
+    }
+}
