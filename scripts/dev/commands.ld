@@ -10,5 +10,7 @@ SECTIONS {
          * That comes first, next to the daemon's own. The digit is the length of the crate's name. */
         *(.text.*4core*tools* .text.*5alloc*tools*)
         *(.text.*picored*tools* .text.*history*archive*)
+        /* The files of the status page. */
+        *(.rodata.*picored*tools*status_page*assets*)
     }
 } INSERT AFTER .text;

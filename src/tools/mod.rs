@@ -7,5 +7,6 @@ pub mod commands;
 mod dns;
 mod exec_failure;
 mod history_files;
+mod status_page;
 mod users;
 pub mod workers;

@@ -57,7 +57,7 @@ impl World {
         let history = &self.nodes[index].disk.history;
         let page: Value = serde_json::to_value(PageData::new(history, history.until, 0)).expect("JSON");
         let rows = page["rows"].as_array().expect("a list");
-        rows.iter().map(|row| row["state"].as_str().expect("a word").into()).collect()
+        rows.iter().map(|row| row["condition"].as_str().expect("a word").into()).collect()
     }
 
     fn told(&mut self, index: usize) -> Told {

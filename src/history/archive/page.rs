@@ -1,12 +1,18 @@
-//! The data of the status page, `status.json`, which `etc/status/index.html` draws.
+//! The data of the status page, `status.json`, which `etc/status/picored.js` draws.
+//!
+//! Operators keep edited pages of version 0.4. So a row's `state` and `spans` have only the states that those can draw.
 
 use serde::{Serialize, Serializer};
 
 use super::History;
 use super::report::{Figures, PERIODS, Report, is_recent};
+use crate::collections::sorted_map::SortedMap;
 use crate::history::Page;
 use crate::history::row::{DAY, HOUR, Row, Sum, period};
 use crate::history::span::{Authority, Observation, Span, State};
+
+/// Replaces the name of a server that the operator has removed. Such a row has no bar.
+pub const FORMER_SERVER: &str = "A former server";
 
 /// The fields that the public and the private page share.
 #[derive(Serialize)]
@@ -20,7 +26,11 @@ pub struct PageData<'a> {
 impl<'a> PageData<'a> {
     /// `now` is the time by the cluster's clock.
     pub fn new(history: &'a History, now: u32, written: u64) -> Self {
-        Self { written, report: Report::new(history, now), rows: Bars { history, now } }
+        let mut report = Report::new(history, now);
+        for list in [&mut report.outages, &mut report.incidents] {
+            list.retain(|outage| outage.node != FORMER_SERVER || (outage.lost_ms > 0 && !outage.ongoing));
+        }
+        Self { written, report, rows: Bars { history, now } }
     }
 }
 
@@ -34,8 +44,8 @@ impl Serialize for Bars<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let apps = self.history.rows.chunk_by(|a, b| a.app == b.app);
         serializer.collect_seq(apps.flat_map(|app_rows| {
-            let recent = app_rows.iter().filter(|row| is_recent(row, self.now));
-            recent.map(|row| Bar::new(row, app_rows, self.now))
+            let shown = app_rows.iter().filter(|row| row.node != FORMER_SERVER && is_recent(row, self.now));
+            shown.map(|row| Bar::new(row, app_rows, self.now))
         }))
     }
 }
@@ -46,10 +56,15 @@ struct Bar<'a> {
     app: &'a str,
     node: &'a str,
     state: &'static str,
+    /// The same, but it tells "overloaded" and "flaky" from "partly down".
+    condition: &'static str,
     uptime: [Option<f64>; PERIODS.len()],
     days: Vec<BarSum>,
     hours: Vec<BarSum>,
     spans: Vec<BarSpan>,
+    /// The starts of those `days` and `hours` of a site whose downtime hit only some of the visitors.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    partial: Vec<u32>,
 }
 
 /// The number of the day or hour since 1970, and its seconds up, down and in maintenance.
@@ -63,52 +78,102 @@ struct BarSpan(u32, u32, State);
 impl<'a> Bar<'a> {
     fn new(row: &'a Row, app_rows: &[Row], now: u32) -> Self {
         // A site's own row is the first of its app. Its bar also shows the failures of its servers.
-        let servers = if row.node.is_empty() { &app_rows[1..] } else { &[] };
-        let spans = shown_spans(row, servers, now);
-        let current = spans.last().filter(|span| span.to == now);
+        let servers = if row.is_site() { &app_rows[1..] } else { &[] };
+        let current = current_state(row, servers, now);
 
-        let mut days = Vec::with_capacity(row.sums.len());
-        let mut hours = Vec::new();
-        for sum in shown_sums(row, servers) {
-            let (_, end) = period(sum.start, now);
-            if end - sum.start > HOUR {
-                days.push(BarSum(sum.start / DAY, sum.up, sum.down, sum.planned));
-            } else {
-                hours.push(BarSum(sum.start / HOUR, sum.up, sum.down, sum.planned));
-            }
-        }
-
-        Self {
+        let mut bar = Self {
             app: &row.app,
             node: &row.node,
-            state: current.map_or("unknown", |span| span.observation.state.as_str()),
+            state: current.map(drawn_state).map_or("unknown", State::as_str),
+            condition: current.map_or("unknown", State::as_str),
             uptime: PERIODS.map(|days| Figures::new(core::slice::from_ref(row), days, now).average_server),
-            days,
-            hours,
-            spans: spans.iter().map(|span| BarSpan(span.from, span.secs(), span.observation.state)).collect(),
+            days: Vec::with_capacity(row.sums.len()),
+            hours: Vec::new(),
+            spans: drawn_spans(row, servers, now),
+            partial: Vec::new(),
+        };
+
+        for &sum in &row.sums {
+            bar.add_sum(sum, now);
+        }
+        for (&start, &lost_ms) in summed_losses(servers).iter() {
+            bar.add_loss(row, start, lost_ms, now);
+        }
+        bar
+    }
+
+    fn add_sum(&mut self, sum: Sum, now: u32) {
+        let (_, end) = period(sum.start, now);
+        if end - sum.start > HOUR {
+            self.days.push(BarSum(sum.start / DAY, sum.up, sum.down, sum.planned));
+        } else {
+            self.hours.push(BarSum(sum.start / HOUR, sum.up, sum.down, sum.planned));
+        }
+    }
+
+    /// What visitors lost at the servers in one hour or day is downtime, as far as the site's own row does not show it.
+    fn add_loss(&mut self, site: &Row, start: u32, lost_ms: u32, now: u32) {
+        let (_, end) = period(start, now);
+        let in_sum = site.sums.iter().find(|sum| sum.start == start).map_or(0, |sum| sum.down);
+        let faults =
+            site.spans_between(start, end).filter(|span| drawn_state(span.observation.state).fails());
+        let in_spans: u32 = faults.map(Span::secs).sum();
+
+        let down = lost_ms.div_ceil(1000).saturating_sub(in_sum).saturating_sub(in_spans);
+        if down == 0 {
+            return;
+        }
+
+        self.add_sum(Sum { start, down, ..Sum::default() }, now);
+        if in_sum == 0 {
+            self.partial.push(start);
         }
     }
 }
 
-/// A site is partly down while one of its `servers` fails and is published.
-fn shown_spans(row: &Row, servers: &[Row], now: u32) -> Vec<Span> {
-    let mut shown = Row { spans: Vec::with_capacity(row.spans.len()), ..Row::default() };
+/// A site that is up is partly down while one of its `servers` has a fault and is still published.
+fn current_state(row: &Row, servers: &[Row], now: u32) -> Option<State> {
+    let mut of_servers = servers.iter().filter_map(|server| server.observation_before(now));
+    let has_published_fault = of_servers.any(|server| server.is_published() && is_fault(server.state));
+
+    Some(match row.observation_before(now)?.state {
+        State::Up if has_published_fault => State::PartlyDown,
+        state @ (State::Overloaded | State::Flaky) => state,
+        state => drawn_state(state),
+    })
+}
+
+fn is_fault(state: State) -> bool {
+    state.fails() || state == State::Flaky
+}
+
+fn drawn_state(state: State) -> State {
+    match state {
+        State::Recovered => State::Up,
+        State::Off => State::Maintenance,
+        State::Overloaded | State::Flaky => State::PartlyDown,
+        state => state,
+    }
+}
+
+/// Unlike the current state, the bar also shows failed checks that have led to no verdict.
+fn drawn_spans(row: &Row, servers: &[Row], now: u32) -> Vec<BarSpan> {
+    let mut drawn = Row { spans: Vec::with_capacity(row.spans.len()), ..Row::default() };
 
     for span in row.spans_between(0, now) {
-        let state = match span.observation.state {
-            State::Recovered => State::Up,
-            State::Off => State::Maintenance,
+        let state = match drawn_state(span.observation.state) {
+            State::Up if span.failed_ms() > 0 => State::PartlyDown,
             state => state,
         };
-        shown.merge_span(with_state_only(span, state));
+        drawn.merge_span(with_state_only(span, state));
     }
 
     for span in servers.iter().flat_map(|server| server.spans_between(0, now)) {
-        if span.observation.is_published() && span.observation.state.fails() {
-            shown.merge_span(with_state_only(span, State::PartlyDown));
+        if span.observation.is_published() && (is_fault(span.observation.state) || span.failed_ms() > 0) {
+            drawn.merge_span(with_state_only(span, State::PartlyDown));
         }
     }
-    shown.spans
+    drawn.spans.iter().map(|span| BarSpan(span.from, span.secs(), span.observation.state)).collect()
 }
 
 /// Drops what the page does not show, so that neighbours of the same state become one span.
@@ -116,12 +181,14 @@ fn with_state_only(span: Span, state: State) -> Span {
     Span { observation: Observation::new(Authority::Alone, state), ..span }
 }
 
-/// What visitors have lost at a site's `servers` counts as its downtime.
-fn shown_sums(row: &Row, servers: &[Row]) -> impl Iterator<Item = Sum> {
-    let losses = servers.iter().flat_map(|server| &server.sums).filter(|sum| sum.lost_ms > 0);
-    let downtime =
-        losses.map(|sum| Sum { start: sum.start, down: sum.lost_ms.div_ceil(1000), ..Sum::default() });
-    row.sums.iter().copied().chain(downtime)
+/// The milliseconds that visitors lost at all `servers`, by the start of the hour or day.
+fn summed_losses(servers: &[Row]) -> SortedMap<u32, u32> {
+    let mut losses = SortedMap::default();
+    for sum in servers.iter().flat_map(|server| &server.sums).filter(|sum| sum.lost_ms > 0) {
+        let earlier = losses.get(&sum.start).copied().unwrap_or(0);
+        losses.insert(sum.start, sum.lost_ms.saturating_add(earlier));
+    }
+    losses
 }
 
 /// Replaces the names that the operator has not chosen to publish. Of unnamed apps, only the sites stay.
@@ -136,8 +203,7 @@ pub fn conceal(page: &Page, history: &mut History, now: u32) {
 }
 
 fn number_sites(rows: &mut Vec<Row>) {
-    let sites: Vec<String> =
-        rows.iter().filter(|row| row.node.is_empty()).map(|row| row.app.clone()).collect();
+    let sites: Vec<String> = rows.iter().filter(|row| row.is_site()).map(|row| row.app.clone()).collect();
 
     rows.retain_mut(|row| {
         let Ok(index) = sites.binary_search(&row.app) else { return false };
@@ -148,7 +214,7 @@ fn number_sites(rows: &mut Vec<Row>) {
 
 fn number_servers(rows: &mut [Row]) {
     let mut servers = Vec::new();
-    for row in rows.iter().filter(|row| !row.node.is_empty()) {
+    for row in rows.iter().filter(|row| !row.is_site() && row.node != FORMER_SERVER) {
         if let Err(index) = servers.binary_search(&row.node) {
             servers.insert(index, row.node.clone());
         }

@@ -11,12 +11,14 @@ use serde_json::value::RawValue;
 use super::client::{Failure, reply_to};
 use super::uptime;
 use crate::control::{Request, Status};
-use crate::driver::disk::paths::beside;
+use crate::driver::disk::files;
+use crate::driver::disk::paths::{HISTORY, beside};
 use crate::driver::os::{clock, exit};
 use crate::encoding::hash::Fnv;
 use crate::encoding::json;
 use crate::history::archive::page::PageData;
 use crate::tools::history_files::{self, Access, IMPORT};
+use crate::tools::status_page::{assets, removed};
 
 /// An unchanged page is written again after this time, to show that it is current.
 const PAGE_AGE_MAX: Duration = Duration::from_secs(600);
@@ -39,10 +41,19 @@ enum Daemon {
 }
 
 pub fn write(socket: &Path, config: &Path, folder: &Path) -> Result<u8, Failure> {
+    assets::update(folder).map_err(Failure::system)?;
+
     let pending = uptime::pending(socket, config)?;
     import_old_rows(folder, Path::new(&pending.file)).map_err(Failure::system)?;
-    let history = history_files::read(&pending).map_err(Failure::system)?;
+    let mut history = history_files::read(&pending).map_err(Failure::system)?;
     let daemon = ask_daemon(socket).unwrap_or(Daemon::Stopped);
+
+    // With `--socket`, the file may be another daemon's.
+    if let Ok((config, _)) = files::load_parts(config)
+        && beside(Path::new(&*config.state), HISTORY) == Path::new(&pending.file)
+    {
+        removed::hide(&config, &mut history);
+    }
 
     let hash = Fnv::start()
         .write(json::text(&daemon).as_bytes())

@@ -18,8 +18,8 @@ fn outages_are_drawn_as_bars_and_survive_a_restart() {
     let Some(mut site) = Site::start(&cluster.folder) else { return };
     cluster.wait_for_states("up|up|up", Cluster::write_status);
     assert_eq!(site.open(), "All is well");
-    assert_eq!(site.browser.text("h1"), "Uptime, as fra1 shows it");
-    assert_eq!(site.bar(1), ["up"]);
+    assert!(site.browser.text("#updated").ends_with("by fra1."));
+    assert!(matches!(site.bar(1).trim_start_matches('-'), "u" | "uu"));
 
     // The script does not run during this outage.
     cluster.fail_check(1, "");
@@ -31,7 +31,7 @@ fn outages_are_drawn_as_bars_and_survive_a_restart() {
     cluster.wait_for_states("up|up|failed", Cluster::write_status);
     assert_eq!(site.open(), "Degraded");
     assert!(site.browser.text("#banner").contains("par1 failed"));
-    assert!(!site.bar(0).contains(&"outage".into()) && site.bar(1).contains(&"outage".into()));
+    assert!(!site.bar(0).contains('o') && site.bar(1).contains('o'));
     let outages = site.browser.text("#outages li");
     assert!(
         outages.contains("nyc1 was down for ") && outages.contains("par1 did not answer for "),
@@ -56,7 +56,7 @@ fn maintenance_is_no_outage_and_the_page_shows_what_the_handler_has_applied() {
     let _maint = Server(maint.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it was built"));
     cluster.wait_for_states("up|up|maintenance", Cluster::write_status);
     site.open();
-    assert_eq!(site.bar(1).last().expect("a piece"), "planned");
+    assert!(site.bar(1).ends_with('m'));
     assert_eq!(site.browser.text("#outages p"), "None.");
     assert_eq!(
         site.browser.text(&row(1, ".address p")),
@@ -103,7 +103,7 @@ fn an_app_that_the_others_cannot_reach_is_not_shown_as_up() {
     cluster.wait_for_states("up|up|unreachable", Cluster::write_status);
     site.open();
     assert_eq!(site.browser.text(".row .state"), "up|up|unreachable");
-    assert_eq!(site.bar(2).last().expect("a piece"), "outage");
+    assert!(site.bar(2).ends_with('o'));
 }
 
 #[test]
@@ -121,13 +121,21 @@ fn markup_in_check_output_and_node_names_stays_text() {
     assert_eq!(site.open(), "Critical");
     assert_eq!(site.browser.text("h3"), format!("{name}|fra1"));
     assert!(site.browser.text(".address").contains(&output) && site.browser.text("#outages").contains(&name));
-    assert_eq!(site.browser.each("img", "it.src"), json!([]));
+    assert_eq!(site.browser.each("main img", "it.src"), json!([]));
 }
 
 #[test]
 fn the_page_says_why_it_has_no_current_data() {
     let mut cluster = Cluster::start(1);
     let Some(mut site) = Site::start(&cluster.folder) else { return };
+    site.browser
+        .call("Page.navigate", json!({ "url": format!("http://admin:secret@{}/picored/", site.addr) }));
+    wait_for("the page before cron's first run", SOON, || {
+        site.browser.text("main").contains("files are missing")
+    });
+
+    cluster.write_status();
+    fs::remove_file(cluster.status_path()).expect("own file");
     assert_eq!(site.open(), "status.json is missing");
     for broken in ["", "{\"written\":1", "{}", "null"] {
         fs::write(cluster.status_path(), broken).expect("own folder");
@@ -171,6 +179,6 @@ fn an_unchanged_file_is_replaced_only_after_ten_minutes_and_then_whole() {
         });
         assert_eq!(replaced, [false, true]);
         assert_eq!(fs::metadata(cluster.status_path()).expect("a file").permissions().mode() & 0o777, 0o644);
-        assert_eq!(fs::read_dir(cluster.folder.file("picored")).expect("a folder").count(), 2);
+        assert_eq!(fs::read_dir(cluster.folder.file("picored")).expect("a folder").count(), 5);
     }
 }

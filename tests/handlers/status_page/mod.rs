@@ -3,6 +3,7 @@
 mod browser;
 mod cron;
 mod past;
+mod picture;
 mod reworded;
 mod site;
 mod upgrade;
@@ -101,8 +102,10 @@ fn the_ttl_is_the_one_that_the_name_server_answers() {
 fn the_public_page_shows_only_the_names_that_were_chosen() {
     let cluster = with_site(2, &json!({}));
     let Some(mut site) = Site::start(&cluster.folder) else { return };
+    fs::remove_dir_all(cluster.folder.file("picored")).expect("own folder");
     cluster.set_page(&[]);
     cluster.wait_for_states("up|up|up", |_| ());
+    wait_for("the page", SOON, || cluster.folder.file("picored/index.html").exists());
     assert_eq!(site.open(), "All is well");
     assert_eq!(site.table()[..3], ["100 %|100 %|100 %", "100 %|100 %|100 %", "0 %|0 %|0 %"]);
 
@@ -115,7 +118,7 @@ fn the_public_page_shows_only_the_names_that_were_chosen() {
     for private in ["fra1", "nyc1", "web", "secret", "192.0.2", "127.0", "fire", "dns"] {
         assert!(!file.contains(private), "{private}: {file}");
     }
-    assert_eq!(fs::read_dir(cluster.folder.file("picored")).expect("a folder").count(), 2);
+    assert_eq!(fs::read_dir(cluster.folder.file("picored")).expect("a folder").count(), 5);
 
     cluster.set_page(&["apps", "servers"]);
     cluster.wait_for_states("up|up|up|up|down", |_| ());
@@ -126,6 +129,34 @@ fn the_public_page_shows_only_the_names_that_were_chosen() {
 
     let refusal = cluster.run_script(std::process::Command::new("sh"), crate::support::picored());
     assert!(text(&refusal).contains("remove this cron line") && !refusal.status.success());
+}
+
+#[test]
+fn a_dead_site_is_down_and_what_is_removed_leaves_both_pages() {
+    let mut cluster = with_site(2, &json!({}));
+    cluster.set_page(&["apps", "servers"]);
+    cluster.wait_for_states("up|up|up|up|up", |_| ());
+    cluster.fail_check(0, "");
+    cluster.fail_check(1, "");
+    cluster.wait_for_states("up|up|down|down|down", |_| ());
+    let incidents = cluster.written()["report"]["incidents"].take();
+    assert!(incidents[0]["node"] == "" && incidents[1].is_null(), "{incidents}");
+
+    cluster.nodes[1].kill();
+    cluster.reload(|config| {
+        config["members"] = json!(["fra1"]);
+        config["apps"].as_object_mut().expect("an object").remove("secret");
+    });
+    let is_gone = |file: &str| {
+        let page: Value = serde_json::from_str(&cluster.folder.read(file)).expect("JSON");
+        let shown = format!("{}{}", page["rows"], page["report"]);
+        shown.contains("fra1") && !shown.contains("nyc1") && !shown.contains("secret")
+    };
+    wait_for("the app and the server to go", SOON, || is_gone("picored/status.json"));
+
+    cluster.nodes[0].run(&["uptime", "--page", &cluster.folder.path.to_string_lossy()]);
+    assert!(is_gone("status.json"));
+    assert!(cluster.nodes[0].folder.read("state/state.json.history").contains("secret\tnyc1"));
 }
 
 #[test]

@@ -14,7 +14,11 @@ use crate::support::{Daemon, Folder, Server, free_addr, picored, skip, text, wai
 
 pub const SOON: Duration = Duration::from_secs(40);
 pub const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/status/write-status");
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/status/index.html");
+pub const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/etc/status");
+pub const ASSETS: [&str; 3] = ["picored.js", "picored.css", "picored.svg"];
+pub const PAGE_OF_0_4: &str = include_str!("page-of-0.4.html");
+const POLICY: &str = r#"add_header Content-Security-Policy "default-src 'self'" always;"#;
+const TYPES: &str = "types { text/html html; text/css css; text/javascript js; image/svg+xml svg; }";
 const MANUAL: &str = include_str!("../../../etc/docs/status-page.md");
 const NAMES: [&str; 3] = ["fra1", "nyc1", "par1"];
 
@@ -96,11 +100,16 @@ impl Cluster {
 
     /// Makes the first node keep the public page.
     pub fn set_page(&self, show: &[&str]) {
-        let mut config: Value =
-            serde_json::from_str(&self.nodes[0].folder.read("picored.json")).expect("JSON");
-        config["status_page"] = json!({ "folder": self.folder.file("picored"), "show": show });
+        let page = json!({ "folder": self.folder.file("picored"), "show": show });
+        assert!(self.reload(|config| config["status_page"] = page).contains("status_page"));
+    }
+
+    /// Changes the first node's configuration, and returns what `reload` says.
+    pub fn reload(&self, change: impl FnOnce(&mut Value)) -> String {
+        let mut config = serde_json::from_str(&self.nodes[0].folder.read("picored.json")).expect("JSON");
+        change(&mut config);
         self.nodes[0].configure(&config);
-        assert!(text(&self.nodes[0].run(&["reload"])).contains("status_page"));
+        text(&self.nodes[0].run(&["reload"]))
     }
 
     pub fn uptime(&self, index: usize) -> Value {
@@ -128,10 +137,10 @@ impl Cluster {
     }
 }
 
-/// The tests' program is not installed, so it finds no page to copy.
+/// Links the page, as the manual does for `write-status`.
 pub fn make_page_folder(folder: &Folder) {
     fs::create_dir(folder.file("picored")).expect("own folder");
-    symlink(PAGE, folder.file("picored/index.html")).expect("own folder");
+    symlink(format!("{SOURCE}/index.html"), folder.file("picored/index.html")).expect("own folder");
 }
 
 fn path(folder: &Folder, name: &str) -> String {
@@ -148,6 +157,10 @@ pub struct Site {
 impl Site {
     /// Returns `None` if a program is missing. The test is then skipped, or fails in CI.
     pub fn start(folder: &Folder) -> Option<Self> {
+        Self::start_with_policy(folder, POLICY)
+    }
+
+    pub fn start_with_policy(folder: &Folder, policy: &str) -> Option<Self> {
         let (Some(nginx), Some(_)) = (which("nginx"), which("chromium")) else {
             skip("nginx or chromium is not installed; scripts/dev/setup does it");
             return None;
@@ -166,7 +179,7 @@ impl Site {
             .concat();
         let config = format!(
             "daemon off; master_process off; pid {home}/pid; error_log {home}/log; events {{ }}
-             http {{ access_log off; {temporary} server {{ listen {addr}; {location} }} }}"
+             http {{ access_log off; {TYPES} {temporary} server {{ listen {addr}; {policy} {location} }} }}"
         );
         fs::write(folder.file("nginx.conf"), config).expect("own folder");
         let mut command = Command::new(nginx);
@@ -180,7 +193,8 @@ impl Site {
     pub fn open(&mut self) -> String {
         self.browser.open(&format!("http://admin:secret@{}/picored/", self.addr));
         assert_eq!(self.browser.eval("document.documentElement.scrollWidth"), 360);
-        let own = [format!("{}/picored/", self.addr), format!("{}/picored/status.json", self.addr)];
+        let files = ["", "status.json"].iter().chain(&ASSETS);
+        let own: Vec<_> = files.map(|file| format!("{}/picored/{file}", self.addr)).collect();
         let requests = &self.browser.requests;
         assert!(requests.iter().any(|url| url.ends_with(&own[1])), "{requests:?}");
         let is_own = |url: &String| url == "data:," || own.iter().any(|own| url.ends_with(own));
@@ -208,9 +222,21 @@ impl Site {
         [2, 3, 4, 5, 6].map(|line| self.browser.text(&format!(".app tr:nth-child({line}) td")))
     }
 
-    /// Returns the patterns in the bar of node `index`, oldest first.
-    pub fn bar(&mut self, index: usize) -> Vec<String> {
-        serde_json::from_value(self.browser.each(&row(index, ".bar i"), "it.classList[0]")).expect("texts")
+    /// Returns the first letter of the look of each cell in a bar, oldest first. Maintenance is `m`, and unseen time `-`.
+    pub fn cells(&mut self, bar: &str) -> String {
+        let letter = "({ planned: 'm', unknown: '-' })[it.className] ?? it.className[0]";
+        let letters = self.browser.each(&format!("{bar} i"), letter);
+        serde_json::from_value::<Vec<String>>(letters).expect("texts").concat()
+    }
+
+    /// The [`Self::cells`] of node `index`.
+    pub fn bar(&mut self, index: usize) -> String {
+        self.cells(&row(index, ".bar"))
+    }
+
+    /// Returns the lines of the list of outages, with `; ` between their parts.
+    pub fn outages(&mut self) -> String {
+        self.browser.text("#outages li").replace('\n', "; ")
     }
 }
 

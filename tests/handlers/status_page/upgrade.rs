@@ -1,4 +1,4 @@
-//! The histories of versions 0.2 and 0.3 open whole.
+//! The histories of versions 0.2 and 0.3 open whole, and the page of version 0.4 is upgraded.
 //!
 //! The script of commit e3c170b wrote `one-day.json` beside three real daemons. That of a82651d wrote
 //! `ninety-days.json` from made-up replies, because real ones would take 40 days.
@@ -13,7 +13,7 @@ use picored::history::span::State;
 use serde_json::{Value, json};
 
 use super::past::{NOW, page_folder, show};
-use super::site::{Cluster, SCRIPT, SOON, Site};
+use super::site::{Cluster, PAGE_OF_0_4, SCRIPT, SOON, Site};
 use crate::support::{Folder, Shell, executable, shells, text, wait_for};
 
 const ONE_DAY: &str = include_str!("one-day.json");
@@ -32,7 +32,7 @@ fn converted(shell: &Shell, files: &[(&str, &str)], now: u32) -> (Folder, Histor
 }
 
 /// The seconds up, down and in maintenance of each row of a `status.json`.
-fn totals(file: &Value) -> Value {
+pub fn totals(file: &Value) -> Value {
     let of_row = |row: &Value| {
         let (mut totals, list) = ([0; 3], |key: &str| row[key].as_array().cloned().expect("a list"));
         let number = |value: &Value| value.as_u64().expect("a number");
@@ -64,8 +64,8 @@ fn the_history_of_version_0_2_opens_whole() {
     let (folder, mut history) = converted(&shells()[0], &[("status.json", ONE_DAY)], now);
     let Some(mut site) = show(&folder, &mut history, now) else { return };
     assert_eq!(
-        site.browser.text("#outages li"),
-        "27 Dec, 04:00: par1 did not answer for 14 s|27 Dec, 03:59: nyc1 was down for 10 s"
+        site.outages(),
+        "27 Dec, 04:00; par1 did not answer for 14 s|27 Dec, 03:59; nyc1 was down for 10 s"
     );
 }
 
@@ -114,4 +114,40 @@ fn the_old_cron_line_hands_its_history_to_all_servers_and_keeps_the_old_files() 
     wait_for("both to have the old outage", SOON, || has_it(0) && has_it(1));
     let Some(mut site) = Site::start(&cluster.folder) else { return };
     assert_eq!(site.open(), "All is well");
+}
+
+#[test]
+fn a_copy_of_the_page_is_replaced_unless_the_operator_has_edited_it() {
+    let mut cluster = Cluster::start(1);
+    let current = include_str!("../../../etc/status/index.html");
+    let [edited_old, edited_new] = [PAGE_OF_0_4, current].map(|page| page.replace(">Uptime<", ">Our shop<"));
+    let [index, script] = ["picored/index.html", "picored/picored.js"];
+    fs::remove_file(cluster.folder.file(index)).expect("own link");
+
+    let install = |folder: &Folder, page: &str| {
+        folder.write(index, page);
+        folder.write(script, "// An older script of picored's status page.");
+    };
+    let has_current_script =
+        |folder: &Folder| folder.read(script) == include_str!("../../../etc/status/picored.js");
+
+    let pages = [(PAGE_OF_0_4, current), (&edited_old, &edited_old), (&edited_new, &edited_new)];
+    for (before, after) in pages {
+        install(&cluster.folder, before);
+        cluster.write_status();
+        assert!(has_current_script(&cluster.folder));
+        assert_eq!(cluster.folder.read(index), after);
+    }
+
+    fs::remove_file(cluster.status_path()).expect("own file");
+    cluster.set_page(&[]);
+    assert!(cluster.nodes[0].run(&["stop"]).status.success());
+    // A power cut can leave an empty file.
+    for (before, after) in [pages[0], pages[1], ("", current)] {
+        install(&cluster.folder, before);
+        cluster.nodes[0].start();
+        wait_for("the current script", SOON, || has_current_script(&cluster.folder));
+        assert!(cluster.nodes[0].run(&["stop"]).status.success());
+        assert_eq!(cluster.folder.read(index), after);
+    }
 }

@@ -20,6 +20,7 @@ fn the_first_deploy_leaves_a_page_that_the_web_server_can_serve() {
     for server in servers {
         let read = |file: &str| server.run(&format!("su -s /bin/sh nobody -c 'cat /var/www/picored/{file}'"));
         assert_eq!(read("index.html"), include_str!("../../../etc/status/index.html"));
+        assert_eq!(read("picored.js"), include_str!("../../../etc/status/picored.js"));
         let data = read("status.json");
         assert!(data.contains("Server 3") && !data.contains("par1"), "{data}");
         assert!(server.run("picored uptime").contains("No outages."));

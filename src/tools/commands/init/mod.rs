@@ -46,6 +46,10 @@ const LEXICON: [(&str, &str); 6] = [
     ("vultr", "TOKEN"),
 ];
 
+const PAGE_HINT: &str = r#"The status page says "Site 1" and "Server 1". To show the names, write in "status_page":
+  "show": ["apps", "servers"]
+"#;
+
 #[derive(Debug, Default, PartialEq)]
 pub struct Options {
     /// The site's names. The first may be the URL of the page to check.
@@ -261,8 +265,9 @@ fn finished(options: &Options) -> Result<(String, String), String> {
     let save = if options.output.is_none() { " Save it as picored.json." } else { "" };
     let is_mixed = !options.each && sites.iter().any(|site| site.bare != checked.bare);
     let hint = if is_mixed { " If the other names are separate sites, add --each." } else { "" };
+    let page_hint = if options.status_page.is_some() { PAGE_HINT } else { "" };
     let next = format!(
-        "The file has {servers}, and checks {name}.{hint}{save}\nBeside it, write the file dns.env with {source}:\n  \
+        "The file has {servers}, and checks {name}.{hint}{save}\n{page_hint}Beside it, write the file dns.env with {source}:\n  \
          {secrets}\nThen run: scripts/deploy {}\nIt copies dns.env to /etc/picored/dns.env on each server.\n",
         options.output.as_deref().unwrap_or("picored.json")
     );

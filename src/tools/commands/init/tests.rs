@@ -48,6 +48,17 @@ fn the_door_comes_only_by_its_flag_and_has_the_sites_port() {
 }
 
 #[test]
+fn the_line_that_init_suggests_shows_the_names_on_the_page() {
+    let plain = site("www.shop.test", "fra1=203.0.113.10,par1=198.51.100.7");
+    assert!(!file(&plain).unwrap().1.contains("status page"));
+
+    let (text, next) = file(&Options { status_page: Some("/var/www/picored".into()), ..plain }).unwrap();
+    let suggested = next.lines().find(|line| line.contains(r#""show""#)).expect(&next);
+    let page = parse_for("fra1", &text.replace(r#""show": []"#, suggested)).agent.status_page.unwrap();
+    assert!(page.names_apps && page.names_servers);
+}
+
+#[test]
 fn any_provider_of_lexicon_can_be_named() {
     let with = |dns: &str| Options { dns: Some(dns.into()), ..site("www.shop.test", "fra1=203.0.113.10") };
     assert!(variables(&with("lexicon:route53")).contains("LEXICON_PROVIDER=route53 "));
