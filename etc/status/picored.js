@@ -354,17 +354,22 @@ function describeOutage({ node, apps, state }, appCount) {
   return apps.length === appCount ? `${node} ${past}` : `${node} (${named(apps, "apps")}) ${past}`;
 }
 
-function outageLine(outage, appCount) {
+function outageLine({ data, age, isStale }, outage) {
   const { node, state, began, secs, ongoing, lost_ms } = outage;
+  // picored would have written the file again if the outage had ended.
+  const length = ongoing ? `${duration(secs + (isStale ? 0 : Math.max(age, 0)))} so far` : duration(secs);
+  const loss = `visitors lost ${ongoing ? "at least " : ""}${duration(lost_ms / 1000)}`;
+
   return element("li", { className: node ? "partial" : lookOf(state) },
     element("time", { className: "note" }, clock(began)),
-    element("span", {}, `${describeOutage(outage, appCount)} for ${duration(secs)}${ongoing ? " so far" : ""}`),
-    lost_ms > 0 && element("span", { className: "note" }, `visitors lost ${duration(lost_ms / 1000)}`));
+    element("span", {}, `${describeOutage(outage, data.report.apps.length)} for ${length}`),
+    lost_ms > 0 && element("span", { className: "note" }, loss));
 }
 
-// The status.json of version 0.4 has no `incidents`.
-function outageSection({ apps, outages, incidents = outages }) {
-  const lines = incidents.map(outage => outageLine(outage, apps.length));
+function outageSection(view) {
+  // The status.json of version 0.4 has no `incidents`.
+  const { outages, incidents = outages } = view.data.report;
+  const lines = incidents.map(outage => outageLine(view, outage));
   const earlier = lines.splice(LISTED_MAX);
   return element("section", { id: "outages" },
     caption("Last outages"),
@@ -411,7 +416,7 @@ function page(data, age) {
   return element("main", {},
     verdict(view),
     data.report.apps.length > 0 && sitesSection(view),
-    outageSection(data.report),
+    outageSection(view),
     footer(data));
 }
 

@@ -157,7 +157,7 @@ fn each_state_of_a_site_has_its_headline_its_cell_and_one_line() {
     let folder = page_folder();
     folder.write("picored/old.html", PAGE_OF_0_4);
     let Some(mut site) = Site::start_with_policy(&folder, "") else { return };
-    site.set_clock(NOW.into());
+    site.set_clock(i64::from(NOW + 300));
 
     let [dead, overloaded, maintenance] =
         [State::Down, State::Overloaded, State::Maintenance].map(|state| Observation { state, ..UP });
@@ -179,7 +179,7 @@ fn each_state_of_a_site_has_its_headline_its_cell_and_one_line() {
 
         assert_eq!(site.open(), headline);
         assert!(site.cells("summary .bar").ends_with(last_cells), "{headline}");
-        assert_eq!(site.browser.text("#outages time + span").trim_end_matches(" for 1 h so far"), line);
+        assert_eq!(site.browser.text("#outages time + span").trim_end_matches(" for 1 h 5 min so far"), line);
     }
 
     let mut history = History::default();
