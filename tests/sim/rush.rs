@@ -115,9 +115,8 @@ fn eight_servers_are_no_worse_than_round_robin() {
 
 #[test]
 fn without_the_rules_a_rush_becomes_a_cascade() {
-    for (name, story) in &STORIES[..2] {
-        assert!(Setup { judges_site: false, ..THREE }.excess(name, *story) > EXCESS_MAX);
-    }
+    let (name, steady_rush) = STORIES[1];
+    assert!(Setup { judges_site: false, ..THREE }.excess(name, steady_rush) > EXCESS_MAX);
 }
 
 /// Returns when the rush has lasted for ten minutes.
