@@ -76,6 +76,7 @@ fn config(handlers: Vec<delivery::Config>) -> Config {
         timeout: secs(5),
         rise: 1,
         fall: 1,
+        confirms_fall: false,
     };
     let web = AppConfig {
         check: check::Config {

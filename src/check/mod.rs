@@ -79,6 +79,8 @@ pub struct CheckConfig {
     pub timeout: Duration,
     pub rise: u16,
     pub fall: u16,
+    /// A wrong answer that would reach `fall` is asked for again at once. Only the second result counts.
+    pub confirms_fall: bool,
 }
 
 /// A task for the driver.

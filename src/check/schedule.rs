@@ -33,6 +33,8 @@ pub struct Schedule {
     pause: Duration,
     /// A run has used up its `timeout` since the last pass.
     has_timed_out: bool,
+    /// The next result is the second one of `confirms_fall`.
+    is_confirming: bool,
     /// The site can hardly do without this server.
     pub(super) is_in_demand: bool,
     score: Score,
@@ -79,6 +81,7 @@ impl Schedule {
             failing_since: None,
             untried_since: None,
             has_timed_out: false,
+            is_confirming: false,
             is_in_demand: false,
             score: Score::default(),
             failed_time: Duration::ZERO,
@@ -132,6 +135,10 @@ impl Schedule {
     pub fn handle_report(&mut self, now: Instant, outcome: Outcome, counts: bool) {
         match self.phase {
             Phase::Waiting { .. } => {}
+            Phase::Running { .. } if self.needs_confirmation(&outcome) => {
+                self.is_confirming = true;
+                self.phase = Phase::Waiting { run_at: now };
+            }
             Phase::Running { started, .. } => {
                 // An answer that has waited for a stalled picored is not late.
                 let took = now.since(started).min(self.time_limit());
@@ -258,6 +265,17 @@ impl Schedule {
         (self.passes > 0 && self.state != AppState::Up) || (self.fails > 0 && self.state != AppState::Down)
     }
 
+    /// Whether the next failure takes the check down.
+    fn is_decisive(&self) -> bool {
+        self.state != AppState::Down && self.fails >= self.config.fall - 1
+    }
+
+    /// An app that fails 1 % of its requests would otherwise go down about four times a year.
+    fn needs_confirmation(&self, outcome: &Outcome) -> bool {
+        let is_wrong = matches!(outcome, Outcome::Wrong(_) | Outcome::ServerError(_) | Outcome::NoStatus(_));
+        self.config.confirms_fall && is_wrong && self.is_decisive() && !self.is_confirming
+    }
+
     /// Whether the app may be failing a share of its requests. A plain outage keeps the usual interval.
     fn is_in_doubt(&self, now: Instant) -> bool {
         let is_mixed =
@@ -268,10 +286,9 @@ impl Schedule {
     /// The time limit of a run that starts now. A failing request may wait longer than `timeout`, to learn whether the
     /// app is slow or hangs. That never delays the verdict: the run that would take the check down does not wait longer.
     fn patience(&self, now: Instant) -> Duration {
-        let CheckConfig { timeout, interval, fall, .. } = self.config;
+        let CheckConfig { timeout, interval, .. } = self.config;
         let is_down = self.state == AppState::Down;
-        let is_decisive = !is_down && self.fails >= fall - 1;
-        if !self.has_timed_out || is_decisive || !matches!(self.config.target, Target::Http(_)) {
+        if !self.has_timed_out || self.is_decisive() || !matches!(self.config.target, Target::Http(_)) {
             return timeout;
         }
 
@@ -293,6 +310,7 @@ impl Schedule {
         self.has_timed_out =
             !outcome.passed() && (self.has_timed_out || took >= self.config.timeout * 9 / 10);
 
+        self.is_confirming = false;
         let follows_pass = self.passes > 0;
         self.count_in_a_row(now, &outcome, counts);
 
@@ -387,7 +405,16 @@ mod tests {
     fn config(target: Target) -> CheckConfig {
         let secs = Duration::from_secs;
         let (interval, fastinter) = (secs(10), secs(10));
-        CheckConfig { target, interval, fastinter, listener: None, timeout: secs(5), rise: 2, fall: 3 }
+        CheckConfig {
+            target,
+            interval,
+            fastinter,
+            listener: None,
+            timeout: secs(5),
+            rise: 2,
+            fall: 3,
+            confirms_fall: false,
+        }
     }
 
     fn tcp() -> Target {

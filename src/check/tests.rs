@@ -20,7 +20,16 @@ fn exec(program: &str) -> CheckConfig {
 
 fn check(target: Target) -> CheckConfig {
     let (interval, fastinter) = (secs(10), secs(10));
-    CheckConfig { target, interval, fastinter, listener: None, timeout: secs(5), rise: 2, fall: 3 }
+    CheckConfig {
+        target,
+        interval,
+        fastinter,
+        listener: None,
+        timeout: secs(5),
+        rise: 2,
+        fall: 3,
+        confirms_fall: false,
+    }
 }
 
 fn config(checks: Vec<CheckConfig>) -> Config {

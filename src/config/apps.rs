@@ -177,7 +177,8 @@ fn check(
         longer_than_interval(report, place, timeout, interval);
     }
     let target = target(report, spot, &section, server)?;
-    Some(CheckConfig { target, interval, fastinter, listener: None, timeout, rise, fall })
+    let confirms_fall = !app.is_set(&app::FALL) && !section.is_set(&check::FALL);
+    Some(CheckConfig { target, interval, fastinter, listener: None, timeout, rise, fall, confirms_fall })
 }
 
 /// The address whose listener makes the check run early. A check without an address, such as `checks/https`, takes the

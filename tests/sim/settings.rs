@@ -336,6 +336,7 @@ impl Settings {
             timeout: secs(5),
             rise: 2,
             fall: 3,
+            confirms_fall: true,
         };
         AppConfig {
             check: check::Config {

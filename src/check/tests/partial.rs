@@ -80,22 +80,27 @@ fn is_down(app: &App) -> bool {
     app.state() == AppState::Down
 }
 
-/// Three failures in a row come by chance on about one day in eighty.
 #[test]
-fn an_app_that_fails_1_percent_stays_up_on_97_days_of_100() {
-    let (mut by_fall, mut by_share) = (0, 0);
-    for seed in 0..300 {
-        let mut server = Server::new(seed, |_| ());
+fn an_app_that_fails_1_percent_stays_up_on_99_days_of_100() {
+    let mut bad_days = 0;
+    for seed in 0..500 {
+        let mut server = Server::new(seed, |config| config.checks[0].confirms_fall = true);
         server.failure_share = 0.01;
-        match (server.time_until(DAY, is_down), server.app.strain()) {
-            (Some(_), Some(Strain::Flaky)) => by_share += 1,
-            (Some(_), _) => by_fall += 1,
-            (None, _) => {}
-        }
+        bad_days += u32::from(server.time_until(DAY, is_down).is_some());
     }
 
-    println!("down on {by_fall} of 300 days by `fall`, and on {by_share} by the share");
-    assert!(by_fall + by_share <= 9);
+    println!("1 % fail: down on {bad_days} of 500 days");
+    assert!(bad_days <= 5);
+}
+
+#[test]
+fn confirming_a_wrong_answer_takes_one_more_run_and_no_time() {
+    for (confirms_fall, runs) in [(false, 3), (true, 4)] {
+        let mut server = Server::new(1, |config| config.checks[0].confirms_fall = confirms_fall);
+        server.failure_share = 1.0;
+        server.runs = 0;
+        assert_eq!((server.time_until(DAY, is_down), server.runs), (Some(secs(16)), runs));
+    }
 }
 
 #[test]
