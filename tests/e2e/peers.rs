@@ -306,7 +306,9 @@ fn a_server_that_serves_and_has_another_key_is_not_to_be_forgotten() {
     n1.start();
     n2.start();
     let status = || text(&n1.run(&["status"]).stdout);
-    wait_for("both to be published", SOON, || status().contains("127.0.0.1 127.0.0.2"));
+    wait_for("both to be published", SOON, || {
+        n1.status()["apps"][0]["publish"] == json!(["127.0.0.1", "127.0.0.2"])
+    });
     n2.kill();
     changed.start();
     wait_for("both to be said", SOON, || {
