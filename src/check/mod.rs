@@ -456,10 +456,11 @@ impl App {
 
     /// Two checks that fail at the same time count once.
     fn collect_failed_time(&mut self, now: Instant) {
+        let is_single = self.checks.len() == 1;
         for check in &mut self.checks {
             let failed = check.schedule.take_failed_time();
             if !failed.is_zero() {
-                self.failed_time += failed.min(now.since(self.failed_at));
+                self.failed_time += if is_single { failed } else { failed.min(now.since(self.failed_at)) };
                 self.failed_at = now;
             }
         }

@@ -38,6 +38,7 @@ pub struct Schedule {
     /// The site can hardly do without this server.
     pub(super) is_in_demand: bool,
     score: Score,
+    last_started: Option<Instant>,
     /// See [`super::App::failed_time`].
     failed_time: Duration,
 }
@@ -84,6 +85,7 @@ impl Schedule {
             is_confirming: false,
             is_in_demand: false,
             score: Score::default(),
+            last_started: None,
             failed_time: Duration::ZERO,
         }
     }
@@ -311,6 +313,8 @@ impl Schedule {
             !outcome.passed() && (self.has_timed_out || took >= self.config.timeout * 9 / 10);
 
         self.is_confirming = false;
+        let started = now - took;
+        let started_before = self.last_started.replace(started);
         let follows_pass = self.passes > 0;
         self.count_in_a_row(now, &outcome, counts);
 
@@ -324,8 +328,8 @@ impl Schedule {
             self.score.handle_failure(now, &self.config, &failure);
 
             let would_visitors_wait = is_late && took <= 2 * self.config.timeout;
-            if !would_visitors_wait && let Some((before, _)) = self.last {
-                self.failed_time += now.since(before).min(self.config.interval + took);
+            if !would_visitors_wait && let Some(before) = started_before {
+                self.failed_time += started.since(before).min(silence_max(&self.config));
             }
         }
         self.last = Some((now, outcome));
