@@ -128,10 +128,10 @@ pub const ALERT_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
 pub const GROUP_MAX: usize = 2 * APPS_MAX + 8;
 /// Outages that a node follows at once. Further ones are told when others end.
 pub const OUTAGES_MAX: usize = 256;
-/// Words in the record of an `event` handler. After a partition, an outage may have one from each side.
-pub const WORDS_MAX: usize = 2 * OUTAGES_MAX;
+/// Entries in the alert log of an `event` handler. After a partition, an outage may have one from each side.
+pub const SENT_ALERTS_MAX: usize = 2 * OUTAGES_MAX;
 /// Recoveries among them. They keep an old copy of the record from opening their alarms again.
-pub const WORDS_CLOSED_MAX: usize = GROUP_MAX;
+pub const SENT_RECOVERIES_MAX: usize = GROUP_MAX;
 /// Other nodes' runs that one handler waits for. Only a broken peer causes more.
 pub const PEER_RUNS_MAX: usize = MEMBERS_MAX;
 /// Nodes whose last run a record lists. Older runs count as known.

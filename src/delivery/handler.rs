@@ -134,7 +134,7 @@ impl Handler {
         let of_job = |job: &Job| SharedRecord { said: job.said().cloned(), ..shared(&job.app, &job.replica) };
         match &self.work {
             Work::Events(queue) => {
-                vec![SharedRecord { words: queue.told.saved(), ..shared("", &queue.replica) }]
+                vec![SharedRecord { words: queue.log.saved(), ..shared("", &queue.replica) }]
             }
             work => work.jobs().iter().map(of_job).collect(),
         }

@@ -398,8 +398,8 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
 /// Internal limits, which the manual need not list.
 const INSIDE: [&str; 43] = [
     "JOINS_MAX",
-    "WORDS_MAX",
-    "WORDS_CLOSED_MAX",
+    "SENT_ALERTS_MAX",
+    "SENT_RECOVERIES_MAX",
     "INCARNATION_MAX",
     "LAMPORT_MAX",
     "USER_MESSAGES_MAX",

@@ -4,32 +4,42 @@ use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::event_kind::{EventKind, Role};
 use crate::delivery::inputs::occurrence::Occurrence;
 
-/// Whether the handler's record must follow `event`. A handler that gets only `app-down` still has to note the recovery,
+/// The lists in older files lack these, and an alarm would stay open for ever.
+const IMPLIED_RECOVERIES: [EventKind; 4] =
+    [EventKind::NodeLeft, EventKind::AppRemoved, EventKind::HandlerRecovered, EventKind::WitnessRecovered];
+
+/// Whether the handler's log must follow `event`. A handler that gets only `app-down` still has to note the recovery,
 /// or the next outage would be no change.
 pub fn follows(config: &Config, me: &str, event: &Occurrence) -> bool {
-    let has_topic =
-        config.events.is_empty() || config.events.iter().any(|kind| kind.topic() == event.kind.topic());
-    has_topic && has_app(config, event) && (config.place != Place::SelfOnly || *event.node == *me)
+    let topic = event.kind.topic();
+    let has_topic = EventKind::ALL.iter().any(|&kind| kind.topic() == topic && subscribes_to(config, kind));
+    let has_node = config.place != Place::SelfOnly || *event.node == *me;
+
+    has_topic && has_node && has_app(config, event)
 }
 
-/// Whether the handler runs for `event`. `closes` says that it replaces an alarm.
-pub fn wants(config: &Config, event: &Occurrence, closes: bool) -> bool {
-    let is_listed = config.events.is_empty() || config.events.contains(&event.kind);
-    match event.kind {
-        _ if is_listed && closes && !event.is_alarm() => true,
-        // The lists in older files lack these, and an alarm would stay open for ever.
-        EventKind::NodeLeft
-        | EventKind::AppRemoved
-        | EventKind::HandlerRecovered
-        | EventKind::WitnessRecovered
-            if closes && config.place == Place::OnePerSide =>
-        {
-            config.events.iter().any(|kind| matches!(kind.role(), Role::Recovery(_)))
-        }
-        // A new cluster would send a message for every few servers that start.
-        EventKind::NodeJoined | EventKind::AppUp if config.group.is_some() && event.outage.is_none() => false,
-        _ => is_listed && has_app(config, event),
+/// Whether the handler runs for an event that closes no alarm.
+pub fn wants(config: &Config, event: &Occurrence) -> bool {
+    // A new cluster would send a message for every few servers that start.
+    let is_first_start =
+        matches!(event.kind, EventKind::NodeJoined | EventKind::AppUp) && event.outage.is_none();
+    if is_first_start && config.group.is_some() {
+        return false;
     }
+    subscribes_to(config, event.kind) && has_app(config, event)
+}
+
+/// Whether the handler runs for an event that closes an alarm. It may no longer have the app.
+pub fn wants_recovery(config: &Config, kind: EventKind) -> bool {
+    let lists_a_recovery = config.events.iter().any(|listed| matches!(listed.role(), Role::Recovery(_)));
+    let is_implied =
+        config.place == Place::OnePerSide && lists_a_recovery && IMPLIED_RECOVERIES.contains(&kind);
+
+    is_implied || subscribes_to(config, kind)
+}
+
+fn subscribes_to(config: &Config, kind: EventKind) -> bool {
+    config.events.is_empty() || config.events.contains(&kind)
 }
 
 fn has_app(config: &Config, event: &Occurrence) -> bool {

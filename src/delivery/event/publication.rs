@@ -1,16 +1,15 @@
-//! What the `sync` and `picored1` handlers have confirmed, so that a message never calls a change made before it is.
+//! What the `sync` and `picored1` handlers have confirmed, so that no message reports a change of DNS too early.
 
-use crate::check::AppState;
-use crate::collections::sorted_set;
+use core::fmt;
+
 use crate::delivery::inputs::config::{Config, Place};
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::job::Job;
-use crate::delivery::records::record::Said;
+use crate::membership::State;
 use crate::safety::Reason;
-use crate::safety::addresses::has_node;
-use crate::text::alike;
+use crate::safety::addresses::{Address, has_node};
 use crate::view::Instance;
 
 /// All jobs of this node.
@@ -23,9 +22,15 @@ pub struct Publication<'a> {
 /// An instance of an app that some handler publishes.
 #[derive(Clone, Copy)]
 pub struct Server<'a> {
-    all: Publication<'a>,
+    publication: Publication<'a>,
     pub app: &'a AppDecision,
     pub instance: &'a Instance,
+}
+
+/// How many servers an app has, and how many of them are published and work.
+pub struct Pool {
+    pub serving: usize,
+    pub size: usize,
 }
 
 impl<'a> Publication<'a> {
@@ -41,17 +46,17 @@ impl<'a> Publication<'a> {
     }
 
     pub fn server(self, app: &'a AppDecision, node: &str) -> Option<Server<'a>> {
-        Some(Server { all: self, app, instance: app.instance(node)? })
+        Some(Server { publication: self, app, instance: app.instance(node)? })
     }
 
     /// The instances whose addresses should follow `event`.
     pub fn servers(self, config: &'a Config, event: &Occurrence) -> Vec<Server<'a>> {
-        let is_its = |app: &&AppDecision| match event.kind.topic() {
+        let is_affected = |app: &&AppDecision| match event.kind.topic() {
             EventKind::NodeFailed => true,
             EventKind::AppDown => event.app.as_ref() == Some(&app.name),
             _ => false,
         };
-        self.apps(config).filter(is_its).filter_map(|app| self.server(app, &event.node)).collect()
+        self.apps(config).filter(is_affected).filter_map(|app| self.server(app, &event.node)).collect()
     }
 
     /// Whether a published set has not followed `event` yet.
@@ -59,41 +64,28 @@ impl<'a> Publication<'a> {
         self.servers(config, event).iter().any(Server::lags)
     }
 
-    /// Such as `mail: fra1; web: fra1 par1 (down, to be removed), not yet nyc1`. `is_short` joins the apps that agree.
-    pub fn describe(self, config: &'a Config, is_short: bool) -> String {
-        let mut groups = Vec::new();
-        for app in self.apps(config) {
-            let sets = || self.jobs_of(&app.name).filter_map(|(_, job)| job.record().published.as_deref());
-            let nodes = sorted_set(sets().flatten().map(|address| &*address.node).collect());
-            let marked = |node: &&str| match self.server(app, node).and_then(|server| server.mark()) {
-                _ if node.is_empty() => "the fallback addresses".into(),
-                Some(mark) => format!("{node} ({mark})"),
-                None => node.to_string(),
-            };
-            let servers = match nodes.iter().map(marked).collect::<Vec<_>>().join(" ") {
-                _ if sets().next().is_none() => "unknown".into(),
-                servers if servers.is_empty() => "none".into(),
-                servers => servers,
-            };
-            let is_coming =
-                |it: &&Instance| it.is_good() && !nodes.contains(&&*it.node) && app.overall.desires(&it.node);
-            let coming: Vec<&str> = app.instances.iter().filter(is_coming).map(|it| &*it.node).collect();
-            let not_yet = if coming.is_empty() { "" } else { ", not yet " };
-            let text = [&servers, not_yet, &coming.join(" ")].concat();
-            alike::add(&mut groups, if is_short { &text } else { &app.name }, &app.name, &text);
-        }
-        let parts = groups.iter().map(|it| [&alike::few(&it.names), ": ", &it.text].concat());
-        parts.collect::<Vec<_>>().join("; ")
+    /// Whether a message about `event` should wait, because a published set will probably follow soon.
+    pub fn is_pending(self, config: &'a Config, event: &Occurrence) -> bool {
+        self.servers(config, event).iter().any(Server::is_pending)
+    }
+
+    /// The published sets of the app's handlers, as far as they are known.
+    pub fn sets_of(self, app: &'a AppDecision) -> impl Iterator<Item = &'a [Address]> {
+        self.jobs_of(&app.name).filter_map(|(_, job)| job.record().published.as_deref())
+    }
+
+    pub fn has_handler(self, name: &str) -> bool {
+        self.jobs.iter().any(|(handler, _)| *handler.name == *name)
     }
 }
 
 impl<'a> Server<'a> {
     fn jobs(&self) -> impl Iterator<Item = (&'a Config, &'a Job)> {
-        self.all.jobs_of(&self.app.name)
+        self.publication.jobs_of(&self.app.name)
     }
 
     /// Whether every handler has confirmed that it is published.
-    pub fn is_published(&self) -> bool {
+    fn is_published(&self) -> bool {
         self.jobs().all(|(_, job)| has_node(job.record().addresses(), &self.instance.node))
     }
 
@@ -108,8 +100,13 @@ impl<'a> Server<'a> {
         self.app.overall.is_backup(&self.instance.node)
     }
 
-    /// Whether its site answers although its picored has failed. `None` without a probe.
-    pub fn site_answers(&self) -> Option<bool> {
+    /// Whether its site answers although its picored has failed.
+    pub fn still_serves(&self) -> bool {
+        self.probe_result() == Some(true)
+    }
+
+    /// Whether a failed member's site has answered its last probe, if there was one.
+    fn probe_result(&self) -> Option<bool> {
         let probe = self.app.sites.iter().find(|(node, _)| *node == self.instance.node);
         if self.instance.member.is_running() { None } else { probe.map(|(_, answered)| *answered) }
     }
@@ -119,49 +116,85 @@ impl<'a> Server<'a> {
         self.instance.member.is_running() && self.instance.may_be_up()
     }
 
+    /// Whether it is published and should not be, or the reverse.
     pub fn lags(&self) -> bool {
         if self.is_expected() { !self.is_published() && !self.is_backup() } else { !self.is_removed() }
     }
 
-    /// Whether a message should wait, because its addresses will probably follow soon.
-    pub fn is_pending(&self) -> bool {
-        let is_stuck = self.site_answers() == Some(true)
-            || self.all.world.may_act.as_ref().is_err_and(Reason::is_no_quorum)
-            || self.jobs().any(|(config, job)| job.is_stuck(config, self.all.world));
+    fn is_pending(&self) -> bool {
+        let world = self.publication.world;
+        let is_stuck = self.still_serves()
+            || world.lacks_quorum()
+            || self.jobs().any(|(handler, job)| job.is_stuck(handler, world));
+
         self.instance.awaits_check() || (self.lags() && !is_stuck)
+    }
+
+    /// Counts this server and the others of its app.
+    pub fn pool(&self) -> Pool {
+        let mut pool = Pool { serving: 0, size: 0 };
+        for instance in self.app.instances.iter().filter(|instance| instance.member != State::Left) {
+            let server = Self { instance, ..*self };
+            pool.size += 1;
+            if server.is_published() && (instance.is_good() || server.still_serves()) {
+                pool.serving += 1;
+            }
+        }
+        pool
     }
 
     /// Why its addresses have not followed.
     pub fn obstacle(&self) -> String {
-        let decision = &self.app.overall;
-        let held = decision.held.iter().find(|(address, _)| address.node == self.instance.node);
-        let rule = match self.app.overall.desires(&self.instance.node) == self.is_expected() {
-            true => None,
-            false => held.map(|(_, reason)| reason).or(decision.guard.as_ref()),
-        };
-        let failure = self.jobs().find_map(|(config, job)| Some((&config.name, job.failure()?)));
-        match (self.all.world.may_act.as_ref().err().or(rule), failure) {
-            (Some(reason), _) => format!("{reason:#}"),
-            (None, Some((handler, Said { text, .. }))) => format!("{handler} fails ({text})"),
-            (None, None) => {
-                let names: Vec<&str> = self.jobs().map(|(config, _)| &*config.name).collect();
-                format!("{} has not confirmed it yet", names.join(" or "))
+        if let Some(reason) = self.blocking_rule() {
+            return format!("{reason:#}");
+        }
+        for (handler, job) in self.jobs() {
+            if let Some(failure) = job.failure() {
+                return format!("{} fails ({})", handler.name, failure.text);
             }
         }
+
+        let handlers: Vec<&str> = self.jobs().map(|(handler, _)| &*handler.name).collect();
+        format!("{} has not confirmed it yet", handlers.join(" or "))
+    }
+
+    fn blocking_rule(&self) -> Option<&Reason> {
+        if let Err(reason) = &self.publication.world.may_act {
+            return Some(reason);
+        }
+
+        let decision = &self.app.overall;
+        if decision.desires(&self.instance.node) == self.is_expected() {
+            return None;
+        }
+        let held = decision.held.iter().find(|(address, _)| address.node == self.instance.node);
+        held.map(|(_, reason)| reason).or(decision.guard.as_ref())
     }
 
     /// What is wrong with a server that is published.
-    fn mark(&self) -> Option<String> {
-        let state = match (self.instance.member, self.instance.effective()) {
-            _ if self.site_answers() == Some(true) => {
-                return Some("only picored failed; it still serves".into());
-            }
-            (member, _) if !member.is_running() => member.as_str(),
-            (_, state @ (AppState::Down | AppState::Maint)) => state.as_str(),
-            _ => return None,
-        };
-        let goes = self.all.world.may_act.is_ok() && !self.app.overall.desires(&self.instance.node);
-        let silent = if self.site_answers() == Some(false) { ", site down" } else { "" };
-        Some(format!("{state}{silent}{}", if goes { ", to be removed" } else { "" }))
+    pub fn problem(&self) -> Option<String> {
+        if self.still_serves() {
+            return Some("only picored failed; it still serves".into());
+        }
+        if self.is_expected() {
+            return None;
+        }
+
+        let member = self.instance.member;
+        let state = if member.is_running() { self.instance.effective().as_str() } else { member.as_str() };
+        let mut problem = state.to_string();
+        if self.probe_result() == Some(false) {
+            problem += ", site down";
+        }
+        if self.publication.world.may_act.is_ok() && !self.app.overall.desires(&self.instance.node) {
+            problem += ", to be removed";
+        }
+        Some(problem)
+    }
+}
+
+impl fmt::Display for Pool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} servers serve", self.serving, self.size)
     }
 }

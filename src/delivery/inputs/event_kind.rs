@@ -105,6 +105,10 @@ impl EventKind {
         self.properties().2
     }
 
+    pub fn is_alarm(self) -> bool {
+        matches!(self.role(), Role::Alarm(_))
+    }
+
     /// The alarm that stands for all events about the same subject.
     pub fn topic(self) -> Self {
         match self.role() {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use super::event_kind::{EventKind, Role};
+use super::event_kind::EventKind;
 use crate::check::AppState;
 use crate::encoding::json::objects;
 use crate::limits::{ADDRESSES_PER_INSTANCE_MAX, NAME_MAX, REASON_MAX};
@@ -80,7 +80,7 @@ impl Occurrence {
     }
 
     pub fn is_alarm(&self) -> bool {
-        matches!(self.kind.role(), Role::Alarm(_))
+        self.kind.is_alarm()
     }
 
     pub fn is_reminder(&self) -> bool {
@@ -89,6 +89,16 @@ impl Occurrence {
 
     pub fn is_planned(&self) -> bool {
         self.kind == EventKind::AppMaint || self.outage.as_ref().is_some_and(|outage| outage.is_planned)
+    }
+
+    /// Empty for node events.
+    pub fn app_name(&self) -> &str {
+        self.app.as_deref().unwrap_or_default()
+    }
+
+    /// The outage, if the date of its start is known.
+    pub fn dated_outage(&self) -> Option<&Outage> {
+        self.outage.as_ref().filter(|outage| outage.since > 0)
     }
 
     pub fn why(&self) -> &str {

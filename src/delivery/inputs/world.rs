@@ -8,6 +8,7 @@ use crate::membership::Member;
 use crate::safety::addresses::{self, Address, Addresses};
 use crate::safety::site::SiteState;
 use crate::safety::{Decision, Reason};
+use crate::text::alike;
 use crate::time::Instant;
 use crate::view::Instance;
 
@@ -94,6 +95,19 @@ impl<'a> World<'a> {
 
     pub fn member(&self, node: &str) -> Option<&'a Member> {
         self.members.iter().copied().find(|member| *member.name == *node)
+    }
+
+    pub fn is_running(&self, node: &str) -> bool {
+        self.member(node).is_some_and(|member| member.state.is_running())
+    }
+
+    pub fn lacks_quorum(&self) -> bool {
+        self.may_act.as_ref().is_err_and(Reason::is_no_quorum)
+    }
+
+    /// Whether there are too many apps to report on each by itself.
+    pub fn has_many_apps(&self) -> bool {
+        self.apps.len() > alike::LISTED_MAX
     }
 
     pub fn app(&self, name: &str) -> Option<&'a AppDecision> {

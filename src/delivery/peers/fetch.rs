@@ -8,9 +8,9 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
+use crate::delivery::records::alert_log::SavedAlert;
 use crate::delivery::records::record::{Record, Said};
 use crate::delivery::records::replica::MissingRun;
-use crate::delivery::records::told::SavedWord;
 use crate::delivery::runs::context::Turn;
 use crate::delivery::runs::output::Action;
 use crate::encoding::json::objects;
@@ -36,7 +36,7 @@ objects! {
         pub said: Option<Said>,
         /// What an `event` handler has told. Its `app` is empty.
         #[serde(skip_serializing_if = "Vec::is_empty")]
-        pub words: Vec<SavedWord>,
+        pub words: Vec<SavedAlert>,
     }
 }
 

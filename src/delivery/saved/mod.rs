@@ -5,8 +5,8 @@ pub mod format1;
 use serde::Serialize;
 
 use super::inputs::occurrence::SavedEvent;
+use super::records::alert_log::SavedAlert;
 use super::records::record::Record;
-use super::records::told::SavedWord;
 use super::runs::retest::SavedRetest;
 use crate::encoding::json::objects;
 use crate::safety::addresses::Address;
@@ -53,7 +53,7 @@ objects! {
         pub events: Vec<SavedEvent>,
         /// The handler's record. Versions 0.1 and 0.2 have none.
         pub runs: Option<Record>,
-        pub words: Vec<SavedWord>,
+        pub words: Vec<SavedAlert>,
     }
 }
 

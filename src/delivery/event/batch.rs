@@ -1,0 +1,135 @@
+//! The events of one run, brought up to date with what has happened while they waited.
+
+use super::backlog::{Backlog, Due, Queued};
+use super::filter;
+use super::outages::Outages;
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::records::alert_log::AlertLog;
+use crate::time::Instant;
+
+pub struct Batch {
+    /// Never empty. The events of one subject are in order.
+    pub items: Vec<Item>,
+    /// Counts from 1.
+    pub attempt: u32,
+}
+
+pub struct Item {
+    pub event: Occurrence,
+    /// Its place in the backlog.
+    pub position: usize,
+    /// When this node saw it.
+    pub seen: Instant,
+    /// A later event has replaced it.
+    pub is_over: bool,
+    /// False if it only goes into the log.
+    pub is_wanted: bool,
+}
+
+impl Batch {
+    pub fn new(
+        config: &Config,
+        backlog: &Backlog,
+        log: &AlertLog,
+        outages: &Outages,
+        positions: &[usize],
+    ) -> Self {
+        let items = positions.iter().map(|&position| Item::new(config, backlog, log, outages, position));
+        Self { items: items.collect(), attempt: backlog.entry(positions[0]).attempts.saturating_add(1) }
+    }
+
+    pub fn for_test(event: Occurrence) -> Self {
+        let item = Item { event, position: 0, seen: Instant::ZERO, is_over: false, is_wanted: true };
+        Self { items: vec![item], attempt: 1 }
+    }
+
+    pub fn events(&self) -> impl Iterator<Item = &Occurrence> {
+        self.items.iter().map(|item| &item.event)
+    }
+
+    pub fn wanted(&self) -> impl Iterator<Item = &Item> {
+        self.items.iter().filter(|item| item.is_wanted)
+    }
+
+    /// The wanted events that still hold.
+    pub fn current(&self) -> impl Iterator<Item = &Item> {
+        self.wanted().filter(|item| !item.is_over)
+    }
+
+    pub fn is_wanted(&self) -> bool {
+        self.wanted().next().is_some()
+    }
+
+    pub fn is_local(&self) -> bool {
+        self.events().all(|event| event.kind.is_local())
+    }
+}
+
+impl Item {
+    fn new(config: &Config, backlog: &Backlog, log: &AlertLog, outages: &Outages, position: usize) -> Self {
+        let queued = backlog.entry(position);
+        let previous = backlog.previous(position);
+        let ending = backlog.ending(position);
+
+        let mut event = match (queued.event.is_alarm(), queued.due) {
+            (true, Due::UnlessSent) if ending.is_none() => with_latest_cause(&queued.event, outages),
+            (false, _) if previous.is_none() => with_whole_outage(queued, log),
+            _ => queued.event.clone(),
+        };
+        if let (Some(ending), Some(outage)) = (ending, &mut event.outage) {
+            outage.ended.get_or_insert(ending.seen_unix);
+        }
+
+        let is_wanted = is_wanted(config, log, queued, previous);
+        Self { event, position, seen: queued.seen, is_over: ending.is_some(), is_wanted }
+    }
+
+    /// Whether it is an alarm that still holds.
+    pub fn is_firing(&self) -> bool {
+        self.event.is_alarm() && !self.is_over
+    }
+}
+
+/// `previous` is the event that `queued` replaces in the backlog.
+fn is_wanted(config: &Config, log: &AlertLog, queued: &Queued, previous: Option<&Occurrence>) -> bool {
+    let event = &queued.event;
+
+    // An operator who puts a failed server into maintenance acknowledges its alarm, and needs no message about that.
+    let known = previous.or(log.last_about(event).map(|alert| &alert.event));
+    if event.is_planned() && known.is_some_and(|known| known.kind == event.kind && !known.is_planned()) {
+        return false;
+    }
+
+    let follows_an_alarm = match previous {
+        Some(previous) => previous.is_alarm(),
+        None => log.open_alarms(event).next().is_some(),
+    };
+    if !event.is_alarm() && (follows_an_alarm || queued.due == Due::Always) {
+        filter::wants_recovery(config, event.kind)
+    } else {
+        filter::wants(config, event)
+    }
+}
+
+/// More handlers may have failed while the alarm waited.
+fn with_latest_cause(alarm: &Occurrence, outages: &Outages) -> Occurrence {
+    match outages.alarm_about(alarm) {
+        Some(latest) if !alarm.key().is_empty() && latest.key() == alarm.key() => latest.clone(),
+        _ => alarm.clone(),
+    }
+}
+
+/// The node that sent the alarm may have seen the outage begin earlier than this one.
+fn with_whole_outage(recovery: &Queued, log: &AlertLog) -> Occurrence {
+    let mut event = recovery.event.clone();
+
+    if let Some(sent) = log.open_alarms(&recovery.event).next()
+        && sent.event.has_subject_of(&event)
+        && let Some(whole) = sent.event.ended(recovery.seen_unix)
+        && event.outage.as_ref().is_none_or(|own| whole.since < own.since)
+    {
+        event.outage = Some(whole);
+    }
+    event
+}

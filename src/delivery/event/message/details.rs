@@ -1,0 +1,126 @@
+//! The lines below the sentences: each outage's times and whole cause, the DNS handlers' output, and what is published.
+
+use core::time::Duration;
+
+use super::Message;
+use crate::collections::sorted_set;
+use crate::delivery::event::batch::Item;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::world::AppDecision;
+use crate::text::{alike, rfc3339, visible};
+
+impl Message<'_> {
+    pub(super) fn details(&self, shown: &[&Item]) -> Vec<String> {
+        let mut groups = Vec::new();
+        for item in shown {
+            self.add_outage(&mut groups, &item.event);
+        }
+        for app in self.publication.apps(self.config) {
+            if shown.iter().any(|item| item.event.app.as_ref().is_none_or(|name| *name == app.name)) {
+                self.add_handler_output(&mut groups, &app.name);
+            }
+        }
+        let mut lines: Vec<String> = groups.iter().map(alike::line).collect();
+
+        let published =
+            if self.world.has_many_apps() { self.published_by_set() } else { self.published_by_app() };
+        if !published.is_empty() {
+            lines.push(format!("published: {}", visible(&published)));
+        }
+        lines
+    }
+
+    /// Such as `web on par1, since 2026-07-14 09:26:53 UTC: 3/3 failed: HTTP 502`.
+    fn add_outage(&self, groups: &mut Vec<alike::Group>, event: &Occurrence) {
+        let Some(outage) = event.dated_outage() else { return };
+        let app = event.app_name();
+        let node = &event.node;
+
+        let subject = match &event.app {
+            Some(app) => format!("{app} on {node}"),
+            None => node.to_string(),
+        };
+        let period = match outage.ended {
+            Some(ended) => format!("from {} until {}", date(outage.since), date(ended)),
+            None => format!("since {}", date(outage.since)),
+        };
+
+        let key =
+            format!("{node} {} {} {}", event.kind, outage.ended.is_some(), self.pattern(app, &outage.why));
+        self.add_line(groups, &key, app, &format!("{}, {period} UTC: {}", visible(&subject), outage.why));
+    }
+
+    fn add_handler_output(&self, groups: &mut Vec<alike::Group>, app: &str) {
+        for (handler, job) in self.publication.jobs_of(app) {
+            let Some(said) = job.said().filter(|said| !said.words().is_empty()) else { continue };
+            let verb = if said.ok { "said".into() } else { format!("failed on {}", said.node) };
+
+            let key = format!("{} {}", said.ok, self.pattern(app, said.words()));
+            self.add_line(groups, &key, app, &format!("{} for {app} {verb}: {}", handler.name, said.words()));
+        }
+    }
+
+    /// With many apps, only the first line with each `key` is shown.
+    fn add_line(&self, groups: &mut Vec<alike::Group>, key: &str, app: &str, line: &str) {
+        let key = if self.world.has_many_apps() { key } else { line };
+        alike::add(groups, key, &visible(app), line);
+    }
+
+    /// Such as `mail: fra1; web: fra1 par1`.
+    pub(super) fn published_by_app(&self) -> String {
+        let mut parts = Vec::new();
+        for app in self.publication.apps(self.config) {
+            parts.push(format!("{}: {}", app.name, self.published(app)));
+        }
+        parts.join("; ")
+    }
+
+    /// Such as `blog, shop and 62 more: fra1 par1`.
+    fn published_by_set(&self) -> String {
+        let mut groups = Vec::new();
+        for app in self.publication.apps(self.config) {
+            let servers = self.published(app);
+            alike::add(&mut groups, &servers, &app.name, &servers);
+        }
+
+        let parts = groups.iter().map(|group| format!("{}: {}", alike::few(&group.names), group.text));
+        parts.collect::<Vec<_>>().join("; ")
+    }
+
+    /// Such as `fra1 par1 (down, to be removed), not yet nyc1`.
+    fn published(&self, app: &AppDecision) -> String {
+        let nodes =
+            sorted_set(self.publication.sets_of(app).flatten().map(|address| &*address.node).collect());
+
+        let mut text = if self.publication.sets_of(app).next().is_none() {
+            "unknown".into()
+        } else if nodes.is_empty() {
+            "none".into()
+        } else {
+            nodes.iter().map(|node| self.published_server(app, node)).collect::<Vec<_>>().join(" ")
+        };
+
+        let healthy = app.instances.iter().filter(|server| server.is_good()).map(|server| &*server.node);
+        let coming: Vec<&str> =
+            healthy.filter(|node| !nodes.contains(node) && app.overall.desires(node)).collect();
+        if !coming.is_empty() {
+            text += &format!(", not yet {}", coming.join(" "));
+        }
+        text
+    }
+
+    fn published_server(&self, app: &AppDecision, node: &str) -> String {
+        if node.is_empty() {
+            return "the fallback addresses".into();
+        }
+        match self.publication.server(app, node).and_then(|server| server.problem()) {
+            Some(problem) => format!("{node} ({problem})"),
+            None => node.into(),
+        }
+    }
+}
+
+/// Such as `2026-07-14 09:26:53`.
+fn date(unix: u64) -> String {
+    rfc3339(Duration::from_secs(unix))[..19].replace('T', " ")
+}

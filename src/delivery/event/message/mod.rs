@@ -1,0 +1,241 @@
+//! The variables that only `event` handlers get. With `group`, they include a finished message: a summary for the
+//! subject line, and a text of `sentences` and `details`.
+
+mod details;
+mod sentences;
+
+use super::Findings;
+use super::batch::{Batch, Item};
+use super::outages::Outages;
+use super::publication::Publication;
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::env_file::Variables;
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::world::World;
+use crate::delivery::records::alert_log::{AlertLog, SentAlert};
+use crate::text::{alike, shortened, visible};
+
+/// With "picored: " before it, a summary has at most 72 characters.
+const SUMMARY_MAX: usize = 63;
+/// The sentence in a line of `PICORED_SUBJECTS`.
+const INCIDENT_TITLE_MAX: usize = 300;
+
+/// What one run reports.
+pub struct Message<'a> {
+    config: &'a Config,
+    world: &'a World<'a>,
+    publication: Publication<'a>,
+    outages: &'a Outages,
+    log: &'a AlertLog,
+    batch: &'a Batch,
+    /// The last wanted event of each subject, the most urgent first.
+    latest: Vec<&'a Item>,
+}
+
+/// How much a sentence says. The summary takes the first that fits.
+#[derive(Clone, Copy, PartialEq)]
+enum Detail {
+    All,
+    Cause,
+    Fact,
+}
+
+/// The fields are compared in this order.
+#[derive(PartialEq, PartialOrd)]
+struct Urgency {
+    needs_attention: bool,
+    /// A node without a quorum may be wrong about the others, so it says that first.
+    is_lost_quorum: bool,
+    affects_visitors: bool,
+}
+
+impl<'a> Message<'a> {
+    /// The handler must want at least one event of `batch`.
+    pub fn new(config: &'a Config, findings: Findings<'a>, log: &'a AlertLog, batch: &'a Batch) -> Self {
+        let mut latest: Vec<&Item> = Vec::new();
+        for item in batch.wanted() {
+            latest.retain(|earlier| !item.event.replaces(&earlier.event));
+            let position = latest.partition_point(|other| Urgency::of(other) >= Urgency::of(item));
+            latest.insert(position, item);
+        }
+
+        let Findings { outages, publication, .. } = findings;
+        Self { config, world: publication.world, publication, outages, log, batch, latest }
+    }
+
+    /// The event that the usual variables describe.
+    pub fn main_item(&self) -> &'a Item {
+        self.latest[0]
+    }
+
+    pub fn variables(&self) -> Variables {
+        let Item { event, is_over, .. } = self.main_item();
+        let is_grouped = self.config.group.is_some();
+
+        let variables = [
+            ("PICORED_WHY", event.why().into()),
+            ("PICORED_SINCE", number(event.dated_outage().map(|outage| outage.since))),
+            ("PICORED_DOWN_FOR", number(self.outage_secs(event))),
+            ("PICORED_REMINDER", flag(event.is_reminder())),
+            ("PICORED_PLANNED", flag(event.is_planned())),
+            ("PICORED_OVER", flag(*is_over)),
+            ("PICORED_PUBLISHED", self.published_by_app()),
+            ("PICORED_SUBJECTS", self.incidents()),
+            ("PICORED_SUMMARY", if is_grouped { self.summary() } else { String::new() }),
+            ("PICORED_TEXT", if is_grouped { self.text() } else { String::new() }),
+        ];
+        variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+    }
+
+    /// One line for each subject whose state the message sets, so that a pager can keep one incident for each.
+    fn incidents(&self) -> String {
+        let mut lines = Vec::new();
+        for item in &self.latest {
+            let title = match self.config.group {
+                Some(_) => self.sentences(&[item], Detail::All).join("; "),
+                None => String::new(),
+            };
+            lines.push(incident_line(self.incident_state(item), &item.event, &title));
+
+            for alarm in self.also_closed_by(&item.event) {
+                lines.push(incident_line("closed", alarm, ""));
+            }
+        }
+        lines.join("\n")
+    }
+
+    fn incident_state(&self, item: &Item) -> &'static str {
+        let event = &item.event;
+        if event.is_planned() {
+            if event.is_alarm() { "planned" } else { "closed" }
+        } else if item.is_firing() {
+            "alarm"
+        } else if event.is_alarm() || self.unreported_alarm(event).is_some() {
+            "over"
+        } else {
+            "closed"
+        }
+    }
+
+    /// The alarms of other subjects that `event` closes, as `node-left` does.
+    fn also_closed_by(&self, event: &'a Occurrence) -> Vec<&'a Occurrence> {
+        let mut closed: Vec<&Occurrence> = Vec::new();
+        for SentAlert { event: alarm, .. } in self.log.open_alarms(event) {
+            // A server that has left may be back, with an alarm that has its own line.
+            let has_line = self.latest.iter().any(|item| item.event.has_subject_of(alarm));
+            if !has_line && !closed.iter().any(|other| other.has_subject_of(alarm)) {
+                closed.push(alarm);
+            }
+        }
+        closed
+    }
+
+    /// The first sentence, with as much detail as fits into a subject line.
+    fn summary(&self) -> String {
+        let shown = self.shown();
+        let mut summary = String::new();
+
+        for detail in [Detail::All, Detail::Cause, Detail::Fact] {
+            let sentences = self.sentences(&shown, detail);
+            let Some((first, others)) = sentences.split_first() else { break };
+
+            let mut ending = String::new();
+            if !others.is_empty() {
+                ending += &format!(" (and {} more)", others.len());
+            }
+            if self.is_all_well() {
+                ending += "; all is well";
+            }
+
+            let room = SUMMARY_MAX - ending.len();
+            summary = shortened(first, room).into_owned() + &ending;
+            if first.len() <= room {
+                break;
+            }
+        }
+        summary
+    }
+
+    fn text(&self) -> String {
+        let shown = self.shown();
+        let mut lines = self.sentences(&shown, Detail::All);
+        lines.push(String::new());
+        lines.extend(self.details(&shown));
+        lines.join("\n")
+    }
+
+    /// The events that get a sentence.
+    fn shown(&self) -> Vec<&'a Item> {
+        self.latest.iter().copied().filter(|item| !self.is_implied(&item.event)).collect()
+    }
+
+    /// "Off as planned" implies the server's maintenance, and an app that is back implies its server's return.
+    fn is_implied(&self, event: &Occurrence) -> bool {
+        let implied_by = match event.kind {
+            EventKind::AppMaint => EventKind::NodeFailed,
+            EventKind::NodeJoined => EventKind::AppUp,
+            _ => return false,
+        };
+        self.latest.iter().any(|other| other.event.kind == implied_by && other.event.node == event.node)
+    }
+
+    /// Whether nothing is wrong, DNS has followed, and this message closes the last alarms.
+    fn is_all_well(&self) -> bool {
+        let mut sent_alarms = self.log.iter().map(|alert| &alert.event).filter(|event| event.is_alarm());
+
+        self.outages.is_empty()
+            && !self.latest.iter().any(|item| self.publication.lags(self.config, &item.event))
+            && sent_alarms.all(|alarm| self.batch.events().any(|event| event.replaces(alarm)))
+    }
+
+    /// The alarm that `recovery` ends, if the recipients hear of its outage only now.
+    fn unreported_alarm(&self, recovery: &Occurrence) -> Option<&'a Occurrence> {
+        if recovery.is_alarm() || self.log.open_alarms(recovery).any(SentAlert::is_confirmed) {
+            return None;
+        }
+        let mut events = self.batch.wanted().map(|item| &item.event);
+        events.find(|event| event.is_alarm() && event.has_subject_of(recovery))
+    }
+
+    fn outage_secs(&self, event: &Occurrence) -> Option<u64> {
+        let outage = event.dated_outage()?;
+        Some(outage.ended.unwrap_or(self.world.unix_now).saturating_sub(outage.since))
+    }
+
+    /// A key that is the same for texts that differ only in the names of `app` and its handlers.
+    fn pattern(&self, app: &str, text: &str) -> String {
+        let mut names = vec![app];
+        for (handler, _) in self.publication.jobs_of(app) {
+            names.push(&handler.name);
+        }
+        alike::pattern(text, &names)
+    }
+}
+
+impl Urgency {
+    fn of(item: &Item) -> Self {
+        let kind = item.event.kind;
+        let is_warning = matches!(kind.topic(), EventKind::CertificateExpiring | EventKind::RetestFailing);
+        Self {
+            needs_attention: item.is_firing() && !item.event.is_planned(),
+            is_lost_quorum: item.is_firing() && kind == EventKind::NoQuorum,
+            affects_visitors: !kind.is_local() && !is_warning,
+        }
+    }
+}
+
+fn incident_line(state: &str, subject: &Occurrence, title: &str) -> String {
+    let topic = subject.kind.topic();
+    let app = visible(subject.app_name());
+    let node = visible(&subject.node);
+    format!("{state}\t{topic}\t{app}\t{node}\t{}", shortened(title, INCIDENT_TITLE_MAX))
+}
+
+fn number(value: Option<u64>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+fn flag(is_set: bool) -> String {
+    u8::from(is_set).to_string()
+}

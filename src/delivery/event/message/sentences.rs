@@ -1,0 +1,260 @@
+//! The sentences about servers, such as `web: par1 is down (HTTP 502) and was removed; 2 of 3 servers serve`.
+
+use super::{Detail, Message};
+use crate::check::cause::Cause;
+use crate::collections::sorted_set;
+use crate::delivery::event::batch::Item;
+use crate::delivery::event::outages::with_certificate;
+use crate::delivery::event::publication::Server;
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::runs::run::join;
+use crate::text::{alike, shortened, visible};
+
+/// Causes in a sentence are cut to this many bytes, so that a phone shows its end. The details have them whole.
+const CAUSE_MAX: usize = 90;
+/// A short sentence counts its apps if their names are longer than this.
+const APPS_WIDTH_MAX: usize = 16;
+/// Outages whose lengths differ by less than this count as equally long.
+const SAME_LENGTH_SECS: u64 = 30;
+
+impl Message<'_> {
+    /// Sentences that differ only in the app become one, such as `api, web: par1 is down`.
+    pub(super) fn sentences(&self, items: &[&Item], detail: Detail) -> Vec<String> {
+        let mut groups = Vec::new();
+        for item in items {
+            self.add_sentences(&mut groups, item, detail);
+        }
+        groups.into_iter().map(|group| visible(&with_apps(group, detail)).into()).collect()
+    }
+
+    /// One sentence for each published app that the event concerns, or else a single one.
+    fn add_sentences(&self, groups: &mut Vec<alike::Group>, item: &Item, detail: Detail) {
+        let event = &item.event;
+
+        if event.outage.as_ref().is_some_and(|outage| outage.was_cut) {
+            let after = duration_phrase("after", self.outage_secs(event));
+            let text = format!("{} reaches {} again{after}", self.world.node, event.node);
+            alike::add(groups, &text, "", &text);
+            return;
+        }
+
+        let servers = self.publication.servers(self.config, event);
+        if item.is_over || servers.is_empty() {
+            let is_past = item.is_over && event.is_alarm();
+            let text = if is_past { self.past_state(event, detail) } else { self.state(event, detail) };
+            alike::add(groups, &text, event.app_name(), &text);
+            return;
+        }
+
+        for server in &servers {
+            let text = self.state_and_dns(event, server, detail);
+            let groups_loosely = self.world.has_many_apps() && !server.still_serves();
+            let key = if groups_loosely { &self.loose_key(event, server, detail) } else { &text };
+            alike::add(groups, key, &server.app.name, &text);
+        }
+    }
+
+    fn state_and_dns(&self, event: &Occurrence, server: &Server<'_>, detail: Detail) -> String {
+        if server.still_serves() && !event.is_planned() {
+            let stays =
+                if detail == Detail::All && !server.is_removed() { " and stays published" } else { "" };
+            return format!("picored on {} does not answer, but its site still serves{stays}", event.node);
+        }
+        self.state(event, detail) + &dns_outcome(event, server, detail)
+    }
+
+    /// A key for sentences that say the same, although their causes and obstacles name the site or its handler.
+    fn loose_key(&self, event: &Occurrence, server: &Server<'_>, detail: Detail) -> String {
+        let app = &server.app.name;
+        let state = self.state(event, Detail::Fact) + &self.pattern(app, event.why());
+
+        if server.lags() {
+            state + &dns_outcome(event, server, Detail::Fact) + &self.pattern(app, &server.obstacle())
+        } else {
+            state + &dns_outcome(event, server, detail)
+        }
+    }
+
+    /// Such as `par1 is down (HTTP 502)`.
+    fn state(&self, event: &Occurrence, detail: Detail) -> String {
+        let node = &event.node;
+        let cause = short_cause(event);
+        let because = detail.aside(&cause);
+
+        let length = self.shared_outage_secs(event);
+        let after = duration_phrase("after", length);
+        let so_far = if event.is_reminder() { duration_phrase("for", length) } else { String::new() };
+        let is = if so_far.is_empty() { "is" } else { "has been" };
+
+        match event.kind {
+            EventKind::AppMaint => {
+                format!("{node} {is} in maintenance{so_far}{}", maintenance_reason(&cause, detail))
+            }
+            EventKind::NodeFailed if event.is_planned() => format!("{node} is off as planned{because}"),
+            EventKind::NodeFailed if self.world.lacks_quorum() => {
+                format!("{node} {is} unreachable from {}{so_far}", self.world.node)
+            }
+            EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far}{because}"),
+            EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
+            EventKind::PacketLoss => format!("{node} has heavy packet loss{so_far}{because}"),
+            EventKind::NoQuorum => format!("{node} {is} unable to act{so_far}{because}"),
+            EventKind::RetestFailing => format!("{node} {is} unable to take over{so_far}{because}"),
+            EventKind::HandlerFailing | EventKind::WitnessFailing => format!("on {node}{so_far}, {cause}"),
+            EventKind::CertificateExpiring => self.expiry(event, detail),
+
+            EventKind::NodeLeft => format!("{node} has left the cluster"),
+            EventKind::NodeAddress => format!("{node} has moved to {}", join(&event.addrs)),
+            EventKind::CertificateRenewed => "the certificate was renewed".into(),
+            EventKind::AppRemoved => format!("{node} no longer has this app"),
+            EventKind::AppUp | EventKind::NodeJoined if event.is_planned() => {
+                format!("{node} is back{after} as planned{because}")
+            }
+
+            _ if self.unreported_alarm(event).is_some() => self.past_state(event, detail) + ", is fine again",
+            EventKind::AppUp | EventKind::NodeJoined => format!("{node} is back{after}"),
+            EventKind::AppReachable => format!("{node} is reachable again{after}"),
+            EventKind::PacketLossOver => format!("{node} no longer loses packets{after}"),
+            EventKind::Quorum => format!("{node} has a quorum again{after}"),
+            EventKind::HandlerRecovered => format!("the handlers on {node} no longer fail{after}"),
+            EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
+            EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
+        }
+    }
+
+    /// Such as `par1 was down for 3 min (HTTP 502)`.
+    fn past_state(&self, event: &Occurrence, detail: Detail) -> String {
+        let state = match event.kind.topic() {
+            _ if event.is_planned() => "was in maintenance",
+            EventKind::AppDown | EventKind::NodeFailed => "was down",
+            EventKind::AppUnreachable => "was unreachable",
+            EventKind::NoQuorum => "was unable to act",
+            EventKind::PacketLoss => "had heavy packet loss",
+            _ => "had a fault",
+        };
+        let length = duration_phrase("for", self.outage_secs(event));
+        format!("{} {state}{length}{}", event.node, detail.aside(&short_cause(event)))
+    }
+
+    /// It is the same for all servers that share the certificate, which thus get one line.
+    fn expiry(&self, event: &Occurrence, detail: Detail) -> String {
+        let nodes = with_certificate(self.world, event.app_name(), event.key()).join(", ");
+        let nodes = detail.aside(&shortened(&nodes, CAUSE_MAX));
+
+        let expires_at: u64 = event.key().parse().unwrap_or_default();
+        match expires_at.checked_sub(self.world.unix_now) {
+            Some(left) => format!("the certificate expires in {}{nodes}", spoken(left)),
+            None => format!("the certificate has expired{nodes}"),
+        }
+    }
+
+    /// Apps that failed and returned together get the same length, and so the same sentence.
+    fn shared_outage_secs(&self, event: &Occurrence) -> Option<u64> {
+        let own = self.outage_secs(event)?;
+        let similar =
+            self.batch.events().filter(|other| other.kind == event.kind && other.node == event.node);
+        let lengths = similar.filter_map(|other| self.outage_secs(other));
+        lengths.filter(|length| length.abs_diff(own) < SAME_LENGTH_SECS).max()
+    }
+}
+
+impl Detail {
+    /// `text` in brackets, unless only the fact is wanted.
+    fn aside(self, text: &str) -> String {
+        if self == Self::Fact { String::new() } else { format!(" ({text})") }
+    }
+}
+
+/// Puts the names of its apps before a sentence.
+fn with_apps(group: alike::Group, detail: Detail) -> String {
+    let mut apps = sorted_set(group.names);
+    apps.retain(|app| !app.is_empty());
+    let names = alike::few(&apps);
+
+    if apps.is_empty() {
+        group.text
+    } else if detail != Detail::All && apps.len() > 1 && names.len() > APPS_WIDTH_MAX {
+        format!("{} apps: {}", apps.len(), group.text)
+    } else {
+        format!("{names}: {}", group.text)
+    }
+}
+
+/// What has become of the server's addresses. It continues the sentence about its state.
+fn dns_outcome(event: &Occurrence, server: &Server<'_>, detail: Detail) -> String {
+    let should_go = event.is_alarm() || event.kind == EventKind::NodeLeft;
+    if should_go { removal(server, detail) } else { addition(server, detail) }
+}
+
+fn removal(server: &Server<'_>, detail: Detail) -> String {
+    if server.lags() && !server.is_expected() {
+        return format!(" and is STILL PUBLISHED{}", obstacle(server, detail));
+    }
+    if server.lags() || !server.is_removed() {
+        return String::new();
+    }
+
+    let outcome = if server.app.has_backups { " and is not published" } else { " and was removed" };
+    if detail == Detail::All { format!("{outcome}; {}", server.pool()) } else { outcome.into() }
+}
+
+fn addition(server: &Server<'_>, detail: Detail) -> String {
+    if !server.is_expected() {
+        return format!(", but the app is {} there", server.instance.effective().as_str());
+    }
+    if server.lags() {
+        return format!(" but is NOT PUBLISHED yet{}", obstacle(server, detail));
+    }
+    if server.is_backup() {
+        return " and stands by".into();
+    }
+    if detail != Detail::All {
+        return String::new();
+    }
+
+    let pool = server.pool();
+    if pool.serving < pool.size {
+        format!(" and published again; {pool}")
+    } else {
+        " and published again".into()
+    }
+}
+
+fn obstacle(server: &Server<'_>, detail: Detail) -> String {
+    if detail == Detail::All {
+        format!(": {}", shortened(&server.obstacle(), CAUSE_MAX))
+    } else {
+        String::new()
+    }
+}
+
+fn maintenance_reason(cause: &str, detail: Detail) -> String {
+    match Cause::decode(cause) {
+        Some(Cause::Maintenance { reason }) => detail.aside(reason),
+        _ => String::new(),
+    }
+}
+
+/// The cause, without the count of a check's failures.
+fn short_cause(event: &Occurrence) -> String {
+    let text = match Cause::decode(event.why()) {
+        Some(Cause::Check { outcome, .. }) => outcome,
+        _ => event.why(),
+    };
+    shortened(text, CAUSE_MAX).into()
+}
+
+/// Such as ` after 3 min`, or nothing if the length is unknown.
+fn duration_phrase(preposition: &str, secs: Option<u64>) -> String {
+    secs.map(|secs| format!(" {preposition} {}", spoken(secs))).unwrap_or_default()
+}
+
+/// A length of time as one would say it.
+fn spoken(secs: u64) -> String {
+    match secs {
+        0..120 => format!("{secs} s"),
+        120..7_200 => format!("{} min", secs / 60),
+        7_200..172_800 => format!("{} h", (secs + 1_800) / 3_600),
+        _ => format!("{} days", secs.saturating_add(43_200) / 86_400),
+    }
+}

@@ -1,0 +1,107 @@
+//! Why an alarm fires: a text for people, and a key for the alarms whose cause can change while they last.
+
+use core::time::Duration;
+
+use crate::delivery::event::publication::Publication;
+use crate::delivery::inputs::world::World;
+use crate::limits::REASON_MAX;
+use crate::membership::Member;
+use crate::tags::{Name, to_text};
+use crate::text::{alike, rfc3339, shortened};
+use crate::view;
+
+/// The causes of one alarm.
+#[derive(Default)]
+pub struct Causes {
+    /// See `Outage::key`.
+    pub key: String,
+    texts: Vec<String>,
+}
+
+impl Causes {
+    pub(super) fn plain(text: &str) -> Self {
+        Self { key: String::new(), texts: vec![text.into()] }
+    }
+
+    pub(super) fn of_app(world: &World<'_>, member: &Member, app: &str) -> Self {
+        let state = member.tags().get(Name::App(app)).and_then(view::parse_state);
+        if state.is_some_and(|(_, is_forced)| is_forced) {
+            return Self::plain("forced down");
+        }
+        Self::plain(announced_cause(world, member, app).as_deref().unwrap_or("its checks fail"))
+    }
+
+    /// With many apps, one more handler that fails alike leaves the key as it is.
+    pub(super) fn of_dry_runs(world: &World<'_>, member: &Member) -> Self {
+        let mut groups = Vec::new();
+        for (handler, error) in member.tags().each(Name::Retest) {
+            let error = to_text(error);
+            let key = if world.has_many_apps() { &alike::pattern(&error, &[]) } else { handler };
+            alike::add(&mut groups, key, handler, &error);
+        }
+
+        let mut causes = Self::default();
+        for alike::Group { key, names, text } in groups {
+            causes.add(&key, format!("its dry run of {} fails: {text}", alike::few(&names)));
+        }
+        if !world.has_many_apps() {
+            causes.key += member.tags().get(Name::RetestHash).unwrap_or_default();
+        }
+        causes
+    }
+
+    /// The key is the Unix time at which the certificate expires.
+    pub(super) fn of_certificate(member: &Member, app: &str) -> Self {
+        let expiry = member.tags().get(Name::Certificate(app)).unwrap_or_default();
+        let date = rfc3339(Duration::from_secs(expiry.parse::<u32>().unwrap_or_default().into()));
+        Self { key: expiry.into(), texts: vec![format!("the certificate expires on {}", &date[..10])] }
+    }
+
+    /// The key lists the failing `handlers`, if any. With many apps, `*` stands for all that publish addresses.
+    pub(super) fn of_local_state(publication: Publication<'_>, why: &str, handlers: &str) -> Self {
+        let others: Vec<&str> = handlers.split(' ').filter(|name| !publication.has_handler(name)).collect();
+        let others = others.join(" ");
+
+        let is_abridged = publication.world.has_many_apps() && others != handlers;
+        let key = if is_abridged { others + "*" } else { handlers.into() };
+        Self { key, texts: vec![why.into()] }
+    }
+
+    pub fn add(&mut self, name: &str, text: String) {
+        self.key += &format!("{name} ");
+        self.texts.push(text);
+    }
+
+    /// The causes share the room, so that a long one hides no other.
+    pub fn text(&self) -> String {
+        let count = self.texts.len();
+        if count > 3 {
+            return format!("{count} faults, such as: {}", self.texts[count - 1]);
+        }
+
+        let mut all = String::new();
+        for (index, text) in self.texts.iter().enumerate() {
+            if index > 0 {
+                all += "; ";
+            }
+            let room = REASON_MAX.saturating_sub(all.len()) / (count - index);
+            all += &shortened(text, room);
+        }
+        all
+    }
+}
+
+/// Why `app` fails or is in maintenance on `member`. The tag may lack room, so this node's own cause is not read from it.
+pub(super) fn announced_cause(world: &World<'_>, member: &Member, app: &str) -> Option<String> {
+    if *member.name == *world.node {
+        return world.app(app)?.cause.clone();
+    }
+    member.tags().get(Name::Why(app)).map(to_text)
+}
+
+/// The running servers whose certificate for `app` expires at `expiry`.
+pub fn with_certificate<'a>(world: &World<'a>, app: &str, expiry: &str) -> Vec<&'a str> {
+    let running = world.members.iter().filter(|member| member.state.is_running());
+    let sharing = running.filter(|member| member.tags().get(Name::Certificate(app)) == Some(expiry));
+    sharing.map(|member| &*member.name).collect()
+}

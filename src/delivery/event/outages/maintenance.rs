@@ -1,0 +1,108 @@
+//! Finds the maintenance that explains an outage. The result is the cause of the planned alarm.
+
+use core::cell::OnceCell;
+use core::time::Duration;
+
+use super::causes::announced_cause;
+use crate::check::AppState;
+use crate::check::cause::Cause;
+use crate::delivery::inputs::world::World;
+use crate::delivery::runs::context::Turn;
+use crate::membership::Member;
+use crate::tags::{Name, to_text};
+use crate::view;
+
+/// How long a failed member's maintenance counts if its tags do not say when it ends.
+const ASSUMED_LENGTH: Duration = Duration::from_secs(24 * 3_600);
+
+pub(super) struct Maintenance<'a> {
+    world: &'a World<'a>,
+    /// Read on first use, because most passes find no outage.
+    withdrawals: OnceCell<Vec<Withdrawal<'a>>>,
+}
+
+/// A tag `m.NODE`, with which `holder` puts apps of another node into maintenance.
+struct Withdrawal<'a> {
+    holder: &'a Member,
+    node: &'a str,
+    apps: &'a str,
+}
+
+impl<'a> Maintenance<'a> {
+    pub(super) fn new(world: &'a World<'a>) -> Self {
+        Self { world, withdrawals: OnceCell::new() }
+    }
+
+    /// A failed member is off by plan if it has the turn to reboot, or if all its apps are in maintenance.
+    pub(super) fn of_failed_node(&self, turn: &mut Turn<'_>, member: &Member) -> Option<String> {
+        if member.tags().has(Name::Until) && !has_expired(turn, member) {
+            return Some(self.of_reboot(member));
+        }
+
+        let mut plan = self.set_by_peer(member, "*");
+        for (app, state) in member.tags().each(Name::App) {
+            let is_set_locally = is_maint(state) && !has_expired(turn, member);
+            plan = match self.set_by_peer(member, app) {
+                Some(plan) => Some(plan),
+                None if is_set_locally => Some(self.set_locally(member, app)),
+                None => return None,
+            };
+        }
+        plan
+    }
+
+    fn of_reboot(&self, member: &Member) -> String {
+        let mut apps = member.tags().each(Name::App).filter(|(_, state)| is_maint(state));
+        match apps.find_map(|(app, _)| announced_cause(self.world, member, app)) {
+            None => "it is its turn to reboot".into(),
+            reason => describe(reason),
+        }
+    }
+
+    /// For an app that announces `maint` itself.
+    pub(super) fn set_locally(&self, member: &Member, app: &str) -> String {
+        describe(announced_cause(self.world, member, app))
+    }
+
+    pub(super) fn set_by_peer(&self, member: &Member, app: &str) -> Option<String> {
+        let withdrawals = self.withdrawals.get_or_init(|| withdrawals(self.world));
+        let tag =
+            withdrawals.iter().find(|tag| *tag.node == *member.name && view::lists_app(tag.apps, app))?;
+
+        Some(describe(tag.holder.tags().get(Name::MaintWhy(tag.node)).map(to_text)))
+    }
+}
+
+fn withdrawals<'a>(world: &World<'a>) -> Vec<Withdrawal<'a>> {
+    let mut withdrawals = Vec::new();
+    for &holder in world.members.iter().filter(|member| member.state.is_running()) {
+        for (node, apps) in holder.tags().each(Name::Maint) {
+            withdrawals.push(Withdrawal { holder, node, apps });
+        }
+    }
+    withdrawals
+}
+
+/// Whether the maintenance in a failed member's last tags is over.
+fn has_expired(turn: &mut Turn<'_>, member: &Member) -> bool {
+    let tags = member.tags();
+    let end_unix =
+        [Name::MaintEnd, Name::Until].into_iter().find_map(|name| tags.get(name)?.parse::<u64>().ok());
+
+    let end = match end_unix {
+        Some(end_unix) => turn.now + Duration::from_secs(end_unix.saturating_sub(turn.world.unix_now)),
+        None => member.since + ASSUMED_LENGTH,
+    };
+    turn.has_reached(end)
+}
+
+fn is_maint(state: &str) -> bool {
+    matches!(view::parse_state(state), Some((AppState::Maint, _)))
+}
+
+fn describe(reason: Option<String>) -> String {
+    match reason {
+        Some(reason) => Cause::Maintenance { reason: &reason }.to_string(),
+        None => "maintenance".into(),
+    }
+}

@@ -1,0 +1,297 @@
+//! What is wrong now, as this node sees it. Each pass compares the cluster with the open outages, and the differences
+//! are the events.
+
+mod causes;
+mod maintenance;
+mod states;
+
+use super::publication::Publication;
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
+use crate::delivery::inputs::world::{ONLY_PICORED_FAILED, World, why_failed};
+use crate::delivery::runs::context::Turn;
+use crate::limits::OUTAGES_MAX;
+use crate::membership::Member;
+use crate::tags::Name;
+pub use causes::{Causes, with_certificate};
+use maintenance::Maintenance;
+
+#[derive(Default)]
+pub struct Outages {
+    open: Vec<OpenOutage>,
+    local: Vec<LocalState>,
+}
+
+struct OpenOutage {
+    alarm: Occurrence,
+    /// A failed member's tag `t.start`, if this node has lacked a quorum during the outage. If the member returns with
+    /// the same tag, it was running all the time.
+    process_before_cut: Option<Box<str>>,
+}
+
+/// The latest state of a subject that only this node knows, such as its quorum.
+struct LocalState {
+    kind: EventKind,
+    app: Option<Box<str>>,
+    why: Box<str>,
+    key: Box<str>,
+}
+
+/// What one review works with.
+struct Review<'a, 'turn> {
+    turn: &'a mut Turn<'turn>,
+    publication: Publication<'a>,
+    maintenance: Maintenance<'a>,
+    events: Vec<Occurrence>,
+}
+
+impl Outages {
+    /// Notes the state of one of this node's own subjects. Without a `key`, the first cause stays.
+    pub fn set_own(&mut self, kind: EventKind, app: Option<&str>, why: &str, key: &str) {
+        if key.is_empty() && self.local_state(kind.topic(), app).is_some_and(|state| state.kind == kind) {
+            return;
+        }
+        self.local.retain(|state| !state.is_about(kind.topic(), app));
+        self.local.push(LocalState { kind, app: app.map(Into::into), why: one_line(why), key: key.into() });
+    }
+
+    /// Brings the outages up to date. Returns an event for each change.
+    pub fn review(&mut self, turn: &mut Turn<'_>, publication: Publication<'_>) -> Vec<Occurrence> {
+        let world = turn.world;
+        self.local.retain(|state| state.app.as_deref().is_none_or(|app| world.app(app).is_some()));
+
+        let events = self.close_ended(world);
+        let mut review = Review { turn, publication, maintenance: Maintenance::new(world), events };
+        for member in world.members {
+            self.review_member(&mut review, member);
+        }
+        if let Some(me) = world.member(world.node) {
+            self.review_local_states(&mut review, me);
+        }
+        review.events
+    }
+
+    fn review_member(&mut self, review: &mut Review<'_, '_>, member: &Member) {
+        self.review_subject(review, member, EventKind::NodeFailed, None);
+        self.review_subject(review, member, EventKind::RetestFailing, None);
+        for (app, _) in member.tags().each(Name::App) {
+            self.review_subject(review, member, EventKind::AppDown, Some(app));
+        }
+        for (app, _) in member.tags().each(Name::Certificate) {
+            self.review_subject(review, member, EventKind::CertificateExpiring, Some(app));
+        }
+    }
+
+    fn review_local_states(&mut self, review: &mut Review<'_, '_>, me: &Member) {
+        for index in 0..self.local.len() {
+            let topic = self.local[index].kind.topic();
+            let app = self.local[index].app.clone();
+            self.review_subject(review, me, topic, app.as_deref());
+        }
+    }
+
+    fn review_subject(
+        &mut self,
+        review: &mut Review<'_, '_>,
+        member: &Member,
+        topic: EventKind,
+        app: Option<&str>,
+    ) {
+        let world = review.turn.world;
+        let Some(kind) = self.state_of(world, member, topic, app) else { return };
+
+        if kind.is_alarm() {
+            let outage = Some(self.describe(review, member, kind, app));
+            let alarm = Occurrence { outage, ..Occurrence::new(kind, member, app) };
+            review.events.extend(self.raise(world, alarm));
+        }
+    }
+
+    /// The outage of an alarm, as if it were new. If a maintenance explains it, that is its cause.
+    fn describe(
+        &self,
+        review: &mut Review<'_, '_>,
+        member: &Member,
+        kind: EventKind,
+        app: Option<&str>,
+    ) -> Outage {
+        let Review { turn, publication, maintenance, .. } = review;
+        let world = turn.world;
+
+        let plan = match (kind, app) {
+            (EventKind::NodeFailed, _) => maintenance.of_failed_node(turn, member),
+            (EventKind::AppMaint, Some(app)) => Some(maintenance.set_locally(member, app)),
+            (EventKind::AppDown, Some(app)) => maintenance.set_by_peer(member, app),
+            (EventKind::NoQuorum, _) => self.planned_loss_of_quorum(),
+            _ => None,
+        };
+        let causes = match (kind, app) {
+            (EventKind::NodeFailed, _) => Causes::plain(why_failed(world.apps, &member.name)),
+            (EventKind::AppDown, Some(app)) => Causes::of_app(world, member, app),
+            (EventKind::RetestFailing, _) => Causes::of_dry_runs(world, member),
+            (EventKind::CertificateExpiring, Some(app)) => Causes::of_certificate(member, app),
+            _ => match self.local_state(kind, app) {
+                Some(state) => Causes::of_local_state(*publication, &state.why, &state.key),
+                None => Causes::default(),
+            },
+        };
+        let age_secs = if kind == EventKind::NodeFailed { turn.now.since(member.since).as_secs() } else { 0 };
+
+        Outage {
+            is_planned: plan.is_some(),
+            why: one_line(&plan.unwrap_or_else(|| causes.text())),
+            key: one_line(&causes.key),
+            since: world.unix_now.saturating_sub(age_secs),
+            ..Outage::default()
+        }
+    }
+
+    /// The loss of the quorum is planned if all failed members are off by plan.
+    fn planned_loss_of_quorum(&self) -> Option<String> {
+        if !self.of_kind(EventKind::NodeFailed).all(Occurrence::is_planned) {
+            return None;
+        }
+        if let Some(first) = self.of_kind(EventKind::NodeFailed).next() {
+            return Some(format!("{} is off: {}", first.node, first.why()));
+        }
+
+        // The quorum returns a moment after the members do.
+        self.of_kind(EventKind::NoQuorum).find(|alarm| alarm.is_planned()).map(|alarm| alarm.why().into())
+    }
+
+    /// Opens or updates the outage of `alarm`. Returns the alarm if it is new, or says something new.
+    fn raise(&mut self, world: &World<'_>, alarm: Occurrence) -> Option<Occurrence> {
+        if let Some(outage) = self.open.iter_mut().find(|outage| outage.alarm.has_subject_of(&alarm)) {
+            return outage.update(world, alarm);
+        }
+        if !self.has_room() {
+            return None;
+        }
+        self.add(alarm.clone());
+        Some(alarm)
+    }
+
+    /// Removes the outages that are over, and returns their recoveries.
+    fn close_ended(&mut self, world: &World<'_>) -> Vec<Occurrence> {
+        let mut recoveries: Vec<Occurrence> = Vec::new();
+
+        let mut index = 0;
+        while let Some(outage) = self.open.get(index) {
+            let Some(event) = self.current(world, &outage.alarm).filter(|event| !event.is_alarm()) else {
+                index += 1;
+                continue;
+            };
+            let recovery = self.open.remove(index).close(world, event);
+
+            // One `node-left` ends several outages.
+            match recoveries.iter_mut().find(|other| other.has_subject_of(&recovery)) {
+                Some(other) if recovery.outage.is_some() => *other = recovery,
+                Some(_) => {}
+                None => recoveries.push(recovery),
+            }
+        }
+        recoveries
+    }
+
+    pub fn add(&mut self, alarm: Occurrence) {
+        if self.has_room() {
+            self.open.push(OpenOutage { alarm, process_before_cut: None });
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        self.open.len() < OUTAGES_MAX
+    }
+
+    /// Forgets the outages, because no pass keeps them up to date without an `event` handler.
+    pub fn clear(&mut self) {
+        self.open.clear();
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Occurrence> {
+        self.open.iter().map(|outage| &outage.alarm)
+    }
+
+    pub fn of_kind(&self, kind: EventKind) -> impl Iterator<Item = &Occurrence> {
+        self.iter().filter(move |alarm| alarm.kind == kind)
+    }
+
+    pub fn alarm_about(&self, subject: &Occurrence) -> Option<&Occurrence> {
+        self.iter().find(|alarm| alarm.has_subject_of(subject))
+    }
+
+    pub fn is_in_maintenance(&self, node: &str) -> bool {
+        self.iter().any(|alarm| *alarm.node == *node && alarm.is_planned())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    fn local_state(&self, topic: EventKind, app: Option<&str>) -> Option<&LocalState> {
+        self.local.iter().find(|state| state.is_about(topic, app))
+    }
+}
+
+impl OpenOutage {
+    /// Takes the alarm as this pass has found it. Returns it if it says something new.
+    fn update(&mut self, world: &World<'_>, mut alarm: Occurrence) -> Option<Occurrence> {
+        if alarm.kind == EventKind::NodeFailed && world.lacks_quorum() && self.process_before_cut.is_none() {
+            self.process_before_cut = process_of(world, &alarm.node);
+        }
+
+        // The first cause stays, except that more handlers may fail, and a web server may follow its picored.
+        let is_news = !self.alarm.agrees_with(&alarm);
+        let cause_may_change = !alarm.key().is_empty() || self.alarm.why() == ONLY_PICORED_FAILED;
+        if is_news || cause_may_change {
+            self.carry_over_to(&mut alarm);
+            self.alarm = alarm;
+        } else {
+            self.alarm.incarnation = alarm.incarnation;
+            self.alarm.addrs = alarm.addrs;
+        }
+
+        if is_news { Some(self.alarm.clone()) } else { None }
+    }
+
+    /// Gives the next alarm of this outage its start and its cause.
+    fn carry_over_to(&self, alarm: &mut Occurrence) {
+        let is_planned = alarm.is_planned();
+        let (Some(old), Some(new)) = (&self.alarm.outage, &mut alarm.outage) else { return };
+
+        if let Some(fault) = self.alarm.fault() {
+            new.since = old.since;
+            if is_planned {
+                new.fault = fault.into();
+            }
+        } else if alarm.kind == EventKind::NodeFailed {
+            new.since = old.since;
+            new.why = one_line(&format!("not back in time; {}", old.why));
+        }
+    }
+
+    /// Gives `recovery` the cause and the times of this outage.
+    fn close(self, world: &World<'_>, mut recovery: Occurrence) -> Occurrence {
+        let Self { alarm, process_before_cut } = self;
+
+        if recovery.kind == EventKind::NodeLeft {
+            recovery.incarnation = recovery.incarnation.max(alarm.incarnation);
+        }
+        if recovery.has_subject_of(&alarm) {
+            let was_cut =
+                process_before_cut.is_some() && process_before_cut == process_of(world, &alarm.node);
+            recovery.outage = alarm.ended(world.unix_now).map(|outage| Outage { was_cut, ..outage });
+        }
+        recovery
+    }
+}
+
+impl LocalState {
+    fn is_about(&self, topic: EventKind, app: Option<&str>) -> bool {
+        self.kind.topic() == topic && self.app.as_deref() == app
+    }
+}
+
+fn process_of(world: &World<'_>, node: &str) -> Option<Box<str>> {
+    Some(world.member(node)?.tags().get(Name::Start).unwrap_or_default().into())
+}

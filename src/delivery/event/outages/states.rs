@@ -1,0 +1,102 @@
+//! Reads the state of a subject from the members' tags. A state is the kind of event that would announce it, or `None`
+//! if this node cannot tell.
+
+use super::Outages;
+use super::causes::with_certificate;
+use crate::check::AppState;
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::world::World;
+use crate::membership::{Knowledge, Member, State};
+use crate::tags::Name;
+use crate::view;
+
+impl Outages {
+    /// What is true now about `subject`: its alarm, or the event that ends one.
+    pub fn current(&self, world: &World<'_>, subject: &Occurrence) -> Option<Occurrence> {
+        let Some(member) = world.member(&subject.node) else {
+            // This node may just not have heard of it yet. With the incarnation 0, any alert in the log is ahead.
+            return Some(Occurrence::about(
+                EventKind::NodeLeft,
+                subject.node.clone(),
+                None,
+                subject.addrs.clone(),
+            ));
+        };
+
+        let kind = self.state_of(world, member, subject.kind.topic(), subject.app.as_deref())?;
+        if kind.is_alarm() {
+            return self.alarm_about(subject).cloned();
+        }
+        let app = if kind.is_about_app() { subject.app.as_deref() } else { None };
+        Some(Occurrence::new(kind, member, app))
+    }
+
+    pub(super) fn state_of(
+        &self,
+        world: &World<'_>,
+        member: &Member,
+        topic: EventKind,
+        app: Option<&str>,
+    ) -> Option<EventKind> {
+        let node_state = state_of_node(world, member)?;
+        if topic == EventKind::NodeFailed || node_state == EventKind::NodeLeft {
+            return Some(node_state);
+        }
+        if node_state == EventKind::NodeFailed || member.knowledge() != Knowledge::Current {
+            return None;
+        }
+        if app.is_some_and(|app| !member.tags().has(Name::App(app))) {
+            return Some(EventKind::AppRemoved);
+        }
+
+        match topic {
+            EventKind::AppDown => state_of_app(member, app?),
+            EventKind::CertificateExpiring => self.state_of_certificate(world, member, app?),
+            EventKind::RetestFailing => Some(state_of_dry_runs(member)),
+            _ if *member.name == *world.node => Some(self.local_state(topic, app)?.kind),
+            _ => None,
+        }
+    }
+
+    fn state_of_certificate(&self, world: &World<'_>, member: &Member, app: &str) -> Option<EventKind> {
+        // The alarm may cover other servers, so it lasts while any of them has the certificate.
+        let mut alarms = self.of_kind(EventKind::CertificateExpiring);
+        let alarm = alarms.find(|alarm| alarm.node == member.name && alarm.app.as_deref() == Some(app));
+        let is_in_use = alarm.is_some_and(|alarm| !with_certificate(world, app, alarm.key()).is_empty());
+        if is_in_use || member.tags().has(Name::Certificate(app)) {
+            return Some(EventKind::CertificateExpiring);
+        }
+
+        // An app that is not up may not have seen its certificate since a restart.
+        let is_up = member.tags().get(Name::App(app)) == Some(AppState::Up.as_str());
+        if is_up { Some(EventKind::CertificateRenewed) } else { None }
+    }
+}
+
+fn state_of_node(world: &World<'_>, member: &Member) -> Option<EventKind> {
+    match member.state {
+        State::Left if *member.name == *world.node => None,
+        State::Left => Some(EventKind::NodeLeft),
+        State::Dead => Some(EventKind::NodeFailed),
+        _ if member.heard => Some(EventKind::NodeJoined),
+        _ => None,
+    }
+}
+
+fn state_of_app(member: &Member, app: &str) -> Option<EventKind> {
+    let (state, _) = view::parse_state(member.tags().get(Name::App(app))?)?;
+    match state {
+        AppState::Up => Some(EventKind::AppUp),
+        AppState::Down => Some(EventKind::AppDown),
+        AppState::Maint => Some(EventKind::AppMaint),
+        AppState::Unknown => None,
+    }
+}
+
+fn state_of_dry_runs(member: &Member) -> EventKind {
+    match member.tags().each(Name::Retest).next() {
+        Some(_) => EventKind::RetestFailing,
+        None => EventKind::RetestRecovered,
+    }
+}

@@ -1,0 +1,123 @@
+//! Queues the messages that no change has triggered: missed alarms, corrections, follow-ups about DNS, and reminders.
+
+use core::time::Duration;
+
+use super::backlog::Due;
+use super::outages::Outages;
+use super::publication::Publication;
+use super::{EventQueue, Findings, filter};
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::{Occurrence, Outage};
+use crate::delivery::inputs::world::World;
+use crate::delivery::runs::context::Turn;
+
+/// Gossip has settled a disagreement by then. If the log still seems ahead, a node has lost its incarnation.
+const OVERRULE_AFTER: Duration = Duration::from_secs(120);
+
+/// How the alert log differs from the current state of a subject.
+enum Difference {
+    None,
+    /// The recipients do not know this state.
+    Unsent,
+    /// They know it, but not that DNS has followed since.
+    DnsHasFollowed,
+    /// They were told something else, by a node that may know better.
+    LogIsAhead,
+}
+
+impl EventQueue {
+    /// Queues an event for each subject whose last alert is missing, false or uncertain.
+    pub(super) fn reconcile(&mut self, turn: &mut Turn<'_>, config: &Config, findings: Findings<'_>) {
+        let mut is_behind = false;
+
+        for event in self.current_states(turn.world, config, findings.outages) {
+            if !self.delivers(config, &event) || self.backlog.has_subject_of(&event) || self.backlog.is_full()
+            {
+                continue;
+            }
+            match self.difference(config, findings.publication, &event) {
+                Difference::None => {}
+                Difference::Unsent => self.enqueue(turn, config, event, Due::UnlessSent),
+                Difference::DnsHasFollowed => self.enqueue(turn, config, event, Due::Always),
+                Difference::LogIsAhead => {
+                    is_behind = true;
+                    self.overrule_later(turn, config, event);
+                }
+            }
+        }
+
+        if !is_behind {
+            self.behind_since = None;
+        }
+    }
+
+    /// The state of each subject that has an outage or an unresolved alert.
+    fn current_states(&self, world: &World<'_>, config: &Config, outages: &Outages) -> Vec<Occurrence> {
+        let alarms = outages.iter().filter(|alarm| filter::follows(config, world.node, alarm));
+        alarms.chain(self.log.unresolved()).filter_map(|subject| outages.current(world, subject)).collect()
+    }
+
+    fn difference(&self, config: &Config, publication: Publication<'_>, event: &Occurrence) -> Difference {
+        let world = publication.world;
+        if self.log.is_covered_by_peer(world, config, event) {
+            return Difference::None;
+        }
+
+        let last = self.log.last_about(event);
+        if self.log.has_sent(event) {
+            let is_due = last.is_some_and(|alert| alert.needs_follow_up) && !publication.lags(config, event);
+            return if is_due { Difference::DnsHasFollowed } else { Difference::None };
+        }
+        if !self.log.is_ahead_of(world, event) {
+            return Difference::Unsent;
+        }
+
+        // The operator may have made the sender forget a failed member, but not this node.
+        let is_forgotten =
+            event.is_alarm() && last.is_some_and(|alert| alert.event.kind == EventKind::NodeLeft);
+        if is_forgotten { Difference::None } else { Difference::LogIsAhead }
+    }
+
+    fn overrule_later(&mut self, turn: &mut Turn<'_>, config: &Config, event: Occurrence) {
+        let since = *self.behind_since.get_or_insert(turn.now);
+        if turn.world.may_act.is_ok() && turn.has_reached(since + OVERRULE_AFTER) {
+            self.enqueue(turn, config, event, Due::Always);
+        }
+    }
+
+    /// Queues a reminder whenever an outage has lasted another `remind`. All nodes keep the same schedule, so a new
+    /// runner needs no record of earlier reminders.
+    pub(super) fn remind(&mut self, turn: &mut Turn<'_>, config: &Config, outages: &Outages) {
+        let Some(interval) = config.remind else {
+            self.reminded_until = None;
+            return;
+        };
+        let interval_secs = interval.as_secs().max(1);
+        let unix_now = turn.world.unix_now;
+        let last_pass = self.reminded_until.unwrap_or(unix_now);
+        self.reminded_until = Some(unix_now);
+
+        for alarm in outages.iter().filter(|alarm| gets_reminders(config, alarm)) {
+            let Some(outage) = &alarm.outage else { continue };
+            let age = unix_now.saturating_sub(outage.since);
+            let age_before = last_pass.saturating_sub(outage.since);
+            turn.wake_at(Some(turn.now + Duration::from_secs(interval_secs - age % interval_secs)));
+
+            let is_due = age / interval_secs > age_before / interval_secs;
+            if is_due && self.may_repeat(config, alarm) && outages.current(turn.world, alarm).is_some() {
+                let outage = Some(Outage { is_reminder: true, ..outage.clone() });
+                self.enqueue(turn, config, Occurrence { outage, ..alarm.clone() }, Due::Always);
+            }
+        }
+    }
+
+    fn may_repeat(&self, config: &Config, alarm: &Occurrence) -> bool {
+        self.delivers(config, alarm) && self.log.has_sent(alarm) && !self.backlog.has_subject_of(alarm)
+    }
+}
+
+/// An operator may forget to end a maintenance, so it gets reminders. The outages that it explains get none.
+fn gets_reminders(config: &Config, alarm: &Occurrence) -> bool {
+    (!alarm.is_planned() || alarm.kind == EventKind::AppMaint) && filter::wants(config, alarm)
+}

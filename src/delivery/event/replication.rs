@@ -1,0 +1,172 @@
+//! How a node learns what other nodes have sent, and what a standby keeps in case it has to take over.
+//!
+//! With `where: one`, the alert log travels like a job's record: a tag announces each run, and the peers fetch the log.
+
+use core::time::Duration;
+
+use super::EventQueue;
+use super::backlog::Due;
+use super::outages::Outages;
+use super::schedule::RECOVERY_WAIT_MAX;
+use crate::delivery::inputs::config::Config;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::tag::{Availability, Hash, Tag};
+use crate::delivery::inputs::world::World;
+use crate::delivery::records::alert_log::{AlertLog, SavedAlert, SentAlert};
+use crate::delivery::records::record::{Record, RunEntry};
+use crate::delivery::runs::context::{HandlerContext, Turn};
+use crate::encoding::hash::Fnv;
+use crate::membership::{Member, State};
+use crate::tags::Name;
+use crate::time::Instant;
+
+/// A standby keeps an outage that is over for this long, because the runner may have died unnoticed.
+const STANDBY_KEEPS: Duration = Duration::from_secs(60);
+/// A runner that has been idle for this long is not between two attempts, nor waiting for a record.
+const RUNNER_IDLE_AFTER: Duration = Duration::from_secs(15);
+/// A run whose record was lost is looked for again after this long.
+const FETCH_AGAIN_AFTER: Duration = Duration::from_secs(60);
+
+/// Another node is the runner, and its tag shows neither a run nor a failure.
+#[derive(Clone, Copy)]
+pub(super) struct IdleRunner {
+    tag: Tag,
+    since: Instant,
+}
+
+impl EventQueue {
+    pub fn read_tags(&mut self, turn: &mut Turn<'_>) {
+        self.replica.missing.retain(|_, missing| !turn.has_reached(missing.lost_at + FETCH_AGAIN_AFTER));
+
+        for member in turn.world.others() {
+            let Some(tag) = Tag::of(member, &self.state.key) else { continue };
+            self.note_run_number(tag.number);
+            if member.state.is_running() && keeps_a_log(member) {
+                self.replica.handle_tag(turn.now, &member.name, tag);
+            }
+        }
+    }
+
+    /// A peer still has this tag of this node. It may be newer than the state file.
+    pub fn handle_own_tag(&mut self, now: Instant, unix_now: u64, config: &Config, tag: Tag) {
+        let last_own_run = self.replica.own_run().number;
+        let was_running = tag.state == Availability::Running;
+
+        if was_running && tag.number > last_own_run.max(self.highest_run_number) {
+            self.state.adopt_orphan(now, unix_now, config, unix_now);
+        }
+        if !was_running && tag.number >= last_own_run {
+            self.state.orphan_until = None;
+        }
+        self.note_run_number(tag.number);
+    }
+
+    /// Takes in a peer's log.
+    pub fn merge(&mut self, runs: &Record, alerts: &[SavedAlert]) {
+        self.log.merge(&self.replica.record, AlertLog::restore(alerts, runs), runs);
+        self.replica.add_runs(runs);
+        self.note_run_number(runs.greatest_number());
+    }
+
+    fn note_run_number(&mut self, number: u32) {
+        if self.replica.is_plausible(number) {
+            self.highest_run_number = self.highest_run_number.max(number);
+        }
+    }
+
+    /// Drops the outages that are over, once the runner has had the time to report them.
+    pub(super) fn stand_by(
+        &mut self,
+        turn: &mut Turn<'_>,
+        handler: &HandlerContext<'_>,
+        outages: &Outages,
+        runner: Option<&str>,
+    ) {
+        let config = handler.config;
+        for recovery in self.backlog.lost_recoveries(turn.world, outages) {
+            self.enqueue(turn, config, recovery, Due::UnlessSent);
+        }
+        self.backlog.drop_repeats();
+
+        self.idle_runner = runner.and_then(|runner| self.watch_runner(turn, handler, runner));
+        let Some(idle) = self.idle_runner else { return };
+
+        if self.has_old_queue {
+            self.has_old_queue = false;
+            self.backlog.drop_ended(turn, Duration::ZERO);
+        }
+        if !self.backlog.is_empty() && turn.has_reached(idle.since + RUNNER_IDLE_AFTER) {
+            let grouping = config.group.map_or(Duration::ZERO, |group| group + RECOVERY_WAIT_MAX);
+            self.backlog.drop_ended(turn, STANDBY_KEEPS + config.min_interval + grouping);
+        }
+    }
+
+    fn watch_runner(
+        &self,
+        turn: &Turn<'_>,
+        handler: &HandlerContext<'_>,
+        runner: &str,
+    ) -> Option<IdleRunner> {
+        let member = turn.world.member(runner)?;
+        let tag = Tag::of(member, &self.state.key)?;
+
+        let is_idle = tag.state == Availability::Idle && tag.hash != Hash::Unknown;
+        if !is_idle || member.state != State::Alive || handler.other_run.is_some() {
+            return None;
+        }
+        match self.idle_runner {
+            Some(idle) if idle.tag == tag => Some(idle),
+            _ => Some(IdleRunner { tag, since: turn.now }),
+        }
+    }
+
+    /// Versions 0.1 and 0.2 keep no log, but their tag shows the last event that they have delivered.
+    pub(super) fn read_old_versions(&mut self, world: &World<'_>) {
+        for member in world.others().filter(|member| !keeps_a_log(member)) {
+            if let Some(alert) = self.newly_sent_by(world, member) {
+                self.replica.record.add_run(&member.name, alert.run);
+                self.log.record_success(alert, &self.replica.record);
+            }
+        }
+    }
+
+    /// The tag says nothing about earlier events, because those versions miss some.
+    fn newly_sent_by(&self, world: &World<'_>, old_node: &Member) -> Option<SentAlert> {
+        let tag = Tag::of(old_node, &self.state.key)?;
+        let Hash::Of(hash) = tag.hash else { return None };
+        let is_logged = self.replica.record.run_of(&old_node.name).hash == Some(hash);
+        if is_logged || !self.replica.is_plausible(tag.number) {
+            return None;
+        }
+
+        let mut candidates = self.backlog.events().filter(|event| !self.log.is_ahead_of(world, event));
+        let event = candidates.find(|event| has_hash(event, &old_node.name, hash))?.clone();
+
+        // During a run, the hash is still that of the one before.
+        let number =
+            if tag.state == Availability::Running { tag.number.saturating_sub(1) } else { tag.number };
+        let run = RunEntry { number, hash: Some(hash) };
+        Some(SentAlert { event, sender: old_node.name.clone(), run, needs_follow_up: false })
+    }
+}
+
+fn keeps_a_log(member: &Member) -> bool {
+    let Some(version) = member.tags().get(Name::Version) else { return false };
+    !version.starts_with("0.1.") && !version.starts_with("0.2.")
+}
+
+/// Two nodes may see an app's change one incarnation apart. If it is the runner's own app, they may be two apart, because the
+/// start and the end of the run each raise the incarnation.
+fn has_hash(event: &Occurrence, runner: &str, wanted: u32) -> bool {
+    let apart = if event.app.is_some() { 1 + i32::from(*event.node == *runner) } else { 0 };
+    (-apart..=apart).any(|offset| event_hash(event, event.incarnation.wrapping_add_signed(offset)) == wanted)
+}
+
+/// The hash in the tag. By it, nodes of versions 0.1 and 0.2 find the delivered event in their queues.
+pub(super) fn event_hash(event: &Occurrence, incarnation: u32) -> u32 {
+    let mut hash = Fnv::start();
+    hash.field(event.kind.as_str().as_bytes());
+    hash.field(event.app.as_deref().unwrap_or_default().as_bytes());
+    hash.field(event.node.as_bytes());
+    hash.write(&incarnation.to_be_bytes()).hash()
+}
