@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use picored::check::AppState;
 use picored::delivery::{EventKind, Role};
 
+use crate::files::{may_mount, wrapped};
 use crate::outages::{LENGTHS, NOT_SECONDS, OUTAGE, TITLES, grouped};
 use crate::support::{Folder, Shell, code, executable, shells, skip, text, which};
 
@@ -143,6 +144,49 @@ fn a_mail_server_that_refuses_is_tried_again() {
         // No server listens.
         let output = handler(&shell, &home, &settings(1)).output().expect("the shell starts");
         assert_eq!(code(&output), 75, "{}", text(&output));
+    }
+}
+
+/// Runs `handler` with a full /tmp and /var. The script, `home` and the tools of `shell` may be there, so they are
+/// copied to /mnt.
+pub fn on_a_full_disk(shell: &Shell, home: &Folder, handler: &Command) -> Command {
+    let script = r#"set -e
+        mount -t tmpfs none /mnt
+        cp -a "$HOME/." /mnt
+        case $TOOLS in /tmp/*) cp -an "${TOOLS%%:*}/." /mnt ;; esac
+        for word; do
+            shift
+            case $word in */etc/handlers/*) cp "$word" /mnt/handler; word=/mnt/handler ;; esac
+            set -- "$@" "$word"
+        done
+        export HOME=/mnt PATH=/mnt:$PATH
+        for folder in /tmp /var; do
+            mount -t tmpfs -o size=4k none $folder
+            head -c 4096 /dev/zero >$folder/logs
+        done
+        exec "$@""#;
+    let mut command = wrapped(&["unshare", "-m"], script, handler);
+    command.env("HOME", &home.path).env("TOOLS", shell.path());
+    command
+}
+
+#[test]
+fn a_full_disk_does_not_stop_the_mail() {
+    if !may_mount() {
+        return skip("no mounts of one's own here (root and unshare are needed)");
+    }
+    if !can_mail() {
+        return;
+    }
+    for shell in shells() {
+        let home = Folder::public();
+        let server = MailServer::start("NOTHING", "");
+        let handler = handler(&shell, &home, &settings(server.port));
+
+        let output = on_a_full_disk(&shell, &home, &handler).output().expect("the shell starts");
+        assert_eq!(code(&output), 0, "{}", text(&output));
+        let mails = server.mails();
+        assert!(mails[0].contains("Subject: picored: app-down web nyc1"), "{mails:?}");
     }
 }
 

@@ -12,6 +12,8 @@ use picored::check::AppState;
 use picored::delivery::{EventKind, Role};
 use serde_json::{Value, json};
 
+use crate::files::may_mount;
+use crate::mail::on_a_full_disk;
 use crate::outages::{LENGTHS, NOT_SECONDS, OUTAGE};
 use crate::support::{
     Folder, Shell, called, executable, fail_at, failing, free_port, run, shells, skip, soon, which,
@@ -66,6 +68,19 @@ fn every_template_is_valid_whatever_a_name_holds() {
                 }
             }
         }
+    });
+}
+
+#[test]
+fn a_full_disk_does_not_stop_the_message() {
+    if !may_mount() {
+        return skip("no mounts of one's own here (root and unshare are needed)");
+    }
+    with_hook(|hook, shell| {
+        let home = Folder::public();
+        let (exit, said) = run(&mut on_a_full_disk(shell, &home, &hook.handler(shell, "ok", "text")));
+        assert_eq!(exit, 0, "{said}");
+        assert!(hook.last().body.starts_with(b"picored: app-down web nyc1"));
     });
 }
 
