@@ -31,6 +31,7 @@ use crate::membership::Member;
 use crate::rng::Rng;
 use crate::tags::{Entry, Name};
 use crate::time::{Instant, earliest};
+pub use event::MAINT_ASSUMED;
 use event::{Causes, Findings, Outages, Publication};
 use handler::{Handler, Lifecycle, Work};
 pub use inputs::config::{Config, Mode, Place, Where};

@@ -244,6 +244,10 @@ fn app_of<'a>(config: &'a Config, test: Option<&str>) -> Result<Option<&'a str>,
 }
 
 fn occurrence(kind: EventKind, app: Option<&AppDecision>, node: &str, member: Option<&Member>) -> Occurrence {
+    if kind.is_about_site() {
+        return Occurrence::of_site(kind, app.map_or("", |app| &app.name));
+    }
+
     let app = if kind.is_about_app() { app } else { None };
     let of_instance = app.and_then(|app| app.instance(node)).map(|instance| instance.addrs.clone());
     let addrs = of_instance.or(member.map(view::published_by)).unwrap_or_default();

@@ -229,7 +229,8 @@ fn every_alarm_triggers_and_every_recovery_reads_as_one() {
         for kind in EventKind::ALL {
             let event = kind.as_str();
             let body = outage_post(hook, shell, "pagerduty", &[("PICORED_EVENT", event)]);
-            assert_eq!(body["event_action"] == "trigger", kind.role() == Role::Alarm(kind), "{event}");
+            let pages = kind.is_alarm() && kind != EventKind::AppMaint;
+            assert_eq!(body["event_action"] == "trigger", pages, "{event}");
             let is_recovery = matches!(kind.role(), Role::Recovery(_)) && kind.state() == AppState::Up;
             assert_eq!(whole_text("pagerduty", &body).contains("\nwas: "), is_recovery, "{event}");
         }

@@ -10,7 +10,7 @@ use crate::world::{Down, World};
 use crate::{first_seed, for_seeds, hours, mins, say, secs};
 
 /// The handler `mail`, as the README sets it up or without `group`.
-fn with_mail(mut world: World, change: impl FnOnce(&mut Config)) -> World {
+pub fn with_mail(mut world: World, change: impl FnOnce(&mut Config)) -> World {
     let (mode, place, remind) = (Mode::Event, Place::OnePerSide, Some(hours(24)));
     let base = world.settings.handler();
     let mut mail = Config { name: "mail".into(), mode, place, remind, min_interval: secs(0), ..base };
@@ -20,25 +20,25 @@ fn with_mail(mut world: World, change: impl FnOnce(&mut Config)) -> World {
     world
 }
 
-fn grouped(mail: &mut Config) {
+pub fn grouped(mail: &mut Config) {
     mail.group = Some(secs(20));
 }
 
-fn single(_: &mut Config) {}
+pub fn single(_: &mut Config) {}
 
-fn cluster(seed: u64, nodes: usize, change: impl FnOnce(&mut Config)) -> World {
+pub fn cluster(seed: u64, nodes: usize, change: impl FnOnce(&mut Config)) -> World {
     at_rest(with_mail(World::new(seed).nodes(nodes).app("web"), change))
 }
 
 /// Lets time pass, and returns the messages of that time.
-fn mails(world: &mut World, minutes: u64) -> &[Mail] {
+pub fn mails(world: &mut World, minutes: u64) -> &[Mail] {
     let before = world.outside.mails.len();
     world.run_for(mins(minutes));
     &world.outside.mails[before..]
 }
 
 /// The summaries in full length, without their seconds and minutes, or else the events.
-fn read(world: &mut World, minutes: u64) -> Vec<String> {
+pub fn read(world: &mut World, minutes: u64) -> Vec<String> {
     let line = |Mail { told, .. }: &Mail| {
         let flags = [(told.is_planned, " planned"), (told.is_over, " over")];
         let flags: String = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| word).collect();
@@ -56,7 +56,7 @@ fn read(world: &mut World, minutes: u64) -> Vec<String> {
     mails(world, minutes).iter().map(line).collect()
 }
 
-fn maint(world: &mut World, by: &str, mut request: serde_json::Value) {
+pub fn maint(world: &mut World, by: &str, mut request: serde_json::Value) {
     for (node, app) in
         world.names().into_iter().flat_map(|node| ["web", "api"].map(|app| (node.clone(), app)))
     {
@@ -66,11 +66,11 @@ fn maint(world: &mut World, by: &str, mut request: serde_json::Value) {
     world.command(world.index(by), &request);
 }
 
-fn fail_everywhere(world: &mut World, handler: Option<&'static str>) {
+pub fn fail_everywhere(world: &mut World, handler: Option<&'static str>) {
     world.nodes.iter_mut().for_each(|node| node.failing = handler);
 }
 
-fn open_alarms(world: &World) -> Vec<String> {
+pub fn open_alarms(world: &World) -> Vec<String> {
     let open = world.outside.last_words.iter().filter(|(_, (is_open, _))| *is_open);
     open.map(|((topic, _, node), _)| format!("{topic} {node}")).collect()
 }

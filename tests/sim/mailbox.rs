@@ -20,8 +20,10 @@ pub struct Mail {
 /// The alarm that stands for a subject, its app and its node.
 pub type Subject = (String, String, String);
 
-/// Each recovery with its alarm. Maintenance is a state of the app, too.
-const TOPICS: [(&str, &str); 12] = [
+/// Each recovery with its alarm. Maintenance is a state of the app too, and overload one of the site.
+const TOPICS: [(&str, &str); 14] = [
+    ("site-recovered", "site-down"),
+    ("site-overloaded", "site-down"),
     ("packet-loss-over", "packet-loss"),
     ("certificate-renewed", "certificate-expiring"),
     ("retest-recovered", "retest-failing"),
@@ -42,7 +44,8 @@ impl Mail {
         let Told { event, app, node, subjects, summary, .. } = &self.told;
         if summary.is_empty() {
             let topic = TOPICS.iter().find(|(name, _)| name == event).map_or(&**event, |(_, topic)| topic);
-            let is_open = (topic == event || event == "app-maint") && event != "node-address";
+            let is_open = (topic == event || event == "app-maint" || event == "site-overloaded")
+                && event != "node-address";
             return vec![((topic.into(), app.clone(), node.clone()), is_open)];
         }
         let word = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
@@ -108,6 +111,7 @@ pub fn judge(world: &World) {
             truth.extend((!has_failed.contains(&false)).then_some((subject, true)));
         }
     }
+    add_sites(world, &mut truth);
     for (subject, is_open) in truth {
         let word = last.get(&subject);
         if word.is_some_and(|(told, _)| *told) != is_open && !word.is_some_and(|(_, by)| is_lost(world, by)) {
@@ -115,6 +119,20 @@ pub fn judge(world: &World) {
                 format!("the alarm {subject:?} should be open: {is_open}\n{}", list(&world.outside.mails));
             panic!("{}", world.blame(&what));
         }
+    }
+}
+
+/// A site's alarm is open if none of its servers serves.
+fn add_sites(world: &World, truth: &mut BTreeMap<Subject, bool>) {
+    let is_for_people = |mail: &Config| mail.group.is_some() || mail.place == Place::OnePerSide;
+    if !world.settings.handlers.iter().any(|mail| mail.mode == Mode::Event && is_for_people(mail)) {
+        return;
+    }
+
+    for (index, app) in world.settings.apps.iter().enumerate() {
+        let subject = ("site-down".into(), app.clone(), String::new());
+        let serves = world.nodes.iter().any(|node| node.is_running() && node.health[index] == Health::Up);
+        truth.insert(subject, !serves);
     }
 }
 

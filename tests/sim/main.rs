@@ -47,6 +47,7 @@ mod scale;
 mod scenarios;
 mod serving;
 mod settings;
+mod site_alarms;
 mod sites;
 mod soak;
 mod splits;

@@ -15,12 +15,15 @@ use crate::delivery::records::alert_log::AlertLog;
 use crate::delivery::runs::context::Turn;
 use crate::limits::{ALERT_AGE_MAX, HANDLER_QUEUE_AGE_MAX, HANDLER_QUEUE_MAX};
 use crate::membership::State;
+use crate::safety::site::SiteState;
 use crate::time::Instant;
 
 /// With `group`, a maintenance is reported in one message when it ends, unless it lasts longer than this.
 const MAINT_REPORTED_AFTER: Duration = Duration::from_secs(900);
 /// With `group`, a node waits this long before it reports that it has no quorum because it never saw some voters.
 const FIRST_QUORUM_WITHIN: Duration = Duration::from_secs(600);
+/// With `group`, the alarm about an overloaded site stands for its servers' outages that are shorter than this.
+const INHIBITED_FOR: Duration = Duration::from_secs(120);
 /// These events are no news unless they close an alarm.
 const ONLY_CLOSING: &[EventKind] =
     &[EventKind::HandlerRecovered, EventKind::AppRemoved, EventKind::CertificateRenewed];
@@ -64,8 +67,11 @@ impl Backlog {
             return;
         }
 
+        if event.is_alarm() && event.kind.is_about_site() && config.group.is_some() {
+            self.cancel_recovery(&event);
+        }
         if !event.is_alarm() {
-            let cancelled = self.cancel_alarms(turn.now, &event);
+            let cancelled = self.cancel_alarms(turn, config, &event);
             if cancelled > 0 && event.kind != EventKind::NodeLeft && !self.has_open_alarm(log, &event) {
                 return;
             }
@@ -87,14 +93,23 @@ impl Backlog {
     }
 
     /// Drops the waiting alarms that `recovery` shows to be needless. Returns their number.
-    fn cancel_alarms(&mut self, now: Instant, recovery: &Occurrence) -> usize {
+    fn cancel_alarms(&mut self, turn: &Turn<'_>, config: &Config, recovery: &Occurrence) -> usize {
         let before = self.queue.len();
-        self.queue.retain(|queued| !queued.is_cancelled_by(now, recovery));
+        self.queue.retain(|queued| !queued.is_cancelled_by(turn, config, recovery));
         before - self.queue.len()
     }
 
+    /// A site that fails again before its recovery was sent has had one outage, and needs no second alarm.
+    fn cancel_recovery(&mut self, alarm: &Occurrence) {
+        self.queue.retain(|queued| {
+            queued.attempts > 0 || queued.event.is_alarm() || !alarm.replaces(&queued.event)
+        });
+    }
+
+    /// Spares the events about sites, which say more than those about their servers.
     fn drop_oldest(&mut self) {
-        let oldest = self.queue.iter().position(|queued| !queued.is_in_flight);
+        let oldest =
+            self.queue.iter().position(|queued| !queued.is_in_flight && !queued.event.kind.is_about_site());
         self.queue.remove(oldest.unwrap_or(0));
         self.dropped += 1;
     }
@@ -298,8 +313,17 @@ impl Queued {
         Self { event, due: Due::UnlessSent, seen, seen_unix, attempts: 0, pending_until, is_in_flight: false }
     }
 
+    /// When the outage has lasted long enough for an alarm.
+    fn fires_at(&self, world: &World<'_>, config: &Config) -> Instant {
+        let is_inhibited = self.event.kind == EventKind::AppDown
+            && config.group.is_some()
+            && world.app(self.event.app_name()).is_some_and(|app| app.site == SiteState::Overloaded);
+
+        if is_inhibited { self.pending_until.max(self.seen + INHIBITED_FOR) } else { self.pending_until }
+    }
+
     fn is_ready(&self, turn: &mut Turn<'_>, config: &Config, outages: &Outages) -> bool {
-        if !turn.has_reached(self.pending_until) {
+        if !turn.has_reached(self.fires_at(turn.world, config)) {
             return false;
         }
 
@@ -311,7 +335,7 @@ impl Queued {
     }
 
     /// An alarm is needless if its outage was too short, or if only this node was cut off.
-    fn is_cancelled_by(&self, now: Instant, recovery: &Occurrence) -> bool {
+    fn is_cancelled_by(&self, turn: &Turn<'_>, config: &Config, recovery: &Occurrence) -> bool {
         if self.is_in_flight || !recovery.replaces(&self.event) {
             return false;
         }
@@ -322,7 +346,7 @@ impl Queued {
             }
             _ => false,
         };
-        now < self.pending_until || was_false_alarm
+        turn.now < self.fires_at(turn.world, config) || was_false_alarm
     }
 
     fn is_left_to_runner(&self) -> bool {

@@ -39,7 +39,28 @@ pub fn wants_recovery(config: &Config, kind: EventKind) -> bool {
 }
 
 fn subscribes_to(config: &Config, kind: EventKind) -> bool {
-    config.events.is_empty() || config.events.contains(&kind)
+    if config.events.contains(&kind) {
+        return true;
+    }
+
+    let is_grouped = config.group.is_some();
+    match implied_by(kind) {
+        None => config.events.is_empty(),
+        Some(_) if config.events.is_empty() => is_grouped || config.place == Place::OnePerSide,
+        Some(listed) => is_grouped && config.events.contains(&listed),
+    }
+}
+
+/// These events are meant for people. A script that acts on events, and was written before them, must not get them
+/// unasked. A handler with `group` gets each together with the event that this function returns.
+fn implied_by(kind: EventKind) -> Option<EventKind> {
+    match kind {
+        EventKind::SiteDown | EventKind::SiteOverloaded => Some(EventKind::AppDown),
+        EventKind::SiteRecovered => Some(EventKind::AppUp),
+        EventKind::PacketLoss => Some(EventKind::NodeFailed),
+        EventKind::PacketLossOver => Some(EventKind::NodeJoined),
+        _ => None,
+    }
 }
 
 fn has_app(config: &Config, event: &Occurrence) -> bool {

@@ -45,7 +45,7 @@ use crate::time::Instant;
 use backlog::{Backlog, Due};
 use batch::Batch;
 use message::Message;
-pub use outages::{Causes, Outages};
+pub use outages::{Causes, MAINT_ASSUMED, Outages};
 pub use publication::Publication;
 use replication::IdleRunner;
 use schedule::Next;
@@ -68,6 +68,8 @@ pub struct EventQueue {
     has_old_queue: bool,
     /// Since when events have been ready. `group` counts from here.
     ready_since: Option<Instant>,
+    /// When this node last sent `site-down`.
+    site_down_sent_at: Option<Instant>,
     /// Since when the log has been ahead of what this node sees.
     behind_since: Option<Instant>,
     /// The reminders that were due up to this Unix time are queued, here or on the runner.

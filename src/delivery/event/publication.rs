@@ -3,7 +3,6 @@
 use core::fmt;
 
 use crate::delivery::inputs::config::{Config, Place};
-use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::world::{AppDecision, World};
 use crate::delivery::job::Job;
@@ -51,12 +50,8 @@ impl<'a> Publication<'a> {
 
     /// The instances whose addresses should follow `event`.
     pub fn servers(self, config: &'a Config, event: &Occurrence) -> Vec<Server<'a>> {
-        let is_affected = |app: &&AppDecision| match event.kind.topic() {
-            EventKind::NodeFailed => true,
-            EventKind::AppDown => event.app.as_ref() == Some(&app.name),
-            _ => false,
-        };
-        self.apps(config).filter(is_affected).filter_map(|app| self.server(app, &event.node)).collect()
+        let affected = self.apps(config).filter(|app| event.is_about_server_of(&app.name));
+        affected.filter_map(|app| self.server(app, &event.node)).collect()
     }
 
     /// Whether a published set has not followed `event` yet.

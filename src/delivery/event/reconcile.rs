@@ -11,6 +11,7 @@ use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, Outage};
 use crate::delivery::inputs::world::World;
 use crate::delivery::runs::context::Turn;
+use crate::safety::site::SiteState;
 
 /// Gossip has settled a disagreement by then. If the log still seems ahead, a node has lost its incarnation.
 const OVERRULE_AFTER: Duration = Duration::from_secs(120);
@@ -66,8 +67,17 @@ impl EventQueue {
 
         let last = self.log.last_about(event);
         if self.log.has_sent(event) {
-            let is_due = last.is_some_and(|alert| alert.needs_follow_up) && !publication.lags(config, event);
+            let is_due = last.is_some_and(|alert| alert.needs_follow_up)
+                && !publication.lags(config, event)
+                && !has_site_down(world, event);
             return if is_due { Difference::DnsHasFollowed } else { Difference::None };
+        }
+        if event.kind.is_about_site() {
+            // No incarnation shows whose view of a site is newer. If two runners disagree, they must not correct each other
+            // without a pause. A change that this node sees itself is queued at once, and does not come here.
+            let is_disputed =
+                last.is_some_and(|alert| *alert.sender != *world.node && world.is_running(&alert.sender));
+            return if is_disputed { Difference::LogIsAhead } else { Difference::Unsent };
         }
         if !self.log.is_ahead_of(world, event) {
             return Difference::Unsent;
@@ -81,7 +91,8 @@ impl EventQueue {
 
     fn overrule_later(&mut self, turn: &mut Turn<'_>, config: &Config, event: Occurrence) {
         let since = *self.behind_since.get_or_insert(turn.now);
-        if turn.world.may_act.is_ok() && turn.has_reached(since + OVERRULE_AFTER) {
+        let may_overrule = turn.world.may_act.is_ok() || event.kind.is_about_site();
+        if may_overrule && turn.has_reached(since + OVERRULE_AFTER) {
             self.enqueue(turn, config, event, Due::Always);
         }
     }
@@ -115,6 +126,11 @@ impl EventQueue {
     fn may_repeat(&self, config: &Config, alarm: &Occurrence) -> bool {
         self.delivers(config, alarm) && self.log.has_sent(alarm) && !self.backlog.has_subject_of(alarm)
     }
+}
+
+/// While no server serves, it is no news that one of them has left DNS.
+fn has_site_down(world: &World<'_>, event: &Occurrence) -> bool {
+    world.app(event.app_name()).is_some_and(|app| app.site == SiteState::Down)
 }
 
 /// An operator may forget to end a maintenance, so it gets reminders. The outages that it explains get none.

@@ -3,14 +3,18 @@
 use core::time::Duration;
 
 use super::batch::{Batch, Item};
+use super::outages::Outages;
 use super::publication::Publication;
 use super::{EventQueue, Findings};
+use crate::check::Strain;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
+use crate::delivery::inputs::world::World;
 use crate::delivery::runs::context::{HandlerContext, Turn};
 use crate::delivery::runs::waiting::Waiting;
 use crate::limits::GROUP_MAX;
+use crate::safety::site::SiteState;
 use crate::time::Instant;
 
 /// How much longer than `group` a message with an alarm waits for DNS to follow.
@@ -19,6 +23,8 @@ const ALARM_WAIT_MAX: Duration = Duration::from_secs(90);
 pub(super) const RECOVERY_WAIT_MAX: Duration = Duration::from_secs(180);
 /// The same for news about the handlers of many apps. It covers their longest backoff, and a round of dry runs.
 const HANDLERS_WAIT: Duration = Duration::from_secs(360);
+/// Sites on the same servers fail within one round of checks. The first is reported at once, and the others together.
+const MORE_SITES_WAIT: Duration = Duration::from_secs(15);
 
 pub(super) enum Next {
     Idle,
@@ -38,7 +44,7 @@ impl EventQueue {
     ) -> Next {
         let config = handler.config;
         let ready = self.backlog.ready(turn, config, findings.outages);
-        let chosen = self.choose(config, &ready);
+        let chosen = self.choose(config, findings.outages, &ready);
         self.ready_since = if chosen.is_empty() { None } else { self.ready_since.or(Some(turn.now)) };
 
         if ready.is_empty() {
@@ -62,9 +68,14 @@ impl EventQueue {
         }
     }
 
-    /// The positions among `ready` that this node would send in its next run.
-    fn choose(&self, config: &Config, ready: &[usize]) -> Vec<usize> {
-        let mut chosen = ready.to_vec();
+    /// The positions among `ready` that this node would send in its next run. Sites with an outage jump the queue.
+    fn choose(&self, config: &Config, outages: &Outages, ready: &[usize]) -> Vec<usize> {
+        let (mut chosen, others): (Vec<usize>, Vec<usize>) = ready.iter().partition(|&&position| {
+            let event = self.backlog.event(position);
+            event.kind.is_about_site() && outages.alarm_about(event).is_some()
+        });
+        chosen.extend(others);
+
         chosen.retain(|&position| self.delivers(config, self.backlog.event(position)));
         chosen.truncate(if config.group.is_some() { GROUP_MAX } else { 1 });
         chosen
@@ -103,6 +114,12 @@ impl EventQueue {
         let window = config.group?;
         let mut opened = self.ready_since?;
 
+        if let Some(site_down) = batch.current().find(|item| item.event.kind == EventKind::SiteDown) {
+            let follows_another =
+                self.site_down_sent_at.is_some_and(|sent| site_down.seen < sent + MORE_SITES_WAIT);
+            return if follows_another { Some(site_down.seen + window.min(MORE_SITES_WAIT)) } else { None };
+        }
+
         if publication.world.has_many_apps() {
             // The handlers of many sites fail, and catch up again, one after another. Wait for all of them, unless
             // the batch also has other news.
@@ -113,7 +130,7 @@ impl EventQueue {
             opened = opened.max(news.seen);
         }
 
-        Some(opened + window + wait_for_dns(config, publication, batch))
+        Some(opened + window + wait_for_outcome(config, publication, batch))
     }
 
     /// Whether `event` is about failing handlers, or says that DNS has followed while other sites still wait for that.
@@ -126,13 +143,27 @@ impl EventQueue {
     }
 }
 
-/// A message waits while DNS is about to follow, so that it can report the result.
-fn wait_for_dns(config: &Config, publication: Publication<'_>, batch: &Batch) -> Duration {
-    if !batch.current().any(|item| publication.is_pending(config, &item.event)) {
+/// A message waits while DNS is about to follow or the site may turn out to be overloaded, so that it can say so.
+fn wait_for_outcome(config: &Config, publication: Publication<'_>, batch: &Batch) -> Duration {
+    let is_pending = batch.current().any(|item| {
+        publication.is_pending(config, &item.event) || may_begin_overload(publication.world, &item.event)
+    });
+
+    if !is_pending {
         Duration::ZERO
     } else if batch.wanted().any(Item::is_firing) {
         ALARM_WAIT_MAX
     } else {
         RECOVERY_WAIT_MAX
     }
+}
+
+/// Whether a server has gone down or returned while another one of its site is starting to fail too.
+fn may_begin_overload(world: &World<'_>, event: &Occurrence) -> bool {
+    let Some(app) = world.app(event.app_name()) else { return false };
+    let mut others = app.instances.iter().filter(|server| server.node != event.node && server.is_good());
+
+    event.kind.topic() == EventKind::AppDown
+        && app.site != SiteState::Overloaded
+        && others.any(|server| server.strain == Some(Strain::Suspected))
 }

@@ -6,6 +6,7 @@ use super::publication::Publication;
 use super::replication::event_hash;
 use super::{EventQueue, Findings};
 use crate::delivery::inputs::config::{Config, Mode, Place};
+use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::tag::NUMBER_MAX;
 use crate::delivery::inputs::world::AppDecision;
@@ -35,6 +36,10 @@ impl InFlight {
     /// Other nodes need not wait for a run that has only local events.
     pub(super) fn concerns_peers(&self) -> bool {
         self.alerts.iter().any(|outgoing| !outgoing.alert.event.kind.is_local())
+    }
+
+    fn has_site_down(&self) -> bool {
+        self.alerts.iter().any(|outgoing| outgoing.alert.event.kind == EventKind::SiteDown)
     }
 }
 
@@ -93,6 +98,9 @@ impl EventQueue {
 
     pub fn handle_exit(&mut self, now: Instant, config: &Config, result: RunResult, out: &mut Outbox) {
         if result == RunResult::Success {
+            if self.in_flight.as_ref().is_some_and(InFlight::has_site_down) {
+                self.site_down_sent_at = Some(now);
+            }
             self.log_success();
             self.state.report_end(now, config, out);
             self.state.retry.succeeded();

@@ -36,6 +36,11 @@ names! {
         /// This node's link loses many packets, or no longer does.
         PacketLoss = "packet-loss",
         PacketLossOver = "packet-loss-over",
+        /// No server serves an app. The three events about a site name no node.
+        SiteDown = "site-down",
+        /// Servers that fail some requests stay published, because the others are no better.
+        SiteOverloaded = "site-overloaded",
+        SiteRecovered = "site-recovered",
     }
 }
 
@@ -46,6 +51,7 @@ enum Subject {
     AnyNode,
     OwnApp,
     OwnNode,
+    Site,
 }
 
 /// An event's part in an outage.
@@ -62,7 +68,7 @@ impl EventKind {
     fn properties(self) -> (Subject, AppState, Role) {
         use AppState::{Down, Maint, Up};
         use Role::{Alarm, Neither, Recovery};
-        use Subject::{AnyApp, AnyNode, OwnApp, OwnNode};
+        use Subject::{AnyApp, AnyNode, OwnApp, OwnNode, Site};
         match self {
             Self::AppUp => (AnyApp, Up, Recovery(Self::AppDown)),
             Self::AppDown => (AnyApp, Down, Alarm(self)),
@@ -84,11 +90,18 @@ impl EventKind {
             Self::AppReachable => (OwnApp, Up, Recovery(Self::AppUnreachable)),
             Self::PacketLoss => (OwnNode, Up, Alarm(self)),
             Self::PacketLossOver => (OwnNode, Up, Recovery(Self::PacketLoss)),
+            Self::SiteDown => (Site, Down, Alarm(self)),
+            Self::SiteOverloaded => (Site, Up, Alarm(Self::SiteDown)),
+            Self::SiteRecovered => (Site, Up, Recovery(Self::SiteDown)),
         }
     }
 
     pub fn is_about_app(self) -> bool {
-        matches!(self.properties().0, Subject::AnyApp | Subject::OwnApp)
+        matches!(self.properties().0, Subject::AnyApp | Subject::OwnApp | Subject::Site)
+    }
+
+    pub fn is_about_site(self) -> bool {
+        self.properties().0 == Subject::Site
     }
 
     /// Whether only the node that it is about raises it.
@@ -140,6 +153,9 @@ impl EventKind {
             | Self::CertificateRenewed
             | Self::PacketLoss
             | Self::PacketLossOver
+            | Self::SiteDown
+            | Self::SiteOverloaded
+            | Self::SiteRecovered
             | Self::RetestFailing
             | Self::RetestRecovered => MemberEvent::Update,
         }

@@ -18,6 +18,7 @@ pub struct Occurrence {
     pub kind: EventKind,
     /// `None` for node events.
     pub app: Option<Box<str>>,
+    /// Empty for site events.
     pub node: Rc<str>,
     pub addrs: Vec<IpAddr>,
     /// Node events have `up` for a join and `down` otherwise.
@@ -79,6 +80,24 @@ impl Occurrence {
         Self { kind, app, node, addrs, state: kind.state(), incarnation: 0, outage: None }
     }
 
+    pub fn of_site(kind: EventKind, app: &str) -> Self {
+        Self::about(kind, "".into(), Some(app), Vec::new())
+    }
+
+    /// The value of `PICORED_STATE`. A site event has none, so that no script takes it for the state of a server.
+    pub fn server_state(&self) -> &'static str {
+        if self.kind.is_about_site() { "" } else { self.state.as_str() }
+    }
+
+    /// Whether it says that a node, or `app` on a node, has gone or returned.
+    pub fn is_about_server_of(&self, app: &str) -> bool {
+        match self.kind.topic() {
+            EventKind::NodeFailed => true,
+            EventKind::AppDown => self.app_name() == app,
+            _ => false,
+        }
+    }
+
     pub fn is_alarm(&self) -> bool {
         self.kind.is_alarm()
     }
@@ -126,7 +145,7 @@ impl Occurrence {
         })
     }
 
-    /// A *subject* is a node, an app on a node, or one of the things that a node reports about itself.
+    /// A *subject* is a site, a node, an app on a node, or one of the things that a node reports about itself.
     pub fn has_subject_of(&self, other: &Self) -> bool {
         self.kind.topic() == other.kind.topic() && self.node == other.node && self.app == other.app
     }

@@ -74,9 +74,7 @@ impl AlertLog {
 
     /// Whether this log lacks `alert` because a later one has replaced it.
     fn has_superseded(&self, alert: &SentAlert, runs: &Record) -> bool {
-        // The subjects may differ: a `node-left` has replaced the alert, and a `node-joined` that one.
-        runs.knows(&alert.sender, alert.run)
-            && self.iter().any(|later| later.event.node == alert.event.node && later.run > alert.run)
+        runs.knows(&alert.sender, alert.run) && self.iter().any(|later| later.may_have_replaced(alert))
     }
 
     /// A full log drops its oldest recovery, or else its oldest entry.
@@ -184,6 +182,16 @@ impl SentAlert {
         let is_own_earlier_run = other.sender == self.sender && other.run <= self.run;
         self.event.replaces(&other.event)
             && (is_own_earlier_run || known_runs.knows(&other.sender, other.run))
+    }
+
+    fn may_have_replaced(&self, earlier: &Self) -> bool {
+        // A node's subjects may differ: a `node-left` has replaced the alert, and a `node-joined` that one.
+        let is_related = if earlier.event.kind.is_about_site() {
+            self.event.has_subject_of(&earlier.event)
+        } else {
+            self.event.node == earlier.event.node
+        };
+        is_related && self.run > earlier.run
     }
 
     fn saved(&self) -> SavedAlert {

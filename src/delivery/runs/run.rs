@@ -141,7 +141,7 @@ impl<'a> RunInput<'a> {
             put("PICORED_NODE", (*about.node).into());
             put("PICORED_ADDR", first(true));
             put("PICORED_ADDR6", first(false));
-            put("PICORED_STATE", about.state.as_str().into());
+            put("PICORED_STATE", about.server_state().into());
         }
         if let Some((_, change)) = self.change {
             put("PICORED_ADD", join(change.add.iter().map(|address| address.addr)));
@@ -173,7 +173,7 @@ impl<'a> RunInput<'a> {
             guard: Some(self.guard).filter(|guard| !guard.is_empty()),
             about: self.about.as_ref().map(|about| AboutPart {
                 node: &about.node,
-                state: about.state.as_str(),
+                state: about.server_state(),
                 addrs: &about.addrs,
             }),
             members: self.instances().iter().map(|instance| self.member(instance)).collect(),

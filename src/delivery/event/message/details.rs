@@ -5,9 +5,13 @@ use core::time::Duration;
 use super::Message;
 use crate::collections::sorted_set;
 use crate::delivery::event::batch::Item;
+use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::world::AppDecision;
 use crate::text::{alike, rfc3339, visible};
+
+const OVERLOAD_ADVICE: &str =
+    "The servers have too many visitors or share a fault, so picored keeps all that still answer.";
 
 impl Message<'_> {
     pub(super) fn details(&self, shown: &[&Item]) -> Vec<String> {
@@ -21,6 +25,10 @@ impl Message<'_> {
             }
         }
         let mut lines: Vec<String> = groups.iter().map(alike::line).collect();
+
+        if shown.iter().any(|item| item.is_firing() && item.event.kind == EventKind::SiteOverloaded) {
+            lines.push(OVERLOAD_ADVICE.into());
+        }
 
         let published =
             if self.world.has_many_apps() { self.published_by_set() } else { self.published_by_app() };
@@ -37,6 +45,7 @@ impl Message<'_> {
         let node = &event.node;
 
         let subject = match &event.app {
+            Some(app) if event.kind.is_about_site() => format!("site {app}"),
             Some(app) => format!("{app} on {node}"),
             None => node.to_string(),
         };

@@ -1,8 +1,9 @@
 //! The variables that only `event` handlers get. With `group`, they include a finished message: a summary for the
-//! subject line, and a text of `sentences` and `details`.
+//! subject line, and a text. The text has the headlines about `sites`, the `sentences` about servers, and the `details`.
 
 mod details;
 mod sentences;
+mod sites;
 
 use super::Findings;
 use super::batch::{Batch, Item};
@@ -15,6 +16,7 @@ use crate::delivery::inputs::occurrence::Occurrence;
 use crate::delivery::inputs::world::World;
 use crate::delivery::records::alert_log::{AlertLog, SentAlert};
 use crate::text::{alike, shortened, visible};
+use sites::Headline;
 
 /// With "picored: " before it, a summary has at most 72 characters.
 const SUMMARY_MAX: usize = 63;
@@ -48,6 +50,9 @@ struct Urgency {
     /// A node without a quorum may be wrong about the others, so it says that first.
     is_lost_quorum: bool,
     affects_visitors: bool,
+    /// Older scripts choose their priority by `PICORED_EVENT`, and know no site events. The text still begins with the site.
+    is_about_server: bool,
+    is_site_down: bool,
 }
 
 impl<'a> Message<'a> {
@@ -93,6 +98,7 @@ impl<'a> Message<'a> {
         let mut lines = Vec::new();
         for item in &self.latest {
             let title = match self.config.group {
+                Some(_) if item.event.kind.is_about_site() => self.site_sentence(item),
                 Some(_) => self.sentences(&[item], Detail::All).join("; "),
                 None => String::new(),
             };
@@ -133,11 +139,13 @@ impl<'a> Message<'a> {
 
     /// The first sentence, with as much detail as fits into a subject line.
     fn summary(&self) -> String {
-        let shown = self.shown();
-        let mut summary = String::new();
+        let headlines = self.headlines();
+        let mut other_news = self.shown();
+        other_news.retain(|item| !headlines.iter().any(|headline| headline.explains(&item.event)));
 
+        let mut summary = String::new();
         for detail in [Detail::All, Detail::Cause, Detail::Fact] {
-            let sentences = self.sentences(&shown, detail);
+            let sentences = self.opening(&headlines, &other_news, detail);
             let Some((first, others)) = sentences.split_first() else { break };
 
             let mut ending = String::new();
@@ -159,10 +167,17 @@ impl<'a> Message<'a> {
 
     fn text(&self) -> String {
         let shown = self.shown();
-        let mut lines = self.sentences(&shown, Detail::All);
+        let mut lines = self.opening(&self.headlines(), &shown, Detail::All);
         lines.push(String::new());
         lines.extend(self.details(&shown));
         lines.join("\n")
+    }
+
+    fn opening(&self, headlines: &[Headline<'_>], items: &[&Item], detail: Detail) -> Vec<String> {
+        let mut lines: Vec<String> =
+            headlines.iter().map(|headline| self.headline_sentence(headline, detail)).collect();
+        lines.extend(self.sentences(items, detail));
+        lines
     }
 
     /// The events that get a sentence.
@@ -180,11 +195,13 @@ impl<'a> Message<'a> {
         self.latest.iter().any(|other| other.event.kind == implied_by && other.event.node == event.node)
     }
 
-    /// Whether nothing is wrong, DNS has followed, and this message closes the last alarms.
+    /// Whether nothing is wrong or suspected, DNS has followed, and this message closes the last alarms.
     fn is_all_well(&self) -> bool {
         let mut sent_alarms = self.log.iter().map(|alert| &alert.event).filter(|event| event.is_alarm());
+        let mut servers = self.world.apps.iter().flat_map(|app| &app.instances);
 
         self.outages.is_empty()
+            && !servers.any(|server| server.is_up() && server.strain.is_some())
             && !self.latest.iter().any(|item| self.publication.lags(self.config, &item.event))
             && sent_alarms.all(|alarm| self.batch.events().any(|event| event.replaces(alarm)))
     }
@@ -221,6 +238,8 @@ impl Urgency {
             needs_attention: item.is_firing() && !item.event.is_planned(),
             is_lost_quorum: item.is_firing() && kind == EventKind::NoQuorum,
             affects_visitors: !kind.is_local() && !is_warning,
+            is_about_server: !kind.is_about_site(),
+            is_site_down: kind == EventKind::SiteDown,
         }
     }
 }

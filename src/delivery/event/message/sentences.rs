@@ -1,10 +1,11 @@
 //! The sentences about servers, such as `web: par1 is down (HTTP 502) and was removed; 2 of 3 servers serve`.
 
 use super::{Detail, Message};
+use crate::check::Strain;
 use crate::check::cause::Cause;
 use crate::collections::sorted_set;
 use crate::delivery::event::batch::Item;
-use crate::delivery::event::outages::with_certificate;
+use crate::delivery::event::outages::{with_certificate, without_count};
 use crate::delivery::event::publication::Server;
 use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::Occurrence;
@@ -22,7 +23,7 @@ impl Message<'_> {
     /// Sentences that differ only in the app become one, such as `api, web: par1 is down`.
     pub(super) fn sentences(&self, items: &[&Item], detail: Detail) -> Vec<String> {
         let mut groups = Vec::new();
-        for item in items {
+        for item in items.iter().filter(|item| !item.event.kind.is_about_site()) {
             self.add_sentences(&mut groups, item, detail);
         }
         groups.into_iter().map(|group| visible(&with_apps(group, detail)).into()).collect()
@@ -95,6 +96,7 @@ impl Message<'_> {
             EventKind::NodeFailed if self.world.lacks_quorum() => {
                 format!("{node} {is} unreachable from {}{so_far}", self.world.node)
             }
+            EventKind::AppDown if self.is_flaky(event) => format!("{node} {is} unreliable{so_far}{because}"),
             EventKind::AppDown | EventKind::NodeFailed => format!("{node} {is} down{so_far}{because}"),
             EventKind::AppUnreachable => format!("{node} {is} unreachable from outside{so_far}{because}"),
             EventKind::PacketLoss => format!("{node} has heavy packet loss{so_far}{because}"),
@@ -119,7 +121,15 @@ impl Message<'_> {
             EventKind::HandlerRecovered => format!("the handlers on {node} no longer fail{after}"),
             EventKind::WitnessRecovered => format!("the witnesses answer {node} again{after}"),
             EventKind::RetestRecovered => format!("{node} passes its dry runs again{after}"),
+
+            // `sites.rs` words these.
+            EventKind::SiteDown | EventKind::SiteOverloaded | EventKind::SiteRecovered => String::new(),
         }
+    }
+
+    fn is_flaky(&self, event: &Occurrence) -> bool {
+        let server = self.world.app(event.app_name()).and_then(|app| app.instance(&event.node));
+        server.is_some_and(|server| server.strain == Some(Strain::Flaky))
     }
 
     /// Such as `par1 was down for 3 min (HTTP 502)`.
@@ -235,17 +245,12 @@ fn maintenance_reason(cause: &str, detail: Detail) -> String {
     }
 }
 
-/// The cause, without the count of a check's failures.
-fn short_cause(event: &Occurrence) -> String {
-    let text = match Cause::decode(event.why()) {
-        Some(Cause::Check { outcome, .. }) => outcome,
-        _ => event.why(),
-    };
-    shortened(text, CAUSE_MAX).into()
+pub(super) fn short_cause(event: &Occurrence) -> String {
+    shortened(without_count(event.why()), CAUSE_MAX).into()
 }
 
 /// Such as ` after 3 min`, or nothing if the length is unknown.
-fn duration_phrase(preposition: &str, secs: Option<u64>) -> String {
+pub(super) fn duration_phrase(preposition: &str, secs: Option<u64>) -> String {
     secs.map(|secs| format!(" {preposition} {}", spoken(secs))).unwrap_or_default()
 }
 

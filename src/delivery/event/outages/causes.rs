@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::check::cause::Cause;
 use crate::delivery::event::publication::Publication;
 use crate::delivery::inputs::world::World;
 use crate::limits::REASON_MAX;
@@ -72,6 +73,12 @@ impl Causes {
         self.texts.push(text);
     }
 
+    pub(super) fn add_once(&mut self, text: &str) {
+        if !self.texts.iter().any(|known| known == text) {
+            self.texts.push(text.into());
+        }
+    }
+
     /// The causes share the room, so that a long one hides no other.
     pub fn text(&self) -> String {
         let count = self.texts.len();
@@ -97,6 +104,14 @@ pub(super) fn announced_cause(world: &World<'_>, member: &Member, app: &str) -> 
         return world.app(app)?.cause.clone();
     }
     member.tags().get(Name::Why(app)).map(to_text)
+}
+
+/// Turns `3/3 failed: HTTP 502` into `HTTP 502`.
+pub fn without_count(cause: &str) -> &str {
+    match Cause::decode(cause) {
+        Some(Cause::Check { outcome, .. }) => outcome,
+        _ => cause,
+    }
 }
 
 /// The running servers whose certificate for `app` expires at `expiry`.

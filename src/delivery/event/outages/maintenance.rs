@@ -13,7 +13,7 @@ use crate::tags::{Name, to_text};
 use crate::view;
 
 /// How long a failed member's maintenance counts if its tags do not say when it ends.
-const ASSUMED_LENGTH: Duration = Duration::from_secs(24 * 3_600);
+pub const MAINT_ASSUMED: Duration = Duration::from_secs(24 * 3_600);
 
 pub(super) struct Maintenance<'a> {
     world: &'a World<'a>,
@@ -91,7 +91,7 @@ fn has_expired(turn: &mut Turn<'_>, member: &Member) -> bool {
 
     let end = match end_unix {
         Some(end_unix) => turn.now + Duration::from_secs(end_unix.saturating_sub(turn.world.unix_now)),
-        None => member.since + ASSUMED_LENGTH,
+        None => member.since + MAINT_ASSUMED,
     };
     turn.has_reached(end)
 }

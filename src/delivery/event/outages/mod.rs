@@ -3,6 +3,7 @@
 
 mod causes;
 mod maintenance;
+mod sites;
 mod states;
 
 use super::publication::Publication;
@@ -10,10 +11,11 @@ use crate::delivery::inputs::event_kind::EventKind;
 use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
 use crate::delivery::inputs::world::{ONLY_PICORED_FAILED, World, why_failed};
 use crate::delivery::runs::context::Turn;
-use crate::limits::OUTAGES_MAX;
+use crate::limits::{APPS_MAX, OUTAGES_MAX};
 use crate::membership::Member;
 use crate::tags::Name;
-pub use causes::{Causes, with_certificate};
+pub use causes::{Causes, with_certificate, without_count};
+pub use maintenance::MAINT_ASSUMED;
 use maintenance::Maintenance;
 
 #[derive(Default)]
@@ -67,6 +69,9 @@ impl Outages {
         }
         if let Some(me) = world.member(world.node) {
             self.review_local_states(&mut review, me);
+        }
+        for app in world.apps {
+            review.events.extend(self.review_site(world, app));
         }
         review.events
     }
@@ -164,7 +169,7 @@ impl Outages {
         if let Some(outage) = self.open.iter_mut().find(|outage| outage.alarm.has_subject_of(&alarm)) {
             return outage.update(world, alarm);
         }
-        if !self.has_room() {
+        if !self.has_room_for(&alarm) {
             return None;
         }
         self.add(alarm.clone());
@@ -194,13 +199,15 @@ impl Outages {
     }
 
     pub fn add(&mut self, alarm: Occurrence) {
-        if self.has_room() {
+        if self.has_room_for(&alarm) {
             self.open.push(OpenOutage { alarm, process_before_cut: None });
         }
     }
 
-    fn has_room(&self) -> bool {
-        self.open.len() < OUTAGES_MAX
+    /// The outages of many servers must not crowd out those of their sites.
+    fn has_room_for(&self, alarm: &Occurrence) -> bool {
+        let reserve = if alarm.kind.is_about_site() { APPS_MAX } else { 0 };
+        self.open.len() < OUTAGES_MAX + reserve
     }
 
     /// Forgets the outages, because no pass keeps them up to date without an `event` handler.

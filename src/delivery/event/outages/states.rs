@@ -14,6 +14,10 @@ use crate::view;
 impl Outages {
     /// What is true now about `subject`: its alarm, or the event that ends one.
     pub fn current(&self, world: &World<'_>, subject: &Occurrence) -> Option<Occurrence> {
+        if subject.kind.is_about_site() {
+            return self.current_of_site(world, subject);
+        }
+
         let Some(member) = world.member(&subject.node) else {
             // This node may just not have heard of it yet. With the incarnation 0, any alert in the log is ahead.
             return Some(Occurrence::about(

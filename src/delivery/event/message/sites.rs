@@ -1,0 +1,156 @@
+//! The sentences about whole sites, such as `SITE DOWN: no server serves web (HTTP 502)`.
+//!
+//! Each begins with the state, so that a subject line keeps it however long the names are.
+
+use super::sentences::{duration_phrase, short_cause};
+use super::{Detail, Message};
+use crate::delivery::event::batch::Item;
+use crate::delivery::event::filter;
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::Occurrence;
+use crate::text::{alike, visible};
+
+/// The sites that share one sentence.
+pub(super) struct Headline<'a> {
+    news: News,
+    events: Vec<&'a Occurrence>,
+}
+
+/// The most urgent comes first.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum News {
+    Down,
+    StillDown,
+    Overloaded,
+    StillOverloaded,
+    /// The outage was over before its alarm could be sent.
+    WasDown,
+    WasOverloaded,
+    Recovered,
+    Removed,
+}
+
+impl<'a> Message<'a> {
+    /// A site that is still down heads every message about its servers, so that none reads like a failover.
+    pub(super) fn headlines(&self) -> Vec<Headline<'a>> {
+        let mut headlines = Vec::new();
+        for item in self.latest.iter().filter(|item| item.event.kind.is_about_site()) {
+            add(&mut headlines, self.news(item), &item.event);
+        }
+
+        let has_new_outage = headlines.iter().any(|headline| headline.news == News::Down);
+        for alarm in self.outages.of_kind(EventKind::SiteDown).filter(|alarm| self.was_reported(alarm)) {
+            if has_new_outage {
+                add(&mut headlines, News::Down, alarm);
+            } else if self.latest.iter().any(|item| item.event.is_about_server_of(alarm.app_name())) {
+                add(&mut headlines, News::StillDown, alarm);
+            }
+        }
+        headlines
+    }
+
+    /// Whether an earlier message had `alarm`, and this one does not.
+    fn was_reported(&self, alarm: &Occurrence) -> bool {
+        let is_in_batch = self.batch.events().any(|event| event.has_subject_of(alarm));
+        !is_in_batch && self.log.has_sent(alarm) && filter::wants(self.config, alarm)
+    }
+
+    fn news(&self, item: &Item) -> News {
+        let event = &item.event;
+        if item.is_firing() {
+            return match (event.kind, event.is_reminder()) {
+                (EventKind::SiteDown, false) => News::Down,
+                (EventKind::SiteDown, true) => News::StillDown,
+                (_, false) => News::Overloaded,
+                (_, true) => News::StillOverloaded,
+            };
+        }
+
+        match self.unreported_alarm(event).unwrap_or(event).kind {
+            EventKind::SiteDown => News::WasDown,
+            EventKind::SiteOverloaded => News::WasOverloaded,
+            _ if self.world.app(event.app_name()).is_none() => News::Removed,
+            _ => News::Recovered,
+        }
+    }
+
+    /// The sentence about one site alone.
+    pub(super) fn site_sentence(&self, item: &Item) -> String {
+        self.headline_sentence(&Headline { news: self.news(item), events: vec![&item.event] }, Detail::All)
+    }
+
+    pub(super) fn headline_sentence(&self, headline: &Headline<'_>, detail: Detail) -> String {
+        let label = headline.label();
+        let names = headline.names();
+        if detail == Detail::Fact {
+            return format!("{label}: {names}");
+        }
+
+        let because = match headline.common_cause() {
+            Some(cause) if detail == Detail::All => format!(" ({cause})"),
+            _ => String::new(),
+        };
+        let longest = headline.events.iter().filter_map(|event| self.outage_secs(event)).max();
+        let lasting = duration_phrase("for", longest);
+
+        let statement = match headline.news {
+            News::Down => format!("no server serves {names}{because}"),
+            News::StillDown => format!("no server serves {names}{}", duration_phrase("after", longest)),
+            News::Overloaded | News::StillOverloaded => format!("some requests to {names} fail{because}"),
+            News::WasDown => format!("no server served {names}{lasting}{because}"),
+            News::WasOverloaded => format!("some requests to {names} failed{lasting}{because}"),
+            News::Recovered => format!("{names}{}", duration_phrase("after", longest)),
+            News::Removed => names,
+        };
+        format!("{label}: {statement}")
+    }
+}
+
+impl Headline<'_> {
+    /// Whether the sentence accounts for `event`, which is then no further news for the subject line.
+    pub(super) fn explains(&self, event: &Occurrence) -> bool {
+        let is_alarm = self.news <= News::StillOverloaded;
+        (is_alarm || !event.is_alarm())
+            && self.events.iter().any(|site| event.is_about_server_of(site.app_name()))
+    }
+
+    /// Such as `SITE DOWN` or `3 sites recovered`.
+    fn label(&self) -> String {
+        let state = match self.news {
+            News::Down => "down",
+            News::StillDown => "still down",
+            News::Overloaded => "overloaded",
+            News::StillOverloaded => "still overloaded",
+            News::WasDown | News::WasOverloaded | News::Recovered => "recovered",
+            News::Removed => "removed",
+        };
+        let label = match self.events.len() {
+            1 => format!("site {state}"),
+            count => format!("{count} sites {state}"),
+        };
+
+        if self.news <= News::StillDown { label.to_ascii_uppercase() } else { label }
+    }
+
+    fn names(&self) -> String {
+        let names: Vec<String> = self.events.iter().map(|event| visible(event.app_name()).into()).collect();
+        alike::few(&names)
+    }
+
+    fn common_cause(&self) -> Option<String> {
+        let first = self.events[0];
+        if self.events.iter().all(|event| event.why() == first.why()) {
+            Some(short_cause(first))
+        } else {
+            None
+        }
+    }
+}
+
+fn add<'a>(headlines: &mut Vec<Headline<'a>>, news: News, event: &'a Occurrence) {
+    let position = headlines.partition_point(|headline| headline.news < news);
+    match headlines.get_mut(position) {
+        Some(headline) if headline.news == news => headline.events.push(event),
+        _ => headlines.insert(position, Headline { news, events: vec![event] }),
+    }
+}

@@ -1,0 +1,87 @@
+//! The outages of whole sites. `safety::site` judges a site; this file only turns its state into events.
+
+use super::Outages;
+use super::causes::{Causes, announced_cause, without_count};
+use crate::check::{AppState, Strain};
+use crate::delivery::inputs::event_kind::EventKind;
+use crate::delivery::inputs::occurrence::{Occurrence, Outage, one_line};
+use crate::delivery::inputs::world::{AppDecision, World};
+use crate::safety::site::SiteState;
+use crate::tags::Name;
+use crate::view::Instance;
+
+impl Outages {
+    /// Returns the site's alarm, if that is new.
+    pub(super) fn review_site(&mut self, world: &World<'_>, app: &AppDecision) -> Option<Occurrence> {
+        let kind = state_of_site(world, app)?;
+        let why = match kind {
+            EventKind::SiteDown => why_down(world, app),
+            EventKind::SiteOverloaded => why_overloaded(world, app).unwrap_or("some checks fail".into()),
+            _ => return None,
+        };
+
+        let outage = Outage { why: one_line(&why), since: world.unix_now, ..Outage::default() };
+        self.raise(world, Occurrence { outage: Some(outage), ..Occurrence::of_site(kind, &app.name) })
+    }
+
+    /// [`Outages::current`] for a site. Its alarm also ends when no running server has the app any more.
+    pub(super) fn current_of_site(&self, world: &World<'_>, subject: &Occurrence) -> Option<Occurrence> {
+        let name = subject.app_name();
+        let kind = match world.app(name) {
+            Some(app) => state_of_site(world, app)?,
+            None if a_peer_has(world, name) => return None,
+            None => EventKind::SiteRecovered,
+        };
+
+        if kind.is_alarm() {
+            self.alarm_about(subject).cloned()
+        } else {
+            Some(Occurrence::of_site(kind, name))
+        }
+    }
+}
+
+/// `None` leaves the alarm as it is. So a maintenance of all servers neither raises nor ends one.
+fn state_of_site(world: &World<'_>, app: &AppDecision) -> Option<EventKind> {
+    match app.site {
+        SiteState::Well | SiteState::Degraded => Some(EventKind::SiteRecovered),
+        SiteState::Overloaded => Some(EventKind::SiteOverloaded),
+        SiteState::Down if has_visitors(world, app) => Some(EventKind::SiteDown),
+        SiteState::Down | SiteState::Maintenance | SiteState::Unknown => None,
+    }
+}
+
+/// Beside published apps, an unpublished one only watches something, such as the free space on the disks.
+fn has_visitors(world: &World<'_>, app: &AppDecision) -> bool {
+    app.has_jobs || !world.apps.iter().any(|other| other.has_jobs)
+}
+
+fn a_peer_has(world: &World<'_>, app: &str) -> bool {
+    world.others().any(|member| member.state.is_running() && member.tags().has(Name::App(app)))
+}
+
+/// The different causes of the servers, such as `HTTP 502; not reachable`.
+fn why_down(world: &World<'_>, app: &AppDecision) -> String {
+    let mut causes = Causes::default();
+    for server in app.instances.iter().filter(|server| server.is_in_service()) {
+        causes.add_once(without_count(&why_server_is_down(world, app, server)));
+    }
+    causes.text()
+}
+
+fn why_server_is_down(world: &World<'_>, app: &AppDecision, server: &Instance) -> String {
+    match world.member(&server.node) {
+        Some(member) if server.member.is_running() && server.app == AppState::Down => {
+            Causes::of_app(world, member, &app.name).text()
+        }
+        _ => "not reachable".into(),
+    }
+}
+
+/// Names one server as an example: `par1 fails 30 % of its checks: HTTP 502`.
+fn why_overloaded(world: &World<'_>, app: &AppDecision) -> Option<String> {
+    let server =
+        app.instances.iter().find(|server| server.is_good() && server.strain == Some(Strain::Kept))?;
+    let cause = announced_cause(world, world.member(&server.node)?, &app.name)?;
+    Some(format!("{} {cause}", server.node))
+}
