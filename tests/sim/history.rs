@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use picored::agent::HistoryJob;
 use picored::delivery::{Config, Mode, Place};
+use picored::history::Pending;
 use picored::history::archive::History;
-use picored::history::archive::page::{PageData, conceal};
+use picored::history::archive::page::PageData;
 use picored::history::archive::report::{Figures, Report};
-use picored::history::{Page, Pending};
 use serde_json::{Value, json};
 
 use crate::disk::Memory;
@@ -268,7 +268,7 @@ fn a_fault_on_all_servers_costs_as_long_as_it_lasts() {
     });
 }
 
-/// Checks are samples, so this compares the sums of several histories, as a server without a fault tells them.
+/// Checks are samples, so this compares the sums of several histories, as the first server tells them.
 fn assert_loss_is_that_of_the_clients(name: &str, seeds: u64, load: f64, failure_shares: &[f64]) {
     let mut lost = 0.0;
     let mut told = 0.0;
@@ -279,11 +279,12 @@ fn assert_loss_is_that_of_the_clients(name: &str, seeds: u64, load: f64, failure
         for (node, &share) in world.nodes.iter_mut().zip(failure_shares) {
             node.failure_share = share;
         }
-        traffic.run(&mut world, load, mins(10));
+        traffic.run(&mut world, load, mins(5));
 
         world.nodes.iter_mut().for_each(|node| node.failure_share = 0.0);
         traffic.run(&mut world, 0.3, mins(2));
-        lost += traffic.lost_percent() / 100.0 * (600.0 + 120.0 * 0.3 / load);
+        // Each second counts the same, and the last two minutes lose nothing.
+        lost += traffic.lost_percent() / 100.0 * (300.0 + 120.0 * 0.3 / load);
         told += world.told(0).lost_ms as f64 / 1000.0;
     }
 
@@ -293,31 +294,31 @@ fn assert_loss_is_that_of_the_clients(name: &str, seeds: u64, load: f64, failure
 
 #[test]
 fn a_flaky_server_counts_by_its_share() {
-    assert_loss_is_that_of_the_clients("one of two fails 30 %", 24, 0.3, &[0.0, 0.3]);
-    assert_loss_is_that_of_the_clients("one of three fails 70 %", 12, 0.3, &[0.0, 0.7, 0.0]);
+    assert_loss_is_that_of_the_clients("one of two fails 30 %", 48, 0.3, &[0.0, 0.3]);
+    assert_loss_is_that_of_the_clients("one of two fails 70 %", 48, 0.3, &[0.0, 0.7]);
 }
 
 #[test]
 fn an_overloaded_site_counts_by_its_share() {
-    assert_loss_is_that_of_the_clients("all fail 20 %", 4, 0.3, &[0.2; 3]);
-    assert_loss_is_that_of_the_clients("a rush of 130 %", 8, 1.3, &[0.0; 3]);
+    assert_loss_is_that_of_the_clients("all fail 20 %", 8, 0.3, &[0.2; 3]);
+    assert_loss_is_that_of_the_clients("a rush of 130 %", 12, 1.3, &[0.0; 3]);
 }
 
 #[test]
 fn hours_of_overload_are_one_incident_and_need_few_writes() {
     let mut world = cluster(first_seed(), 2);
     world.nodes.iter_mut().for_each(|node| node.failure_share = 0.3);
-    world.run_for(hours(2));
+    world.run_for(hours(3));
     world.nodes[0].disk.history_writes = 0;
-    world.run_for(hours(6));
+    world.run_for(hours(3));
 
     assert_eq!(world.page_states(0)[0], "overloaded");
-    assert!(world.nodes[0].disk.history_writes <= 6 * 6 + 1, "{}", world.nodes[0].disk.history_writes);
+    assert!(world.nodes[0].disk.history_writes <= 3 * 6 + 1, "{}", world.nodes[0].disk.history_writes);
     assert!(world.nodes[0].disk.history.to_string().len() < 2 * 6_000);
 
     world.nodes.iter_mut().for_each(|node| node.failure_share = 0.0);
     world.run_for(mins(10));
-    let share = world.agreed().lost_ms as f64 / hours(8).as_millis() as f64;
+    let share = world.agreed().lost_ms as f64 / hours(6).as_millis() as f64;
     assert!((0.28..0.32).contains(&share), "{share}");
     assert_eq!(world.incidents()[0], ":overloaded");
 }
@@ -532,31 +533,6 @@ fn the_loss_is_that_of_clients_with_caches_of_all_ages() {
         say(&format!("sim history: clients lost {lost:.0} s, and the servers tell {told:.0} s"));
         assert!((0.9..1.1).contains(&(told / lost)), "{told} s instead of {lost} s");
     });
-}
-
-/// Writes the data for the README's picture. `tests/README.md` says how to take that.
-#[test]
-#[ignore = "takes minutes"]
-fn a_month_for_the_picture() {
-    let mut world = cluster(1, 3);
-    for round in 0..10 {
-        let (node, length) = (format!("n{}", 1 + world.rng.below(3)), mins(5 + world.rng.below(240) as u64));
-        let pause = hours(40) + world.rng.duration_below(hours(60));
-        world.run_for(pause);
-        if round % 3 == 0 {
-            world.set_health(&node, "web", Health::Down);
-            world.run_for(length);
-            world.set_health(&node, "web", Health::Up);
-        } else {
-            loses_power(&mut world, &node, length);
-        }
-    }
-    world.run_for(hours(9));
-    world.agreed();
-    let (mut history, now) = world.history(0);
-    conceal(&Page::default(), &mut history, now);
-    let text = serde_json::to_string(&PageData::new(&history, now, now.into())).expect("JSON");
-    std::fs::write(concat!(env!("CARGO_TARGET_TMPDIR"), "/status.json"), text).expect("cargo's folder");
 }
 
 /// All other judges of the simulator watch these histories too.

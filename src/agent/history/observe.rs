@@ -1,9 +1,11 @@
 //! Turns a pass's view of a site and its instances into observations.
 
+use core::time::Duration;
+
 use super::open_span::{OpenSpan, find};
 use crate::agent::{Agent, OwnApp};
 use crate::check::{App, AppState, Strain};
-use crate::delivery::{AppDecision, Place, Verified};
+use crate::delivery::{AppDecision, MAINT_ASSUMED, Place, Verified};
 use crate::history::span::{Authority, Observation, State};
 use crate::membership::State as Member;
 use crate::safety::addresses::Address;
@@ -11,8 +13,6 @@ use crate::safety::site::SiteState;
 use crate::tags::Name;
 use crate::time::Instant;
 use crate::view::{Fault, Instance};
-
-const MAINT_ASSUMED: core::time::Duration = core::time::Duration::from_secs(24 * 3_600);
 
 /// What is known of one instance in this pass.
 struct Server<'a> {
@@ -78,8 +78,8 @@ impl Agent {
         }
 
         let tags = self.membership.member(&instance.node)?.tags();
-        match tags.get(Name::MaintEnd).or(tags.get(Name::Until)).and_then(|end| end.parse().ok()) {
-            Some(end) => Some(now + self.wall.date(now).left(end)),
+        match tags.get(Name::MaintEnd).or(tags.get(Name::Until)).and_then(|end| end.parse::<u64>().ok()) {
+            Some(end) => Some(now + Duration::from_secs(end.saturating_sub(self.wall.unix_secs(now)))),
             None => Some(instance.since + MAINT_ASSUMED),
         }
     }
@@ -117,12 +117,19 @@ impl Agent {
         };
 
         let mut authority = self.authority(is_own);
-        // A node that regains the majority has yet to learn which of its peers have really failed.
-        if let Some(previous) = server.previous
-            && previous.observation.state == State::Failed
-            && state == State::Failed
-        {
-            authority = authority.min(previous.observation.authority);
+        match server.previous.map(|span| span.observation) {
+            // A node that regains the majority has yet to learn which of its peers have really failed.
+            Some(previous) if previous.state == State::Failed && state == State::Failed => {
+                authority = authority.min(previous.authority);
+            }
+            // It is no less reliable while it waits to act with the peers that have returned.
+            Some(previous)
+                if previous.authority == Authority::Witnessed
+                    && self.rules.votes.has_unsuspected_majority() =>
+            {
+                authority = authority.max(previous.authority);
+            }
+            _ => {}
         }
         Some(Observation { published: server.published, ..Observation::new(authority, state) })
     }

@@ -63,7 +63,8 @@ impl Schedule {
         self.next_write = if now < self.changed_at + SETTLE {
             self.changed_at + SETTLE
         } else if self.expects_samples {
-            now + self.sample_length(now).max(quick_pause_max(members))
+            // A round asks only one peer, so there are two for each sample.
+            now + (now.since(self.changed_at) / 16).max(SETTLE).max(quick_pause_max(members)).min(IDLE_PAUSE)
         } else {
             now + IDLE_PAUSE
         };
