@@ -308,8 +308,8 @@ impl App {
         self.judge.strain().filter(|_| self.forced.is_none())
     }
 
-    /// Estimates for how long the app has failed its visitors at an open port. Each failed run adds the time since the
-    /// result before it, so the pace of the runs causes no bias.
+    /// Estimates for how long the app has failed its visitors at an open port. Each failed run adds the time between the
+    /// previous start and its own. That does not depend on its result, so the pace of the runs causes no bias.
     pub fn failed_time(&self) -> Duration {
         self.failed_time
     }
