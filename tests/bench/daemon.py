@@ -122,7 +122,7 @@ class Events:
             if (
                 name in OWN_BUSINESS
                 or (shared and sayer not in (about, "fra1"))
-                or (name == "guard" and sayer != "fra1")
+                or (name in ("guard", "site-state") and sayer != "fra1")
             ):
                 continue
             key = (self.step, name, about, app) if shared else (sayer, line)
