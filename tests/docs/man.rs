@@ -396,7 +396,7 @@ fn limits() -> Vec<(&'static str, u64, &'static str)> {
 }
 
 /// Internal limits, which the manual need not list.
-const INSIDE: [&str; 43] = [
+const INSIDE: [&str; 44] = [
     "JOINS_MAX",
     "SENT_ALERTS_MAX",
     "SENT_RECOVERIES_MAX",
@@ -438,6 +438,7 @@ const INSIDE: [&str; 43] = [
     "REMOVAL_HISTORY_MAX",
     "RUN_NUMBER_JUMP_MAX",
     "HISTORY_SUMS_MAX",
+    "HISTORY_DNS_CHANGES_MAX",
     "HISTORY_ANSWER_MAX",
     "HISTORY_JOURNAL_MAX",
 ];
