@@ -190,6 +190,30 @@ fn under_systemd_refuse_works_only_with_the_drop_in_of_its_page() {
     assert!(said.contains("can refuse port 80"), "{said}");
 }
 
+/// msmtp needs a file in /tmp.
+#[test]
+fn under_systemd_the_drop_in_for_mail_gives_handlers_a_tmp_of_their_own() {
+    if !can_test(&["systemctl"]) {
+        return;
+    }
+    let page = shipped("etc/docs/handlers.md");
+    let setting = page.split('`').find(|code| code.starts_with("TemporaryFileSystem=")).expect("a drop-in");
+    let script = "test ! -e /tmp/logs && mktemp /tmp/mail.XXXXXX && stat -f -c %T /tmp";
+    let config =
+        config(json!({ "handlers": { "mail": { "run": ["/bin/sh", "-c", script], "mode": "event" } } }));
+    let files = [
+        ("etc/picored.json", config.as_str()),
+        ("etc/systemd/system/picored.service", &shipped("etc/systemd/picored.service")),
+        ("etc/systemd/system/picored.service.d/override.conf", &format!("[Service]\n{setting}\n")),
+    ];
+    let room = Room::with_systemd(&files, "picored.service");
+    room.wait_for_daemon(None, SOON);
+
+    room.must("touch /tmp/logs");
+    let said = room.must("picored test-handler mail");
+    assert!(said.contains("tmpfs"), "{said}");
+}
+
 #[test]
 fn systemd_finds_nothing_wrong_with_the_unit() {
     if !can_test(&["systemd-analyze"]) {
