@@ -86,6 +86,11 @@ impl<'a> Outage<'a> {
         self.began + self.secs
     }
 
+    /// Two servers may date the same recovery a second apart, and the merge then keeps that second as down.
+    fn is_rounding(&self) -> bool {
+        self.secs <= 1 && self.lost_ms == 0 && !self.ongoing
+    }
+
     fn overlaps(&self, other: &Self) -> bool {
         self.began < other.ended() && other.began < self.ended()
     }
@@ -93,8 +98,11 @@ impl<'a> Outage<'a> {
     /// A server that failed much earlier than its site, or for much longer, has an outage of its own.
     fn is_part_of(&self, site: &Self) -> bool {
         let margin = if site.state == State::Overloaded { OVERLOAD_MARGIN } else { SAME_CAUSE_WITHIN };
+        let is_own_fault =
+            site.state == State::Overloaded && self.state.fails() && self.secs > SAME_CAUSE_WITHIN;
 
         self.overlaps(site)
+            && !is_own_fault
             && (site.ongoing || !self.ongoing)
             && site.began.saturating_sub(self.began) <= margin
             && self.ended().saturating_sub(site.ended()) <= margin
@@ -144,8 +152,37 @@ fn outages_of(row: &Row, from: u32, now: u32) -> Vec<Outage<'_>> {
     let mut spans = Vec::with_capacity(row.spans.len());
     spans.extend(row.spans_between(from, now).filter(|&span| is_trouble(row, span)));
 
-    let runs = spans.chunk_by(|a, b| a.to == b.from).filter(|run| is_worth_listing(run));
-    runs.map(|run| Outage::new(row, run, now)).collect()
+    let runs =
+        spans.chunk_by(|a, b| a.to == b.from).flat_map(split_at_faults).filter(|run| is_worth_listing(run));
+    runs.map(|run| Outage::new(row, run, now)).filter(|outage| !outage.is_rounding()).collect()
+}
+
+/// A lasting fault in the middle of partial failures is an outage of its own.
+fn split_at_faults(run: &[Span]) -> Vec<&[Span]> {
+    if !has_lasting_strain(run) {
+        return vec![run];
+    }
+
+    let mut parts = Vec::new();
+    let mut part_start = 0;
+    let mut position = 0;
+    for stretch in run.chunk_by(|a, b| a.observation.state.fails() == b.observation.state.fails()) {
+        let secs: u32 = stretch.iter().map(|span| span.secs()).sum();
+        if stretch[0].observation.state.fails() && secs > SAME_CAUSE_WITHIN {
+            parts.extend([&run[part_start..position], stretch]);
+            part_start = position + stretch.len();
+        }
+        position += stretch.len();
+    }
+    parts.push(&run[part_start..]);
+    parts
+}
+
+/// A repeated outage counts as partial for its first minute, so that much says nothing.
+fn has_lasting_strain(spans: &[Span]) -> bool {
+    let strained =
+        spans.iter().filter(|span| matches!(span.observation.state, State::Flaky | State::Overloaded));
+    strained.map(|span| span.secs()).sum::<u32>() > 2 * SAME_CAUSE_WITHIN
 }
 
 /// A reboot in maintenance counts only if it has cost visitors.
@@ -159,11 +196,12 @@ fn is_worth_listing(spans: &[Span]) -> bool {
     has_verdict || spans.len() >= SAMPLES_LISTED_MIN
 }
 
-/// An outage is partial if over a third of the requests succeeded. Otherwise it is named after its first fault.
+/// An outage is partial if picored has judged it so, or if over a third of the requests succeeded. Otherwise it is
+/// named after its first fault.
 fn main_state(row: &Row, spans: &[Span]) -> State {
     let total_ms: u64 = spans.iter().map(|span| 1000 * u64::from(span.secs())).sum();
     let failed_ms: u64 = spans.iter().map(|span| span.failed_ms()).sum();
-    if 3 * failed_ms < 2 * total_ms {
+    if has_lasting_strain(spans) || 3 * failed_ms < 2 * total_ms {
         return if row.is_site() { State::Overloaded } else { State::Flaky };
     }
 
