@@ -6,6 +6,7 @@ mod hold;
 pub mod http;
 pub mod https;
 mod listener;
+mod loss;
 pub mod schedule;
 mod score;
 mod strain;
@@ -23,6 +24,7 @@ use cause::Cause;
 use hold::Hold;
 use listener::Listener;
 use schedule::{Schedule, Step};
+use score::{Level, Trouble};
 pub use strain::{Demand, Strain};
 use strain::{Findings, Judge};
 
@@ -174,6 +176,24 @@ impl App {
         }
         self.config = config;
         self.begin_grace(now);
+        // Other checks may end a flaky app's failures, but they end no overload.
+        if self.judge.strain() == Some(Strain::Kept) {
+            self.resume(now, Strain::Kept);
+        }
+        self.update_state(now);
+    }
+
+    /// Continues with the strain that earlier checks have found, as after a restart of picored.
+    pub fn resume(&mut self, now: Instant, strain: Strain) {
+        let level = if strain == Strain::Flaky { Level::Flaky } else { Level::Suspected };
+        for check in &mut self.checks {
+            check.schedule.resume(now, level);
+        }
+        if strain == Strain::Kept {
+            self.judge.keep(now);
+        }
+
+        self.end_grace(now);
         self.update_state(now);
     }
 
@@ -255,8 +275,8 @@ impl App {
     /// Without another right answer, the app then counts as broken.
     fn strain_until(&self) -> Option<Instant> {
         self.judge.strain()?;
-        let down = self.checks().filter(|check| check.state() == AppState::Down);
-        earliest(down.map(|check| check.score().silent_at()))
+        let failing = self.checks().filter(|check| check.state() != AppState::Up);
+        earliest(failing.map(|check| check.score().silent_at()))
     }
 
     /// Overrides the state, optionally until a deadline. `None` ends the override.
@@ -308,8 +328,7 @@ impl App {
         self.judge.strain().filter(|_| self.forced.is_none())
     }
 
-    /// Estimates for how long the app has failed its visitors at an open port. Each failed run adds the time between the
-    /// previous start and its own. That does not depend on its result, so the pace of the runs causes no bias.
+    /// Estimates for how long the app has failed its visitors at an open port. See `loss.rs`.
     pub fn failed_time(&self) -> Duration {
         self.failed_time
     }
@@ -370,14 +389,11 @@ impl App {
             let left = until.since(now) + Duration::from_millis(999);
             return format!("held for {} more", duration::rounded(Duration::from_secs(left.as_secs())));
         }
-        if matches!(self.judge.strain(), Some(Strain::Flaky | Strain::Kept)) {
-            let worst = self
-                .checks()
-                .map(Schedule::score)
-                .max_by_key(|score| (score.level(), score.trouble().is_some()));
-            if let Some(trouble) = worst.and_then(|score| score.trouble()) {
-                return trouble.to_string();
-            }
+        if let Some(trouble) = self.trouble() {
+            return match now.since(trouble.failed_at()) {
+                calm if calm < CALM_SHOWN_MIN => trouble.to_string(),
+                calm => format!("no failure for {}", duration::rounded(calm)),
+            };
         }
         match self.checks().min_by_key(|schedule| weight(schedule)) {
             None if self.config.always_up => "always up".into(),
@@ -388,6 +404,15 @@ impl App {
 
     pub fn checks(&self) -> impl Iterator<Item = &Schedule> {
         self.checks.iter().map(|check| &check.schedule)
+    }
+
+    /// The failures of the worst check, while the app is flaky or kept.
+    fn trouble(&self) -> Option<&Trouble> {
+        if !matches!(self.judge.strain(), Some(Strain::Flaky | Strain::Kept)) {
+            return None;
+        }
+        let troubled = self.checks().map(Schedule::score).filter(|score| score.trouble().is_some());
+        troubled.max_by_key(|score| score.level())?.trouble()
     }
 
     /// Aborts removed checks and keeps track of those whose programs still have to exit.
@@ -439,7 +464,7 @@ impl App {
         if !is_down && !is_kept && !is_untried {
             self.failure = None;
         } else if !has_same_cause {
-            self.failure = Some(self.summary(now).into());
+            self.failure = Some(self.trouble().map_or_else(|| self.summary(now), Trouble::to_string).into());
         }
 
         let state = match self.forced {
@@ -474,7 +499,7 @@ impl App {
             is_slow: self.checks().any(|check| check.score().is_slow()),
             still_answers: self
                 .checks()
-                .all(|check| check.state() != AppState::Down || check.score().still_answers(now)),
+                .all(|check| check.state() == AppState::Up || check.score().still_answers(now)),
             is_calm: self.checks().all(|check| check.score().trouble().is_none()),
             calm_time: self.checks().map(|check| score::calm_time(check.config())).max().unwrap_or_default(),
         }
@@ -536,6 +561,9 @@ fn describe(schedule: &Schedule) -> String {
         Some(_) => format!("{}/{rise} passed", schedule.passes().min(rise)),
     }
 }
+
+/// After this long, the summary of an app under strain says that its failures have stopped.
+const CALM_SHOWN_MIN: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
 mod tests;

@@ -5,6 +5,7 @@
 use core::time::Duration;
 
 use super::attempt::{Outcome, Target};
+use super::loss::{LossMeter, Visit};
 use super::score::{Failure, Level, Score, silence_max};
 use super::{AppState, CheckConfig};
 use crate::rng::Rng;
@@ -38,9 +39,7 @@ pub struct Schedule {
     /// The site can hardly do without this server.
     pub(super) is_in_demand: bool,
     score: Score,
-    last_started: Option<Instant>,
-    /// See [`super::App::failed_time`].
-    failed_time: Duration,
+    loss: LossMeter,
 }
 
 /// What the driver should do.
@@ -85,8 +84,7 @@ impl Schedule {
             is_confirming: false,
             is_in_demand: false,
             score: Score::default(),
-            last_started: None,
-            failed_time: Duration::ZERO,
+            loss: LossMeter::default(),
         }
     }
 
@@ -198,6 +196,13 @@ impl Schedule {
         self.score = Score::default();
     }
 
+    /// Gives a check without results the level that its app had before.
+    pub(super) fn resume(&mut self, now: Instant, level: Level) {
+        if self.last.is_none() {
+            self.score = Score::resumed(now, &self.config, level);
+        }
+    }
+
     /// Whether no run is active or being aborted.
     pub fn is_idle(&self) -> bool {
         matches!(self.phase, Phase::Waiting { .. })
@@ -241,7 +246,7 @@ impl Schedule {
         &self.score
     }
     pub(super) fn take_failed_time(&mut self) -> Duration {
-        core::mem::take(&mut self.failed_time)
+        self.loss.take()
     }
     /// Passes in a row.
     pub fn passes(&self) -> u16 {
@@ -309,29 +314,40 @@ impl Schedule {
         }
 
         // `picored-https` gives up a tenth early at most.
-        self.has_timed_out =
-            !outcome.passed() && (self.has_timed_out || took >= self.config.timeout * 9 / 10);
-
+        let is_timeout = took >= self.config.timeout * 9 / 10;
+        self.has_timed_out = !outcome.passed() && (self.has_timed_out || is_timeout);
         self.is_confirming = false;
-        let started = now - took;
-        let started_before = self.last_started.replace(started);
+
         let follows_pass = self.passes > 0;
+        let was_down = self.state == AppState::Down;
         self.count_in_a_row(now, &outcome, counts);
 
+        let mut visit = Visit::Served;
         if outcome.passed() {
             self.score.handle_pass(now, &self.config);
         } else if matches!(outcome, Outcome::Closed(_)) || (!outcome.was_tried() && !self.is_untried()) {
             self.score.handle_closed_port();
         } else if outcome.was_tried() && counts {
             let is_down = self.state == AppState::Down;
-            let failure = Failure { cause: outcome.text(), follows_pass, is_late, is_down };
+            let failure = Failure {
+                cause: outcome.text(),
+                follows_pass,
+                is_late,
+                is_down,
+                has_timed_out: self.has_timed_out,
+            };
             self.score.handle_failure(now, &self.config, &failure);
 
-            let would_visitors_wait = is_late && took <= 2 * self.config.timeout;
-            if !would_visitors_wait && let Some(before) = started_before {
-                self.failed_time += started.since(before).min(silence_max(&self.config));
-            }
+            visit = if is_late && took <= 2 * self.config.timeout {
+                Visit::ServedLate
+            } else if is_timeout && took <= self.config.timeout && !was_down {
+                Visit::CutShort
+            } else {
+                Visit::Failed
+            };
         }
+
+        self.loss.add(now - took, visit, silence_max(&self.config));
         self.last = Some((now, outcome));
     }
 

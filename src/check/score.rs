@@ -21,7 +21,10 @@ pub struct Score {
 pub struct Trouble {
     points: u16,
     level: Level,
+    /// How often it has failed after a pass.
+    bursts: u8,
     has_been_down: bool,
+    has_timed_out: bool,
     has_been_late: bool,
     failed_at: Instant,
     cause: Box<str>,
@@ -49,9 +52,18 @@ pub struct Failure<'a> {
     pub is_late: bool,
     /// `fall` has been reached.
     pub is_down: bool,
+    /// A run has timed out since the last pass.
+    pub has_timed_out: bool,
 }
 
 impl Score {
+    /// The score of a new check whose app is known to be at `level`.
+    pub fn resumed(now: Instant, config: &CheckConfig, level: Level) -> Self {
+        let points = if level == Level::Flaky { FLAKY_POINTS } else { FAILURE_POINTS };
+        let trouble = Trouble { points, level, failed_at: now, ..Trouble::default() };
+        Self { trouble: Some(Box::new(trouble)), silent_at: Some(now + silence_max(config)) }
+    }
+
     pub fn handle_pass(&mut self, now: Instant, config: &CheckConfig) {
         self.silent_at = Some(now + silence_max(config));
 
@@ -66,6 +78,9 @@ impl Score {
     pub fn handle_failure(&mut self, now: Instant, config: &CheckConfig, failure: &Failure<'_>) {
         if failure.is_late {
             self.silent_at = Some(now + silence_max(config));
+        } else if !self.still_answers(now) && !failure.has_timed_out {
+            // Nothing but errors for this long is a plain outage, whatever came before it.
+            self.trouble = Some(Box::new(Trouble { bursts: 1, ..Trouble::default() }));
         }
 
         self.trouble.get_or_insert_default().add(now, failure);
@@ -106,8 +121,10 @@ impl Score {
 
 impl Trouble {
     fn add(&mut self, now: Instant, failure: &Failure<'_>) {
-        let is_relapse = failure.follows_pass && (self.points > 0 || self.has_been_down);
+        self.has_timed_out |= failure.has_timed_out;
+        let is_relapse = failure.follows_pass && self.would_relapse();
         if failure.follows_pass {
+            self.bursts = self.bursts.saturating_add(1);
             self.points = (self.points + FAILURE_POINTS).min(FLAKY_POINTS);
         }
 
@@ -125,6 +142,16 @@ impl Trouble {
         self.count_check();
     }
 
+    /// Whether one more failure after a pass is a sign of strain. A second outage with nothing but errors is more likely
+    /// a repair that has not held.
+    fn would_relapse(&self) -> bool {
+        if self.has_been_down { self.has_timed_out || self.bursts >= 2 } else { self.points > 0 }
+    }
+
+    pub fn failed_at(&self) -> Instant {
+        self.failed_at
+    }
+
     fn count_check(&mut self) {
         self.checks += 1;
         if self.checks == CHECKS_COUNTED_MAX {
@@ -136,6 +163,9 @@ impl Trouble {
 
 impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.cause.is_empty() {
+            return f.write_str("failed some checks before the last restart or reload");
+        }
         let percent = (100 * self.failures).div_ceil(self.checks.max(1));
         write!(f, "fails {percent} % of its checks: {}", self.cause)
     }

@@ -45,7 +45,7 @@ pub struct Findings {
     pub level: Level,
     /// A check has answered late.
     pub is_slow: bool,
-    /// Each check that is down has had a right answer lately.
+    /// Each check that is not up has had a right answer lately.
     pub still_answers: bool,
     /// No check has a recent failure at an open port.
     pub is_calm: bool,
@@ -71,6 +71,8 @@ impl Judge {
             self.kept_at = None;
         } else if would_be_out && self.is_better_kept(config, findings) {
             self.kept_at = Some(now);
+        } else if would_be_out && !config.keeps_overloaded {
+            self.kept_at = None;
         } else if would_be_out {
             // The others may be well only because this server carries its part, so it stays for a while longer.
             self.kept_at = self.kept_at.filter(|&at| now.since(at) < KEPT_CALM_TIMES * findings.calm_time);
@@ -91,6 +93,10 @@ impl Judge {
             Some(Strain::Flaky) => AppState::Down,
             Some(Strain::Suspected) | None => findings.verdict,
         }
+    }
+
+    pub fn keep(&mut self, now: Instant) {
+        self.kept_at = Some(now);
     }
 
     pub fn strain(&self) -> Option<Strain> {

@@ -48,7 +48,7 @@ impl<'a> Site<'a> {
             SiteState::Overloaded
         } else if self.has(Service::Serves) {
             if self.has(Service::Fails) { SiteState::Degraded } else { SiteState::Well }
-        } else if self.has(Service::Unknown) || self.instances.is_empty() {
+        } else if self.has(Service::Unknown) || self.instances.is_empty() || self.has_flaky_server() {
             SiteState::Unknown
         } else if self.has(Service::Fails) {
             SiteState::Down
@@ -83,6 +83,11 @@ impl<'a> Site<'a> {
         });
         others.clone().count() >= policy.min_up.of(self.instances)
             && others.any(|(server, _)| server.can_replace(own))
+    }
+
+    /// Such a server reports itself as up as soon as it hears that it is needed.
+    fn has_flaky_server(&self) -> bool {
+        self.servers.iter().any(|(server, _)| server.strain == Some(Strain::Flaky) && server.fault.is_none())
     }
 
     fn has(&self, wanted: Service) -> bool {

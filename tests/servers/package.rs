@@ -153,7 +153,7 @@ fn assert_status_page(at: &Machine, prefix: &str) {
     assert_eq!(at.run(&format!("cat {folder}/index.html")), include_str!("../../etc/status/index.html"));
     at.run(&format!("mkdir -p /srv/status && {folder}/write-status /srv/status"));
     at.run(r#"grep -q '"daemon":"running"' /srv/status/status.json"#);
-    at.run(&format!("cmp {folder}/picored.js /srv/status/picored.js"));
+    at.run(&format!("cmp {folder}/picored.js /srv/status/picored.js && rm -r /srv/status"));
 }
 
 /// Checks for the notices of direct and indirect dependencies, and that crates which are not linked have none.

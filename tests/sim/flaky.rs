@@ -36,7 +36,7 @@ fn a_server_that_fails_30_percent_is_out_for_good_in_a_median_of_2_minutes_and_r
 #[test]
 fn a_server_that_fails_10_percent_is_told_within_15_minutes_nine_times_in_ten() {
     let mut told = 0;
-    for seed in sample(60) {
+    for seed in sample(100) {
         let mut world = cluster(seed, 2);
         world.node_mut("n2").failure_share = 0.1;
         let has_alarm =
@@ -44,8 +44,8 @@ fn a_server_that_fails_10_percent_is_told_within_15_minutes_nine_times_in_ten() 
         told += usize::from(world.run_until(mins(15), has_alarm).is_some());
     }
 
-    say(&format!("10 % fail: {told} of 60 told within 15 min"));
-    assert!(told >= 54);
+    say(&format!("10 % fail: {told} of 100 told within 15 min"));
+    assert!(told >= 90);
 }
 
 #[test]
@@ -73,9 +73,26 @@ fn a_flaky_server_returns_while_no_other_is_left() {
 
         world.crash("n1", Down::Machine);
         world.expect_within(secs(70), "n2 takes over", |world| world.records("web") == ["n2"]);
+        assert!(world.outside.mails.iter().all(|mail| !mail.told.summary.starts_with("SITE DOWN")));
         world.start("n1");
         world.expect_within(mins(17), "n2 leaves again", |world| world.records("web") == ["n1"]);
     });
+}
+
+#[test]
+fn a_flaky_server_stays_out_after_a_restart_of_picored_and_returns_after_a_reboot() {
+    for (how, published) in [(Down::Process, 2), (Down::Machine, 3)] {
+        let mut world = cluster(first_seed(), 3);
+        world.node_mut("n2").failure_share = 0.3;
+        world.run_for(mins(10));
+
+        world.node_mut("n2").failure_share = 0.0;
+        world.crash("n2", how);
+        world.start("n2");
+        world.run_for(mins(2));
+        assert_eq!(world.records("web").len(), published);
+        world.expect_within(mins(4), "it returns", |world| world.records("web").len() == 3);
+    }
 }
 
 #[test]

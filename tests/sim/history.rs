@@ -70,7 +70,7 @@ impl World {
     }
 
     /// The node and the state of each line that `picored uptime` lists on the first node.
-    fn incidents(&mut self) -> Vec<String> {
+    pub fn incidents(&mut self) -> Vec<String> {
         let (history, now) = self.history(0);
         Report::new(&history, now).incidents.iter().map(|it| format!("{}:{}", it.node, it.state)).collect()
     }

@@ -175,3 +175,38 @@ fn two_of_three_that_are_broken_both_go_even_after_an_outage_of_the_third() {
         world.expect_within(secs(40), "both go", |world| world.records("web") == ["n1"]);
     });
 }
+
+#[test]
+fn restarts_of_picored_do_not_end_an_overload() {
+    for_seeds(4, |seed| {
+        let (mut world, mut traffic) = in_a_rush(seed, secs(8));
+        world.always("all are published", |world| world.outside.records("web").len() == 3);
+        world.outside.mails.clear();
+
+        for node in world.names() {
+            world.crash(&node, Down::Process);
+            world.start(&node);
+            traffic.run(&mut world, 1.3, secs(10));
+        }
+        traffic.run(&mut world, 1.3, mins(5));
+        assert!(world.outside.mails.is_empty(), "{}", crate::mailbox::list(&world.outside.mails));
+    });
+}
+
+#[test]
+fn the_history_lists_a_dead_server_and_a_dead_site_within_a_rush() {
+    let (mut world, mut traffic) = in_a_rush(first_seed(), secs(8));
+    for nodes in [&["n2"][..], &["n1", "n2", "n3"]] {
+        for health in [Health::Down, Health::Up] {
+            for node in nodes {
+                world.set_health(node, "web", health);
+            }
+            traffic.run(&mut world, 1.3, mins(3));
+        }
+    }
+
+    let incidents = world.incidents();
+    for wanted in [":overloaded", "n2:down", ":down"] {
+        assert!(incidents.contains(&wanted.into()), "{incidents:?}");
+    }
+}

@@ -84,6 +84,21 @@ fn a_site_that_fails_again_before_its_recovery_is_sent_gets_no_second_alarm() {
 }
 
 #[test]
+fn a_second_outage_soon_after_the_first_is_no_overload() {
+    for_seeds(4, |seed| {
+        let mut world = cluster(seed, 3, grouped);
+        for (health, time) in [(Health::Wrong, 50), (Health::Up, 100), (Health::Wrong, 25), (Health::Up, 120)]
+        {
+            set_everywhere(&mut world, "web", health);
+            world.run_for(secs(time));
+        }
+        // The doubled hold lets some servers return later than the site.
+        world.outside.mails.retain(|mail| !mail.told.summary.starts_with("web: "));
+        assert_subjects_begin_with(&world, &["SITE DOWN: ", "site recovered: "].repeat(2));
+    });
+}
+
+#[test]
 fn no_message_reads_like_a_failover_after_the_last_good_server_has_died() {
     for_seeds(6, |seed| {
         let mut world = cluster(seed, 2 + seed as usize % 2, grouped);

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::agent::logging::event_text;
 use crate::agent::operator::overrides;
 use crate::agent::{Action, Agent, ClientId, OwnApp, VERSION};
-use crate::check::AppState;
+use crate::check::{AppState, Strain};
 use crate::collections::long_buffer;
 use crate::control::{Done, reply_line};
 use crate::encoding::json::{self, objects};
@@ -55,6 +55,9 @@ objects! {
         /// The number of the last failure of each app that has backups.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub last_failures: Vec<(Rc<str>, u64)>,
+        /// The strain of each local app that has one.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub strains: Vec<(Box<str>, Box<str>)>,
     }
 }
 
@@ -79,6 +82,8 @@ struct Saving<'a> {
     out_since: Vec<(Rc<str>, u64)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     last_failures: Vec<(Rc<str>, u64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    strains: Vec<(&'a str, &'static str)>,
 }
 
 impl Saved {
@@ -130,6 +135,7 @@ impl Saved {
             self.delivery.drop_own();
             self.started_apps = None;
             self.last_failures.clear();
+            self.strains.clear();
             (self.safety, self.overrides, self.check_results, self.acts_since) = Default::default();
         }
     }
@@ -142,6 +148,8 @@ pub(crate) struct Store {
     exists: bool,
     /// [`Saved::boot`]
     boot: Box<str>,
+    /// [`Saved::strains`], until it is known whether the machine has rebooted.
+    strains: Vec<(Box<str>, Box<str>)>,
     /// The state may have changed since the last write.
     changed: bool,
     /// The earliest time for a write that is not urgent.
@@ -192,6 +200,7 @@ impl Agent {
             let found = saved.last_failures.iter().find(|(app, _)| **app == *own.name());
             own.last_failure.0 = found.and_then(|&(_, number)| number.try_into().ok());
         }
+        self.store.strains = saved.strains;
         self.membership.restore(now, date, saved.membership);
         (self.store.boot, self.rules.acts_since) = (saved.boot, saved.acts_since.map(|unix| date.past(unix)));
         self.operator.out_since =
@@ -212,14 +221,27 @@ impl Agent {
     pub fn handle_boot(&mut self, now: Instant, boot: &str) {
         self.begin(now);
         let before = core::mem::replace(&mut self.store.boot, boot.into());
+        let strains = core::mem::take(&mut self.store.strains);
         if !before.is_empty() && *before != *boot {
             self.apps.iter_mut().for_each(|own| own.app.begin_grace(now));
             self.note_absence();
             self.history.has_rebooted = true;
             self.delivery.handle_reboot(self.membership.members().len() == 1);
+        } else {
+            self.resume_strains(now, &strains);
         }
         self.dirty = true;
         self.finish(now);
+    }
+
+    /// A reboot may repair an app, but a restart of picored does not.
+    fn resume_strains(&mut self, now: Instant, strains: &[(Box<str>, Box<str>)]) {
+        for own in &mut self.apps {
+            let saved = strains.iter().find(|(app, _)| **app == *own.name());
+            if let Some(strain) = saved.and_then(|(_, strain)| Strain::parse(strain)) {
+                own.app.resume(now, strain);
+            }
+        }
     }
 
     fn state_text(&self, now: Instant) -> String {
@@ -240,6 +262,11 @@ impl Agent {
             boot: &self.store.boot,
             out_since: self.operator.out_since.iter().map(dated).collect(),
             last_failures: self.apps.iter().filter_map(numbered).collect(),
+            strains: self
+                .apps
+                .iter()
+                .filter_map(|own| Some((own.name(), own.app.strain()?.as_str())))
+                .collect(),
             started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };

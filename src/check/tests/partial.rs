@@ -115,6 +115,14 @@ fn the_failed_time_has_the_share_of_the_failures() {
 }
 
 #[test]
+fn answers_within_twice_the_timeout_are_no_failed_time() {
+    let mut server = Server::new(1, |_| ());
+    server.delay = secs(7);
+    server.run_for(secs(300));
+    assert_eq!(server.app.failed_time(), Duration::ZERO);
+}
+
+#[test]
 fn one_failure_speeds_up_the_checks_for_a_minute() {
     let mut server = Server::new(1, |_| ());
     server.failure_share = 1.0;
@@ -186,4 +194,25 @@ fn an_overload_keeps_a_slow_app_until_it_hangs_unless_that_is_off() {
         server.delay = DAY;
         assert!(server.time_until(secs(70), is_down).is_some());
     }
+}
+
+#[test]
+fn other_checks_do_not_end_an_overload() {
+    let mut server = Server::new(1, |_| ());
+    server.app.handle_demand(server.now, OVERLOAD);
+    server.delay = secs(7);
+    server.run_for(secs(100));
+
+    server.app.reconfigure(config(vec![tcp(443)]), &mut server.rng, server.now);
+    assert_eq!((server.app.state(), server.app.strain()), (AppState::Up, Some(Strain::Kept)));
+}
+
+#[test]
+fn the_summary_of_a_flaky_app_shows_that_a_repair_has_worked() {
+    let mut server = Server::new(1, |_| ());
+    server.failure_share = 0.3;
+    server.run_for(secs(600));
+    server.failure_share = 0.0;
+    server.run_for(secs(90));
+    assert!(is_down(&server.app) && server.app.summary(server.now).starts_with("no failure for 1m"));
 }

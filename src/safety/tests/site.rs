@@ -31,6 +31,7 @@ fn the_state_follows_from_the_servers_in_service() {
         ("kept up dead", SiteState::Overloaded),
         ("down dead maint", SiteState::Down),
         ("down unknown", SiteState::Unknown),
+        ("down flaky", SiteState::Unknown),
         ("maint maint", SiteState::Maintenance),
     ] {
         assert_eq!(judge(servers).0, state, "{servers}");

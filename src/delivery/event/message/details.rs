@@ -11,7 +11,7 @@ use crate::delivery::inputs::world::AppDecision;
 use crate::text::{alike, rfc3339, visible};
 
 const OVERLOAD_ADVICE: &str =
-    "The servers have too many visitors or share a fault, so picored keeps all that still answer.";
+    "Too few servers are well, from load or a fault, so picored keeps all that still answer.";
 
 impl Message<'_> {
     pub(super) fn details(&self, shown: &[&Item]) -> Vec<String> {

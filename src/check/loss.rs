@@ -1,0 +1,50 @@
+//! Estimates from one check for how long its app has failed visitors at an open port.
+//!
+//! Each run stands for the time between the previous start and its own. That does not depend on its result, so the pace
+//! of the runs causes no bias.
+
+use core::time::Duration;
+
+use crate::time::Instant;
+
+#[derive(Debug, Default)]
+pub struct LossMeter {
+    last_started: Option<Instant>,
+    /// The time of a last run that was [`Visit::CutShort`].
+    undecided: Duration,
+    failed: Duration,
+}
+
+/// What a visitor would have got in place of a run. Visitors wait for twice the check's timeout.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Visit {
+    /// Or the run does not count.
+    Served,
+    ServedLate,
+    /// The run has timed out while a visitor would still wait. It has failed, unless the next one is served late.
+    CutShort,
+    Failed,
+}
+
+impl LossMeter {
+    /// `weight_max` keeps a stall of picored from counting.
+    pub fn add(&mut self, started: Instant, visit: Visit, weight_max: Duration) {
+        let before = self.last_started.replace(started).unwrap_or(started);
+        let weight = started.since(before).min(weight_max);
+
+        let undecided = core::mem::take(&mut self.undecided);
+        if visit != Visit::ServedLate {
+            self.failed += undecided;
+        }
+        match visit {
+            Visit::Served | Visit::ServedLate => {}
+            Visit::CutShort => self.undecided = weight,
+            Visit::Failed => self.failed += weight,
+        }
+    }
+
+    /// The failed time since the last call.
+    pub fn take(&mut self) -> Duration {
+        core::mem::take(&mut self.failed)
+    }
+}
