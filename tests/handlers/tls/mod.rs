@@ -159,7 +159,7 @@ fn a_port_that_is_closed_stalls_or_speaks_no_tls_is_named() {
     let url = format!("https://www.example.com:{port}/");
     let check = || reply(&json!({ "https": url, "any_certificate": true, "timeout": "2s" }));
     // This comes first: a closed listener lives on in a child that another test is forking.
-    assert_eq!(check(), format!("fail connection refused at localhost:{port}"));
+    assert_eq!(check(), format!("fail connection refused at localhost:{port}\nclosed 1"));
     let listener = TcpListener::bind(("::1", port)).expect("a free port");
     // The kernel accepts the connection, and nobody reads from it.
     assert_eq!(check(), "fail no TLS handshake within 2s");
