@@ -91,7 +91,6 @@ impl Agent {
         self.note_servers_out(now);
         self.number_failures();
         self.report_reachability(now);
-        self.report_packet_loss();
         self.log_sites(now);
         let mut wanted = self.watch_suspects(now);
         wanted.append(&mut self.observe(now));

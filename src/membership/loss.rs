@@ -22,18 +22,46 @@ const DETOURS_MIN: u32 = 4;
 const CALM_ROUNDS: u32 = 100;
 /// Each lost ping takes back this many of them. So the alarm lasts while more than about 3 % of packets are lost.
 const ROUNDS_PER_LOSS: u32 = 20;
+/// The value of `t.loss` if the node has found the loss on several links.
+const MOST_LINKS: &str = "*";
 
-/// The packet loss at this server.
+/// The packet loss at a server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum PacketLoss {
-    /// The process has not run for long enough.
     #[default]
-    Unknown,
     Low,
     /// With `only_peer` there was just one link to judge, so that member may be at fault instead.
-    Heavy {
-        only_peer: Option<Rc<str>>,
-    },
+    Heavy { only_peer: Option<Rc<str>> },
+}
+
+impl PacketLoss {
+    pub fn announced_by(member: &Member) -> Self {
+        Self::from_tag(member.tags().get(Name::PacketLoss))
+    }
+
+    pub fn from_tag(value: Option<&str>) -> Self {
+        match value {
+            None => Self::Low,
+            Some(MOST_LINKS) => Self::Heavy { only_peer: None },
+            Some(peer) => Self::Heavy { only_peer: Some(peer.into()) },
+        }
+    }
+
+    /// The value of `t.loss`. The state file has it too.
+    pub fn tag(&self) -> Option<&str> {
+        match self {
+            Self::Low => None,
+            Self::Heavy { only_peer } => Some(only_peer.as_deref().unwrap_or(MOST_LINKS)),
+        }
+    }
+
+    /// What a heavy loss was found by.
+    pub fn evidence(only_peer: Option<&str>) -> String {
+        match only_peer {
+            Some(peer) => format!("on the link to {peer}; either of the two may be at fault"),
+            None => "over 25 % of its pings to the other servers were lost".into(),
+        }
+    }
 }
 
 #[derive(Default)]
@@ -51,6 +79,11 @@ impl LossDetector {
 impl Membership {
     pub fn packet_loss(&self) -> &PacketLoss {
         &self.loss.verdict
+    }
+
+    /// Goes on with the verdict from before a restart.
+    pub fn resume_packet_loss(&mut self, verdict: PacketLoss) {
+        self.loss.verdict = verdict;
     }
 
     /// Records how a probe of `node` ended, and reports a lasting change once.
@@ -80,13 +113,11 @@ impl Membership {
             return;
         }
 
-        if self.loss.is_heavy() {
-            // In a large cluster, the links would remember the losses for longer than the alarm lasts.
-            for member in self.table.members_mut() {
-                member.link.forget_losses();
-            }
-            self.events.push_back(Event::PacketLossOver);
+        // In a large cluster, the links would remember the losses for longer than the alarm lasts.
+        for member in self.table.members_mut() {
+            member.link.forget_losses();
         }
+        self.events.push_back(Event::PacketLossOver);
         self.loss.verdict = PacketLoss::Low;
     }
 

@@ -90,6 +90,8 @@ pub struct Net {
     pub firewalls: BTreeSet<(usize, usize)>,
     /// All UDP is lost, but TCP works.
     pub drops_datagrams: bool,
+    /// A node, and the share of its datagrams that is lost in each direction.
+    pub lossy_node: Option<(usize, f64)>,
     /// This node's gossip gets through only by UDP.
     pub without_streams: Option<usize>,
     pub streams: BTreeMap<u64, Stream>,
@@ -109,6 +111,7 @@ impl Net {
             blocked: BTreeSet::new(),
             firewalls: BTreeSet::new(),
             drops_datagrams: false,
+            lossy_node: None,
             without_streams: None,
             streams: BTreeMap::new(),
             streams_made: 0,
@@ -156,8 +159,11 @@ impl Net {
     pub fn datagram(&mut self, now: Instant, from: usize, to: usize, len: usize) -> [Option<Instant>; 2] {
         self.datagrams += 1;
         self.bytes += len as u64;
-        if self.drops_datagrams || len > DATAGRAM_MAX || self.is_shut(from, to) || self.chance(self.link.loss)
-        {
+        let loss = match self.lossy_node {
+            Some((node, loss)) if node == from || node == to => loss,
+            _ => self.link.loss,
+        };
+        if self.drops_datagrams || len > DATAGRAM_MAX || self.is_shut(from, to) || self.chance(loss) {
             return [None; 2];
         }
         let second = self.chance(self.link.duplicates).then(|| now + self.delay(true));

@@ -102,6 +102,26 @@ fn a_server_that_is_held_out_says_so_itself() {
 }
 
 #[test]
+fn packet_loss_is_mailed_by_a_server_with_a_clean_link() {
+    for_seeds(4, |seed| {
+        // One of the three is the runner.
+        for lossy in ["n1", "n2", "n3"] {
+            let mut world = World::new(seed).nodes(3).app("web");
+            world.settings.handlers.push(mailbox::handler(&world, 1));
+            let mut world = at_rest(world);
+            let sender = |world: &World| {
+                let mut mails = world.outside.mails.iter();
+                Some(mails.find(|mail| mail.told.subjects.contains("packet-loss"))?.by.clone())
+            };
+
+            world.net.lossy_node = Some((world.index(lossy), 0.25));
+            world.expect_within(mins(20), "a mail", |world| sender(world).is_some());
+            assert_ne!(sender(&world).as_deref(), Some(lossy));
+        }
+    });
+}
+
+#[test]
 fn a_pair_mails_its_packet_loss_without_blame_and_ends_the_alarm_despite_a_restart() {
     for_seeds(4, |seed| {
         let mut world = World::new(seed).nodes(2).app("web");

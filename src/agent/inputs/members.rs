@@ -6,7 +6,7 @@ use crate::agent::logging::event_text;
 use crate::agent::logging::throttle::Kind;
 use crate::check::AppState;
 use crate::delivery::{EventKind, MemberEvent, Occurrence};
-use crate::membership::{self, Member, PacketLoss};
+use crate::membership::{self, Member};
 use crate::tags::Name;
 use crate::time::Instant;
 use crate::view;
@@ -100,18 +100,6 @@ impl Agent {
                 self.handle_ping_result(id, result);
             }
             _ => {}
-        }
-    }
-
-    /// Tells the event handlers about this server's packet loss. An alarm from before a restart stays while it is unknown.
-    pub(crate) fn report_packet_loss(&mut self) {
-        match self.membership.packet_loss() {
-            PacketLoss::Unknown => {}
-            PacketLoss::Low => self.delivery.handle_own_state(EventKind::PacketLossOver, None, ""),
-            PacketLoss::Heavy { only_peer } => {
-                let why = event_text::loss_evidence(only_peer.as_deref());
-                self.delivery.handle_own_state(EventKind::PacketLoss, None, &why);
-            }
         }
     }
 

@@ -13,7 +13,7 @@ use crate::check::AppState;
 use crate::control::{Block, Level, Reloaded};
 use crate::delivery::{EventKind, Occurrence};
 use crate::limits::{MEMBERS_MAX, REASON_MAX};
-use crate::membership::{self, KeyChange};
+use crate::membership::{self, KeyChange, PacketLoss};
 use crate::safety::{Address, Reason};
 use crate::text::duration;
 use crate::time::Instant;
@@ -115,15 +115,8 @@ fn udp_blocked(now: Instant, node: &str, addr: SocketAddr) -> Event {
 }
 
 pub fn packet_loss(node: &str, only_peer: Option<&str>) -> String {
-    let evidence = loss_evidence(only_peer);
+    let evidence = PacketLoss::evidence(only_peer);
     format!("{node} has heavy packet loss ({evidence}); test with `mtr`, and tell the hosting provider")
-}
-
-pub fn loss_evidence(only_peer: Option<&str>) -> String {
-    match only_peer {
-        Some(peer) => format!("on the link to {peer}; either of the two may be at fault"),
-        None => "over 25 % of its pings to the other servers were lost".into(),
-    }
 }
 
 fn key_changed(now: Instant, change: &KeyChange, fingerprint: &str, from: &str) -> Event {

@@ -1,17 +1,15 @@
-//! Tags that only explain. They tell the other nodes' `status` and `why` what those cannot see for themselves.
+//! Tags that only explain. They tell the other nodes' `status`, `why` and alerts what those cannot see for themselves.
 
 use std::rc::Rc;
 
 use crate::agent::Agent;
 use crate::encoding::names::{Named, names};
-use crate::membership::{Member, Membership, PacketLoss};
+use crate::membership::Membership;
 use crate::safety::Reason;
 use crate::tags::{Entry, Name};
 
 /// After a partition, half of a large cluster may be held at once.
 const HOLDS_MAX: usize = 4;
-/// The value of `t.loss` if the node has found the loss on several links.
-const MOST_LINKS: &str = "*";
 
 names! {
     /// The value of `w.o.NODE`.
@@ -24,9 +22,7 @@ names! {
 impl Agent {
     pub(crate) fn status_hints(&self) -> Vec<Entry> {
         let mut hints = self.hold_hints();
-        if let PacketLoss::Heavy { only_peer } = self.membership.packet_loss() {
-            hints.push(Name::PacketLoss.with(only_peer.as_deref().unwrap_or(MOST_LINKS)));
-        }
+        hints.extend(self.membership.packet_loss().tag().map(|value| Name::PacketLoss.with(value)));
         hints
     }
 
@@ -65,12 +61,4 @@ pub fn announced_hold(membership: &Membership, node: &Rc<str>) -> Option<Reason>
         Hold::JustBack => Reason::JustBack { node: node.clone() },
         Hold::Flaps => Reason::Flaps { node: node.clone() },
     })
-}
-
-pub fn announced_loss(member: &Member) -> PacketLoss {
-    match member.tags().get(Name::PacketLoss) {
-        None => PacketLoss::Unknown,
-        Some(MOST_LINKS) => PacketLoss::Heavy { only_peer: None },
-        Some(peer) => PacketLoss::Heavy { only_peer: Some(peer.into()) },
-    }
 }

@@ -16,6 +16,7 @@ use crate::collections::long_buffer;
 use crate::control::{Done, reply_line};
 use crate::encoding::json::{self, objects};
 use crate::limits::APPS_MAX;
+use crate::membership::PacketLoss;
 use crate::time::Instant;
 use crate::{delivery, membership, safety};
 
@@ -58,6 +59,9 @@ objects! {
         /// The strain of each local app that has one.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub strains: Vec<(Box<str>, Box<str>)>,
+        /// The tag `t.loss`, so that a restart does not end its alarm.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub packet_loss: Option<Box<str>>,
     }
 }
 
@@ -84,6 +88,8 @@ struct Saving<'a> {
     last_failures: Vec<(Rc<str>, u64)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     strains: Vec<(&'a str, &'static str)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    packet_loss: Option<&'a str>,
 }
 
 impl Saved {
@@ -136,6 +142,7 @@ impl Saved {
             self.started_apps = None;
             self.last_failures.clear();
             self.strains.clear();
+            self.packet_loss = None;
             (self.safety, self.overrides, self.check_results, self.acts_since) = Default::default();
         }
     }
@@ -202,6 +209,7 @@ impl Agent {
         }
         self.store.strains = saved.strains;
         self.membership.restore(now, date, saved.membership);
+        self.membership.resume_packet_loss(PacketLoss::from_tag(saved.packet_loss.as_deref()));
         (self.store.boot, self.rules.acts_since) = (saved.boot, saved.acts_since.map(|unix| date.past(unix)));
         self.operator.out_since =
             saved.out_since.into_iter().map(|(node, unix)| (node, date.past(unix))).collect();
@@ -267,6 +275,7 @@ impl Agent {
                 .iter()
                 .filter_map(|own| Some((own.name(), own.app.strain()?.as_str())))
                 .collect(),
+            packet_loss: self.membership.packet_loss().tag(),
             started_apps: is_restarting.then(|| started.map(|own| own.app.config().name.clone()).collect()),
             acts_since: acts_since.map(|at| date.unix(at).as_secs()),
         };

@@ -41,6 +41,7 @@ use super::runs::run::Run;
 use super::runs::run_state::RunState;
 use super::saved::SavedQueue;
 use crate::limits::{HANDLER_QUEUE_MAX, SENT_ALERTS_MAX};
+use crate::tags::Name;
 use crate::time::Instant;
 use backlog::{Backlog, Due};
 use batch::Batch;
@@ -64,6 +65,8 @@ pub struct EventQueue {
     highest_run_number: u32,
     runner_since: Option<Instant>,
     idle_runner: Option<IdleRunner>,
+    /// Messages from here would be slow or lost, so other nodes go first.
+    has_packet_loss: bool,
     /// The backlog is the queue of version 0.1 or 0.2, which keeps events that the runner never saw.
     has_old_queue: bool,
     /// Since when events have been ready. `group` counts from here.
@@ -140,6 +143,8 @@ impl EventQueue {
     fn update_availability(&mut self, turn: &mut Turn<'_>, handler: &HandlerContext<'_>) {
         let is_awaited = self.in_flight.as_ref().is_some_and(InFlight::concerns_peers);
         self.state.update_availability(turn, is_awaited && !handler.run_is_stuck, handler.hands_over);
+        self.has_packet_loss =
+            turn.world.member(turn.world.node).is_some_and(|me| me.tags().has(Name::PacketLoss));
     }
 
     /// Works through the backlog until a batch needs a run or has to wait.
@@ -215,7 +220,10 @@ impl EventQueue {
     }
 
     pub fn tag(&self) -> Tag {
-        self.replica.tag(self.state.availability)
+        self.replica.tag(match self.state.availability {
+            Availability::Idle if self.has_packet_loss => Availability::Paused,
+            availability => availability,
+        })
     }
 
     pub fn status<'a>(&'a self, config: &'a Config, world: &World<'_>) -> HandlerStatus<'a> {

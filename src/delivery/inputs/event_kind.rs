@@ -33,7 +33,7 @@ names! {
         /// An app's certificate should have been renewed by now, or no server has it any more.
         CertificateExpiring = "certificate-expiring",
         CertificateRenewed = "certificate-renewed",
-        /// This node's link loses many packets, or no longer does.
+        /// A node's link loses many packets, or no longer does.
         PacketLoss = "packet-loss",
         PacketLossOver = "packet-loss-over",
         /// No server serves an app. The three events about a site name no node.
@@ -88,8 +88,8 @@ impl EventKind {
             Self::NoQuorum | Self::HandlerFailing | Self::WitnessFailing => (OwnNode, Down, Alarm(self)),
             Self::AppUnreachable => (OwnApp, Down, Alarm(self)),
             Self::AppReachable => (OwnApp, Up, Recovery(Self::AppUnreachable)),
-            Self::PacketLoss => (OwnNode, Up, Alarm(self)),
-            Self::PacketLossOver => (OwnNode, Up, Recovery(Self::PacketLoss)),
+            Self::PacketLoss => (AnyNode, Up, Alarm(self)),
+            Self::PacketLossOver => (AnyNode, Up, Recovery(Self::PacketLoss)),
             Self::SiteDown => (Site, Down, Alarm(self)),
             Self::SiteOverloaded => (Site, Up, Alarm(Self::SiteDown)),
             Self::SiteRecovered => (Site, Up, Recovery(Self::SiteDown)),

@@ -23,7 +23,7 @@ names! {
     pub enum Availability {
         Idle = "i",
         Running = "r",
-        /// It failed several times in a row, so other nodes go first.
+        /// It failed several times in a row, or has packet loss, so other nodes go first.
         Paused = "f",
         #[default]
         Unable = "n",

@@ -7,7 +7,7 @@ use core::ops::Deref;
 use super::problem::Mismatch;
 use crate::agent::Agent;
 use crate::agent::logging::throttle::{Kind, LogThrottle};
-use crate::agent::outputs::hints::{announced_hold, announced_loss};
+use crate::agent::outputs::hints::announced_hold;
 use crate::collections::sorted_set;
 use crate::delivery::{AppDecision, HandlerStatus, Phase};
 use crate::membership::{JoinEntry, Member, Membership, PacketLoss, State};
@@ -77,9 +77,9 @@ impl<'a> View<'a> {
         if member.name == self.identity.node {
             self.membership.packet_loss().clone()
         } else if member.state.is_running() {
-            announced_loss(member)
+            PacketLoss::announced_by(member)
         } else {
-            PacketLoss::Unknown
+            PacketLoss::Low
         }
     }
 

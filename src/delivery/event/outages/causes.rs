@@ -6,7 +6,7 @@ use crate::check::cause::Cause;
 use crate::delivery::event::publication::Publication;
 use crate::delivery::inputs::world::World;
 use crate::limits::REASON_MAX;
-use crate::membership::Member;
+use crate::membership::{Member, PacketLoss};
 use crate::tags::{Name, to_text};
 use crate::text::{alike, rfc3339, shortened};
 use crate::view;
@@ -22,6 +22,13 @@ pub struct Causes {
 impl Causes {
     pub(super) fn plain(text: &str) -> Self {
         Self { key: String::new(), texts: vec![text.into()] }
+    }
+
+    pub(super) fn of_packet_loss(member: &Member) -> Self {
+        match PacketLoss::announced_by(member) {
+            PacketLoss::Heavy { only_peer } => Self::plain(&PacketLoss::evidence(only_peer.as_deref())),
+            PacketLoss::Low => Self::default(),
+        }
     }
 
     pub(super) fn of_app(world: &World<'_>, member: &Member, app: &str) -> Self {

@@ -79,6 +79,7 @@ impl Outages {
     fn review_member(&mut self, review: &mut Review<'_, '_>, member: &Member) {
         self.review_subject(review, member, EventKind::NodeFailed, None);
         self.review_subject(review, member, EventKind::RetestFailing, None);
+        self.review_subject(review, member, EventKind::PacketLoss, None);
         for (app, _) in member.tags().each(Name::App) {
             self.review_subject(review, member, EventKind::AppDown, Some(app));
         }
@@ -134,6 +135,7 @@ impl Outages {
             (EventKind::NodeFailed, _) => Causes::plain(why_failed(world.apps, &member.name)),
             (EventKind::AppDown, Some(app)) => Causes::of_app(world, member, app),
             (EventKind::RetestFailing, _) => Causes::of_dry_runs(world, member),
+            (EventKind::PacketLoss, _) => Causes::of_packet_loss(member),
             (EventKind::CertificateExpiring, Some(app)) => Causes::of_certificate(member, app),
             _ => match self.local_state(kind, app) {
                 Some(state) => Causes::of_local_state(*publication, &state.why, &state.key),

@@ -58,6 +58,8 @@ impl Outages {
             EventKind::AppDown => state_of_app(member, app?),
             EventKind::CertificateExpiring => self.state_of_certificate(world, member, app?),
             EventKind::RetestFailing => Some(state_of_dry_runs(member)),
+            EventKind::PacketLoss if member.tags().has(Name::PacketLoss) => Some(EventKind::PacketLoss),
+            EventKind::PacketLoss => Some(EventKind::PacketLossOver),
             _ if *member.name == *world.node => Some(self.local_state(topic, app)?.kind),
             _ => None,
         }
