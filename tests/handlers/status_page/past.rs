@@ -165,7 +165,8 @@ fn each_state_of_a_site_has_its_headline_its_cell_and_one_line() {
     let suspected = Observation { state: State::Up, ..flaky };
     let cases = [
         ([dead, DOWN, DOWN], "<b>shop is down", "uo", "<b>shop was down"),
-        ([overloaded, flaky, DOWN], "<b>shop is overloaded", "up", "<b>shop was overloaded"),
+        ([overloaded, flaky, flaky], "<b>shop is overloaded", "up", "<b>shop was overloaded"),
+        ([overloaded, flaky, DOWN], "<b>shop is overloaded", "up", "n1 was down|<b>shop was overloaded"),
         ([UP, UP, flaky], "<b>shop is partly down", "up", "n1 failed some requests"),
         ([UP, UP, REMOVED], "Running on fewer servers", "uu", "n1 was down"),
         ([UP, UP, suspected], "All is well", "up", ""),
@@ -179,7 +180,7 @@ fn each_state_of_a_site_has_its_headline_its_cell_and_one_line() {
 
         assert_eq!(site.open(), headline);
         assert!(site.cells("summary .bar").ends_with(last_cells), "{headline}");
-        assert_eq!(site.browser.text("#outages time + span").trim_end_matches(" for 1 h 5 min so far"), line);
+        assert_eq!(site.browser.text("#outages time + span").replace(" for 1 h 5 min so far", ""), line);
     }
 
     let mut history = History::default();
