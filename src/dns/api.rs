@@ -10,11 +10,12 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::account::Account;
+use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
 use crate::http::{Client, Fault, Method, REPLY_MAX, Reply, Request};
 use crate::parallel::lock;
-use crate::providers::Profile;
-use crate::settings::{Environment, Settings};
+use crate::profile::Profile;
+use crate::settings::Settings;
 
 /// After HTTP 429 that names no time.
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(3);
@@ -61,6 +62,19 @@ impl<'a> Api<'a> {
     pub fn send(&self, method: Method, path: &str, body: &impl Serialize) -> Result<Answer> {
         let body = serde_json::to_string(body).expect("strings and numbers");
         self.request(method, path, Some(&body))
+    }
+
+    /// Tests the token by deleting something that does not exist, which needs the same permission as any write.
+    pub fn test_by_deleting(&self, path: &str) -> Result<String> {
+        let Profile { token_setting, title, .. } = self.profile;
+
+        match self.ask(Method::Delete, path) {
+            Err(error) if error.kind != Kind::Refused || error.status.is_none() => Err(error),
+            Err(error) if !error.is_not_found() => {
+                Ok(format!("could not determine whether {token_setting} may write: {}", error.message))
+            }
+            _ => Ok(format!("{token_setting} may write: {title} let it delete a record that does not exist")),
+        }
     }
 
     pub fn time_left(&self) -> Duration {

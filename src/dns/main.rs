@@ -3,11 +3,13 @@
 
 mod account;
 mod api;
+mod environment;
 mod error;
 mod http;
 mod name_servers;
 mod parallel;
 mod plan;
+mod profile;
 mod providers;
 mod records;
 mod report;
@@ -22,15 +24,15 @@ use std::process::ExitCode;
 use picored::driver::disk::files::DNS_PROGRAM;
 use picored::driver::os::exit;
 
+use environment::Environment;
 use report::Report;
-use settings::Environment;
 
 fn main() -> ExitCode {
     let word = std::env::args_os().nth(1).unwrap_or_default();
-    if let Some(profile) = providers::ALL.into_iter().find(|profile| word == profile.name) {
+    if let Some((profile, connect)) = providers::ALL.into_iter().find(|(profile, _)| word == profile.name) {
         let environment = Environment::of_process();
         let report = Report::new(profile, &environment);
-        return report.finish(run::run(profile, &environment, &report)).into();
+        return report.finish(run::run(profile, connect, &environment, &report)).into();
     }
 
     let (text, code) = if word == "--version" {
@@ -43,7 +45,7 @@ fn main() -> ExitCode {
 }
 
 fn usage() -> String {
-    let names = providers::ALL.map(|profile| profile.name).join("|");
+    let names = providers::ALL.map(|(profile, _)| profile.name).join("|");
     format!(
         "Usage: {DNS_PROGRAM} {names}\n\
          The handlers of these names in /etc/picored/handlers run this program. Each lists its settings at its top."

@@ -9,7 +9,7 @@ use picored::tools::dns::{Client, Kinds};
 
 use crate::account;
 use crate::plan::{Plan, Step, Wanted, plan};
-use crate::providers::Profile;
+use crate::profile::Profile;
 use crate::records::{Family, Record, normal};
 use crate::report::Report;
 use crate::settings::Settings;

@@ -8,11 +8,11 @@ use std::sync::Mutex;
 use picored::delivery::RETRY_AFTER;
 use picored::text::cut;
 
+use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
 use crate::parallel::lock;
-use crate::providers::Profile;
+use crate::profile::Profile;
 use crate::records::{Record, normal, words};
-use crate::settings::Environment;
 
 /// A longer line of changes says each change once, for all names that have it.
 const CHANGES_MAX: usize = 1_000;

@@ -6,13 +6,15 @@ use picored::tools::dns::limits::{Cost, count_domains};
 
 use crate::account::{Account, Occasion, Priority};
 use crate::api::Api;
+use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
 use crate::name_servers::Survey;
 use crate::parallel;
-use crate::providers::Profile;
+use crate::profile::Profile;
+use crate::providers::Connect;
 use crate::records::Zone;
 use crate::report::{self, Outcome, Report};
-use crate::settings::{self, Environment, Settings};
+use crate::settings::{self, Settings};
 use crate::update::{Task, update};
 use crate::zones::{self, Finder};
 
@@ -35,11 +37,16 @@ struct Group {
     names: Vec<String>,
 }
 
-pub fn run(profile: &'static Profile, environment: &Environment, report: &Report) -> Result<Outcome> {
+pub fn run(
+    profile: &'static Profile,
+    connect: Connect,
+    environment: &Environment,
+    report: &Report,
+) -> Result<Outcome> {
     let settings = &Settings::read(profile, environment)?;
     let account = &Account::open(profile, settings, environment);
     let api = &Api::new(profile, settings, environment, account);
-    let provider = &*(profile.connect)(api, settings, environment)?;
+    let provider = &*connect(api, settings, environment)?;
     let mut wanted = settings::wanted(profile, environment, &settings.names)?;
     let excess = provider.cut_to_fit(&mut wanted);
 

@@ -3,13 +3,13 @@
 use core::net::IpAddr;
 use core::ops::RangeInclusive;
 use core::time::Duration;
-use std::collections::BTreeMap;
 
 use picored::text::shortened;
 
+use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
 use crate::plan::{Ttl, Wanted};
-use crate::providers::{ExistingTtl, Profile};
+use crate::profile::{ExistingTtl, Profile};
 use crate::records::{Family, is_inside, normal, words};
 
 const TIMEOUT_RANGE: RangeInclusive<u32> = 1..=600;
@@ -18,8 +18,6 @@ const NAME_MAX: usize = 254;
 const LABEL_MAX: usize = 63;
 /// A wrong value is quoted up to this length.
 const QUOTE_MAX: usize = 300;
-
-pub struct Environment(BTreeMap<String, String>);
 
 pub struct Settings {
     pub url: String,
@@ -32,43 +30,10 @@ pub struct Settings {
     pub is_dry_run: bool,
 }
 
-impl Environment {
-    pub fn of_process() -> Self {
-        let text = |value: std::ffi::OsString| value.to_string_lossy().into_owned();
-        Self(std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect())
-    }
-
-    #[cfg(test)]
-    pub fn of(pairs: &[(&str, &str)]) -> Self {
-        Self(pairs.iter().map(|&(name, value)| (name.into(), value.into())).collect())
-    }
-
-    /// An empty variable counts as unset.
-    pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
-    }
-
-    pub fn list(&self, name: &str) -> Vec<&str> {
-        self.get(name).unwrap_or_default().split_ascii_whitespace().collect()
-    }
-
-    pub fn is_on(&self, name: &str) -> bool {
-        self.get(name) == Some("1")
-    }
-
-    fn number(&self, name: &str, range: RangeInclusive<u32>, meaning: &str) -> Result<Option<u32>> {
-        let Some(text) = self.get(name) else { return Ok(None) };
-        match text.parse::<u32>() {
-            Ok(number) if range.contains(&number) && number.to_string() == text => Ok(Some(number)),
-            _ => Err(Error::setting(format!("{name} must be {meaning}, not {}", quoted(text)))),
-        }
-    }
-}
-
 impl Settings {
     pub fn read(profile: &Profile, environment: &Environment) -> Result<Self> {
         let zone = zone(environment)?;
-        let timeout = environment.number("DNS_TIMEOUT", TIMEOUT_RANGE, "1 to 600 seconds")?;
+        let timeout = number(environment, "DNS_TIMEOUT", TIMEOUT_RANGE, "1 to 600 seconds")?;
 
         Ok(Self {
             names: names(environment, zone.as_deref())?,
@@ -107,9 +72,22 @@ pub fn quoted(text: &str) -> String {
     format!("'{}'", shortened(text, QUOTE_MAX))
 }
 
+fn number(
+    environment: &Environment,
+    name: &str,
+    range: RangeInclusive<u32>,
+    meaning: &str,
+) -> Result<Option<u32>> {
+    let Some(text) = environment.get(name) else { return Ok(None) };
+    match text.parse::<u32>() {
+        Ok(number) if range.contains(&number) && number.to_string() == text => Ok(Some(number)),
+        _ => Err(Error::setting(format!("{name} must be {meaning}, not {}", quoted(text)))),
+    }
+}
+
 fn zone(environment: &Environment) -> Result<Option<String>> {
     // An empty one may come from a variable that was meant to name the zone.
-    let Some(zone) = environment.0.get("DNS_ZONE") else { return Ok(None) };
+    let Some(zone) = environment.even_if_empty("DNS_ZONE") else { return Ok(None) };
 
     if zone.split([' ', ',']).filter(|part| !part.is_empty()).count() > 1 {
         return Err(Error::setting(format!(
@@ -216,7 +194,7 @@ fn ttl(profile: &Profile, environment: &Environment) -> Result<Ttl> {
     let given = if is_automatic {
         Some(1)
     } else {
-        environment.number("DNS_TTL", profile.ttl_range.clone(), &format!("{low} to {high} seconds"))?
+        number(environment, "DNS_TTL", profile.ttl_range.clone(), &format!("{low} to {high} seconds"))?
     };
 
     let secs = given.unwrap_or(profile.default_ttl);

@@ -4,10 +4,46 @@ use picored::tools::dns::parents;
 
 use crate::error::{Error, Kind, Result};
 use crate::plan::{Obstacle, Plan, Step, Wanted, alias_of, plan};
-use crate::providers::Provider;
 use crate::records::{Record, Zone, words};
 use crate::report::Report;
 use crate::settings::Settings;
+
+/// An adapter for one API.
+pub trait Provider: Sync {
+    /// `None` if the zone has to be looked up even with `DNS_ZONE`.
+    fn zone_without_lookup(&self, name: &str) -> Option<Zone> {
+        Some(Zone::named(name))
+    }
+
+    /// Not called for [`Lookup::ByName`].
+    fn list_zones(&self) -> Result<Vec<Zone>> {
+        Ok(Vec::new())
+    }
+
+    /// Not called for [`Lookup::ByList`].
+    fn find_zone(&self, _name: &str) -> Result<Option<Zone>> {
+        Ok(None)
+    }
+
+    /// The result may have the records of other names too.
+    fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>>;
+
+    /// Tells `update` of each write that has succeeded or failed.
+    fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()>;
+
+    /// Finds out whether the token may write, without changing anything. Returns a line that says so.
+    fn test_token(&self, update: &Update<'_>) -> Result<String>;
+
+    /// Whether one write changes all names of the zone, and is answered only once it is applied.
+    fn is_atomic(&self) -> bool {
+        false
+    }
+
+    /// Leaves out the addresses that the provider has no room for. Returns the error that the run should end with.
+    fn cut_to_fit(&self, _wanted: &mut Wanted) -> Option<Error> {
+        None
+    }
+}
 
 /// What all zones of a run have in common.
 #[derive(Clone, Copy)]

@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::account::{self, Store};
 use crate::error::{Error, Kind, Result};
 use crate::parallel::{self, lock};
-use crate::providers::{Lookup, Profile, Provider};
+use crate::profile::{Lookup, Profile};
 use crate::records::{Zone, ancestors};
+use crate::update::Provider;
 
 /// Nothing is remembered for longer. A daily dry run asks again before that.
 pub const AGE_MAX: Duration = Duration::from_secs(2 * 86_400);

@@ -23,7 +23,8 @@ fn read(folder: &Folder) -> Value {
 
 #[test]
 fn an_unedited_file_of_this_or_a_released_version_takes_other_servers() {
-    for program in [Some(PROGRAM.into()), support::released("0.3"), support::released("0.5")].iter().flatten() {
+    for program in [Some(PROGRAM.into()), support::released("0.3"), support::released("0.5")].iter().flatten()
+    {
         for site in [SITE, "http://www.a.co.uk/up --dns gandi", ""] {
             let folder = Folder::new();
             let printed = init(program, &folder, &format!("{site} {BEFORE}")).stdout;

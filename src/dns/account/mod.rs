@@ -12,10 +12,11 @@ use std::time::{Instant, SystemTime};
 
 use picored::tools::dns::limits::{self, Cost};
 
+use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
 use crate::http::Method;
-use crate::providers::Profile;
-use crate::settings::{Environment, Settings};
+use crate::profile::Profile;
+use crate::settings::Settings;
 pub use budget::Priority;
 use budget::{Budget, Comparison, Usage};
 pub use occasion::Occasion;

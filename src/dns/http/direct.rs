@@ -14,7 +14,7 @@ use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
 use ureq::{Agent, AsSendBody, Error, Timeout};
 
 use super::{Fault, REPLY_MAX, Reply, Request, proxy, trust};
-use crate::settings::Environment;
+use crate::environment::Environment;
 
 /// For all of a host's addresses, with the handshake. ureq gives the first about half of it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

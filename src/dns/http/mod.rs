@@ -11,7 +11,7 @@ mod trust;
 
 use core::time::Duration;
 
-use crate::settings::Environment;
+use crate::environment::Environment;
 
 /// A zone of ten thousand records fits.
 pub const REPLY_MAX: usize = 4 << 20;

@@ -7,7 +7,7 @@ use ureq::http::Uri;
 use ureq::{Proxy, ProxyProtocol};
 
 use super::host;
-use crate::settings::Environment;
+use crate::environment::Environment;
 
 /// curl's, for a proxy whose URL has none.
 const DEFAULT_PORT: u16 = 1080;

@@ -7,7 +7,7 @@ use picored::check::https::BUNDLES;
 use picored::driver::disk::files::{head_of, reason};
 use ureq::tls::{Certificate, PemItem, parse_pem};
 
-use crate::settings::Environment;
+use crate::environment::Environment;
 
 /// Debian's bundle has about 220 kB.
 const FILE_MAX: usize = 4 << 20;

@@ -8,20 +8,21 @@ use core::net::IpAddr;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
-use super::{ExistingTtl, Lookup, Page, Profile, Provider, read_names, test_by_deleting};
+use super::pages::{Page, read_names};
 use crate::api::{Answer, Api};
+use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
 use crate::http::Method;
 use crate::plan::{Plan, RecordStep};
+use crate::profile::{ExistingTtl, Lookup, Profile};
 use crate::records::{Family, Record, Set, Zone};
-use crate::settings::{Environment, Settings, consists_of, quoted};
-use crate::update::Update;
+use crate::settings::{Settings, consists_of, quoted};
+use crate::update::{Provider, Update};
 use crate::zones::is_international;
 
 pub const PROFILE: Profile = Profile {
     name: "cloudflare",
     title: "the Cloudflare API",
-    connect,
     reasons,
     url_setting: "CLOUDFLARE_URL",
     default_url: "https://api.cloudflare.com/client/v4",
@@ -113,7 +114,7 @@ struct ApiError {
     error_chain: Vec<ApiError>,
 }
 
-fn connect<'a>(
+pub fn connect<'a>(
     api: &'a Api<'a>,
     settings: &Settings,
     environment: &Environment,
@@ -216,7 +217,7 @@ impl Provider for Cloudflare<'_> {
     }
 
     fn test_token(&self, update: &Update<'_>) -> Result<String> {
-        test_by_deleting(self.api, &format!("{}/{:032}", records_path(update.zone), 0))
+        self.api.test_by_deleting(&format!("{}/{:032}", records_path(update.zone), 0))
     }
 }
 

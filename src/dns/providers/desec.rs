@@ -7,19 +7,20 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{ExistingTtl, Lookup, Page, Profile, Provider, all_pages};
+use super::pages::{Page, all_pages};
 use crate::api::Api;
+use crate::environment::Environment;
 use crate::error::Result;
 use crate::http::Method;
 use crate::plan::Plan;
+use crate::profile::{ExistingTtl, Lookup, Profile};
 use crate::records::{Record, Set, Zone};
-use crate::settings::{Environment, Settings, consists_of};
-use crate::update::Update;
+use crate::settings::{Settings, consists_of};
+use crate::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "desec",
     title: "the deSEC API",
-    connect,
     reasons,
     url_setting: "DESEC_URL",
     default_url: "https://desec.io/api/v1",
@@ -81,7 +82,7 @@ enum Errors {
     },
 }
 
-fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
+pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
     Ok(Box::new(Desec(api)))
 }
 

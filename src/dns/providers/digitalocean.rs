@@ -4,19 +4,20 @@ use core::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ExistingTtl, Lookup, Page, Profile, Provider, TTL_MAX, all_zones, read_names, test_by_deleting};
+use super::pages::{Page, all_zones, read_names};
 use crate::api::Api;
+use crate::environment::Environment;
 use crate::error::Result;
 use crate::http::Method;
 use crate::plan::{Plan, RecordStep};
+use crate::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
 use crate::records::{Family, Record, Zone};
-use crate::settings::{Environment, Settings};
-use crate::update::Update;
+use crate::settings::Settings;
+use crate::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "digitalocean",
     title: "the DigitalOcean API",
-    connect,
     reasons,
     url_setting: "DIGITALOCEAN_URL",
     default_url: "https://api.digitalocean.com/v2",
@@ -98,7 +99,7 @@ struct ApiError {
     message: String,
 }
 
-fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
+pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
     Ok(Box::new(DigitalOcean(api)))
 }
 
@@ -145,7 +146,7 @@ impl Provider for DigitalOcean<'_> {
     }
 
     fn test_token(&self, update: &Update<'_>) -> Result<String> {
-        test_by_deleting(self.0, &format!("{}/0", records_path(update.zone)))
+        self.0.test_by_deleting(&format!("{}/0", records_path(update.zone)))
     }
 }
 

@@ -4,19 +4,20 @@ use core::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ExistingTtl, Lookup, Page, Profile, Provider, read_names, test_by_deleting};
+use super::pages::{Page, read_names};
 use crate::api::Api;
+use crate::environment::Environment;
 use crate::error::Result;
 use crate::http::Method;
 use crate::plan::{Plan, SetStep};
+use crate::profile::{ExistingTtl, Lookup, Profile};
 use crate::records::{Record, Zone};
-use crate::settings::{Environment, Settings};
-use crate::update::Update;
+use crate::settings::Settings;
+use crate::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "gandi",
     title: "the Gandi API",
-    connect,
     reasons,
     url_setting: "GANDI_URL",
     default_url: "https://api.gandi.net/v5/livedns",
@@ -65,7 +66,7 @@ struct FieldError {
     description: Option<String>,
 }
 
-fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
+pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
     Ok(Box::new(Gandi(api)))
 }
 
@@ -111,7 +112,7 @@ impl Provider for Gandi<'_> {
     }
 
     fn test_token(&self, update: &Update<'_>) -> Result<String> {
-        test_by_deleting(self.0, &format!("{}/picored-deletes-nothing/TXT", records_path(update.zone)))
+        self.0.test_by_deleting(&format!("{}/picored-deletes-nothing/TXT", records_path(update.zone)))
     }
 }
 

@@ -11,19 +11,20 @@ use std::thread;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{ExistingTtl, Lookup, Page, Profile, Provider, TTL_MAX, all_zones, read_names, test_by_deleting};
+use super::pages::{Page, all_zones, read_names};
 use crate::api::Api;
+use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
 use crate::http::Method;
 use crate::plan::{Plan, SetStep, Step, Wanted};
+use crate::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
 use crate::records::{Family, Record, Set, Zone};
-use crate::settings::{Environment, Settings};
-use crate::update::Update;
+use crate::settings::Settings;
+use crate::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "hetzner",
     title: "the Hetzner API",
-    connect,
     reasons,
     url_setting: "HETZNER_URL",
     default_url: "https://api.hetzner.cloud/v1",
@@ -158,7 +159,7 @@ struct ApiError {
     details: Value,
 }
 
-fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
+pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Box<dyn Provider + 'a>> {
     Ok(Box::new(Hetzner(api)))
 }
 
@@ -223,7 +224,7 @@ impl Provider for Hetzner<'_> {
     }
 
     fn test_token(&self, update: &Update<'_>) -> Result<String> {
-        test_by_deleting(self.0, &format!("{}/picored-deletes-nothing/TXT", sets_path(update.zone)))
+        self.0.test_by_deleting(&format!("{}/picored-deletes-nothing/TXT", sets_path(update.zone)))
     }
 
     /// The API would refuse a larger set, and dead addresses would stay.

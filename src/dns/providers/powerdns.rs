@@ -5,19 +5,19 @@ use core::net::IpAddr;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
-use super::{ExistingTtl, Lookup, Profile, Provider, TTL_MAX};
 use crate::api::Api;
+use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
 use crate::http::Method;
 use crate::plan::{Plan, SetStep};
+use crate::profile::{ExistingTtl, Lookup, Profile, TTL_MAX};
 use crate::records::{Data, Record, Zone, normal};
-use crate::settings::{Environment, Settings, consists_of, quoted};
-use crate::update::Update;
+use crate::settings::{Settings, consists_of, quoted};
+use crate::update::{Provider, Update};
 
 pub const PROFILE: Profile = Profile {
     name: "powerdns",
     title: "the PowerDNS API",
-    connect,
     reasons,
     url_setting: "POWERDNS_URL",
     default_url: "http://127.0.0.1:8081",
@@ -116,7 +116,11 @@ struct ApiError {
     error: String,
 }
 
-fn connect<'a>(api: &'a Api<'a>, _: &Settings, environment: &Environment) -> Result<Box<dyn Provider + 'a>> {
+pub fn connect<'a>(
+    api: &'a Api<'a>,
+    _: &Settings,
+    environment: &Environment,
+) -> Result<Box<dyn Provider + 'a>> {
     let server = environment.get("POWERDNS_SERVER_ID").unwrap_or("localhost");
     if !consists_of(server, "._-") {
         return Err(Error::setting(format!("POWERDNS_SERVER_ID must be a name, not {}", quoted(server))));
