@@ -1,23 +1,19 @@
 //! Sends requests with ureq and rustls.
 
-use core::net::SocketAddr;
 use core::time::Duration;
 use std::io::ErrorKind;
 use std::sync::{Arc, OnceLock};
 
 use picored::driver::net::error_text;
-use ureq::config::Config;
-use ureq::http::{self, Uri};
+use ureq::http;
 use ureq::tls::{RootCerts, TlsConfig};
-use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
-use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
+use ureq::unversioned::transport::DefaultConnector;
 use ureq::{Agent, AsSendBody, Error, Timeout};
 
+use super::eyeballs::HappyEyeballs;
 use super::{Fault, REPLY_MAX, Reply, Request, proxy, trust};
 use crate::environment::Environment;
 
-/// For all of a host's addresses, with the handshake. ureq gives the first about half of it.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A server may close an idle connection just as a request is sent. Apache does so after 5 s, and others later.
 const IDLE_MAX: Duration = Duration::from_secs(4);
 /// ureq's default is 128 KiB, twice for each connection.
@@ -79,13 +75,12 @@ impl<'a> Direct<'a> {
             .proxy(proxy)
             .http_status_as_error(false)
             .max_redirects(0)
-            .timeout_connect(Some(CONNECT_TIMEOUT))
             .max_idle_age(IDLE_MAX)
             .max_idle_connections(CONNECTIONS_MAX)
             .max_idle_connections_per_host(CONNECTIONS_MAX)
             .input_buffer_size(BUFFER_SIZE)
             .output_buffer_size(BUFFER_SIZE);
-        Ok(Agent::with_parts(config.build(), DefaultConnector::new(), Alternating::default()))
+        Ok(Agent::with_parts(config.build(), DefaultConnector::new(), HappyEyeballs::default()))
     }
 }
 
@@ -137,45 +132,5 @@ fn explain_tls(error: &rustls::Error) -> Failure {
         }
         InvalidMessage(_) => Failure::Fault(Fault::Unreachable("this port does not speak TLS".into())),
         error => Failure::Fault(Fault::Unreachable(error.to_string())),
-    }
-}
-
-/// Lets IPv6 and IPv4 take turns (RFC 8305, 4), so that a broken family does not use up the time for connecting.
-#[derive(Debug, Default)]
-struct Alternating(DefaultResolver);
-
-impl Resolver for Alternating {
-    fn resolve(
-        &self,
-        uri: &Uri,
-        config: &Config,
-        timeout: NextTimeout,
-    ) -> Result<ResolvedSocketAddrs, Error> {
-        let mut addresses = self.0.resolve(uri, config, timeout)?;
-        alternate(&mut addresses);
-        Ok(addresses)
-    }
-}
-
-fn alternate(addresses: &mut [SocketAddr]) {
-    for at in 1..addresses.len() {
-        let was_ipv4 = addresses[at - 1].is_ipv4();
-        if let Some(distance) = addresses[at..].iter().position(|address| address.is_ipv4() != was_ipv4) {
-            addresses[at..=at + distance].rotate_right(1);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_second_address_is_of_the_other_family() {
-        let [a, b, c, x, y] =
-            ["[::1]:1", "[::2]:1", "[::3]:1", "127.0.0.1:1", "127.0.0.2:1"].map(|text| text.parse().unwrap());
-        let mut addresses = [a, b, c, x, y];
-        alternate(&mut addresses);
-        assert_eq!(addresses, [a, x, b, y, c]);
     }
 }

@@ -5,6 +5,8 @@ mod curl;
 #[cfg(feature = "https")]
 mod direct;
 #[cfg(feature = "https")]
+mod eyeballs;
+#[cfg(feature = "https")]
 mod proxy;
 #[cfg(feature = "https")]
 mod trust;
@@ -15,8 +17,6 @@ use crate::environment::Environment;
 
 /// A zone of ten thousand records fits.
 pub const REPLY_MAX: usize = 4 << 20;
-/// For a `Retry-After` that gives a date, which no provider is known to do.
-const RETRY_AFTER_DATE: Duration = Duration::from_secs(60);
 
 pub struct Client<'a> {
     url: &'a str,
@@ -114,15 +114,17 @@ impl Reply {
         found.map(|(_, value)| value.trim())
     }
 
-    /// How long the server asks us to wait. It is never zero.
+    /// How long the server asks us to wait. It is never zero. No provider is known to give a date.
     pub fn retry_after(&self) -> Option<Duration> {
-        let secs = self.header("Retry-After")?.parse::<u32>();
-        Some(secs.map_or(RETRY_AFTER_DATE, |secs| Duration::from_secs(secs.max(1).into())))
+        let secs = self.header("Retry-After")?.parse::<u32>().ok()?;
+        Some(Duration::from_secs(secs.max(1).into()))
     }
 
     /// The URL of the next page (RFC 8288).
     pub fn next_link(&self) -> Option<&str> {
-        let link = self.header("Link")?.split(',').find(|link| link.contains("rel=\"next\""))?;
+        let headers = self.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("Link"));
+        let link =
+            headers.flat_map(|(_, value)| value.split(',')).find(|link| link.contains("rel=\"next\""))?;
         link.split(['<', '>']).nth(1)
     }
 }
