@@ -13,6 +13,7 @@ use super::Disk;
 use crate::agent::state::Saved;
 use crate::check::https;
 use crate::config::{Config, Problem, Server, fold};
+use crate::delivery::runs::run::DNS_PROGRAM_VARIABLE;
 use crate::driver::net::advertise;
 use crate::driver::os::console::without_number;
 use crate::limits::{CONFIG_FILE_MAX, STATE_FILE_MAX};
@@ -137,8 +138,7 @@ pub(crate) fn load_parts_from(
     let mut programs = [Vec::new(), Vec::new()];
     for problem in &config.programs {
         // An empty text means that the program is fine.
-        let inspect = || inspect_program(&locate(Path::new(&problem.text))?, root);
-        let found = disk.ask(|| match inspect() {
+        let found = disk.ask(|| match inspect_configured(Path::new(&problem.text), root) {
             Ok(()) => Ok(String::new()),
             Err(Flaw::Unusable(why)) => Ok(why),
             Err(Flaw::Unsafe(why)) => Err(why),
@@ -283,12 +283,19 @@ pub fn check_program(path: &Path) -> Result<(), String> {
     })
 }
 
-/// A program's path. All are absolute, except for `picored-https`.
-fn locate(program: &Path) -> Result<PathBuf, Flaw> {
-    match program == Path::new(https::PROGRAM) {
-        true => companion(https::PROGRAM).map_err(Flaw::Unusable),
-        false => Ok(program.into()),
+/// Also checks those of picored's own programs that it needs. All paths are absolute, except for `picored-https`.
+fn inspect_configured(program: &Path, root: bool) -> Result<(), Flaw> {
+    let inspect_own = |name| inspect_program(&companion(name).map_err(Flaw::Unusable)?, root);
+    if program == Path::new(https::PROGRAM) {
+        return inspect_own(https::PROGRAM);
     }
+
+    inspect_program(program, root)?;
+    if starts_dns_program(program) { inspect_own(DNS_PROGRAM) } else { Ok(()) }
+}
+
+pub fn starts_dns_program(handler: &Path) -> bool {
+    read_bounded(handler, SCRIPT_MAX).is_ok_and(|(text, _)| text.contains(DNS_PROGRAM_VARIABLE))
 }
 
 /// Finds one of picored's other programs beside the running one, or else in the children's `PATH`. It may have the same
@@ -302,7 +309,12 @@ pub fn companion(program: &str) -> Result<PathBuf, String> {
     let plain = [folder].into_iter().chain(PATH.split(':').map(Path::new)).map(|it| it.join(program));
     let mut all = [folder.join([program, ending].concat())].into_iter().chain(plain);
     all.find(|path| path.is_file()).ok_or_else(|| {
-        format!("the program {program} is missing; copy it from picored's build to {}", folder.display())
+        format!(
+            "the program {program} is missing; copy {program}-{} from picored's build to {} as root, with mode 755, \
+             and run `picored reload`",
+            std::env::consts::ARCH,
+            folder.join(program).display()
+        )
     })
 }
 

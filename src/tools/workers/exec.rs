@@ -78,9 +78,14 @@ fn exec_program(job: &Job) -> Failure {
     command.args(args).arg0(name);
     // The children's PATH need not have this program's folder.
     if !job.is_check
-        && let Ok(program) = files::companion(files::DNS_PROGRAM)
+        && let Ok(dns_program) = files::companion(files::DNS_PROGRAM)
     {
-        command.env(DNS_PROGRAM_VARIABLE, program);
+        match files::check_program(&dns_program) {
+            Ok(()) => command.env(DNS_PROGRAM_VARIABLE, dns_program),
+            Err(text) if files::starts_dns_program(&program) => return cannot_run(text),
+            // An operator's script may still call a shipped handler, which must then not search for the program.
+            Err(_) => command.env(DNS_PROGRAM_VARIABLE, "refused"),
+        };
     }
     match switch_user(job.user.as_deref()) {
         // A configured HOME takes precedence.
