@@ -31,6 +31,8 @@ pub enum Name<'a> {
     MaintEnd,
     /// Why the dry runs of this handler fail.
     Retest(&'a str),
+    /// What the name servers keep answering instead of this handler's published set.
+    DnsDiffers(&'a str),
     /// It changes when a dry run fails for another cause.
     RetestHash,
     /// When this app's certificate expires, in seconds since 1970, once that is near.
@@ -98,6 +100,7 @@ impl<'a> Name<'a> {
             .into_iter()
             .chain(subject.strip_prefix("m.").map(MaintWhy))
             .chain(subject.strip_prefix("h.").map(Retest))
+            .chain(subject.strip_prefix("z.").map(DnsDiffers))
             .chain(subject.strip_prefix("c.").map(Certificate))
             .chain(subject.strip_prefix("n.").map(FailingName))
             .chain(subject.strip_prefix("f.").map(LastFailure))
@@ -127,6 +130,7 @@ impl<'a> Name<'a> {
             Self::MaintWhy(node) => ("w.m.", node),
             Self::MaintEnd => ("t.end", ""),
             Self::Retest(handler) => ("w.h.", handler),
+            Self::DnsDiffers(handler) => ("w.z.", handler),
             Self::RetestHash => ("t.dry", ""),
             Self::Certificate(app) => ("w.c.", app),
             Self::FailingName(app) => ("w.n.", app),

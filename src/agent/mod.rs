@@ -108,6 +108,8 @@ pub enum Action {
     Persist { text: String },
     /// Start a child with this input, and call `handle_history`.
     History { job: HistoryJob, input: String },
+    /// Start the child that asks the name servers, and call `handle_audit`.
+    Audit { questions: String },
     /// Restart in place. Only the operator's restart executes the program that is now on disk.
     Restart { by_operator: bool },
     /// Exit the process.
@@ -344,6 +346,13 @@ impl Agent {
             Some(test) => self.end_test(now, test, &exit, output),
             None => self.delivery.handle_exit(now, id, exit, output),
         }
+        self.dirty = true;
+        self.finish_frequent(now);
+    }
+    /// Takes the output of [`Action::Audit`], which is empty if that has failed.
+    pub fn handle_audit(&mut self, now: Instant, output: &str) {
+        self.begin(now);
+        self.delivery.handle_audit(now, output);
         self.dirty = true;
         self.finish_frequent(now);
     }

@@ -151,6 +151,7 @@ impl Agent {
                     self.membership.request_records(now, &node, &[]);
                     self.drain_membership(now); // it may have failed at once
                 }
+                delivery::Action::Audit { questions } => self.actions.push_back(Action::Audit { questions }),
                 delivery::Action::FetchTags { node } => self.membership.request_table(now, &node),
                 delivery::Action::Confirm { app, peer } => {
                     if let Some(own) = self.apps.iter_mut().find(|own| own.app.config().name == app) {

@@ -82,6 +82,7 @@ fn usage(name: &str, apps: &[AppConfig]) -> Usage {
             | Name::RetestHash
             | Name::Certificate(_)
             | Name::FailingName(_)
+            | Name::DnsDiffers(_)
             | Name::LastFailure(_)
             | Name::Strain(_)
             | Name::Release

@@ -319,6 +319,9 @@ impl Handler {
         for status in list.iter_mut().filter(|status| status.phase == Phase::Running && !self.is_running()) {
             status.phase = Phase::Stuck;
         }
+        for status in &mut list {
+            status.waiting = status.waiting.or_else(|| self.retest.as_ref()?.waiting());
+        }
         list
     }
 

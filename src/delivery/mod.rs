@@ -39,13 +39,13 @@ pub use inputs::event_kind::{EventKind, MemberEvent, Role};
 pub use inputs::occurrence::Occurrence;
 use inputs::tag::{self, Availability, Hash, NUMBER_MAX, Tag};
 pub use inputs::world::{AppDecision, Verified, World};
-pub use job::{Job, ROLLOUT_TIME};
+pub use job::{Job, ROLLOUT_TIME, audit};
 use peers::fetch::{Fetcher, SharedRecord};
 pub use records::record::{Change, Record};
 use runs::context::{Outbox, Turn};
 pub use runs::output::{Action, Door, HandlerStatus, LastRun, Phase, Report, ReportKind, RunId, Signal};
 use runs::pace::Pace;
-pub use runs::retry::RETRY_AFTER;
+pub use runs::retry::{RETRY_AFTER, retry_after};
 pub use runs::run::Run;
 use runs::run_state::RunState;
 pub use runs::waiting::{FirstRunWait, Waiting};
@@ -64,6 +64,8 @@ pub struct Delivery {
     outages: Audiences,
     /// Events that are no part of an outage, until the next pass.
     news: Vec<Occurrence>,
+    /// One child asks the name servers for all jobs.
+    is_auditing: bool,
     lifecycle: Lifecycle,
     out: Outbox,
 }
@@ -79,6 +81,7 @@ impl Delivery {
             members: None,
             outages: Audiences::default(),
             news: Vec::new(),
+            is_auditing: false,
             lifecycle: Lifecycle::Running,
             out: Outbox { actions: VecDeque::new(), deadline: None, rng, next_id: 1, pace: Pace::default() },
         };
@@ -127,6 +130,23 @@ impl Delivery {
         self.out.pace.count(self.handlers.iter().chain(&self.retired).map(|it| (&it.config, it.load())));
         self.update_handlers(now, world);
         self.start_retests(now, world);
+        if !self.is_auditing && self.lifecycle == Lifecycle::Running {
+            self.start_audit(world);
+        }
+    }
+
+    fn start_audit(&mut self, world: &World<'_>) {
+        let mut questions = String::new();
+        for Handler { config, work, .. } in &mut self.handlers {
+            for question in work.jobs_mut().iter_mut().filter_map(|job| job.poll_audit(config, world)) {
+                questions += &(json::text(&question) + "\n");
+            }
+        }
+
+        if !questions.is_empty() {
+            self.is_auditing = true;
+            self.out.actions.push_back(Action::Audit { questions });
+        }
     }
 
     fn update_handlers(&mut self, now: Instant, world: &World<'_>) {
@@ -188,6 +208,25 @@ impl Delivery {
         for text in records.unwrap_or_default() {
             let Ok(record) = json::read::<SharedRecord>(text.get()) else { continue };
             shared(&mut self.handlers).for_each(|handler| handler.handle_record(now, &record, &mut self.out));
+        }
+    }
+
+    /// The output of [`Action::Audit`], which is empty if that has failed.
+    pub fn handle_audit(&mut self, now: Instant, output: &str) {
+        self.is_auditing = false;
+
+        for finding in output.lines().filter_map(|line| json::read::<audit::Finding>(line).ok()) {
+            let handler = self.handlers.iter_mut().find(|handler| handler.config.name == finding.handler);
+            if let Some(Handler { config, work, .. }) = handler
+                && let [job] = work.jobs_mut()
+                && job.audit.handle_finding(now, &finding)
+            {
+                self.out.report(
+                    config,
+                    Some(&job.app),
+                    ReportKind::Audited { fault: job.audit.fault.clone() },
+                );
+            }
         }
     }
 
@@ -323,6 +362,11 @@ impl Delivery {
             .filter_map(|it| Some((&*it.config.name, it.retest.as_ref()?.last.failure.as_deref()?)))
     }
 
+    /// The name of each handler that the name servers keep contradicting, and what they answer.
+    pub fn failed_audits(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.jobs().filter_map(|(config, job)| Some((&*config.name, job.audit.fault.as_deref()?)))
+    }
+
     /// The name of the handler that keeps this server's door closed.
     pub fn closed_door(&self) -> Option<&str> {
         let is_closed = |handler: &&Handler| matches!(&handler.work, Work::Fence(fence) if fence.is_closed());
@@ -419,6 +463,11 @@ fn review_handlers(outages: &mut Audiences, jobs: &[(&Config, &Job)], channels: 
         is_done &= !queue.has_failed_events();
         if queue.state.retry.gave_up || queue.state.retry.is_failing() {
             add(&handler.config, "", &queue.state);
+        }
+    }
+    for (config, job) in jobs.iter().filter(|(_, job)| !job.keeps_failing()) {
+        if let Some(fault) = &job.audit.fault {
+            causes.add(&config.name, format!("failover does not work: {fault}"));
         }
     }
     if !causes.key.is_empty() {

@@ -95,6 +95,7 @@ impl Delivery {
                 && let Handler { retest: Some(retest), config, .. } = &mut self.handlers[index]
             {
                 run.set("PICORED_PURPOSE", Purpose::Retest.as_str().into());
+                run.set("PICORED_SHARE", self.out.pace.share(config));
                 retest.start(&mut Turn { now, world, out: &mut self.out }, config, run);
             }
         }

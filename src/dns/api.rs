@@ -133,14 +133,20 @@ impl<'a> Api<'a> {
     pub fn refusal(&self, answer: &Answer) -> Error {
         let Answer { reply, request, title } = answer;
         let reasons = self.reasons(reply);
-        let told_wait = reply.retry_after();
+        // A gateway puts the header on its own errors too, although the next request would work.
+        let told_wait = reply.retry_after().filter(|_| matches!(reply.status, 400 | 403 | 429));
         let kind = kind_of(reply.status, &reasons.join(" "), told_wait.is_some());
         let retry_after = told_wait.or((kind == Kind::OutOfTime).then_some(RETRY_AFTER_DEFAULT));
         let mut error =
             Error { kind, message: String::new(), status: Some(reply.status), reasons, retry_after };
 
         let advice = match told_wait {
-            Some(wait) => format!("; it says to try again after {} s", wait.as_secs()),
+            Some(wait) => format!(
+                "; {} is reached, and it says to try again after {} s",
+                self.account.limit_text(),
+                wait.as_secs()
+            ),
+            None if kind == Kind::OutOfTime => format!("; {} is reached", self.account.limit_text()),
             None if kind == Kind::Unauthorized => format!(". {}", self.profile.token_advice),
             None if (300..400).contains(&reply.status) => {
                 format!(", a redirect, which is not followed; is {} the API's address?", self.settings.url)

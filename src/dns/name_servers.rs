@@ -1,6 +1,6 @@
 //! Compares the wanted addresses with what the zone's name servers answer, which costs no request at the provider.
 //!
-//! They may lag behind the API. So their answer settles only a resync or a dry run, never a change.
+//! They may lag behind the API. So their answer settles only a resync, and only if the API has no room for it.
 
 use core::net::IpAddr;
 
@@ -18,9 +18,7 @@ use crate::settings::Settings;
 pub struct Survey {
     /// The names of `DNS_NAME` that are not known to be right.
     pub open: Vec<String>,
-    /// For how many of them no answer says anything.
-    unknown: usize,
-    /// Of the others.
+    /// Of those that are known to be wrong.
     records: Vec<Record>,
     plan: Plan,
 }
@@ -42,7 +40,7 @@ impl Survey {
             match ask(&mut client, profile, settings, wanted, name) {
                 Finding::Records(owner, records) => survey.compare(name, owner, records, wanted),
                 Finding::Follows => {}
-                Finding::Unknown => survey.add_unknown(name),
+                Finding::Unknown => survey.open.push(name.into()),
             }
         }
         survey
@@ -56,13 +54,8 @@ impl Survey {
                 self.records.extend(records);
                 self.open.push(name.into());
             }
-            Err(_) => self.add_unknown(name),
+            Err(_) => self.open.push(name.into()),
         }
-    }
-
-    fn add_unknown(&mut self, name: &str) {
-        self.unknown += 1;
-        self.open.push(name.into());
     }
 
     /// A hash of what is wrong, if anything is.
@@ -71,10 +64,6 @@ impl Survey {
         let wrong: Vec<_> =
             changes.map(|change| (change.set.to_string(), change.current_addresses())).collect();
         if wrong.is_empty() { None } else { Some(account::hash(wrong)) }
-    }
-
-    pub fn is_complete(&self) -> bool {
-        self.unknown == 0
     }
 
     /// Reports what a real run would change.

@@ -44,7 +44,7 @@ pub struct Change {
 
 #[derive(Debug, PartialEq)]
 pub enum Obstacle {
-    Alias { name: String },
+    Alias { name: String, target: String },
     Delegated { name: String, zone: String },
 }
 
@@ -102,8 +102,8 @@ pub fn plan(zone: &str, names: &[String], records: &[Record], wanted: &Wanted) -
 }
 
 fn obstacle(zone: &str, name: &str, records: &[Record]) -> Option<Obstacle> {
-    if alias_of(name, records).is_some() {
-        return Some(Obstacle::Alias { name: name.into() });
+    if let Some(target) = alias_of(name, records) {
+        return Some(Obstacle::Alias { name: name.into(), target: target.into() });
     }
     let is_zone =
         |owner: &&str| records.iter().any(|record| record.name == *owner && record.data == Data::NameServer);

@@ -34,7 +34,7 @@ pub struct Record {
     pub data: Data,
     /// `None`: the zone's default.
     pub ttl: Option<u32>,
-    /// Empty where the API writes whole sets.
+    /// What stands for the record in a URL, if the API has chosen that.
     pub id: String,
     /// At Cloudflare.
     pub is_proxied: bool,

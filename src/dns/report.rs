@@ -93,6 +93,9 @@ impl Report {
 
     fn fail(&self, error: &Error, changes: &str) -> u8 {
         let mut message = error.message.clone();
+        if self.is_dry_run && error.retry_after.is_some() {
+            message.insert_str(0, "not tested yet: ");
+        }
         if !changes.is_empty() {
             message += if self.is_dry_run { ". " } else { ". Changes already made: " };
             message += changes;

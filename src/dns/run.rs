@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use picored::tools::dns::limits::{Cost, count_domains};
 
-use crate::account::{Account, Occasion, Priority};
+use crate::account::{self, Account, Occasion, Priority};
 use crate::api::Api;
 use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
@@ -18,16 +18,14 @@ use crate::settings::{self, Settings};
 use crate::update::{Task, update};
 use crate::zones::{self, Finder};
 
-/// A dry run, `picored sync`, a repair and a run that the name servers contradict take only such recent answers about zones. The
-/// many runs of one deploy can still share them.
-const RECENT: Duration = Duration::from_secs(120);
-
 struct Run<'a> {
     profile: &'static Profile,
     environment: &'a Environment,
     account: &'a Account,
     api: &'a Api<'a>,
     task: Task<'a>,
+    /// An answer about zones from before this time is not used.
+    zones_since: Duration,
 }
 
 /// Some names, and their zone or why they have none.
@@ -54,8 +52,12 @@ pub fn run(
     let count = |name| environment.list(name).len();
     let may_have_rival =
         count("PICORED_ALL_NODES") == 0 || 2 * count("PICORED_UP_NODES") <= count("PICORED_ALL_NODES");
-    let task = Task { provider, settings, wanted: &wanted, report, may_have_rival };
-    let run = Run { profile, environment, account, api, task };
+    let saves_requests = environment.get("PICORED_REASON").is_some() && account.is_tight();
+    let task =
+        Task { provider, settings, wanted: &wanted, report, reads_again: may_have_rival || !saves_requests };
+    let zones_since =
+        account::now().saturating_sub(if saves_requests { zones::AGE_MAX } else { Duration::ZERO });
+    let run = Run { profile, environment, account, api, task, zones_since };
 
     let interrupted = || {
         let text = "interrupted by a signal; if the run needs more time, raise the handler's \"timeout\"";
@@ -68,95 +70,73 @@ pub fn run(
 
 impl Run<'_> {
     fn start(&self) -> Result<Outcome> {
-        let occasion =
-            if self.account.has_limits() { Occasion::of(self.environment) } else { Occasion::ByHand };
-
-        match occasion {
-            Occasion::ByHand => self.change(Priority::Failover, Duration::ZERO),
-            Occasion::Change(priority) => self.change(priority, zones::AGE_MAX),
-            Occasion::Manual => self.change(Priority::Setup, RECENT),
-            Occasion::Resync => self.resync(Priority::Routine),
-            Occasion::Repair => self.resync(Priority::Setup),
-            Occasion::DryRun | Occasion::Retest => self.dry_run(occasion),
+        match Occasion::of(self.environment) {
+            Occasion::Work(priority) if self.task.settings.is_dry_run => self.dry_run(priority),
+            Occasion::Work(priority) => self.change(priority),
+            occasion => self.resync(occasion),
         }
     }
 
-    fn change(&self, priority: Priority, zone_age_max: Duration) -> Result<Outcome> {
+    fn change(&self, priority: Priority) -> Result<Outcome> {
         let names = &self.task.settings.names;
         let moved =
             self.environment.list("PICORED_ADD").len() + self.environment.list("PICORED_REMOVE").len();
         self.account.admit(priority, Cost { reads: domains(names), writes: (names.len() * moved) as u32 })?;
 
-        self.update(names, zone_age_max)?;
-        if !self.task.settings.is_dry_run {
-            self.account.handle_comparison(domains(names), None);
-        }
-        Ok(Outcome::Compared)
+        self.account.set_false_alarm(None);
+        self.update_all(priority)
     }
 
-    /// `priority` applies if the name servers cannot tell.
-    fn resync(&self, priority: Priority) -> Result<Outcome> {
+    fn dry_run(&self, priority: Priority) -> Result<Outcome> {
+        let Task { settings, wanted, report, .. } = self.task;
+        let zones = domains(&settings.names);
+
+        if let Err(wait) = self.account.admit(priority, Cost { reads: zones, writes: zones }) {
+            // An operator still wants to know what would change.
+            if priority != Priority::Routine {
+                Survey::new(self.profile, settings, wanted).pretend(wanted, report);
+            }
+            return Err(wait);
+        }
+        self.update_all(priority)
+    }
+
+    /// The name servers stand in for the API only if it has no room for routine work.
+    fn resync(&self, occasion: Occasion) -> Result<Outcome> {
+        let reading = |names| Cost { reads: domains(names), writes: 0 };
+        if self.account.admit(Priority::Routine, reading(&self.task.settings.names)).is_ok() {
+            return self.update_all(Priority::Routine);
+        }
+
         let survey = Survey::new(self.profile, self.task.settings, self.task.wanted);
         if survey.open.is_empty() {
+            self.account.set_false_alarm(None);
             return Ok(Outcome::Compared);
         }
 
-        let cost = Cost { reads: domains(&survey.open), writes: 0 };
-        let is_alarm = survey.difference().is_some_and(|answer| !self.account.is_false_alarm(answer));
-        if is_alarm {
-            self.account.admit(Priority::Setup, cost)?;
-        } else if priority == Priority::Routine && self.account.has_had_its_turn()
-            || self.account.admit(priority, cost).is_err()
-        {
+        let admit = || self.account.admit(Priority::Setup, reading(&survey.open));
+        if survey.difference().is_some_and(|answer| !self.account.is_false_alarm(answer)) {
+            admit()?;
+        } else if occasion == Occasion::Resync || admit().is_err() {
             return Ok(Outcome::NotCompared);
         }
 
-        let is_routine = priority == Priority::Routine && !is_alarm;
-        let has_differed = self.update(&survey.open, if is_routine { zones::AGE_MAX } else { RECENT })?;
-        self.account.handle_comparison(cost.reads, survey.difference().filter(|_| !has_differed));
+        let has_differed = self.update(&survey.open)?;
+        self.account.set_false_alarm(survey.difference().filter(|_| !has_differed));
         Ok(Outcome::Compared)
     }
 
-    fn dry_run(&self, occasion: Occasion) -> Result<Outcome> {
-        let names = &self.task.settings.names;
-        let cost = Cost { reads: domains(names), writes: domains(names) };
-
-        if self.account.admit(Priority::Routine, cost).is_err() {
-            match self.account.last_refusal() {
-                Some(message) if occasion == Occasion::Retest => return Err(Error::refused(message)),
-                None if self.account.has_other_proof() && !self.finder(RECENT).lacks_zone(names) => {
-                    return Ok(self.dry_run_without_requests());
-                }
-                _ => self.account.admit(Priority::Failover, cost)?,
-            }
-        }
-
-        let result = self.update(names, RECENT);
-        match &result {
-            Ok(_) => self.account.handle_proof(),
-            Err(error) if error.is_refusal() => {
-                self.account.handle_refused_dry_run(error.kind, self.task.report.one_line(&error.message));
-            }
-            Err(_) => {}
+    fn update_all(&self, priority: Priority) -> Result<Outcome> {
+        let result = self.update(&self.task.settings.names);
+        if priority == Priority::Routine {
+            self.account.handle_turn();
         }
         result.map(|_| Outcome::Compared)
     }
 
-    fn dry_run_without_requests(&self) -> Outcome {
-        let Task { settings, wanted, report, .. } = self.task;
-        let setting = self.profile.token_setting;
-        report.note(&format!(
-            "{setting} has passed the test for another site. To spare requests, only DNS is asked"
-        ));
-
-        let survey = Survey::new(self.profile, settings, wanted);
-        survey.pretend(wanted, report);
-        if survey.is_complete() { Outcome::Compared } else { Outcome::NotCompared }
-    }
-
     /// Returns whether any zone differed from what is wanted.
-    fn update(&self, names: &[String], zone_age_max: Duration) -> Result<bool> {
-        let finder = self.finder(zone_age_max);
+    fn update(&self, names: &[String]) -> Result<bool> {
+        let finder = self.finder(self.zones_since);
         let mut groups = self.find_zones(names, &finder)?;
         let mut results = self.update_zones(&groups);
 
@@ -164,7 +144,7 @@ impl Run<'_> {
         if finder.has_used_memory()
             && results.iter().any(|result| result.as_ref().is_err_and(Error::is_refusal))
         {
-            let current = self.find_zones(names, &self.finder(Duration::ZERO)).unwrap_or_default();
+            let current = self.find_zones(names, &self.finder(account::now())).unwrap_or_default();
             if !current.is_empty() && current != groups {
                 results = self.update_zones(&current);
                 groups = current;
@@ -182,8 +162,9 @@ impl Run<'_> {
             return Ok(vec![Group { zone: finder.given(zone), names: names.into() }]);
         }
 
+        let listed = finder.list()?;
         // A question that gets no answer must leave time for the other names' zones.
-        let found = self.api.in_half_the_time(|| finder.find(names))?;
+        let found = self.api.in_half_the_time(|| finder.find(names, &listed));
         let mut groups: Vec<Group> = Vec::new();
         for (name, zone) in names.iter().zip(found) {
             match groups.iter_mut().find(|group| zone.is_ok() && group.zone == zone) {
@@ -194,8 +175,8 @@ impl Run<'_> {
         Ok(groups)
     }
 
-    fn finder(&self, age_max: Duration) -> Finder<'_> {
-        Finder::new(self.profile, self.task.provider, &self.account.zones, age_max)
+    fn finder(&self, since: Duration) -> Finder<'_> {
+        Finder::new(self.profile, self.task.provider, &self.account.zones, since)
     }
 
     /// Each run begins with another zone, so that runs that are cut short reach all in turn. Steps of the golden ratio

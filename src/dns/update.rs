@@ -4,7 +4,7 @@ use picored::tools::dns::parents;
 
 use crate::error::{Error, Kind, Result};
 use crate::plan::{Obstacle, Plan, Step, Wanted, alias_of, plan};
-use crate::records::{Record, Zone, words};
+use crate::records::{Record, Zone, normal, words};
 use crate::report::Report;
 use crate::settings::Settings;
 
@@ -52,8 +52,8 @@ pub struct Task<'a> {
     pub settings: &'a Settings,
     pub wanted: &'a Wanted,
     pub report: &'a Report,
-    /// The other side of a split may be writing too.
-    pub may_have_rival: bool,
+    /// The records are confirmed after a write.
+    pub reads_again: bool,
 }
 
 pub struct Update<'a> {
@@ -76,13 +76,25 @@ pub fn update(task: Task<'_>, zone: &Zone, names: &[String]) -> Result<bool> {
     if let Some(flaw) = &zone.flaw {
         return Err(Error::refused(flaw));
     }
-    let mut records = read(task.provider, zone, names)?;
+    let records = read(task.provider, zone, names)?;
     let owners = owners(task.settings, zone, names, &records);
-    if owners.iter().any(|owner| !names.contains(owner)) {
-        records = read(task.provider, zone, &owners)?;
-    }
+    let Some(target) = owners.iter().find(|owner| !names.contains(owner)) else {
+        return update_owners(Update::new(task, zone, owners, records));
+    };
 
-    let mut update = Update::new(task, zone, owners, records);
+    let note = format!("www.{target} is a CNAME of {target}, which DNS_FOLLOW_WWW updates in its place");
+    task.report.note(&note);
+    let records = read(task.provider, zone, &owners)?;
+    update_owners(Update::new(task, zone, owners, records)).map_err(|mut error| {
+        if error.is_refusal() {
+            error.message = format!("{note}: {}", error.message);
+        }
+        error
+    })
+}
+
+fn update_owners(mut update: Update<'_>) -> Result<bool> {
+    let task = update.task;
     let plan = update.plan()?;
     if task.settings.is_dry_run {
         if !update.names.is_empty() {
@@ -209,13 +221,13 @@ impl<'a> Update<'a> {
         if rest.changes.is_empty() { Ok(()) } else { Err(self.failure(&rest)) }
     }
 
-    /// Returns what is left to do. The records are read again only if they may differ from our copy.
+    /// Returns what is left to do.
     fn write_once(&mut self, plan: &Plan) -> Result<Plan> {
         let provider = self.task.provider;
         provider.write(self, plan)?;
 
-        let has_rival = self.task.may_have_rival && !provider.is_atomic();
-        if has_rival || self.is_disturbed || !self.troubles.is_empty() {
+        let confirms = self.task.reads_again && !provider.is_atomic();
+        if confirms || self.is_disturbed || !self.troubles.is_empty() {
             self.records = read(provider, self.zone, &self.names)?;
             self.report_changes();
         }
@@ -252,9 +264,10 @@ impl<'a> Update<'a> {
 
     fn explain(&self, obstacle: &Obstacle) -> String {
         match obstacle {
-            Obstacle::Alias { name } => format!(
-                "there is a CNAME at {name}; a name with a CNAME cannot have A or AAAA records, so add its target to \
-                 DNS_NAME"
+            Obstacle::Alias { name, target } => format!(
+                "there is a CNAME at {name}; a name with a CNAME cannot have A or AAAA records, so add its target {} to \
+                 DNS_NAME, or delete the CNAME",
+                if target.contains('.') { normal(target) } else { self.zone.absolute(target) }
             ),
             Obstacle::Delegated { name, zone } => {
                 let advice = match self.task.settings.zone {

@@ -14,15 +14,15 @@ use crate::profile::{Lookup, Profile};
 use crate::records::{Zone, ancestors};
 use crate::update::Provider;
 
-/// Nothing is remembered for longer. A daily dry run asks again before that.
-pub const AGE_MAX: Duration = Duration::from_secs(2 * 86_400);
+/// When requests are scarce, the many runs of a failover or a deploy share their answers for this long.
+pub const AGE_MAX: Duration = Duration::from_secs(60);
 
 pub struct Finder<'a> {
     profile: &'a Profile,
     provider: &'a dyn Provider,
     store: &'a Store,
-    /// An older answer is not used.
-    age_max: Duration,
+    /// An answer from before this time is not used.
+    since: Duration,
     has_used_memory: AtomicBool,
     questions: Mutex<BTreeMap<String, Arc<Question>>>,
 }
@@ -38,17 +38,12 @@ struct Memory {
 }
 
 impl<'a> Finder<'a> {
-    pub fn new(
-        profile: &'a Profile,
-        provider: &'a dyn Provider,
-        store: &'a Store,
-        age_max: Duration,
-    ) -> Self {
+    pub fn new(profile: &'a Profile, provider: &'a dyn Provider, store: &'a Store, since: Duration) -> Self {
         Self {
             profile,
             provider,
             store,
-            age_max,
+            since,
             has_used_memory: AtomicBool::new(false),
             questions: Mutex::default(),
         }
@@ -67,20 +62,12 @@ impl<'a> Finder<'a> {
     }
 
     /// One result for each name.
-    pub fn find(&self, names: &[String]) -> Result<Vec<Result<Zone>>> {
-        let listed = self.list()?;
-        Ok(parallel::each(names, self.profile.zones_at_once, 0, |name| self.find_one(name, &listed)))
-    }
-
-    /// Whether a list that is still good shows that a name has no zone. It sends nothing.
-    pub fn lacks_zone(&self, names: &[String]) -> bool {
-        let list = self.store.with(|memory: &mut Memory| self.if_recent(memory.list.as_ref()));
-        let lacks = |zones: &[Zone], name: &String| !is_international(name) && longest(zones, name).is_none();
-        list.is_some_and(|zones| !zones.is_empty() && names.iter().any(|name| lacks(&zones, name)))
+    pub fn find(&self, names: &[String], listed: &[Zone]) -> Vec<Result<Zone>> {
+        parallel::each(names, self.profile.zones_at_once, 0, |name| self.find_one(name, listed))
     }
 
     /// The file stays locked meanwhile, so that the runs of a failover make one request between them.
-    fn list(&self) -> Result<Vec<Zone>> {
+    pub fn list(&self) -> Result<Vec<Zone>> {
         if self.profile.lookup == Lookup::ByName {
             return Ok(Vec::new());
         }
@@ -143,7 +130,7 @@ impl<'a> Finder<'a> {
     }
 
     fn if_recent<T: Clone>(&self, answer: Option<&(Duration, T)>) -> Option<T> {
-        let (_, value) = answer.filter(|(at, _)| is_younger(*at, self.age_max))?;
+        let (_, value) = answer.filter(|(at, _)| (self.since..=account::now()).contains(at))?;
         self.has_used_memory.store(true, Ordering::Relaxed);
         Some(value.clone())
     }

@@ -40,6 +40,8 @@ use crate::wire::crypt::KeyRing;
 pub const EXEC: &str = "__exec";
 /// The internal command that resolves a host name: `__resolve HOST`.
 pub const RESOLVE: &str = "__resolve";
+/// The internal command that compares DNS with the published sets: `__audit CONFIG`.
+pub const AUDIT: &str = "__audit";
 /// The internal command for file I/O. `__store DAEMON LENGTH UNREAD PATH` writes the state from stdin. Subcommands such
 /// as [`READ`] handle the other files.
 pub const STORE: &str = "__store";
@@ -73,6 +75,8 @@ pub enum DiskJob {
     ReadConfig,
     WriteKeys,
     History(HistoryJob),
+    /// It reads the configuration, and asks name servers.
+    Audit,
 }
 
 /// Prepares a handler's output for display.
@@ -161,6 +165,10 @@ impl<'a> Job<'a> {
             &[&STORE, &HISTORY, &if job == HistoryJob::Write { WRITE } else { "answer" }, &config],
             input,
         )
+    }
+
+    pub fn audit(config: &Path, questions: String) -> Self {
+        Self::internal(&[&AUDIT, &config], questions)
     }
 
     pub fn store(state: &StateFile, text: String) -> Self {
@@ -261,7 +269,9 @@ impl Child {
         });
         let kept = match purpose {
             Purpose::Run { .. } => Kept::End(Vec::new()),
-            Purpose::Disk(DiskJob::ReadConfig | DiskJob::ReadSecrets(_) | DiskJob::History(_))
+            Purpose::Disk(
+                DiskJob::ReadConfig | DiskJob::ReadSecrets(_) | DiskJob::History(_) | DiskJob::Audit,
+            )
             | Purpose::Resolve { .. } => Kept::Start(Vec::new(), ANSWERS_MAX),
             _ => Kept::Start(Vec::new(), HEAD_MAX),
         };

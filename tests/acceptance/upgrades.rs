@@ -2,7 +2,7 @@
 //!
 //! Every run must publish exactly the servers that are up, and each change must cause one run. Upgrades, crashes and
 //! takeovers must cause none. Only the downgrade of the runner to 0.1 repeats a run, and so does the Resync rule
-//! while a node is missing.
+//! while a node is missing or out.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -232,7 +232,12 @@ impl Cluster {
 
     fn runs(&self) -> Vec<Run> {
         let mut runs = self.world.runs();
-        runs.retain(|run| run.reason != "resync" || !self.missing.contains(&run.began));
+        let mut last_began = 0.0;
+        runs.retain(|run| {
+            let pause = run.began - std::mem::replace(&mut last_began, run.began);
+            let is_repair = self.missing.contains(&run.began) || (run.set.len() < 3 && pause >= 10.0);
+            run.reason != "resync" || !is_repair
+        });
         runs
     }
 

@@ -186,6 +186,7 @@ impl Play {
                 self.stored = text;
                 self.agent.handle_persisted(now, Ok(()));
             }
+            Action::Audit { .. } => self.agent.handle_audit(now, ""),
             Action::History { job, .. } => self.agent.handle_history(now, job, Ok("")),
             Action::Reload { client } => {
                 self.agent.handle_reload(now, Some(client), Err("no such file".into()))

@@ -1,4 +1,4 @@
-//! The handlers that run picored-dns: their upgrade from version 0.4, and how a resync spares the provider's API.
+//! The handlers that run picored-dns: their upgrade from version 0.4, and their work beside real name servers and firewalls.
 
 use std::path::Path;
 use std::process::Command;
@@ -59,13 +59,9 @@ fn an_upgrade_from_0_4_one_server_at_a_time_keeps_powerdns_following() {
 }
 
 #[test]
-fn a_resync_uses_the_api_only_if_the_name_servers_differ_or_are_down() {
-    let Some(mut net) = Net::new(&["ip", "nsenter", "named", "dig", "python3"]) else { return };
-    net.add("n1", "192.0.2.53");
+fn a_resync_asks_the_name_servers_only_if_the_api_has_no_room() {
+    let Some(net) = with_programs(&["ip", "nsenter", "named", "dig", "python3"]) else { return };
     let server = net.at("n1");
-    server.show(Path::new(env!("CARGO_MANIFEST_DIR")), "/srv/picored");
-    server.show(Path::new(env!("CARGO_BIN_EXE_picored-dns")), "/usr/local/bin/picored-dns");
-    server.run("mkdir /etc/picored && cp -R /srv/picored/etc/handlers /etc/picored");
 
     // BIND and the API begin with the same records.
     let records = [
@@ -83,21 +79,142 @@ fn a_resync_uses_the_api_only_if_the_name_servers_differ_or_are_down() {
     start_digitalocean(server, &records);
     let both = format!("{PAR1} {FRA1}");
 
+    // With so many servers, one request uses up this one's part of the minute, and of the hour.
+    let resync = &format!("{RESYNC} PICORED_ALL_NODES=\"$(seq -s ' ' 1000)\"");
+    run_digitalocean(server, resync, "shop.example.test", &both);
+    assert_ne!(
+        server.run("cat /srv/api/log.jsonl; : >/srv/api/log.jsonl"),
+        "",
+        "an expired token would show"
+    );
+
     for names in ["shop.example.test", "example.test www.example.test"] {
-        let said = run_digitalocean(server, RESYNC, names, &both);
+        let said = run_digitalocean(server, resync, names, &both);
         assert!(said.contains("already up to date"), "{said}");
         assert_eq!(server.run("cat /srv/api/log.jsonl"), "", "{names} needs no request");
     }
 
     for name in ["moved", "slow"] {
-        let said = run_digitalocean(server, RESYNC, &format!("{name}.example.test"), &both);
+        let said = run_digitalocean(server, resync, &format!("{name}.example.test"), &both);
         assert_eq!(at_digitalocean(server, name), [format!("60 {PAR1}"), format!("60 {FRA1}")], "{said}");
     }
 
     server.run("kill -9 $(cat /run/named.pid)");
     wait_for("BIND to end", || (!server.try_run("test -e /proc/$(cat /run/named.pid)/exe")).then_some(()));
-    let said = run_digitalocean(server, RESYNC, "shop.example.test", FRA1);
+    let said =
+        run_digitalocean(server, &format!("{resync} PICORED_PURPOSE=repair"), "shop.example.test", FRA1);
     assert_eq!(at_digitalocean(server, "shop"), [format!("60 {FRA1}")], "{said}");
+}
+
+#[test]
+fn a_blocked_address_family_does_not_fail_the_run() {
+    let Some(net) = with_programs(&["ip", "nsenter", "nft", "python3"]) else { return };
+    let server = net.at("n1");
+    start_digitalocean(server, &[]);
+    server.run("printf '::1 localhost\\n127.0.0.1 localhost\\n' >/etc/hosts");
+
+    for (verdict, address) in [("drop", FRA1), ("reject with icmpv6 type admin-prohibited", PAR1)] {
+        let chain = format!("chain input {{ type filter hook input priority 0; tcp dport 8081 {verdict}; }}");
+        server.run(&format!("nft 'flush ruleset; table ip6 wall {{ {chain}; }}'"));
+        run_digitalocean(server, "DIGITALOCEAN_URL=http://localhost:8081/v2", "www.example.test", address);
+        assert_eq!(at_digitalocean(server, "www"), [format!("60 {address}")]);
+    }
+}
+
+/// BIND has an old copy of the zone, which does not follow the API.
+#[test]
+fn why_and_status_believe_the_name_servers_and_doctor_names_a_cname() {
+    let Some(net) = with_programs(&["ip", "nsenter", "named", "dig", "python3"]) else { return };
+    let server = net.at("n1");
+    start_bind(
+        server,
+        &[
+            ("proxied", 300, "A", NYC1),
+            ("www", 60, "A", FRA1),
+            ("www", 60, "A", PAR1),
+            ("shop", 60, "CNAME", "www"),
+        ],
+    );
+    start_digitalocean(server, &[("shop", 60, "CNAME", "www.example.test.")]);
+    configure(server, "proxied.example.test www.example.test");
+    server.run("picored run --cron");
+
+    let fault = format!("DNS still has {PAR1} for www.example.test");
+    wait_up_to(PATIENCE, "the warning", || {
+        server.code("picored status --json").1.contains(&fault).then_some(())
+    });
+    let why = server.run("picored why | tr -s ' \\n' ' '");
+    assert!(
+        why.contains(&format!(
+            "www.example.test has {PAR1} {FRA1}, NOT as published (asked: ns.example.test)"
+        )),
+        "{why}"
+    );
+
+    configure(server, "proxied.example.test");
+    server.run("picored reload");
+    wait_up_to(PATIENCE, "its end", || server.try_run("picored status").then_some(()));
+
+    configure(server, "shop.example.test");
+    let (_, said) = server.code("picored doctor");
+    assert!(said.contains("shop.example.test is a CNAME of www.example.test. If"), "{said}");
+
+    server.run("kill -STOP $(cat /run/named.pid)");
+    assert!(server.run("picored why").contains("no name server has answered"));
+}
+
+#[test]
+fn picored_dns_is_checked_like_a_handler() {
+    let Some(net) = with_programs(&["ip", "nsenter"]) else { return };
+    let server = net.at("n1");
+    configure(server, "www.example.test");
+    server.run("picored check-config && chmod 777 /usr/local/bin/picored-dns");
+
+    let handler = "/etc/picored/handlers/digitalocean";
+    for (command, why) in [
+        ("check-config", "picored-dns can be written by others"),
+        (&format!("__exec -- {handler}"), "picored-dns can be written by others"),
+        (&format!("__exec -- /usr/bin/env {handler}"), "must belong to root"),
+    ] {
+        let (code, said) = server.code(&format!("picored {command} 2>&1"));
+        assert!(code != 0 && said.contains(why), "{command}: {said}");
+    }
+
+    let (code, said) = server.code("rm /usr/local/bin/picored-dns; picored check-config");
+    assert!(code != 0 && said.contains("to /usr/local/bin/picored-dns"), "{said}");
+    server.run("picored run --cron");
+    wait_for("picored to start without it", || server.try_run("picored members").then_some(()));
+}
+
+/// One machine, n1, with copies of the programs and the handlers.
+fn with_programs(needed: &[&str]) -> Option<Net> {
+    let mut net = Net::new(needed)?;
+    net.add("n1", "192.0.2.53");
+    let server = net.at("n1");
+    server.show(Path::new(env!("CARGO_MANIFEST_DIR")), "/srv/picored");
+    server.show(Path::new(env!("CARGO_BIN_EXE_picored")), "/srv/build/picored");
+    server.show(Path::new(env!("CARGO_BIN_EXE_picored-dns")), "/srv/build/picored-dns");
+    server.run("install -D -t /usr/local/bin /srv/build/* && install -D -t /etc/picored/handlers /srv/picored/etc/handlers/*");
+    Some(net)
+}
+
+/// A single node that publishes [`FRA1`] at DigitalOcean.
+fn configure(server: &Machine, names: &str) {
+    let config = json!({
+        "advertise": "192.0.2.53", "publish": [FRA1],
+        "keys": ["AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="],
+        "apps": { "web": { "checks": "always_up" } },
+        "handlers": { "dns": {
+            "run": ["/etc/picored/handlers/digitalocean"], "debounce": "0s", "min_interval": "1s", "resync": "1s",
+            "env": {
+                "DIGITALOCEAN_URL": "http://127.0.0.1:8081/v2", "DIGITALOCEAN_API_TOKEN": "digitalocean-token-of-the-tests",
+                "DNS_ZONE": "example.test", "DNS_NAME": names, "TMPDIR": "/tmp",
+            },
+        } },
+        "safety": { "settle": "1s" },
+        "log": { "file": "/var/log/picored.log" },
+    });
+    server.write("/etc/picored.json", &config.to_string());
 }
 
 #[test]

@@ -229,6 +229,7 @@ impl World {
             }
             Input::Exit { id, exit } => agent.handle_exit(now, id, exit, says.as_bytes()),
             Input::Persisted(result) => agent.handle_persisted(now, result),
+            Input::Audit(output) => agent.handle_audit(now, &output),
             Input::History { job, output } => {
                 agent.handle_history(now, job, output.as_deref().map_err(Clone::clone))
             }
@@ -347,6 +348,7 @@ impl World {
             }
             Action::WriteKeys { .. } | Action::Reload { .. } => unreachable!("nobody here asks for it"),
             Action::LogLevel { .. } => {}
+            Action::Audit { questions } => self.run_audit(index, &questions),
             Action::History { job, input } => self.run_history_job(index, job, &input),
             Action::Persist { text } => {
                 invariants::check_state(self, index, &text);

@@ -8,6 +8,7 @@
 mod addresses;
 mod alarms;
 mod alerts;
+mod audits;
 mod backup;
 mod behaviour;
 mod children;

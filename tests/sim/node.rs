@@ -76,6 +76,7 @@ pub enum Input {
         id: RunId,
         exit: Exit,
     },
+    Audit(String),
     Persisted(Result<(), String>),
     History {
         job: HistoryJob,

@@ -31,7 +31,11 @@ pub struct Write {
 
 #[derive(Default)]
 pub struct Outside {
-    records: BTreeMap<String, Vec<IpAddr>>,
+    pub records: BTreeMap<String, Vec<IpAddr>>,
+    /// What the name servers answer, if they no longer follow the records.
+    pub stale_answer: Option<Vec<IpAddr>>,
+    /// How long the provider is known to take.
+    pub patience_secs: u64,
     /// The sets of `where: all` handlers, by node, handler and app.
     pub own: BTreeMap<(String, String, String), Vec<IpAddr>>,
     /// Each node's table, as built by its `picored1` calls.

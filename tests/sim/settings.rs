@@ -419,7 +419,7 @@ impl Settings {
             parallel: self.parallel,
             resync: self.resync,
             later_half_resync: self.resync * 3 / 2,
-            env: Vec::new(),
+            env: vec![("DNS_NAME".into(), "www.example.com".into())],
             own_env: Vec::new(),
             secrets: Vec::new(),
             env_file: None,

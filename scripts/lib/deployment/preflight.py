@@ -78,14 +78,17 @@ def show(reports: dict[str, list[Line]]) -> None:
         # So would these with many sites. The plan shows what each handler has said.
         passed = [line for line in lines if line.verdict == "ok" and (line.test in ("check", "name") or line.app)]
         counted = passed if len(passed) > LISTED_MAX else []
+        untested = [line for line in lines if line.verdict == "note" and line.app]
         for line in lines:
-            if line not in counted and line not in routine:
+            if line not in counted + routine + untested:
                 row(line.verdict.replace("fail", "FAIL"), f"{line.test} {line.name}", line.text)
             if line.advice:
                 row("", "", line.advice)
         for test in "check", "name", "handler":
             if count := sum(line.test == test for line in counted):
                 row("ok", test, f"{count} passed")
+        if untested:
+            row("note", "handler", f"{len(untested)} not tested yet, to keep within the provider's rate limit")
         for test in "port", "verify":
             if names := [line.name for line in routine if line.test == test]:
                 row("ok", test, f"reaches {', '.join(dict.fromkeys(names))}")

@@ -177,7 +177,10 @@ class Deployment:
     def show_plan(self, reports: dict[str, list[preflight.Line]], departures: Departures) -> list[str]:
         """Returns the advice that it has given."""
         lines = [line for report in reports.values() for line in report]
-        of_handlers = plan.unique([f"{line.name} {line.text}" for line in lines if line.app])
+        tested = {(line.name, line.app) for line in lines if line.verdict == "ok"}
+        untested = {(line.name, line.app): line for line in lines if (line.name, line.app) not in tested}
+        dry_runs = [*(line for line in lines if line.verdict == "ok"), *untested.values()]
+        of_handlers = plan.unique([f"{line.name} {line.text}" for line in dry_runs if line.app])
         say("\nWhat would change:")
         for text in departures.lines():
             say(f"  {text}")

@@ -35,6 +35,16 @@ fn of_report_kind(now: Instant, name: &str, kind: &ReportKind) -> Event {
             Event::info(now, LogEvent::HandlerDone, text).with("took_ms", &took.as_millis().to_string())
         }
         ReportKind::Failed { exit, output, retry_in } => run_failed(now, name, exit, output, *retry_in),
+        ReportKind::Postponed { wait, last_line } => {
+            let text = with_output(format!("{name} is postponed for {}", duration(*wait)), last_line);
+            Event::info(now, LogEvent::HandlerPostponed, text)
+        }
+        ReportKind::Audited { fault: Some(fault) } => {
+            Event::warn(now, LogEvent::DnsDiffers, format!("{name} succeeds, but {fault}"))
+        }
+        ReportKind::Audited { fault: None } => {
+            Event::info(now, LogEvent::DnsAgrees, format!("the name servers no longer contradict {name}"))
+        }
         ReportKind::TimedOut { after } => {
             let text = format!("{name} timed out after {}; terminating its process group", duration(*after));
             Event::warn(now, LogEvent::HandlerTimeout, text)

@@ -117,6 +117,7 @@ pub fn own(
         .chain(overrides.list().filter_map(reason))
         .chain(retired.iter().map(|node| (Name::MaintWhy(node).to_string(), "retired; run scripts/deploy")))
         .chain(retests())
+        .chain(delivery.failed_audits().map(|(name, fault)| (Name::DnsDiffers(name).to_string(), fault)))
         .chain(
             apps.iter()
                 .filter_map(|own| Some((Name::FailingName(own.name()).to_string(), own.failing_name()?))),

@@ -1,5 +1,6 @@
 //! A job is one app of one `sync` or `picored1` handler. It decides whether a run is due and when it may start.
 
+pub mod audit;
 mod calls;
 mod first_run;
 mod resync;
@@ -27,11 +28,12 @@ use super::runs::run_state::RunState;
 use super::runs::waiting::{FirstRunWait, Waiting};
 use super::saved::SavedJob;
 use crate::check::AppState;
-use crate::membership::Member;
+use crate::membership::{Member, State};
 use crate::safety::Reason;
 use crate::safety::addresses::{Addresses, contains, has_instance};
 use crate::time::Instant;
 use crate::view::Instance;
+use audit::{Audit, Question};
 use calls::{Call, Calls};
 pub use first_run::ROLLOUT_TIME;
 use resync::Resync;
@@ -57,6 +59,7 @@ pub struct Job {
     /// Set in mode `picored1`.
     calls: Option<Box<Calls>>,
     resync: Resync,
+    pub(super) audit: Audit,
     verify: Verify,
     mismatch: ConfigMismatch,
     said: Option<Said>,
@@ -140,8 +143,12 @@ impl Job {
             self.state.orphan_until = may_be_running.then(|| now + config.patience());
         }
         let generation = self.record().generation;
+        let before = self.record().published.clone().unwrap_or_default();
         if let Some(with) = self.replica.merge(now, record) {
             out.report(config, Some(&self.app), ReportKind::Overlapped { with });
+        }
+        if before.iter().any(|address| !contains(self.record().addresses(), address.addr)) {
+            self.resync.handle_removal(now);
         }
         if generation != self.record().generation {
             self.settings_hash = config.settings_hash();
@@ -333,6 +340,9 @@ impl Job {
     fn is_stale(&mut self, turn: &mut Turn<'_>, config: &Config, app: &AppDecision, plan: &Plan) -> bool {
         let desired: Vec<&Instance> =
             app.instances.iter().filter(|it| has_instance(&plan.desired, it)).collect();
+        if app.instances.iter().all(|it| !is_kept_out(it, &plan.desired)) {
+            self.resync.handle_none_out();
+        }
         let due_at =
             self.resync.due_at(config, turn.world, &self.state.key, self.replica.changed_at, &desired);
         !config.resync.is_zero() && due_at.is_some_and(|at| turn.has_reached(at))
@@ -453,10 +463,10 @@ impl Job {
         let Some(current) = self.current.take() else { return };
         if result == RunResult::Failure
             && config.mode == Mode::Sync
-            && self.state.postpone(now, current.removes)
+            && self.state.postpone(now, config, current.removes, out)
         {
             self.due_since = self.state.last.as_ref().map(|last| last.started);
-            return self.state.report_end(now, config, out);
+            return;
         }
         let succeeded = result == RunResult::Success;
         let text = self.state.last.as_deref().map(LastRun::last_line).unwrap_or_default();
@@ -506,6 +516,10 @@ impl Job {
     }
 
     // Commands and queries.
+
+    pub(super) fn poll_audit(&mut self, config: &Config, world: &World<'_>) -> Option<Question> {
+        self.audit.poll(config, world.app(&self.app)?, &self.replica.record, self.is_runner)
+    }
 
     /// `picored sync`: runs here and now, whichever node is the runner. `force` also lifts `max_remove`.
     pub(super) fn sync(&mut self, now: Instant, force: bool) {
@@ -606,6 +620,7 @@ impl Job {
             record: self.record().clone(),
             running_since: self.state.running_since(),
             settings: Some(self.settings_hash),
+            dns_differs: self.audit.fault.clone(),
             repeat: self.calls.as_ref().map(|calls| calls.requested_by_sync.clone()).unwrap_or_default(),
         }
     }
@@ -613,6 +628,7 @@ impl Job {
     pub(super) fn restore(&mut self, now: Instant, unix_now: u64, config: &Config, saved: SavedJob) {
         self.settings_hash = saved.settings.unwrap_or(self.settings_hash);
         self.replica.record = saved.record;
+        self.audit.fault = saved.dns_differs;
         if let Some(calls) = &mut self.calls {
             calls.requested_by_sync = saved.repeat;
         }
@@ -626,4 +642,11 @@ impl Job {
 fn is_broken(instance: &Instance) -> bool {
     (instance.member.is_running() && instance.app == AppState::Down && !instance.forced)
         || instance.is_silent()
+}
+
+/// Whether visitors must not get there. A missing member has its own part in the Resync rule.
+fn is_kept_out(instance: &Instance, desired: &Addresses) -> bool {
+    matches!(instance.member, State::Alive | State::Left)
+        && !instance.is_good()
+        && !has_instance(desired, instance)
 }

@@ -3,6 +3,8 @@
 //! The record is only what this node believes is published. A missing member may have written since, from the other
 //! side of a partition or while this node was off. So the runs are frequent for a while after a member went missing, or
 //! after this node got the right to act. Once all members are back, their records show what they wrote.
+//!
+//! The same schedule follows the removal of a server, because a push of the whole zone would bring it back.
 
 use core::time::Duration;
 
@@ -19,9 +21,13 @@ const FREQUENT_FOR: Duration = Duration::from_secs(15 * 60);
 /// A frequent run is skipped if another run ended less than this before it.
 const GAP_MIN: Duration = Duration::from_secs(10);
 
-/// It has a plan while a node is missing.
 #[derive(Default)]
-pub struct Resync(Option<Planned>);
+pub struct Resync {
+    /// Set while a server is missing or out.
+    planned: Option<Planned>,
+    /// When the published set last lost an address, while a server is out.
+    removed_at: Option<Instant>,
+}
 
 #[derive(Clone, Copy)]
 struct Planned {
@@ -32,6 +38,14 @@ struct Planned {
 }
 
 impl Resync {
+    pub fn handle_removal(&mut self, now: Instant) {
+        self.removed_at = Some(now);
+    }
+
+    pub fn handle_none_out(&mut self) {
+        self.removed_at = None;
+    }
+
     /// When a job is due whose record last changed at `last`. `key` is its tag, and `desired` are the instances that it
     /// would publish.
     pub fn due_at(
@@ -42,11 +56,13 @@ impl Resync {
         last: Instant,
         desired: &[&Instance],
     ) -> Option<Instant> {
-        let planned = self.0.take().filter(|planned| planned.after == last).map(|planned| planned.at);
+        let planned = self.planned.take().filter(|planned| planned.after == last).map(|planned| planned.at);
         // Until this side writes, a member that withdraws leaves the same addresses as ours, except for its own.
         let may_undo_withdrawal =
             world.peers_withdraw && desired.iter().any(|it| it.member == State::Dead && it.since > last);
-        let since = match doubted_since(world, key) {
+        let doubted = doubted_since(world, key);
+        // The removal itself stands for the first of the frequent runs.
+        let since = match doubted.max(self.removed_at.map(|at| at + PAUSE / 2)) {
             Some(since) if config.place.is_one() && !may_undo_withdrawal => since,
             _ => return Some(last + config.resync),
         };
@@ -54,14 +70,14 @@ impl Resync {
         let at_once = world.acts_since.filter(|at| *at > last && was_missing_at(world, key, *at));
         // A further loss restarts the schedule, but must not postpone its next run.
         let at = earliest([at_once, planned, Some(scheduled(since, last, longest, world.is_later_half))])?;
-        self.0 = Some(Planned { at, after: last, is_frequent: at <= since + FREQUENT_FOR + PAUSE });
+        self.planned = Some(Planned { at, after: last, is_frequent: at <= since + FREQUENT_FOR + PAUSE });
         // Broken servers must not replace the healthy ones that the other side may have published.
-        desired.iter().any(|it| it.is_good()).then_some(at)
+        (doubted.is_none() || desired.iter().any(|it| it.is_good())).then_some(at)
     }
 
     /// Whether the run that [`Resync::due_at`] has planned is one of the frequent ones.
     pub fn is_repair(&self) -> bool {
-        self.0.is_some_and(|planned| planned.is_frequent)
+        self.planned.is_some_and(|planned| planned.is_frequent)
     }
 }
 

@@ -28,6 +28,8 @@ pub enum Action {
     FetchTags { node: Rc<str> },
     /// Repeat the app's checks that get wrong answers. Start a push/pull, and call `handle_sync` if it succeeds.
     Confirm { app: Box<str>, peer: SocketAddr },
+    /// Have the name servers asked, and call `handle_audit` with what they say.
+    Audit { questions: String },
     /// Log it.
     Report(Report),
 }
@@ -53,6 +55,10 @@ pub enum ReportKind {
     Succeeded { took: Duration, last_line: Box<str> },
     /// The run ended in any other way. `retry_in` is `None` if no retry is planned.
     Failed { exit: Exit, output: Box<str>, retry_in: Option<Duration> },
+    /// The run or dry run has asked to be repeated later, which is no failure.
+    Postponed { wait: Duration, last_line: Box<str> },
+    /// The name servers keep giving this other answer than the runs have published, or no longer do.
+    Audited { fault: Option<Box<str>> },
     /// The run was sent TERM, or has survived KILL. `after` counts from its start.
     TimedOut { after: Duration },
     /// This node leaves the handler to others until then; `None` means until a reload.
@@ -121,7 +127,7 @@ impl Phase {
     pub fn of(waiting: &Waiting) -> Self {
         match waiting {
             Waiting::Debounce { .. } | Waiting::Group { .. } => Self::Debouncing,
-            Waiting::Backoff { .. } => Self::Backoff,
+            Waiting::Backoff { .. } | Waiting::Postponed { .. } => Self::Backoff,
             Waiting::Paused | Waiting::GaveUp => Self::StandsBack,
             Waiting::Runner(_) | Waiting::Undecided(_) | Waiting::Shutdown => Self::Idle,
             _ => Self::Waiting,

@@ -16,7 +16,7 @@ names! {
     /// Why a handler runs. Routine runs have their own allowances, so that they use up none of the changes'.
     pub enum Purpose {
         Change = "change",
-        /// A resync while another node may be writing unnoticed. It starts when no change needs to.
+        /// A resync while a server is missing or out. It starts when no change needs to.
         Repair = "repair",
         Resync = "resync",
         Retest = "retest",

@@ -7,8 +7,9 @@ use serde::Serialize;
 use super::child::Child;
 use super::context::{Outbox, Turn};
 use super::output::{Action, ReportKind, RunId, Signal};
-use super::retry::RunResult;
+use super::retry::{RunResult, retry_after};
 use super::run::Run;
+use super::waiting::Waiting;
 use crate::check::attempt::Exit;
 use crate::delivery::inputs::config::Config;
 use crate::delivery::inputs::occurrence::one_line;
@@ -24,6 +25,8 @@ const PAUSES_TEMPORARY: [Duration; 2] = [Duration::from_secs(60), Duration::from
 const PAUSES_REFUSED: [Duration; 1] = [Duration::from_secs(10)];
 /// How often a handler is tested while it fails.
 const WHILE_FAILING: Duration = Duration::from_secs(600);
+/// A dry run that has been postponed for this long counts as failed. Many sites at deSEC need days for one round.
+const POSTPONED_MAX: Duration = Duration::from_secs(7 * 86_400);
 
 #[derive(Default)]
 pub struct Retest {
@@ -38,7 +41,13 @@ pub struct Retest {
     failures: usize,
     /// The gist of the last failure.
     cause: u32,
+    postponed: Option<Box<Postponed>>,
     pub last: SavedRetest,
+}
+
+struct Postponed {
+    since: Instant,
+    waiting: Waiting,
 }
 
 objects! {
@@ -77,6 +86,32 @@ impl Retest {
         self.started_unix = turn.world.unix_now;
     }
 
+    /// Set while the handler is not tested yet, because its dry run has to wait.
+    pub fn waiting(&self) -> Option<&Waiting> {
+        Some(&self.postponed.as_ref()?.waiting)
+    }
+
+    /// Returns false if it has waited for too long. Only the first wait is logged.
+    fn postpone(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        wait: Duration,
+        why: &str,
+        out: &mut Outbox,
+    ) -> bool {
+        if self.postponed.is_none() {
+            out.report(config, None, ReportKind::Postponed { wait, last_line: why.into() });
+        }
+
+        let since = self.postponed.as_ref().map_or(now, |postponed| postponed.since);
+        let until = now + wait + out.rng.duration_below(SPREAD);
+        self.due = Some(until);
+        self.postponed =
+            Some(Box::new(Postponed { since, waiting: Waiting::Postponed { until, why: one_line(why) } }));
+        now < since + POSTPONED_MAX
+    }
+
     pub fn cancel(&mut self, out: &mut Outbox) {
         if let Some(id) = self.child.take().map(|child| child.id) {
             out.actions.push_back(Action::Signal { id, signal: Signal::Kill });
@@ -96,6 +131,12 @@ impl Retest {
         let Some(child) = self.child.take_if(|child| child.id == id) else { return };
         let every = config.retest.unwrap_or_default();
         let (result, run) = child.handle_exit(now, exit, output);
+        match retry_after(exit, &run.output) {
+            Some(wait) if self.postpone(now, config, wait.min(every), &run.last_line(), out) => return,
+            Some(_) => {}
+            None => self.postponed = None,
+        }
+
         if result == RunResult::Success {
             let apps = if config.mode.publishes() { config.apps.len().max(1) } else { 1 };
             self.next_app = (self.next_app + 1) % apps;

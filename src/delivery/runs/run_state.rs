@@ -82,7 +82,13 @@ impl RunState {
     }
 
     pub fn backoff(&self) -> Option<Waiting> {
-        self.retry.retry_at.map(|until| Waiting::Backoff { until })
+        let until = self.retry.retry_at?;
+        Some(match self.last.as_deref() {
+            Some(last) if self.retry.failures == 0 => {
+                Waiting::Postponed { until, why: last.last_line().into() }
+            }
+            _ => Waiting::Backoff { until },
+        })
     }
 
     pub fn min_interval(&self, config: &Config) -> Option<Waiting> {
@@ -107,9 +113,21 @@ impl RunState {
     }
 
     /// Returns whether the last run, which has failed, is repeated when it asked to be, without counting.
-    pub fn postpone(&mut self, now: Instant, removes: bool) -> bool {
-        let wait = self.last.as_deref().and_then(|last| retry_after(last.exit.as_ref()?, &last.output));
-        wait.is_some_and(|wait| self.retry.postpone(now, wait, removes))
+    pub fn postpone(&mut self, now: Instant, config: &Config, removes: bool, out: &mut Outbox) -> bool {
+        let Some(last @ LastRun { exit: Some(exit), output, .. }) = self.last.as_deref() else {
+            return false;
+        };
+        let Some(wait) = retry_after(exit, output) else { return false };
+
+        let is_granted = self.retry.postpone(now, wait, removes);
+        if is_granted {
+            out.report(
+                config,
+                self.app.as_deref(),
+                ReportKind::Postponed { wait, last_line: last.last_line().into() },
+            );
+        }
+        is_granted
     }
 
     /// Counts and reports the failure of the last run.

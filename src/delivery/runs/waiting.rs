@@ -34,6 +34,8 @@ pub enum Waiting {
     Group { until: Instant },
     /// The Retry rule: the last run here has failed.
     Backoff { until: Instant },
+    /// The last run has asked for this wait, with these words.
+    Postponed { until: Instant, why: Box<str> },
     /// Runs keep failing here, so other nodes go first for a while.
     Paused,
     /// After a fatal exit code, until a reload.
@@ -70,6 +72,7 @@ impl Waiting {
             | Self::Debounce { until }
             | Self::MinInterval { until }
             | Self::Group { until }
+            | Self::Postponed { until, .. }
             | Self::Backoff { until } => Some(*until),
             _ => None,
         }
@@ -78,7 +81,12 @@ impl Waiting {
     pub fn is_skipped_by_sync(&self) -> bool {
         matches!(
             self,
-            Self::Backoff { .. } | Self::Debounce { .. } | Self::Runner(_) | Self::Paused | Self::FirstRun(_)
+            Self::Backoff { .. }
+                | Self::Postponed { .. }
+                | Self::Debounce { .. }
+                | Self::Runner(_)
+                | Self::Paused
+                | Self::FirstRun(_)
         )
     }
 
@@ -110,6 +118,7 @@ impl fmt::Display for Waiting {
             Self::MinInterval { .. } => write!(f, "min_interval"),
             Self::Group { .. } => write!(f, "collecting events for one message"),
             Self::Backoff { .. } => write!(f, "backoff"),
+            Self::Postponed { why, .. } => write!(f, "postponed: {why}"),
             Self::Paused => write!(f, "failed three times in a row, so another node takes over"),
             Self::GaveUp => write!(f, "disabled on this node until `picored reload`"),
             Self::Verify { nodes } => write!(f, "testing the public address of {}", nodes.join(", ")),

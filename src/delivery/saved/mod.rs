@@ -43,6 +43,9 @@ objects! {
         pub settings: Option<u32>,
         /// `picored1` calls that are still to be repeated.
         pub repeat: Vec<Address>,
+        /// The fault that the Audit rule has found.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub dns_differs: Option<Box<str>>,
     }
 
     #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -11,26 +11,25 @@ use serde::{Deserialize, Serialize};
 
 /// Of each limit, for the resyncs and dry runs of all servers.
 const ROUTINE_PART: f64 = 0.2;
-/// A token is tested at least this often, whatever is left.
-const PROOF_LIFETIME_MIN: Duration = Duration::from_secs(600);
-/// Under a tight limit a proof lasts for this many routine requests, so that such tests stay below 5 % of the limit.
-const PROOF_REQUESTS: u32 = 10;
+/// If the turns filled the part, its last room would always go to the cheapest tasks.
+const ROUND_SLACK: f64 = 1.3;
 /// A longer `Retry-After` costs one request after this time. The limit may have been raised, or the clock set.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
-/// A handler that has not run for this long is forgotten.
-const HANDLER_LIFETIME: Duration = Duration::from_secs(2 * 86_400);
+/// A routine task that has not had a turn for this long is forgotten.
+const TURN_LIFETIME: Duration = Duration::from_secs(4 * 86_400);
 /// Requests within this time share an entry of the log.
 const ENTRY_LENGTH: Duration = Duration::from_millis(250);
 /// By then a run has made most of its requests, or was killed.
 const RESERVATION_LIFETIME: Duration = Duration::from_secs(3);
+const LOOK_AGAIN: Duration = Duration::from_millis(200);
 /// The highest limit is 5,000.
 const ENTRIES_MAX: usize = 5_000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Priority {
-    /// A resync or a dry run: a fifth of each limit.
+    /// A resync or a dry run of `retest`: a fifth of each limit.
     Routine,
-    /// A first run, `picored sync`, or a repair: up to 45 %.
+    /// A first run, `picored sync`, an operator's dry run, or a repair: up to 45 %.
     Setup,
     /// A server is added to others: up to 75 %.
     Addition,
@@ -60,20 +59,17 @@ pub struct Usage {
     pub reserved: BTreeMap<String, (Duration, Cost)>,
     /// The provider has asked for no requests until then.
     paused_until: Duration,
-    /// When a dry run has last shown that the token may write, and for which handler.
-    pub proof: Option<(Duration, String)>,
-    pub handlers: BTreeMap<String, Comparison>,
-    /// The time and the message of each handler's last dry run, if that was refused.
-    pub refusals: BTreeMap<String, (Duration, String)>,
+    /// When each handler's resync or retest last used the API, and what it spent.
+    pub turns: BTreeMap<String, (Duration, Cost)>,
+    /// For each handler, the hash of what the name servers said although the API had the right records.
+    pub false_alarms: BTreeMap<String, u64>,
 }
 
-/// A handler's last real run that reached the API and ended well.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct Comparison {
-    pub at: Duration,
-    pub zones: u32,
-    /// The hash of what the name servers said, if they differed although the API had the right records.
-    pub false_alarm: Option<u64>,
+/// Why a run cannot begin yet.
+#[derive(Clone, Copy, Debug)]
+pub struct Wait {
+    pub time: Duration,
+    pub limit: &'static Limit,
 }
 
 impl Usage {
@@ -85,9 +81,7 @@ impl Usage {
         self.log.retain(|&(at, _)| is_within(at, longest));
         self.log.drain(..self.log.len().saturating_sub(ENTRIES_MAX));
         self.reserved.retain(|_, (at, _)| is_within(*at, RESERVATION_LIFETIME));
-        self.handlers.retain(|_, comparison| is_within(comparison.at, HANDLER_LIFETIME));
-        self.refusals.retain(|_, (at, _)| is_within(*at, HANDLER_LIFETIME));
-        self.proof.take_if(|(at, _)| *at > now);
+        self.turns.retain(|_, (at, _)| is_within(*at, TURN_LIFETIME));
         self.paused_until = self.paused_until.min(now + PAUSE_MAX);
     }
 
@@ -102,60 +96,45 @@ impl Usage {
         self.paused_until = self.paused_until.max(now + wait.min(PAUSE_MAX));
     }
 
+    fn spent(&self, now: Duration, limit: &Limit) -> u32 {
+        let recent = self.log.iter().filter(|(at, _)| now < *at + limit.window());
+        recent.map(|(_, cost)| limit.counted(*cost)).sum()
+    }
+
     pub fn pause_left(&self, now: Duration) -> Duration {
         self.paused_until.saturating_sub(now)
     }
 }
 
 impl Budget {
-    /// How long a run of this cost must wait. One that needs more than this server's part waits until none is in use.
-    pub fn wait(&self, usage: &Usage, now: Duration, priority: Priority, cost: Cost) -> Duration {
-        let mut wait = Duration::ZERO;
-
-        for limit in self.limits {
-            let Some(part) = self.part(limit, priority) else { continue };
-            let mut room = part - f64::from(limit.counted(cost));
-            for (at, spent) in usage.log.iter().rev().filter(|(_, spent)| limit.counted(*spent) > 0) {
-                room -= f64::from(limit.counted(*spent));
-                if room < 0.0 {
-                    wait = wait.max((*at + ENTRY_LENGTH + limit.window()).saturating_sub(now));
-                    break;
-                }
+    /// The longest wait that a limit imposes on a run. `task` names it among [`Usage::turns`].
+    pub fn wait(
+        &self,
+        usage: &Usage,
+        now: Duration,
+        priority: Priority,
+        task: &str,
+        cost: Cost,
+    ) -> Option<Wait> {
+        let waits = self.limits.iter().filter_map(|limit| {
+            let part = self.part(limit, priority)?;
+            let mut time = wait_for_room(usage, now, limit, part, cost);
+            if priority == Priority::Routine && self.is_tight_at(usage, now, limit) {
+                time = time.max(wait_for_turn(usage, now, limit, part, task));
             }
-        }
-        wait
+            Some(Wait { time, limit })
+        });
+        waits.filter(|wait| !wait.time.is_zero()).max_by_key(|wait| wait.time)
     }
 
-    /// Whether the runs that are under way may leave no room for this one. They often need less than they expect, so
-    /// that is a reason to look again soon, and not to wait for a whole window.
-    pub fn may_be_full(&self, usage: &Usage, now: Duration, priority: Priority, cost: Cost) -> bool {
-        self.limits.iter().any(|limit| {
-            let reserved: u32 = usage.reserved.values().map(|(_, cost)| limit.counted(*cost)).sum();
-            let recent = usage.log.iter().filter(|(at, _)| now < *at + limit.window());
-            let spent: u32 = recent.map(|(_, cost)| limit.counted(*cost)).sum();
-            let needed = f64::from(spent + reserved + limit.counted(cost));
-            reserved > 0 && self.part(limit, priority).is_some_and(|part| needed > part)
-        })
+    /// Whether requests have to be saved.
+    pub fn is_tight(&self, usage: &Usage, now: Duration) -> bool {
+        self.limits.iter().any(|limit| self.is_tight_at(usage, now, limit))
     }
 
-    /// Whether a handler's resync should leave the routine requests to the others. Otherwise the same ones would always
-    /// come first.
-    pub fn has_had_its_turn(&self, usage: &Usage, now: Duration, handler: &str) -> bool {
-        let zones: u32 = usage.handlers.values().map(|comparison| comparison.zones).sum();
-        let round = self.routine_interval() * zones.saturating_sub(1);
-        usage.handlers.get(handler).is_some_and(|last| now < last.at + round)
-    }
-
-    /// Whether another handler's dry run has tested the token recently enough.
-    pub fn has_other_proof(&self, usage: &Usage, now: Duration, handler: &str) -> bool {
-        let lifetime = PROOF_LIFETIME_MIN.max(self.routine_interval() * PROOF_REQUESTS);
-        usage.proof.as_ref().is_some_and(|(at, prover)| prover != handler && now < *at + lifetime)
-    }
-
-    /// The time for each routine request that the tightest limit leaves this server.
-    fn routine_interval(&self) -> Duration {
-        let interval = |limit: &Limit| Some(limit.window().div_f64(self.part(limit, Priority::Routine)?));
-        self.limits.iter().filter_map(interval).max().unwrap_or_default()
+    fn is_tight_at(&self, usage: &Usage, now: Duration, limit: &Limit) -> bool {
+        self.part(limit, Priority::Routine)
+            .is_some_and(|part| f64::from(usage.spent(now, limit)) > part / 2.0)
     }
 
     /// How many of the limit's requests this server may have spent. `None`: as many as the provider answers.
@@ -175,6 +154,32 @@ impl Budget {
     }
 }
 
+/// A run that needs more than the whole `part` waits until none of it is in use.
+fn wait_for_room(usage: &Usage, now: Duration, limit: &Limit, part: f64, cost: Cost) -> Duration {
+    let mut room = part - f64::from(limit.counted(cost));
+    for (at, spent) in usage.log.iter().rev().filter(|(_, spent)| limit.counted(*spent) > 0) {
+        let counts_for = (*at + ENTRY_LENGTH + limit.window()).saturating_sub(now);
+        if counts_for.is_zero() {
+            break;
+        }
+        room -= f64::from(limit.counted(*spent));
+        if room < 0.0 {
+            return counts_for;
+        }
+    }
+
+    // The runs that are under way often need less than they expect, so they are no reason to wait for a whole window.
+    let reserved: u32 = usage.reserved.values().map(|(_, cost)| limit.counted(*cost)).sum();
+    if reserved > 0 && f64::from(reserved) > room { LOOK_AGAIN } else { Duration::ZERO }
+}
+
+/// A task waits until the `part` has had room for all tasks once. Otherwise the same ones would always come first.
+fn wait_for_turn(usage: &Usage, now: Duration, limit: &Limit, part: f64, task: &str) -> Duration {
+    let Some((last, _)) = usage.turns.get(task) else { return Duration::ZERO };
+    let all: u32 = usage.turns.values().map(|(_, cost)| limit.counted(*cost)).sum();
+    (*last + limit.window().mul_f64(ROUND_SLACK * f64::from(all) / part)).saturating_sub(now)
+}
+
 #[cfg(test)]
 mod tests {
     use picored::tools::dns::limits::of_provider;
@@ -182,7 +187,9 @@ mod tests {
     use super::*;
 
     const READ: Cost = Cost { reads: 1, writes: 0 };
-    const DRY_RUN: Cost = Cost { reads: 1, writes: 1 };
+    /// Both look up the zone too.
+    const RESYNC: Cost = Cost { reads: 2, writes: 0 };
+    const DRY_RUN: Cost = Cost { reads: 2, writes: 1 };
     const DAY: u64 = 86_400;
 
     fn secs(secs: u64) -> Duration {
@@ -204,47 +211,54 @@ mod tests {
             .unwrap_or(0)
     }
 
-    /// Goal: without name servers, 64 sites keep below a quarter of each limit, and each is still compared.
-    /// Method: one of three servers runs 21 resyncs every ten minutes and 64 dry runs a day, for three days.
+    /// Plays one server's resyncs, every ten minutes, and its daily dry runs. Returns what it has spent, and how often a
+    /// task had to wait.
+    fn routine(budget: &Budget, usage: &mut Usage, resyncs: u64, dry_runs: u64) -> (Vec<(u64, Cost)>, u32) {
+        let mut due: Vec<u64> = (0..resyncs + dry_runs).map(|task| 65 * task).collect();
+        let (mut spent, mut waits) = (Vec::new(), 0);
+
+        loop {
+            let (task, second) = due.iter().copied().enumerate().min_by_key(|(_, at)| *at).unwrap();
+            if second > 6 * DAY {
+                return (spent, waits);
+            }
+            let is_resync = (task as u64) < resyncs;
+            let (cost, every) = if is_resync { (RESYNC, 600) } else { (DRY_RUN, DAY) };
+            usage.forget_old(secs(second), budget.limits);
+
+            if let Some(wait) = budget.wait(usage, secs(second), Priority::Routine, &task.to_string(), cost) {
+                waits += 1;
+                due[task] += if is_resync { every } else { wait.time.as_secs() + 1 };
+                continue;
+            }
+            usage.turns.insert(task.to_string(), (secs(second), cost));
+            usage.spend(secs(second), cost);
+            spent.push((second, cost));
+            due[task] += every;
+        }
+    }
+
+    #[test]
+    fn a_few_sites_ask_the_api_every_time() {
+        for provider in ["cloudflare", "digitalocean", "gandi", "hetzner"] {
+            assert_eq!(routine(&budget(provider, 3), &mut Usage::default(), 8, 8).1, 0, "{provider}");
+        }
+    }
+
+    /// Goal: 64 sites keep below a quarter of each limit, and each is still compared and tested.
     #[test]
     fn routine_work_takes_a_quarter_at_most_and_starves_no_site() {
         for provider in ["cloudflare", "desec", "digitalocean", "gandi", "hetzner"] {
-            let (budget, mut usage, mut spent) = (budget(provider, 3), Usage::default(), Vec::new());
-
-            for second in (0..3 * DAY).step_by(5) {
-                let now = secs(second);
-                let (resync, dry_run) = (second % 600 / 5, second % DAY / 5);
-                if resync >= 21 && !(30..94).contains(&dry_run) {
-                    continue;
-                }
-                usage.forget_old(now, budget.limits);
-                let has_room = |cost| budget.wait(&usage, now, Priority::Routine, cost).is_zero();
-
-                let cost = if resync < 21 {
-                    let handler = resync.to_string();
-                    if !has_room(READ) || budget.has_had_its_turn(&usage, now, &handler) {
-                        continue;
-                    }
-                    usage.handlers.insert(handler, Comparison { at: now, zones: 1, false_alarm: None });
-                    READ
-                } else {
-                    if !has_room(DRY_RUN) && budget.has_other_proof(&usage, now, &dry_run.to_string()) {
-                        continue;
-                    }
-                    usage.proof = Some((now, dry_run.to_string()));
-                    DRY_RUN
-                };
-                usage.spend(now, cost);
-                spent.push((second, cost));
-            }
+            let (budget, mut usage) = (budget(provider, 3), Usage::default());
+            let (spent, _) = routine(&budget, &mut usage, 21, 64);
 
             // Three single requests in one second are more than a quarter of deSEC's ten.
             for limit in budget.limits.iter().filter(|limit| limit.secs > 1) {
                 let servers = if limit.is_per_server { 1 } else { 3 };
                 assert!(4 * servers * peak(&spent, limit) <= limit.requests, "{provider}: {limit:?}");
             }
-            let recent = usage.handlers.values().filter(|comparison| comparison.at > secs(2 * DAY));
-            assert_eq!(recent.count(), 21, "{provider}");
+            let recent = usage.turns.values().filter(|(at, _)| *at > secs(3 * DAY));
+            assert_eq!(recent.count(), 21 + 64, "{provider}");
         }
     }
 
@@ -259,37 +273,40 @@ mod tests {
             (Priority::Addition, 900),
             (Priority::Failover, 1_140),
         ] {
-            while budget.wait(&usage, secs(10), priority, READ).is_zero() {
+            while budget.wait(&usage, secs(10), priority, "", READ).is_none() {
                 usage.spend(secs(10), READ);
                 spent += 1;
             }
             assert!((total - 1..=total).contains(&spent), "{priority:?}: {spent}");
         }
-        assert_eq!(budget.wait(&usage, secs(110), Priority::Routine, READ), secs(200) + ENTRY_LENGTH);
+        assert_eq!(
+            budget.wait(&usage, secs(110), Priority::Routine, "", READ).unwrap().time,
+            secs(200) + ENTRY_LENGTH
+        );
     }
 
     #[test]
     fn a_run_larger_than_the_part_starts_once_nothing_is_in_use() {
         let (budget, mut usage) = (budget("digitalocean", 16), Usage::default());
         let large = Cost { reads: 30, writes: 60 };
-        assert!(budget.wait(&usage, secs(0), Priority::Setup, large).is_zero());
+        assert!(budget.wait(&usage, secs(0), Priority::Setup, "", large).is_none());
 
         usage.spend(secs(0), large);
-        assert!(!budget.wait(&usage, secs(59), Priority::Setup, READ).is_zero());
-        assert!(budget.wait(&usage, secs(59), Priority::Failover, large).is_zero());
+        assert!(budget.wait(&usage, secs(59), Priority::Setup, "", READ).is_some());
+        assert!(budget.wait(&usage, secs(59), Priority::Failover, "", large).is_none());
     }
 
     #[test]
     fn runs_that_begin_together_leave_room_for_each_other() {
         let (budget, mut usage) = (budget("digitalocean", 3), Usage::default());
         let cost = Cost { reads: 1, writes: 6 };
-        while !budget.may_be_full(&usage, secs(0), Priority::Setup, cost) {
+        while budget.wait(&usage, secs(0), Priority::Setup, "", cost).is_none() {
             usage.reserved.insert(usage.reserved.len().to_string(), (secs(0), cost));
         }
         assert_eq!(usage.reserved.len(), 5, "a third of 45 % is 37 requests");
 
         usage.forget_old(RESERVATION_LIFETIME, budget.limits);
-        assert!(!budget.may_be_full(&usage, RESERVATION_LIFETIME, Priority::Setup, cost));
+        assert!(budget.wait(&usage, RESERVATION_LIFETIME, Priority::Setup, "", cost).is_none());
     }
 
     #[test]
@@ -299,7 +316,7 @@ mod tests {
         usage.pause(secs(DAY), secs(DAY));
 
         usage.forget_old(secs(0), budget.limits);
-        assert!(budget.wait(&usage, secs(0), Priority::Routine, READ).is_zero());
+        assert!(budget.wait(&usage, secs(0), Priority::Routine, "", READ).is_none());
         assert_eq!(usage.pause_left(secs(0)), PAUSE_MAX);
     }
 }

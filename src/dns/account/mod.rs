@@ -7,6 +7,7 @@ mod store;
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 use std::hash::DefaultHasher;
+use std::sync::Mutex;
 use std::thread;
 use std::time::{Instant, SystemTime};
 
@@ -15,16 +16,16 @@ use picored::tools::dns::limits::{self, Cost};
 use crate::environment::Environment;
 use crate::error::{Error, Kind, Result};
 use crate::http::Method;
+use crate::parallel::lock;
 use crate::profile::Profile;
 use crate::settings::Settings;
 pub use budget::Priority;
-use budget::{Budget, Comparison, Usage};
+use budget::{Budget, Usage, Wait};
 pub use occasion::Occasion;
 pub use store::Store;
 
 /// A run sleeps through a wait up to this long, and ends if it is longer.
 const SLEEP_MAX: Duration = Duration::from_secs(2);
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
 const READ: Cost = Cost { reads: 1, writes: 0 };
 const WRITE: Cost = Cost { reads: 0, writes: 1 };
 
@@ -33,8 +34,10 @@ pub struct Account {
     budget: Budget,
     usage: Store,
     pub zones: Store,
-    /// Tells this handler from the account's others.
-    handler: String,
+    /// Tells this handler from the account's others, and its dry runs from its real ones.
+    task: String,
+    /// By this run.
+    spent: Mutex<Cost>,
     sleeps_until: Instant,
 }
 
@@ -52,13 +55,10 @@ impl Account {
             budget: Budget { limits, share: occasion::share(environment) },
             usage: store("usage"),
             zones: store("zones"),
-            handler: format!("{:016x}", hash(&settings.names)),
+            task: format!("{:016x}", hash((&settings.names, settings.is_dry_run))),
+            spent: Mutex::default(),
             sleeps_until: Instant::now() + settings.timeout / 4,
         }
-    }
-
-    pub fn has_limits(&self) -> bool {
-        !self.budget.limits.is_empty()
     }
 
     /// Lets a run begin. The error says how long it has to wait.
@@ -78,46 +78,60 @@ impl Account {
 
     fn try_to_admit(&self, usage: &mut Usage, now: Duration, priority: Priority, cost: Cost) -> Result<()> {
         let title = self.profile.title;
-        let (paused, mut budget) = (usage.pause_left(now), self.budget.wait(usage, now, priority, cost));
-        if budget.is_zero() && self.budget.may_be_full(usage, now, priority, cost) {
-            budget = LOOK_AGAIN;
-        }
-        let (wait, why) = if paused > budget {
-            (paused, format!("{title} has asked for a pause"))
-        } else {
-            (budget, format!("this server has used its part of the requests that {title} allows"))
-        };
+        let paused = usage.pause_left(now);
 
-        if wait.is_zero() {
-            usage.reserved.insert(self.handler.clone(), (now, cost));
-            return Ok(());
-        }
+        let (wait, why) = match self.budget.wait(usage, now, priority, &self.task, cost) {
+            Some(Wait { time, limit }) if time > paused => {
+                (time, format!("this server has used its part of the rate limit of {title} ({limit})"))
+            }
+            _ if !paused.is_zero() => {
+                (paused, format!("{title} has asked for a pause at {}", self.limit_text()))
+            }
+            _ => {
+                usage.reserved.insert(self.task.clone(), (now, cost));
+                return Ok(());
+            }
+        };
         let message = format!("nothing was sent: {why}; try again after {} s", wait.as_secs_f64().ceil());
         Err(Error { retry_after: Some(wait), ..Error::new(Kind::OutOfTime, message) })
     }
 
     /// An admitted run makes no more requests.
     pub fn release(&self) {
-        self.with_usage(|usage, _| usage.reserved.remove(&self.handler));
+        self.with_usage(|usage, _| usage.reserved.remove(&self.task));
     }
 
-    pub fn has_had_its_turn(&self) -> bool {
-        self.with_usage(|usage, now| self.budget.has_had_its_turn(usage, now, &self.handler))
+    /// For a refusal, which does not say which of the limits is reached.
+    pub fn limit_text(&self) -> String {
+        let limits: Vec<String> = self.budget.limits.iter().map(ToString::to_string).collect();
+        if limits.is_empty() {
+            "its rate limit".into()
+        } else {
+            format!("its rate limit ({})", limits.join(", "))
+        }
     }
 
-    pub fn has_other_proof(&self) -> bool {
-        self.with_usage(|usage, now| self.budget.has_other_proof(usage, now, &self.handler))
+    /// Whether requests have to be saved.
+    pub fn is_tight(&self) -> bool {
+        self.with_usage(|usage, now| self.budget.is_tight(usage, now))
     }
 
     /// Whether the name servers have given this answer before, while the API had the right records.
     pub fn is_false_alarm(&self, answer: u64) -> bool {
-        self.with_usage(|usage, _| {
-            usage.handlers.get(&self.handler).is_some_and(|last| last.false_alarm == Some(answer))
-        })
+        self.with_usage(|usage, _| usage.false_alarms.get(&self.task) == Some(&answer))
+    }
+
+    pub fn set_false_alarm(&self, answer: Option<u64>) {
+        self.with_usage(|usage, _| match answer {
+            Some(answer) => usage.false_alarms.insert(self.task.clone(), answer),
+            None => usage.false_alarms.remove(&self.task),
+        });
     }
 
     pub fn handle_request(&self, method: Method) {
-        self.with_usage(|usage, now| usage.spend(now, if method == Method::Get { READ } else { WRITE }));
+        let cost = if method == Method::Get { READ } else { WRITE };
+        *lock(&self.spent) += cost;
+        self.with_usage(|usage, now| usage.spend(now, cost));
     }
 
     pub fn handle_refusal(&self, method: Method, error: &Error) {
@@ -127,30 +141,9 @@ impl Account {
         }
     }
 
-    pub fn handle_proof(&self) {
-        self.with_usage(|usage, now| {
-            usage.proof = Some((now, self.handler.clone()));
-            usage.refusals.remove(&self.handler);
-        });
-    }
-
-    /// If the token is the cause, the next dry run of any handler tests it again.
-    pub fn handle_refused_dry_run(&self, kind: Kind, message: String) {
-        self.with_usage(|usage, now| {
-            usage.proof.take_if(|_| kind == Kind::Unauthorized);
-            usage.refusals.insert(self.handler.clone(), (now, message));
-        });
-    }
-
-    /// The message of this handler's last dry run, if that was refused.
-    pub fn last_refusal(&self) -> Option<String> {
-        self.with_usage(|usage, _| Some(usage.refusals.get(&self.handler)?.1.clone()))
-    }
-
-    pub fn handle_comparison(&self, zones: u32, false_alarm: Option<u64>) {
-        self.with_usage(|usage, at| {
-            usage.handlers.insert(self.handler.clone(), Comparison { at, zones, false_alarm })
-        });
+    /// A routine run has ended, well or not.
+    pub fn handle_turn(&self) {
+        self.with_usage(|usage, now| usage.turns.insert(self.task.clone(), (now, *lock(&self.spent))));
     }
 
     fn with_usage<R>(&self, change: impl FnOnce(&mut Usage, Duration) -> R) -> R {

@@ -5,43 +5,31 @@ use crate::environment::Environment;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Occasion {
-    /// Not by picored. Nothing is rationed, and no zone is taken from memory.
-    ByHand,
-    /// For `doctor` or `test-handler`.
-    DryRun,
-    /// A dry run for the setting `retest`, which comes every ten minutes while it fails.
-    Retest,
+    /// A change or a dry run, which needs the API and waits for it.
+    Work(Priority),
     Resync,
-    /// A resync while a server is missing, which may be writing from the other side of a split.
+    /// A frequent resync, while a server is missing or out.
     Repair,
-    /// `picored sync`.
-    Manual,
-    Change(Priority),
 }
 
 impl Occasion {
     pub fn of(environment: &Environment) -> Self {
         let count = |name| environment.list(name).len();
+        let is_resync = environment.get("PICORED_REASON") == Some("resync") && count("PICORED_REMOVE") == 0;
 
-        match environment.get("PICORED_REASON") {
-            None => Self::ByHand,
-            Some(_) if environment.get("PICORED_PURPOSE") == Some("retest") => Self::Retest,
-            Some(_) if environment.is_on("PICORED_DRY_RUN") => Self::DryRun,
-            Some(_) if count("PICORED_REMOVE") > 0 => Self::Change(Priority::Failover),
-            Some("resync") => match environment.get("PICORED_PURPOSE") {
-                Some("repair") => Self::Repair,
-                // Two runs have overlapped, so the name servers may not show the last of them yet.
-                Some("change") => Self::Change(Priority::Setup),
-                _ => Self::Resync,
-            },
-            // A daemon up to version 0.4 would count a postponed run as failed.
-            Some(_) if environment.get("PICORED_SHARE").is_none() => Self::Change(Priority::Failover),
-            Some("manual") => Self::Manual,
-            Some(_) if (1..count("PICORED_UP_ADDRS")).contains(&count("PICORED_ADD")) => {
-                Self::Change(Priority::Addition)
-            }
-            Some(_) => Self::Change(Priority::Setup),
-        }
+        let priority = match environment.get("PICORED_PURPOSE") {
+            Some("repair") if is_resync => return Self::Repair,
+            Some("resync") | None if is_resync => return Self::Resync,
+            // Nobody repeats a run by hand, and an old daemon would count a postponed one as failed.
+            _ if environment.get("PICORED_SHARE").is_none() => Priority::Failover,
+            Some("retest") => Priority::Routine,
+            _ if environment.is_on("PICORED_DRY_RUN") => Priority::Setup,
+            _ if count("PICORED_REMOVE") > 0 => Priority::Failover,
+            _ if environment.get("PICORED_REASON") == Some("manual") => Priority::Setup,
+            _ if (1..count("PICORED_UP_ADDRS")).contains(&count("PICORED_ADD")) => Priority::Addition,
+            _ => Priority::Setup,
+        };
+        Self::Work(priority)
     }
 }
 
@@ -69,12 +57,12 @@ mod tests {
         };
 
         for reason in ["change", "retry", "takeover", "manual", "resync"] {
-            assert_eq!(of(reason, &[("PICORED_REMOVE", "c")]), Occasion::Change(Priority::Failover));
+            assert_eq!(of(reason, &[("PICORED_REMOVE", "c")]), Occasion::Work(Priority::Failover));
         }
-        assert_eq!(of("change", &[("PICORED_ADD", "b")]), Occasion::Change(Priority::Addition));
-        assert_eq!(of("change", &[("PICORED_ADD", "a b")]), Occasion::Change(Priority::Setup));
-        assert_eq!(of("change", &[("PICORED_SHARE", "")]), Occasion::Change(Priority::Failover));
+        assert_eq!(of("change", &[("PICORED_ADD", "b")]), Occasion::Work(Priority::Addition));
+        assert_eq!(of("change", &[("PICORED_ADD", "a b")]), Occasion::Work(Priority::Setup));
+        assert_eq!(of("change", &[("PICORED_SHARE", "")]), Occasion::Work(Priority::Failover));
         assert_eq!(of("resync", &[("PICORED_PURPOSE", "repair")]), Occasion::Repair);
-        assert_eq!(of("", &[("PICORED_DRY_RUN", "1")]), Occasion::ByHand);
+        assert_eq!(of("manual", &[("PICORED_DRY_RUN", "1")]), Occasion::Work(Priority::Setup));
     }
 }

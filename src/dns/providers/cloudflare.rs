@@ -110,8 +110,7 @@ struct Errors {
 struct ApiError {
     code: Option<u32>,
     message: Option<String>,
-    #[serde(default)]
-    error_chain: Vec<ApiError>,
+    error_chain: Option<Vec<ApiError>>,
 }
 
 pub fn connect<'a>(
@@ -138,7 +137,7 @@ fn reasons(body: &[u8]) -> serde_json::Result<Vec<String>> {
     while !errors.is_empty() {
         let error = errors.remove(0);
         reasons.extend(error.code.map(|code| code.to_string()).into_iter().chain(error.message));
-        errors.extend(error.error_chain);
+        errors.extend(error.error_chain.unwrap_or_default());
     }
     Ok(reasons)
 }

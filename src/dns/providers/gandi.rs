@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::http::Method;
 use crate::plan::{Plan, SetStep};
 use crate::profile::{ExistingTtl, Lookup, Profile};
-use crate::records::{Record, Zone};
+use crate::records::{Record, Set, Zone};
 use crate::settings::Settings;
 use crate::update::{Provider, Update};
 
@@ -56,8 +56,7 @@ struct NewSet<'a> {
 #[derive(Deserialize)]
 struct ApiError {
     message: Option<String>,
-    #[serde(default)]
-    errors: Vec<FieldError>,
+    errors: Option<Vec<FieldError>>,
 }
 
 #[derive(Deserialize)]
@@ -72,7 +71,7 @@ pub fn connect<'a>(api: &'a Api<'a>, _: &Settings, _: &Environment) -> Result<Bo
 
 fn reasons(body: &[u8]) -> serde_json::Result<Vec<String>> {
     let error: ApiError = serde_json::from_slice(body)?;
-    let fields = error.errors.into_iter().flat_map(|field| [field.name, field.description]);
+    let fields = error.errors.into_iter().flatten().flat_map(|field| [field.name, field.description]);
     Ok([error.message].into_iter().chain(fields).flatten().collect())
 }
 
@@ -86,13 +85,19 @@ impl Provider for Gandi<'_> {
     }
 
     fn read(&self, zone: &Zone, names: &[String]) -> Result<Vec<Record>> {
-        read_names(names, |name, _| match self.read_page(zone, name) {
+        let records = read_names(names, |name, _| match self.read_page(zone, name) {
             // UNSURE: the documentation does not say whether a name without records gets an empty list or 404.
             Err(error) if error.is_not_found() && name.is_some() && self.find_zone(&zone.name)?.is_some() => {
                 Ok(Page { items: Vec::new(), has_more: false })
             }
             result => result.map_err(|error| PROFILE.explain_404(zone, error)),
-        })
+        })?;
+
+        // UNSURE: whether the list of one name finds a label with capital letters.
+        if records.is_empty() && names.len() == 1 {
+            return Ok(self.read_page(zone, None)?.items);
+        }
+        Ok(records)
     }
 
     fn write(&self, update: &mut Update<'_>, plan: &Plan) -> Result<()> {
@@ -100,8 +105,7 @@ impl Provider for Gandi<'_> {
 
         update.send_each(&plan.set_steps(ttl), |update, step| {
             let set = step.set();
-            let path =
-                format!("{}/{}/{}", records_path(update.zone), update.zone.relative(&set.name), set.family);
+            let path = format!("{}/{}/{}", records_path(update.zone), label(update, set), set.family);
             if let SetStep::Delete(_) = step {
                 return update.handle_deletion(self.0.ask(Method::Delete, &path).map(drop));
             }
@@ -129,14 +133,20 @@ impl Gandi<'_> {
         let mut items = Vec::new();
         for set in sets {
             let name = zone.absolute(&set.rrset_name);
-            items.extend(
-                set.rrset_values
-                    .iter()
-                    .filter_map(|value| Record::parse(&name, &set.rrset_type, value, set.rrset_ttl)),
-            );
+            for value in &set.rrset_values {
+                let record = Record::parse(&name, &set.rrset_type, value, set.rrset_ttl);
+                items.extend(record.map(|record| Record { id: set.rrset_name.clone(), ..record }));
+            }
         }
         Ok(Page { items, has_more: name.is_none() && is_cut })
     }
+}
+
+/// A write must spell the label as Gandi has stored it (dnscontrol, providers/gandiv5/gandiv5Provider.go).
+fn label<'a>(update: &'a Update<'_>, set: &'a Set) -> &'a str {
+    let of_name = update.first.iter().filter(|record| record.name == set.name);
+    let stored = of_name.max_by_key(|record| record.is_in(set));
+    stored.map_or(update.zone.relative(&set.name), |record| &record.id)
 }
 
 fn records_path(zone: &Zone) -> String {

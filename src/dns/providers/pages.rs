@@ -1,6 +1,6 @@
 //! Reads lists that come in pages.
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::records::{Record, Zone};
 
 /// Of one list.
@@ -34,9 +34,10 @@ pub fn read_names(
     read_page: impl Fn(Option<&str>, u32) -> Result<Page<Record>>,
 ) -> Result<Vec<Record>> {
     if names.len() > 1 {
-        let zone = read_page(None, 1)?;
-        if !zone.has_more {
-            return Ok(zone.items);
+        match read_page(None, 1) {
+            Ok(zone) if !zone.has_more => return Ok(zone.items),
+            Err(error) if error.kind != Kind::TooLarge => return Err(error),
+            _ => {}
         }
     }
 

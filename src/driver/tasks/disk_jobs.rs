@@ -26,8 +26,8 @@ impl DiskJob {
             Self::ReadSecrets(_) => 3,
             // Shorter than the command line's timeout.
             Self::ReadConfig | Self::WriteKeys => 7,
-            // It may ask name servers.
-            Self::History(_) => 60,
+            // These may ask name servers.
+            Self::History(_) | Self::Audit => 60,
         })
     }
 
@@ -43,7 +43,7 @@ impl DiskJob {
         match self {
             Self::WriteState | Self::History(_) => "write it",
             Self::ReadSecrets(_) => "read it",
-            Self::ReadConfig => "read the configuration",
+            Self::ReadConfig | Self::Audit => "read the configuration",
             Self::WriteKeys => "write them",
         }
     }
@@ -92,6 +92,10 @@ impl Driver {
             DiskJob::ReadSecrets(handler) => self.secrets_read(now, handler, result),
             DiskJob::ReadConfig => self.config_read(now, result),
             DiskJob::WriteKeys => self.keys_written(now, result),
+            DiskJob::Audit => {
+                let output = result.ok().and_then(|(_, output)| str::from_utf8(output).ok());
+                self.agent.handle_audit(now, output.unwrap_or_default());
+            }
             DiskJob::History(job) => self.history_ended(now, *job, result),
         }
     }

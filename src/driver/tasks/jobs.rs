@@ -34,6 +34,12 @@ impl Driver {
         }
     }
 
+    pub fn start_audit(&mut self, now: Instant, questions: String) {
+        if self.start_disk_job(now, DiskJob::Audit, Job::audit(&self.reader.path, questions)).is_err() {
+            self.agent.handle_audit(now, "");
+        }
+    }
+
     pub fn start_child(
         &mut self,
         job: Job<'_>,

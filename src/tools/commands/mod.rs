@@ -18,6 +18,7 @@ mod screen;
 mod stuck_daemon;
 mod table;
 mod uptime;
+mod why;
 mod withdraw;
 
 use core::time::Duration;

@@ -7,13 +7,13 @@ use super::table::{Table, Tone};
 use crate::control::{Done, Reloaded, Synced, TestResult, Why, WhyApp, WhyJob};
 use crate::text::{duration, visible};
 
-/// Lists each app with its addresses, its active safety rule and its handlers.
-pub fn why(why: &Why, colour: bool) -> String {
+/// Lists each app with its addresses, its active safety rule and its handlers. `answers` has what DNS says, for each app.
+pub fn why(why: &Why, answers: &[Vec<String>], colour: bool) -> String {
     let mut out = String::new();
     safety(&mut out, why.waiting.as_deref());
     optional(&mut out, "note", why.short.as_ref());
-    for app in &why.apps {
-        why_app(&mut out, app, colour);
+    for (index, app) in why.apps.iter().enumerate() {
+        why_app(&mut out, app, answers.get(index).map_or(&[], Vec::as_slice), colour);
     }
     if why.apps.is_empty() {
         push_line(&mut out, "there is no app in the configuration");
@@ -21,7 +21,7 @@ pub fn why(why: &Why, colour: bool) -> String {
     out
 }
 
-fn why_app(out: &mut String, app: &WhyApp, colour: bool) {
+fn why_app(out: &mut String, app: &WhyApp, answers: &[String], colour: bool) {
     push_line(out, "");
     push_line(out, &[&*visible(&app.name), if app.not_served { " (not served here)" } else { "" }].concat());
     // An older daemon does not judge the site.
@@ -39,6 +39,9 @@ fn why_app(out: &mut String, app: &WhyApp, colour: bool) {
         push_line(out, "no member serves this app");
     } else {
         out.push_str(&table.render(colour));
+    }
+    for answer in answers {
+        labelled(out, "  DNS", answer);
     }
     optional(out, "  safety", app.guard.as_ref());
     if let Some(holds) = app.holds {
@@ -174,7 +177,7 @@ mod tests {
 
     #[test]
     fn why_is_complete_and_fits_the_screen() {
-        let text = why(&long_why(), false);
+        let text = why(&long_why(), &[], false);
         fits(&text);
         for part in [
             "safety    this node may make changes",
@@ -186,7 +189,7 @@ mod tests {
             let found = text.contains(part) || text.contains(&part.replacen("   ", " ", 1));
             assert!(found, "{part}\n{text}");
         }
-        let none = why(&Why { waiting: Some("still settling".into()), ..Why::default() }, false);
+        let none = why(&Why { waiting: Some("still settling".into()), ..Why::default() }, &[], false);
         assert_eq!(
             none,
             "safety    this node makes no changes: still settling\nthere is no app in the configuration\n"

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::client::{Connection, END_TIMEOUT, Failure, RESTART_POLL, Reply, TIMEOUT, reply_to};
 use super::withdraw::{self, Withdrawn};
-use super::{plan, prometheus, render, screen, uptime};
+use super::{plan, prometheus, render, screen, uptime, why};
 use crate::control::{ForceTo, Joined, Pinged, Request, Status, Switch, Synced, TestResult, Trying, Why};
 use crate::driver::os::console::{complain, has_colour, print, print_then, write_failed};
 use crate::driver::os::exit;
@@ -29,6 +29,7 @@ pub fn ask(socket: &Path, request: &Request, json: bool, config: &Path) -> u8 {
         Request::Status { .. } => {
             Ok(show_reply(socket, request, json).unwrap_or_else(|failure| no_status(&failure.text, json)))
         }
+        Request::Why { .. } if !json => why::show(socket, request, config),
         Request::Sync { dry_run: true, .. } => plan::show(socket, request, json, config),
         Request::Maint { to: Switch::On, app, node, .. } => {
             withdraw::withdraw(socket, request, Withdrawn { app: app.as_deref(), node: node.as_deref() })
@@ -74,7 +75,7 @@ fn show_reply(socket: &Path, request: &Request, json: bool) -> Result<u8, Failur
             (render::test_result(&result, colour), exit::done_if(result.succeeded))
         }
         Request::Members => (screen::members(&reply.parse()?, colour), exit::DONE),
-        Request::Why { .. } => (render::why(&reply.parse()?, colour), exit::DONE),
+        Request::Why { .. } => (render::why(&reply.parse()?, &[], colour), exit::DONE),
         Request::Reload => (render::reloaded(&reply.parse()?), exit::DONE),
         _ => (render::done(&reply.parse()?), exit::DONE),
     };

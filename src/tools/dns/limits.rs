@@ -1,11 +1,13 @@
 //! The providers' limits on requests, as they document them, and how long a failover of many sites takes within them.
 
+use core::fmt;
 use core::ops::AddAssign;
 use core::time::Duration;
 
 use super::{providers, shared_handlers, variable};
 use crate::config::Config;
 use crate::delivery;
+use crate::text::duration;
 
 const MINUTE: u32 = 60;
 const HOUR: u32 = 60 * MINUTE;
@@ -72,6 +74,13 @@ impl Limit {
     /// How long the last of these requests has to wait.
     fn wait_for(&self, cost: Cost) -> Duration {
         self.window() * (self.counted(cost).saturating_sub(1) / self.requests)
+    }
+}
+
+impl fmt::Display for Limit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = if self.counts_writes { "requests" } else { "reads" };
+        write!(f, "{} {what} in {}", self.requests, duration(self.window()))
     }
 }
 
@@ -148,6 +157,8 @@ fn failover_cost(config: &Config, handler: &delivery::Config) -> Cost {
 
     match providers::name(handler) {
         "desec" => Cost { reads: domains, writes: domains },
+        // It looks up each name's zone.
+        "gandi" => Cost { reads: reads + names().count() as u32, writes: sets },
         // It asks about each write until that has ended.
         "hetzner" => Cost { reads: reads + sets + 2 * domains, writes: sets },
         _ => Cost { reads, writes: sets },

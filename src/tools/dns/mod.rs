@@ -1,6 +1,7 @@
 //! Asks a zone's own name servers for the names that the handlers manage. A resolver's cache would hide both a change
-//! and the real TTL. `maint run`, `scripts/deploy`, the history of uptime and `picored-dns` use this.
+//! and the real TTL. The commands, the daemon's children and `picored-dns` use this.
 
+pub mod compare;
 pub mod drain;
 pub mod limits;
 mod message;
@@ -64,6 +65,9 @@ pub struct Answer {
     /// The addresses and the TTL are a proxy's. A failover neither shows in them nor waits for that TTL.
     #[serde(rename = "proxied")]
     pub is_proxied: bool,
+    /// One of the types has got no answer.
+    #[serde(skip)]
+    is_partial: bool,
     #[serde(skip)]
     asked: Vec<NameServer>,
     #[serde(skip)]
@@ -159,6 +163,8 @@ pub struct Client {
     resolved: SortedMap<String, Vec<SocketAddr>>,
     /// Nothing is asked after it.
     deadline: Option<Instant>,
+    /// Shortens each try, so that one dead server does not use up all the time.
+    timeout_max: Duration,
 }
 
 /// Chooses the servers to ask about a name.
@@ -172,6 +178,7 @@ impl Default for Client {
             replies: SortedMap::default(),
             resolved: SortedMap::default(),
             deadline: None,
+            timeout_max: Duration::MAX,
         }
     }
 }
@@ -179,7 +186,7 @@ impl Default for Client {
 impl Client {
     /// It begins no question after `time`.
     pub fn for_time(time: Duration) -> Self {
-        Self { deadline: Some(Instant::now() + time), ..Self::default() }
+        Self { deadline: Some(Instant::now() + time), timeout_max: time / 8, ..Self::default() }
     }
 
     /// What the zone's public name servers have for this very name. `None` unless each type has got an answer.
@@ -192,6 +199,12 @@ impl Client {
     /// Follows CNAMEs. Returns `None` if no server answers with authority.
     pub fn look_up(&mut self, name: &Managed<'_>) -> Option<Answer> {
         self.look_up_at(name, Self::servers_of)
+    }
+
+    /// The target of the name's CNAME, as visitors see it.
+    pub fn alias_of(&mut self, name: &Managed<'_>) -> Option<String> {
+        let target = self.own_records(name, Self::visitors_servers_of)?.alias?;
+        Some(name.renamed(&target).name)
     }
 
     fn look_up_at(&mut self, name: &Managed<'_>, servers: FindServers) -> Option<Answer> {
@@ -208,7 +221,7 @@ impl Client {
     fn own_records(&mut self, name: &Managed<'_>, servers: FindServers) -> Option<Answer> {
         let mut answer = Answer { asked: servers(self, name), ..Answer::default() };
         for kind in name.kinds().numbers() {
-            self.add_records(&mut answer, &name.name, kind);
+            answer.is_partial |= !self.add_records(&mut answer, &name.name, kind);
         }
 
         if answer.answered.is_empty() { None } else { Some(answer) }
@@ -246,10 +259,10 @@ impl Client {
             return Vec::new();
         }
         let addrs: Vec<_> = servers.iter().map(|server| server.addr).collect();
-        self.transport.ask(&addrs, name, kind, TIMEOUT)
+        self.transport.ask(&addrs, name, kind, TIMEOUT.min(self.timeout_max))
     }
 
-    fn has_time(&self) -> bool {
+    pub fn has_time(&self) -> bool {
         self.deadline.is_none_or(|deadline| Instant::now() < deadline)
     }
 }

@@ -54,6 +54,10 @@ impl Transport {
             .collect()
     }
 
+    pub fn is_silent(&self, server: SocketAddr) -> bool {
+        self.silent.contains(&server)
+    }
+
     /// Gives the servers that did not answer another chance.
     pub fn forget_silence(&mut self) {
         self.silent.clear();

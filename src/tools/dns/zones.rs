@@ -1,6 +1,6 @@
 //! Finds the name servers of the zone that holds a name.
 
-use core::net::SocketAddr;
+use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 use std::net::ToSocketAddrs;
 
@@ -30,6 +30,12 @@ impl Client {
             return self.primary(name);
         }
         self.public_servers_of(&name.name)
+    }
+
+    /// The zone's public servers, or `DNS_SERVER` if none is found.
+    pub(super) fn visitors_servers_of(&mut self, name: &Managed<'_>) -> Vec<NameServer> {
+        let public = self.public_servers_of(&name.name);
+        if public.is_empty() { self.primary(name) } else { public }
     }
 
     pub(super) fn public_servers_of(&mut self, name: &str) -> Vec<NameServer> {
@@ -150,6 +156,12 @@ impl Client {
 
     /// Asks the C library.
     fn system_addresses(&mut self, host: &str, port: u16) -> Vec<SocketAddr> {
+        // It has no deadline, and would wait for the same dead resolver.
+        let would_hang = self.resolvers.first().is_some_and(|&first| self.transport.is_silent(first));
+        if would_hang && self.timeout_max < RESOLVER_TIMEOUT && host.parse::<IpAddr>().is_err() {
+            return Vec::new();
+        }
+
         let key = format!("{host} {port}");
         if self.resolved.get(&key).is_none() && self.has_time() {
             let addrs = (host, port).to_socket_addrs().into_iter().flatten().collect();
@@ -162,7 +174,8 @@ impl Client {
     fn ask_once(&mut self, server: SocketAddr, name: &str, kind: u16) -> Option<Reply> {
         let key = format!("{server} {name} {kind}");
         if self.replies.get(&key).is_none() && self.has_time() {
-            let (_, reply) = self.transport.ask(&[server], name, kind, RESOLVER_TIMEOUT).pop()?;
+            let (_, reply) =
+                self.transport.ask(&[server], name, kind, RESOLVER_TIMEOUT.min(self.timeout_max)).pop()?;
             self.replies.insert(key.clone(), reply);
         }
         self.replies.get(&key).cloned()

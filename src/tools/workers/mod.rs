@@ -1,5 +1,6 @@
 //! The daemon's child processes, which do what could block its loop. `driver/children.rs` starts them.
 
+pub mod audit;
 pub mod exec;
 mod history;
 pub mod resolve;

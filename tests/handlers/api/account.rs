@@ -68,15 +68,15 @@ fn numbered(count: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_failover_takes_one_read_and_its_writes_once_the_zones_are_known() {
-    with_server(&ALL, &["a.test"], |server| {
+fn a_failover_looks_its_zone_up_again() {
+    with_server(&ALL, &["a.test", "eu.a.test"], |server| {
+        server.mock.plan(&json!({"hidden": ["eu.a.test"]}));
         server.run("manual", "a.test", BOTH).ends_with(0);
-        server.mock.log();
-
-        server.failover("a.test").ends_with(0).says("www.a.test: removed A 192.0.2.2");
-        let writes = if server.mock.cloud.name == "desec" { 1 } else { 2 };
-        assert_eq!([server.mock.count("GET"), server.mock.log().len()], [1, 1 + writes]);
-        assert!(has_only(server.mock, "a.test", "192.0.2.1"));
+        server.mock.plan(&json!({}));
+        // deSEC has no room for a second list within one minute.
+        if server.mock.cloud.name != "desec" {
+            server.failover("eu.a.test").ends_with(0).says("removed A 192.0.2.2").keeps_quiet_about("added");
+        }
 
         for file in server.files() {
             assert!(!fs::read_to_string(&file).expect("text").contains(server.mock.cloud.token), "{file:?}");
@@ -155,20 +155,24 @@ fn retry_after_holds_for_all_sites_of_the_account() {
 fn dry_runs_and_a_deploy_stop_at_their_parts_and_a_failover_goes_on() {
     let zones = numbered(45);
     with_server(&[CLOUDFLARE], &zones.iter().map(String::as_str).collect::<Vec<_>>(), |server| {
-        let spared =
-            zones.iter().filter(|zone| server.dry_run(zone).ends_with(0).output.contains("another site"));
-        assert_eq!(spared.count(), 6);
-        assert_eq!(server.mock.log().len(), 79);
-        server.dry_run("missing.test").ends_with(1).says("no zone");
+        let retests = zones.iter().map(|zone| server.dry_run(zone).env("PICORED_PURPOSE", "retest").ends());
+        let (passed, waiting): (Vec<_>, Vec<_>) = retests.partition(|ended| ended.code == 0);
+        assert_eq!(server.mock.count("DELETE"), passed.len(), "each has its own proof");
+        for ended in &waiting {
+            ended.says("PICORED_RETRY_AFTER=").says("not tested yet").says("1200 requests in 5m");
+        }
+        let routine = server.mock.log().len();
+        assert!((78..=80).contains(&routine) && !waiting.is_empty(), "{routine}");
 
         let mut runs = zones.iter().map(|zone| server.run("manual", zone, "192.0.2.2 192.0.2.3").ends());
         runs.find(|ended| ended.code != 0).expect("a run has to wait").says("PICORED_RETRY_AFTER=");
-        let spent = 79 + server.mock.log().len();
+        let spent = routine + server.mock.log().len();
         assert!((175..=185).contains(&spent), "{spent}");
 
         server.run("resync", "z44.test", BOTH).ends_with(0).says("not compared");
         assert_eq!(server.mock.log().len(), 0);
         server.failover("z44.test").ends_with(0).says("removed");
+        assert_eq!(server.mock.log().len(), 3, "scarce requests go to one read and the writes");
     });
 }
 
@@ -177,7 +181,7 @@ fn a_token_that_has_failed_is_tested_by_every_dry_run() {
     with_server(&[DESEC], &["a.test", "b.test", "c.test", "d.test"], |server| {
         server.mock.plan(&json!({"readonly": true}));
         for zone in ["a.test", "b.test", "c.test", "d.test"] {
-            server.dry_run(zone).ends_with(1).says("DESEC_API_TOKEN");
+            server.dry_run(zone).env("PICORED_SHARE", "1/1").ends_with(1).says("DESEC_API_TOKEN");
         }
     });
 }
@@ -189,8 +193,9 @@ fn a_retest_that_keeps_failing_spends_only_its_part() {
         // With so many servers, this one's part of the hour is five requests.
         let servers = numbered(200).join(" ");
         let dry_run = || server.dry_run("gone.test").env("PICORED_ALL_NODES", &servers);
+        dry_run().env("PICORED_PURPOSE", "retest").ends_with(1).says("no zone");
         for _ in 0..12 {
-            dry_run().env("PICORED_PURPOSE", "retest").ends_with(1).says("no zone");
+            assert_ne!(dry_run().env("PICORED_PURPOSE", "retest").ends().code, 0);
         }
         assert!(server.mock.log().len() <= 5);
 

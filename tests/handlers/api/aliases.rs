@@ -16,7 +16,7 @@ fn the_cname_stays_and_the_bare_domain_is_written_only_if_that_is_allowed() {
     with_all(&seed, |mock, shell| {
         let cname = || mock.item(|item| item["type"] == "CNAME");
         let bare = || mock.of_name(&mock.state()["published"], "example.test");
-        mock.run(shell, "192.0.2.1").ends_with(1).says("add its target");
+        mock.run(shell, "192.0.2.1").ends_with(1).says("add its target example.test to DNS_NAME");
         let before = cname();
         assert!(mock.writes().is_empty() && !before.is_null());
 
@@ -26,6 +26,7 @@ fn the_cname_stays_and_the_bare_domain_is_written_only_if_that_is_allowed() {
         mock.run(shell, "192.0.2.2")
             .env("DNS_FOLLOW_WWW", "1")
             .ends_with(0)
+            .says("is a CNAME of example.test")
             .says("example.test: added A 192.0.2.2");
         assert_eq!((bare(), cname()), (set(&["A 192.0.2.2"]), before));
     });

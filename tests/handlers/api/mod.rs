@@ -8,6 +8,7 @@ mod account;
 mod aliases;
 mod answers;
 mod clouds;
+mod faults;
 mod hetzner;
 pub mod powerdns;
 mod providers;

@@ -32,7 +32,7 @@ pub struct Pdns {
 }
 
 /// Runs `test` with a fresh server.
-fn with_pdns(test: impl Fn(&Pdns, &Shell)) {
+pub fn with_pdns(test: impl Fn(&Pdns, &Shell)) {
     with_settings("", test);
 }
 
@@ -109,7 +109,7 @@ impl Pdns {
             .unwrap_or_default()
     }
 
-    fn run(&self, shell: &Shell, set: &str) -> Run {
+    pub fn run(&self, shell: &Shell, set: &str) -> Run {
         let run = Run::new(shell, "powerdns", set).env("POWERDNS_API_KEY", KEY);
         run.env("POWERDNS_URL", &format!("http://127.0.0.1:{}/", self.api))
     }
@@ -124,7 +124,7 @@ impl Pdns {
         lines
     }
 
-    fn records(&self, kind: &str) -> Vec<String> {
+    pub fn records(&self, kind: &str) -> Vec<String> {
         self.dig(NAME, kind, "+short")
     }
 

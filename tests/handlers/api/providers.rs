@@ -85,6 +85,18 @@ fn gandi_goes_on_after_a_locked_set() {
 }
 
 #[test]
+fn gandi_gets_a_label_as_it_has_stored_it() {
+    for names in ["www.example.test", "example.test www.example.test"] {
+        let seed = with_sets(json!({}), &[("WwW", "A", 300, &["192.0.2.1", "192.0.2.9"])]);
+        with(&[GANDI], &seed, |mock, shell| {
+            mock.run(shell, "192.0.2.1").env("DNS_NAME", names).ends_with(0);
+            assert_eq!(mock.item(|item| item["name"] == "WwW")["values"], json!(["192.0.2.1"]));
+            assert!(items(mock).iter().all(|item| item["name"] != "www"));
+        });
+    }
+}
+
+#[test]
 fn gandi_creates_a_name_for_which_the_api_answers_404() {
     with(&[GANDI], &json!({}), |mock, shell| {
         mock.plan(&json!({"no_empty_list": true}));

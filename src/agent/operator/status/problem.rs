@@ -75,6 +75,8 @@ pub enum Problem<'a> {
     Copy { app: &'a str, node: &'a str, alarm: &'a str, advice: &'a str },
     /// A handler's dry run fails on `node`. `words` is what it printed about the cause.
     Retest { node: &'a str, handler: &'a str, words: String },
+    /// The name servers keep contradicting the handler's successful runs.
+    DnsDiffers { handler: &'a str, fault: String },
     /// The nodes' files differ in a setting that decides what is published.
     Differs(Difference<'a>),
     /// A name in the setting `key` that no member has.
@@ -89,6 +91,7 @@ pub enum HandlerFault {
     Failing,
     Stuck,
     Failed,
+    Postponed,
     Differs { age: Duration },
 }
 
@@ -193,6 +196,11 @@ impl fmt::Display for Problem<'_> {
             Self::Retest { node, handler, words } => {
                 write!(f, "the dry run of {handler} fails on {node}: {words}; run `picored doctor` there")
             }
+            Self::DnsDiffers { handler, fault } => write!(
+                f,
+                "failover does not work: the handler {handler} succeeds, but {fault}; check where the domain is \
+                 delegated to (see `picored why`)"
+            ),
             Self::Differs(Difference { part, name, nodes, other }) => {
                 let (kind, what) = match part {
                     Part::Handler => ("handler", "program, mode or apps"),
@@ -260,6 +268,7 @@ fn of_handler(f: &mut fmt::Formatter<'_>, handler: &control::Handler, fault: Han
             write!(f, " gave up here: {exit}; fix the cause (`picored status -v`), then run `picored reload`")
         }
         HandlerFault::Failing => write!(f, " failed {times} times in a row: {exit}; it is still retried"),
+        HandlerFault::Postponed => optional(f, " is ", handler.waits.as_deref()),
         HandlerFault::Stuck => f.write_str(" is stuck and cannot be killed"),
         HandlerFault::Failed if times == 1 => write!(f, " failed once: {exit}"),
         HandlerFault::Failed => write!(f, " failed {times} times in a row: {exit}"),

@@ -27,6 +27,7 @@ impl<'a> View<'a> {
     /// Fills in the problems, the summary and the exit code.
     pub fn add_problems(&self, status: &mut control::Status) {
         let mut problems = Vec::new();
+        self.of_name_servers(&mut problems);
         self.of_cluster(&mut problems);
         self.of_node(&status.overrides, &mut problems);
         for handler in &self.handlers {
@@ -74,6 +75,19 @@ impl<'a> View<'a> {
         let apps = self.decisions.iter().filter(|app| app.site == state);
         let apps: Vec<String> = apps.map(|app| app.name.to_string()).collect();
         if apps.is_empty() { None } else { Some(Problem::Sites { state, apps }) }
+    }
+
+    /// Several nodes may have found the same fault.
+    fn of_name_servers(&'a self, problems: &mut Vec<Problem<'a>>) {
+        let mut listed = Vec::new();
+        for member in self.membership.members().filter(|member| member.state.is_running()) {
+            for (handler, fault) in member.tags().each(Name::DnsDiffers) {
+                if !listed.contains(&handler) {
+                    listed.push(handler);
+                    problems.push(Problem::DnsDiffers { handler, fault: to_text(fault) });
+                }
+            }
+        }
     }
 
     fn of_network(&self, member: &'a Member, problems: &mut Vec<Problem<'a>>) {
@@ -252,7 +266,8 @@ fn of_handler<'a>(handler: &'a control::Handler, problems: &mut Vec<Problem<'a>>
         () if handler.gave_up => Some(HandlerFault::GaveUp),
         () if handler.failing => Some(HandlerFault::Failing),
         () if handler.phase == Phase::Stuck => Some(HandlerFault::Stuck),
-        () => (handler.failures_in_a_row > 0).then_some(HandlerFault::Failed),
+        () if handler.failures_in_a_row > 0 => Some(HandlerFault::Failed),
+        () => (handler.phase == Phase::Backoff).then_some(HandlerFault::Postponed),
     };
     let differs =
         handler.differs_for_secs.map(|secs| HandlerFault::Differs { age: Duration::from_secs(secs) });

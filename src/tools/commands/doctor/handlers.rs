@@ -3,21 +3,26 @@
 use core::net::IpAddr;
 use std::path::Path;
 
+use super::aliases;
 use super::report::{FAILURES_MAX, Report, Test};
 use crate::check::attempt::Exit;
 use crate::config::Config;
 use crate::control::{Request, Status};
 use crate::delivery::runs::secrets::Secrets;
-use crate::delivery::{self, Mode, test_run};
+use crate::delivery::{self, Mode, retry_after, test_run};
 use crate::driver::blocking;
 use crate::driver::children::Job;
 use crate::membership::Target;
 use crate::safety;
 use crate::safety::addresses::{self, Address};
 use crate::tools::commands::{client, plan};
+use crate::tools::dns::Client;
 use crate::tools::dns::limits::slow_failovers;
 
-pub fn dry_runs(report: &mut Report, config: &Config) {
+pub fn dry_runs(report: &mut Report, config: &Config, is_staged: bool) {
+    // deploy runs this on all servers at once, and they share the provider's limits.
+    let share = format!("1/{}", if is_staged { config.servers.len().max(1) } else { 1 });
+    let mut client = Client::default();
     let reply = client::reply_to(Path::new(&*config.control), &Request::Status { verbose: false });
     let status: Option<Status> = reply.and_then(|reply| reply.parse()).ok();
     for handler in &config.agent.handlers {
@@ -37,7 +42,11 @@ pub fn dry_runs(report: &mut Report, config: &Config) {
                     report.note(&format!("not tried for {app}, because no address is known; {advice}"));
                 }
                 _ if report.failures >= FAILURES_MAX => return,
-                set => dry_run(report, config, handler, app, &set),
+                set => {
+                    let failures = report.failures;
+                    dry_run(report, config, handler, app, &set, &share);
+                    aliases::explain(report, &mut client, config, handler, report.failures > failures);
+                }
             }
         }
     }
@@ -50,9 +59,19 @@ pub fn limits(report: &mut Report, config: &Config) {
     }
 }
 
-fn dry_run(report: &mut Report, config: &Config, handler: &delivery::Config, app: &str, set: &[Address]) {
+fn dry_run(
+    report: &mut Report,
+    config: &Config,
+    handler: &delivery::Config,
+    app: &str,
+    set: &[Address],
+    share: &str,
+) {
     let own = &config.agent.membership;
     let mut run = test_run::without_daemon(handler, &own.node, &own.cluster, app, set);
+    if handler.mode == Mode::Sync {
+        run.set("PICORED_SHARE", share.into());
+    }
     if handler.mode == Mode::Fence {
         let others = config.agent.apps.iter().filter(|it| *it.check.name != *app);
         let ports = others.flat_map(|it| safety::fence::ports(&it.check, &it.policy)).collect();
@@ -79,6 +98,9 @@ fn dry_run(report: &mut Report, config: &Config, handler: &delivery::Config, app
             report.ok(lines.next().unwrap_or("passed").trim_end_matches(':'))
         }
         Exit::Code(0) => report.plan(app, lines.next_back().unwrap_or("passed")),
+        exit if retry_after(&exit, &output).is_some() => {
+            report.untested(app, lines.next_back().unwrap_or_default())
+        }
         exit => report.fail(lines.next_back().unwrap_or(&exit.to_string()), advice),
     }
 }

@@ -1,6 +1,7 @@
 //! `doctor`: tries everything that a failover needs, and changes nothing. It works with or without a daemon.
 
 mod address;
+mod aliases;
 mod handlers;
 mod host;
 mod names;
@@ -39,7 +40,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
     if options.listens {
         return ports::listen(path, options.is_staged);
     }
-    let mut report = Report { json, failures: 0, test: Test::Supervisor, name: String::new() };
+    let mut report = Report { json, failures: 0, untested: 0, test: Test::Supervisor, name: String::new() };
     // deploy runs this test by itself, once it has written the relay.
     let renewals = (!options.is_staged).then(renewals::find);
     // The supervisor's files may be readable only by root.
@@ -50,7 +51,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         address::own(&mut report, path, &config, options.is_staged);
         let passed = checks(&mut report, &config);
         names::all(&mut report, &config, &passed, options.is_staged);
-        handlers::dry_runs(&mut report, &config);
+        handlers::dry_runs(&mut report, &config, options.is_staged);
         handlers::limits(&mut report, &config);
         witnesses(&mut report, &config);
         ports::peers(&mut report, &config, options.is_staged);

@@ -16,6 +16,7 @@ pub const FAILURES_MAX: usize = 8;
 pub struct Report {
     pub json: bool,
     pub failures: usize,
+    pub untested: usize,
     /// What the next lines are about.
     pub test: Test,
     pub name: String,
@@ -80,6 +81,12 @@ impl Report {
         self.print(Verdict::Ok, app, &format!("for {app}: {said}"), "");
     }
 
+    /// A handler's dry run has to wait for a rate limit.
+    pub fn untested(&mut self, app: &str, said: &str) {
+        self.untested += 1;
+        self.print(Verdict::Note, app, &format!("for {app}: {said}"), "");
+    }
+
     /// Something that could not be tested, or that may be a mistake.
     pub fn note(&self, text: &str) {
         self.print(Verdict::Note, "", text, "");
@@ -94,12 +101,18 @@ impl Report {
     /// Prints the last line, and returns the exit code.
     pub fn finish(self) -> u8 {
         let failed = self.failures;
-        let text = match failed {
+        let mut text: String = match failed {
             0 => "no test failed".into(),
             1 => "1 test failed".into(),
             FAILURES_MAX.. => format!("{failed} tests failed; any further checks and handlers were left out"),
             _ => format!("{failed} tests failed"),
         };
+        if self.untested > 0 {
+            text += &format!(
+                "; {} not tested yet, for which `picored test-handler NAME` does not wait",
+                self.untested
+            );
+        }
         let line = if self.json { json::text(&Summary { failed, text }) } else { text };
         print(&(line + "\n"));
         exit::done_if(failed == 0)

@@ -1,0 +1,58 @@
+//! `why`: shows the daemon's reasons, and beside them what the name servers answer.
+
+use core::net::IpAddr;
+use core::time::Duration;
+use std::path::Path;
+
+use super::client::{Failure, reply_to};
+use super::render;
+use crate::config::Config;
+use crate::control::{Request, Why, WhyApp};
+use crate::driver::disk::files;
+use crate::driver::os::console::{has_colour, print};
+use crate::tools::dns::compare::Comparison;
+use crate::tools::dns::{self, Client, Managed};
+
+/// For all names together. A question that has begun may take a second more.
+const DNS_TIME_MAX: Duration = Duration::from_secs(3);
+
+pub fn show(socket: &Path, request: &Request, config: &Path) -> Result<u8, Failure> {
+    let why: Why = reply_to(socket, request)?.parse()?;
+    let config = files::load_parts(config).ok().map(|(config, _)| config);
+    let mut client = Client::for_time(DNS_TIME_MAX);
+
+    let mut answers = Vec::new();
+    for app in &why.apps {
+        let names = config.iter().flat_map(|config| names_of(config, app));
+        answers.push(names.map(|name| answer(&mut client, &name, app)).collect());
+    }
+    Ok(print(&render::why(&why, &answers, has_colour())))
+}
+
+fn answer(client: &mut Client, name: &Managed<'_>, app: &WhyApp) -> String {
+    if !client.has_time() {
+        return format!("{}: no time was left to ask; try `picored why {}`", name.name, app.name);
+    }
+    match compare(client, name, app) {
+        Some(comparison) => comparison.to_string(),
+        None => format!("{}: no name server has answered", name.name),
+    }
+}
+
+fn names_of<'a>(config: &'a Config, app: &WhyApp) -> Vec<Managed<'a>> {
+    let mut names = dns::managed(config);
+    names.retain(|name| app.jobs.iter().any(|job| *job.handler == *name.handler.name));
+    names
+}
+
+fn compare(client: &mut Client, name: &Managed<'_>, app: &WhyApp) -> Option<Comparison> {
+    let (mut published, mut known) = (Vec::new(), Vec::new());
+    for row in &app.addresses {
+        let Ok(addr) = row.address.parse::<IpAddr>() else { continue };
+        known.push(addr);
+        if row.shown == Some(true) {
+            published.push(addr);
+        }
+    }
+    client.compare(name, &published, &known)
+}
