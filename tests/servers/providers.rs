@@ -143,6 +143,7 @@ fn why_and_status_believe_the_name_servers_and_doctor_names_a_cname() {
     wait_up_to(PATIENCE, "the warning", || {
         server.code("picored status --json").1.contains(&fault).then_some(())
     });
+    assert!(server.code("picored doctor").1.contains(&fault));
     let why = server.run("picored why | tr -s ' \\n' ' '");
     assert!(
         why.contains(&format!(

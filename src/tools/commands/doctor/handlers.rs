@@ -7,14 +7,15 @@ use super::aliases;
 use super::report::{FAILURES_MAX, Report, Test};
 use crate::check::attempt::Exit;
 use crate::config::Config;
-use crate::control::{Request, Status};
+use crate::control::{Members, Request, Status};
 use crate::delivery::runs::secrets::Secrets;
 use crate::delivery::{self, Mode, retry_after, test_run};
 use crate::driver::blocking;
 use crate::driver::children::Job;
-use crate::membership::Target;
+use crate::membership::{State, Target};
 use crate::safety;
 use crate::safety::addresses::{self, Address};
+use crate::tags::{Name, to_text};
 use crate::tools::commands::{client, plan};
 use crate::tools::dns::Client;
 use crate::tools::dns::limits::slow_failovers;
@@ -48,6 +49,30 @@ pub fn dry_runs(report: &mut Report, config: &Config, is_staged: bool) {
                     aliases::explain(report, &mut client, config, handler, report.failures > failures);
                 }
             }
+        }
+    }
+}
+
+/// Repeats what the daemons have found, because one look cannot tell a fault from a change that is on its way.
+pub fn name_servers(report: &mut Report, config: &Config, is_staged: bool) {
+    let reply = client::reply_to(Path::new(&*config.control), &Request::Members);
+    let Ok(Members { mut members }) = reply.and_then(|reply| reply.parse()) else { return };
+    members.retain(|member| member.state.known().is_some_and(State::is_running));
+
+    for handler in &config.agent.handlers {
+        let tag = Name::DnsDiffers(&handler.name).to_string();
+        let Some(fault) = members.iter().find_map(|member| member.tags.get(&tag)) else { continue };
+        let text = format!("its runs succeed, but {}", to_text(fault));
+
+        report.begin(Test::Handler, &handler.name);
+        if is_staged {
+            // The new file may be the repair.
+            report.note(&text);
+        } else {
+            report.fail(
+                &text,
+                "Failover does not work. Check that the handler updates the zone that these servers have.",
+            );
         }
     }
 }

@@ -52,6 +52,7 @@ pub fn doctor(path: &Path, options: &Options, json: bool) -> u8 {
         let passed = checks(&mut report, &config);
         names::all(&mut report, &config, &passed, options.is_staged);
         handlers::dry_runs(&mut report, &config, options.is_staged);
+        handlers::name_servers(&mut report, &config, options.is_staged);
         handlers::limits(&mut report, &config);
         witnesses(&mut report, &config);
         ports::peers(&mut report, &config, options.is_staged);
