@@ -467,7 +467,7 @@ fn review_handlers(outages: &mut Audiences, jobs: &[(&Config, &Job)], channels: 
     }
     for (config, job) in jobs.iter().filter(|(_, job)| !job.keeps_failing()) {
         if let Some(fault) = &job.audit.fault {
-            causes.add(&config.name, format!("failover does not work: {fault}"));
+            causes.add(&config.name, format!("failover does not work: {fault}; has the domain moved?"));
         }
     }
     if !causes.key.is_empty() {

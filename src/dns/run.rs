@@ -55,8 +55,11 @@ pub fn run(
     let saves_requests = environment.get("PICORED_REASON").is_some() && account.is_tight();
     let task =
         Task { provider, settings, wanted: &wanted, report, reads_again: may_have_rival || !saves_requests };
-    let zones_since =
-        account::now().saturating_sub(if saves_requests { zones::AGE_MAX } else { Duration::ZERO });
+    let zones_since = account::now().saturating_sub(match Occasion::of(environment) {
+        _ if !saves_requests => Duration::ZERO,
+        Occasion::Work(Priority::Failover) => zones::FAILOVER_AGE_MAX,
+        _ => zones::AGE_MAX,
+    });
     let run = Run { profile, environment, account, api, task, zones_since };
 
     let interrupted = || {
@@ -114,10 +117,11 @@ impl Run<'_> {
             return Ok(Outcome::Compared);
         }
 
-        let admit = || self.account.admit(Priority::Setup, reading(&survey.open));
+        let admit = |priority| self.account.admit(priority, reading(&survey.open));
         if survey.difference().is_some_and(|answer| !self.account.is_false_alarm(answer)) {
-            admit()?;
-        } else if occasion == Occasion::Resync || admit().is_err() {
+            // While a server is out, the difference is probably its address.
+            admit(if occasion == Occasion::Repair { Priority::Failover } else { Priority::Setup })?;
+        } else if occasion == Occasion::Resync || admit(Priority::Setup).is_err() {
             return Ok(Outcome::NotCompared);
         }
 

@@ -14,8 +14,10 @@ use crate::profile::{Lookup, Profile};
 use crate::records::{Zone, ancestors};
 use crate::update::Provider;
 
-/// When requests are scarce, the many runs of a failover or a deploy share their answers for this long.
+/// When requests are scarce, the many runs of a deploy share their answers for this long.
 pub const AGE_MAX: Duration = Duration::from_secs(60);
+/// The same for a failover, which must not go to a zone that has just moved.
+pub const FAILOVER_AGE_MAX: Duration = Duration::from_secs(5);
 
 pub struct Finder<'a> {
     profile: &'a Profile,

@@ -146,9 +146,7 @@ fn why_and_status_believe_the_name_servers_and_doctor_names_a_cname() {
     assert!(server.code("picored doctor").1.contains(&fault));
     let why = server.run("picored why | tr -s ' \\n' ' '");
     assert!(
-        why.contains(&format!(
-            "www.example.test has {PAR1} {FRA1}, NOT as published (asked: ns.example.test)"
-        )),
+        why.contains(&format!("www.example.test has {PAR1} {FRA1}, which DIFFERS (asked: ns.example.test)")),
         "{why}"
     );
 
@@ -161,7 +159,7 @@ fn why_and_status_believe_the_name_servers_and_doctor_names_a_cname() {
     assert!(said.contains("shop.example.test is a CNAME of www.example.test. If"), "{said}");
 
     server.run("kill -STOP $(cat /run/named.pid)");
-    assert!(server.run("picored why").contains("no name server has answered"));
+    assert!(server.run("picored why | tr -s ' \\n' ' '").contains("no name server has answered"));
 }
 
 #[test]

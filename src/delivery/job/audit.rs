@@ -16,7 +16,7 @@ use crate::time::Instant;
 
 /// Name servers may lag for this long, or for so many runs if `resync` is short.
 const LAG_MAX: Duration = Duration::from_secs(300);
-const RUNS_MAX: u32 = 10;
+const RUNS_MAX: u32 = 8;
 
 #[derive(Default)]
 pub struct Audit {

@@ -107,8 +107,10 @@ impl Retest {
         let since = self.postponed.as_ref().map_or(now, |postponed| postponed.since);
         let until = now + wait + out.rng.duration_below(SPREAD);
         self.due = Some(until);
-        self.postponed =
-            Some(Box::new(Postponed { since, waiting: Waiting::Postponed { until, why: one_line(why) } }));
+        self.postponed = Some(Box::new(Postponed {
+            since,
+            waiting: Waiting::Postponed { until, why: one_line(&format!("this server's dry run: {why}")) },
+        }));
         now < since + POSTPONED_MAX
     }
 

@@ -92,7 +92,7 @@ impl Account {
                 return Ok(());
             }
         };
-        let message = format!("nothing was sent: {why}; try again after {} s", wait.as_secs_f64().ceil());
+        let message = format!("nothing was sent: {why}; the whole wait is {} s", wait.as_secs_f64().ceil());
         Err(Error { retry_after: Some(wait), ..Error::new(Kind::OutOfTime, message) })
     }
 

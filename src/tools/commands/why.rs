@@ -35,7 +35,7 @@ fn answer(client: &mut Client, name: &Managed<'_>, app: &WhyApp) -> String {
     }
     match compare(client, name, app) {
         Some(comparison) => comparison.to_string(),
-        None => format!("{}: no name server has answered", name.name),
+        None => format!("{}: no name server has answered in time; is outgoing port 53 open?", name.name),
     }
 }
 

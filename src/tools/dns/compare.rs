@@ -85,7 +85,7 @@ impl fmt::Display for Comparison {
         let remark = match self.agreement {
             Agreement::Same => "as published",
             Agreement::Hidden if self.answer.is_proxied => "from Cloudflare's proxy",
-            Agreement::Hidden | Agreement::Differs => "NOT as published",
+            Agreement::Hidden | Agreement::Differs => "which DIFFERS",
         };
         write!(f, " has {addresses}, {remark} (asked: {})", self.hosts())
     }

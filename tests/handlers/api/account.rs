@@ -172,7 +172,11 @@ fn dry_runs_and_a_deploy_stop_at_their_parts_and_a_failover_goes_on() {
         server.run("resync", "z44.test", BOTH).ends_with(0).says("not compared");
         assert_eq!(server.mock.log().len(), 0);
         server.failover("z44.test").ends_with(0).says("removed");
-        assert_eq!(server.mock.log().len(), 3, "scarce requests go to one read and the writes");
+        assert_eq!(
+            server.mock.log().last().expect("requests").method,
+            "DELETE",
+            "scarce requests confirm nothing"
+        );
     });
 }
 

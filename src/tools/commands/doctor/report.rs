@@ -109,7 +109,7 @@ impl Report {
         };
         if self.untested > 0 {
             text += &format!(
-                "; {} not tested yet, for which `picored test-handler NAME` does not wait",
+                "; handlers not tested yet: {}. `picored test-handler NAME` tests one at once",
                 self.untested
             );
         }
