@@ -88,6 +88,8 @@ struct Scene {
     left: Vec<u8>,
     silent: Vec<u8>,
     held: Vec<u8>,
+    /// The servers outside the goal are healthy, so no frequent resyncs follow their removal.
+    has_backups: bool,
     verified: Vec<Verified>,
     actions: Vec<Action>,
 }
@@ -120,6 +122,7 @@ impl Scene {
             left: vec![],
             silent: vec![],
             held: vec![],
+            has_backups: false,
             verified: vec![],
             actions: Vec::new(),
         }
@@ -146,6 +149,7 @@ impl Scene {
         let state = |n: u8| match self.goal.iter().flatten().any(|&g| g == n) || self.failed.contains(&n) {
             _ if self.silent.contains(&n) => AppState::Unknown,
             true => AppState::Up,
+            false if self.has_backups => AppState::Up,
             false => AppState::Down,
         };
         let instance = |n: u8| Instance {
