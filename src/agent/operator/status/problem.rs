@@ -112,6 +112,7 @@ impl Problem<'_> {
             Self::Sites { state: SiteState::Down, .. }
             | Self::NoQuorum { .. }
             | Self::AllAppsDown
+            | Self::DnsDiffers { .. }
             | Self::Handler(_, HandlerFault::GaveUp | HandlerFault::Failing) => Severity::Critical,
             _ => Severity::Degraded,
         }
