@@ -181,6 +181,8 @@ pub struct Node {
     /// It has reached its limit of processes, so checks and handlers cannot be started.
     pub cannot_fork: bool,
     pub door: Door,
+    /// When its own `settings` were last changed.
+    pub edited_at: Instant,
     /// The share of requests that its healthy apps answer with 502.
     pub failure_share: f64,
     /// The content of the apps' version file.
@@ -288,6 +290,7 @@ impl Node {
             stale_addr: None,
             sends_from: None,
             cannot_fork: false,
+            edited_at: Instant::ZERO,
             failure_share: 0.0,
             site_version: "one",
             queue: Queue::default(),

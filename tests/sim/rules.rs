@@ -35,6 +35,8 @@ const HOLD_UP: Duration = secs(15);
 /// A run is known everywhere after three gossip rounds. Before that, the runners of two apps may start
 /// together.
 const TOLD_WITHIN: Duration = Duration::from_millis(1_500);
+/// With separate files, a dropped app counts as meant after this time.
+const ROLLOUT_TIME: Duration = secs(600);
 /// This long after the last fault, all nodes have the same knowledge.
 const CALM: Duration = secs(120);
 
@@ -186,9 +188,13 @@ impl Case<'_> {
         world.nodes[self.index].tried.get(&SocketAddr::new(addr, self.settings.public_port(app))).copied()
     }
 
+    fn has_dropped(&self, node: &Node) -> bool {
+        node.settings.as_ref().is_some_and(|file| file.dropped.contains(&self.told.app))
+    }
+
     fn runs_no_check(&self, world: &World, shown: &Shown) -> bool {
         let node = world.node(&shown.node);
-        node.cannot_fork || node.settings.as_ref().is_some_and(|file| file.dropped.contains(&self.told.app))
+        node.cannot_fork || (shown.app == "unknown" && self.has_dropped(node))
     }
 
     /// Up and alive, or failed but seen serving.
@@ -323,11 +329,17 @@ impl Case<'_> {
         self.told.addrs.iter().all(comes_first)
     }
 
-    /// The rollout rule: whether the node's own file is a reason to remove it.
-    fn is_taken_off(&self, node: &Node) -> bool {
+    /// The rollout rule: whether the node's own file is a reason to remove it. The runner must have heard of the node.
+    fn is_taken_off(&self, world: &World, node: &Node) -> bool {
         let Some(file) = &node.settings else { return false };
-        let may_drop = !file.has_nodes || node.has_left;
-        file.unserved.contains(&self.told.app) || (may_drop && file.dropped.contains(&self.told.app))
+        let is_known = world.view(self.index).iter().any(|seen| seen.name == node.name);
+        let is_minority =
+            2 * world.nodes.iter().filter(|other| self.has_dropped(other)).count() < world.nodes.len();
+        let is_intended = !file.has_nodes && is_minority && world.now.since(node.edited_at) >= ROLLOUT_TIME;
+
+        is_known
+            && (file.unserved.contains(&self.told.app)
+                || (self.has_dropped(node) && (is_intended || node.has_left)))
     }
 
     fn may_go(&self, world: &World, addr: IpAddr) -> Result<(), &'static str> {
@@ -337,7 +349,7 @@ impl Case<'_> {
             return match world.forgotten.contains(&addr)
                 || self.settings.fallback().contains(&addr)
                 || moved()
-                || world.nodes.iter().any(|node| node.had(addr) && self.is_taken_off(node))
+                || world.nodes.iter().any(|node| node.had(addr) && self.is_taken_off(world, node))
                 || world.nodes[self.index].synced
             {
                 true => Ok(()),
@@ -575,7 +587,8 @@ impl Case<'_> {
             if world.forgotten.contains(addr) || owner.has_left || !expected.contains(&owner.name) {
                 continue;
             }
-            let fine = self.told.addrs.contains(addr) || self.knows(&owner.name) || self.is_taken_off(owner);
+            let fine =
+                self.told.addrs.contains(addr) || self.knows(&owner.name) || self.is_taken_off(world, owner);
             let what = format!("{} removes {addr} of {}: {:?}", self.name(world), owner.name, self.told);
             assert!(fine, "{}", world.blame(&what));
         }
