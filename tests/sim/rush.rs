@@ -47,9 +47,10 @@ struct Setup {
     servers: usize,
     refuse: bool,
     judges_site: bool,
+    seeds: u64,
 }
 
-const THREE: Setup = Setup { servers: 3, refuse: true, judges_site: true };
+const THREE: Setup = Setup { servers: 3, refuse: true, judges_site: true, seeds: 6 };
 
 impl Setup {
     fn start(self, seed: u64) -> World {
@@ -62,7 +63,7 @@ impl Setup {
     /// How many percentage points picored loses more than plain round-robin: the mean of the seeds, which take turns
     /// with the backlogs. `RUSH_SEEDS` sets their number.
     fn excess(self, name: &str, story: Story) -> f64 {
-        let count = number_from_environment("RUSH_SEEDS").unwrap_or(if self.servers > 3 { 3 } else { 6 });
+        let count = number_from_environment("RUSH_SEEDS").unwrap_or(self.seeds);
         let (mut lost, mut plain_lost, mut changes) = (0.0, 0.0, 0.0);
         for seed in sample(count) {
             let mut world = self.start(seed);
@@ -88,7 +89,7 @@ fn dns_changes(world: &World) -> usize {
 fn assert_no_worse_than_round_robin(servers: usize) {
     let mut worse = Vec::new();
     for refuse in [false, true] {
-        let setup = Setup { servers, refuse, ..THREE };
+        let setup = Setup { servers, refuse, seeds: if servers > 3 { 3 } else { 6 }, ..THREE };
         for (name, story) in STORIES {
             if setup.excess(name, story) > EXCESS_MAX {
                 worse.push((setup, name));
@@ -117,6 +118,14 @@ fn eight_servers_are_no_worse_than_round_robin() {
 fn without_the_rules_a_rush_becomes_a_cascade() {
     let (name, steady_rush) = STORIES[1];
     assert!(Setup { judges_site: false, ..THREE }.excess(name, steady_rush) > EXCESS_MAX);
+}
+
+/// Its cascade costs less than `EXCESS_MAX` on average, so that limit could not show the loss of the rules.
+#[test]
+fn a_short_rush_costs_half_a_point_more_only_without_the_rules() {
+    let (name, story) = STORIES[0];
+    assert!(THREE.excess(name, story) < 0.5);
+    assert!(Setup { judges_site: false, seeds: 24, ..THREE }.excess(name, story) > 0.5);
 }
 
 /// Returns when the rush has lasted for ten minutes.
