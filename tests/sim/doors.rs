@@ -68,7 +68,8 @@ pub fn look(world: &mut World) {
     };
     for index in 0..world.nodes.len() {
         let node = &mut world.nodes[index];
-        let is_needless = node.door.is_closed(now) && node.health[0] == Health::Up;
+        let is_needless =
+            node.door.is_closed(now) && node.health[0] == Health::Up && node.failure_share == 0.0;
         let time = lasts(&mut node.door.needless_since, is_needless);
         assert!(time <= LAPSE, "{}", world.blame(&format!("n{} is healthy and refuses", index + 1)));
     }
